@@ -9,6 +9,7 @@ use super::row::{decode_key_values, encode_row_value};
 use super::value::{put_datum, skip_datum, take_datum};
 use super::{RowDecoder, encode_row_key};
 use crate::catalog::{ColumnDesc, DescState, KeyColumn, TableDesc};
+use crate::datum::civil::{MAX_DATE, MIN_DATE};
 use crate::datum::{Datum, Decimal, Interval};
 use crate::types::{SqlType, TypeSpec};
 
@@ -162,7 +163,8 @@ proptest! {
     #[test]
     fn binary_forms_read_back((ty, values) in key_values()) {
         for value in values.iter().filter(|v| !v.is_null()) {
-            let out_of_range = matches!(value, Datum::Date(d) if d.checked_sub(10_957).is_none())
+            let dates = MIN_DATE..=MAX_DATE;
+            let out_of_range = matches!(value, Datum::Date(d) if !dates.contains(d))
                 || matches!(value, Datum::TimestampTz(t)
                     if *t < -200_000_000_000_000_000 || *t > 9_000_000_000_000_000_000);
             let nul = matches!(value, Datum::Text(s) if s.contains('\0'));
