@@ -9,7 +9,7 @@ use crdb_kind::cache::Key;
 use crdb_kind::docker::Docker;
 use crdb_kind::{Cmd, Host, ImageSource};
 
-use crate::workspace::{Profile, Workspace};
+use crate::workspace::{BUILD_FOR_TESTS, Profile, Workspace};
 
 /// The names of the images that were built. Each image has two: with the version, which is what a
 /// cluster of that version asks for, and with `dev`, for people.
@@ -62,7 +62,7 @@ pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Images> {
     progress.step("build the programs", || {
         // Tests share one set of features; what people run is built without those of the tests.
         let cargo = workspace.cargo(match profile {
-            Profile::Dev => "build --workspace --bins",
+            Profile::Dev => BUILD_FOR_TESTS,
             Profile::Release => {
                 "build --release --package crdb --package crdb-operator --package kubectl-crdb"
             }

@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::images::{self, Images};
 use crate::machine;
 use crate::results::Counts;
-use crate::workspace::{Profile, Workspace};
+use crate::workspace::{BUILD_FOR_TESTS, Profile, Workspace};
 
 /// The cluster of the tests; never that of `cargo xtask up`.
 const CLUSTER: &str = "crdb-test";
@@ -221,8 +221,8 @@ fn our_programs(workspace: &Workspace) -> Vec<(String, String)> {
 
 /// Builds the node whose clock tests can set off, and keeps it where no other build replaces it.
 fn build_test_clock(workspace: &Workspace, left: Duration) -> Result<PathBuf> {
-    let build = "build --workspace --bins --features crdb/test-clock";
-    let built = succeeded(workspace, workspace.cargo(build).deadline(left))?;
+    let build = format!("{BUILD_FOR_TESTS} --features crdb/test-clock");
+    let built = succeeded(workspace, workspace.cargo(&build).deadline(left))?;
     ensure!(built, "the programs do not build");
     let dir = workspace.programs(Profile::Dev);
     let (program, new) = (dir.join("crdb-test-clock"), dir.join("crdb-test-clock.new"));
@@ -233,7 +233,7 @@ fn build_test_clock(workspace: &Workspace, left: Duration) -> Result<PathBuf> {
 }
 
 fn build_programs(workspace: &Workspace, left: Duration) -> Result<()> {
-    let build = workspace.cargo("build --workspace --bins").deadline(left);
+    let build = workspace.cargo(BUILD_FOR_TESTS).deadline(left);
     ensure!(succeeded(workspace, build)?, "the programs do not build");
     Ok(())
 }

@@ -11,6 +11,10 @@ use crate::rocksdb;
 /// How long one call of cargo may take unless its caller says otherwise: a cold build.
 const CARGO_S: u64 = 5400;
 
+/// Builds the programs that tests run. Naming one test makes cargo resolve features as it does for
+/// tests; without it, tokio and every crate above tokio would be compiled a second time.
+pub(crate) const BUILD_FOR_TESTS: &str = "build --workspace --bins --test tidy";
+
 /// A Cargo profile that is used here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Profile {
