@@ -118,11 +118,14 @@ impl GoModule {
                 .env("GOFLAGS", "-mod=mod")
                 .env("GOTOOLCHAIN", "local")
                 .env("GOWORK", "off")
+                // The compiler is short-lived: it is faster when it seldom collects garbage.
+                .env("GOGC", 400)
                 .seconds(self.deadline_s)
         };
         // One call for all programs with the linker flags of the module: they share their packages.
         // Each binary gets the name of its package; where that is not the wanted one, it is named.
-        let build = go("build -trimpath -pgo=off -ldflags").arg(self.linker_flags()).arg("-o");
+        let build = go("build -trimpath -pgo=off -gcflags=all=-dwarf=false");
+        let build = build.arg("-ldflags").arg(self.linker_flags()).arg("-o");
         match self.programs {
             [(package, name)] => build.path(&site.join(name)).arg(package).run(),
             programs => {
