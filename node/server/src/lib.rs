@@ -13,6 +13,7 @@
 //! | [`cluster_view`] | what is known of all nodes without asking |
 //! | `departure` | what becomes of ranges when nodes leave |
 //! | [`store_file`] | the data directory: lock and identity |
+//! | [`store_keys`] | the rows in a data directory, for `crdb debug keys` |
 //! | `limits` | the bounds of all of it |
 //! | `http`, `admin`, `metrics` | what people and the operator look at |
 
@@ -30,6 +31,7 @@ pub mod node;
 pub mod peer;
 pub mod status_detail;
 pub mod store_file;
+pub mod store_keys;
 
 pub use limits::{AllLimits, BadLimits, Limits};
 pub use net::bind::BindError;

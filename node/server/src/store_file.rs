@@ -20,6 +20,9 @@ use serde_json::{Value, json};
 /// 2 does, so that a binary that cannot read what the cluster writes does not start on it.
 pub const FORMAT_VERSION: u64 = 2;
 
+/// The engine's directory within the data directory.
+pub(crate) const ENGINE_DIR: &str = "db";
+
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreDirError {
@@ -170,7 +173,7 @@ impl StoreDir {
     /// The engine's directory.
     #[must_use]
     pub fn db(&self) -> PathBuf {
-        self.path.join("db")
+        self.path.join(ENGINE_DIR)
     }
 
     /// The log directory.

@@ -9,13 +9,15 @@ use crdb_proto::kv::{ReplicaDescriptor, ReplicaType};
 use crdb_shell::ConnectionArgs;
 use crdb_shell::render::{Cell, Column, Format, render};
 
-use super::{Failure, client, print_error};
+use super::{Failure, client, debug_keys, print_error};
 
 /// Commands of `debug`.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum DebugCommand {
     /// Show where ranges are and what they wait for
     Range(RangeArgs),
+    /// List the rows in the files of a store
+    Keys(debug_keys::KeysArgs),
 }
 
 impl DebugCommand {
@@ -23,6 +25,7 @@ impl DebugCommand {
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Range(_) => "debug range",
+            Self::Keys(_) => "debug keys",
         }
     }
 }
@@ -49,8 +52,10 @@ pub(crate) struct RangeArgs {
 
 /// Runs a command of `debug`.
 pub(crate) fn run(command: &DebugCommand) -> Result<ExitCode, Failure> {
-    let DebugCommand::Range(args) = command;
-    client::block_on(range(args))?
+    match command {
+        DebugCommand::Range(args) => client::block_on(range(args))?,
+        DebugCommand::Keys(args) => debug_keys::run(args),
+    }
 }
 
 async fn range(args: &RangeArgs) -> Result<ExitCode, Failure> {

@@ -3,6 +3,7 @@
 mod background;
 mod client;
 mod debug;
+mod debug_keys;
 mod decommission;
 mod demo;
 mod drain;

@@ -324,6 +324,11 @@ pub(crate) fn split_version(engine_key: &[u8]) -> Result<(&[u8], Timestamp), Err
     Ok((escaped, timestamp))
 }
 
+/// The value in the `stored` bytes of a version of `key`; `None` for a tombstone.
+pub fn stored_value<'a>(key: &[u8], stored: &'a [u8]) -> Result<Option<&'a [u8]>, Error> {
+    Ok(if is_value(key, stored)? { stored.get(1..) } else { None })
+}
+
 pub(crate) fn is_value(key: &[u8], value: &[u8]) -> Result<bool, Error> {
     match value.split_first() {
         Some((&VALUE, _)) => Ok(true),

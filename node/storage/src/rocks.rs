@@ -89,6 +89,24 @@ pub struct RocksSnapshot {
 impl RocksEngine {
     /// Opens the store at `path`, or makes an empty one there.
     pub fn open(path: &Path, options: &RocksOptions) -> Result<Self, Error> {
+        Self::open_with(path, options, |db, families| DB::open_cf_descriptors(db, path, families))
+    }
+
+    /// Opens the store at `path` as it is now, without locking it or changing a file. It may fail
+    /// if another process replaces files meanwhile.
+    pub fn open_read_only(path: &Path) -> Result<Self, Error> {
+        // The library would create a missing directory.
+        std::fs::metadata(path).map_err(|error| open_error(path, &error.to_string()))?;
+        Self::open_with(path, &RocksOptions::default(), |db, families| {
+            DB::open_cf_descriptors_read_only(db, path, families, false)
+        })
+    }
+
+    fn open_with(
+        path: &Path,
+        options: &RocksOptions,
+        open: impl FnOnce(&Options, Vec<ColumnFamilyDescriptor>) -> Result<DB, rocksdb::Error>,
+    ) -> Result<Self, Error> {
         // The charge 0 lets the cache find the size of its entries by itself.
         let cache = Cache::new_hyper_clock_cache(options.cache_bytes.max(MIB), 0);
         let families = Family::ALL.map(|family| {
@@ -97,7 +115,7 @@ impl RocksEngine {
         // RocksDB opens the family called default whether it is used or not.
         let default = ColumnFamilyDescriptor::new("default", Options::default());
         let all = families.into_iter().chain([default]);
-        let db = DB::open_cf_descriptors(&db_options(options), path, all)
+        let db = open(&db_options(options), all.collect())
             .map_err(|error| open_error(path, error.as_ref()))?;
         let inner = Inner {
             db,
