@@ -63,6 +63,7 @@ fn start(store: &Path, mode: StartMode) -> Node {
         advertise_http: None,
         mode,
         locality: Vec::new(),
+        locality_inferred: false,
         cache_bytes: 8 << 20,
         sql_memory_bytes: 256 << 20,
         max_offset: Duration::from_millis(500),

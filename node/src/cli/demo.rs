@@ -135,6 +135,7 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
             ("region".to_owned(), "demo".to_owned()),
             ("zone".to_owned(), format!("z{n}")),
         ],
+        locality_inferred: false,
         cache_bytes: 64 << 20,
         sql_memory_bytes: 128 << 20,
         max_offset: Duration::from_millis(500),

@@ -59,6 +59,9 @@ pub(crate) struct NodeArgs {
     /// File that holds what --locality takes
     #[arg(long, value_name = "FILE", conflicts_with = "locality")]
     locality_file: Option<PathBuf>,
+    /// Without a locality, do not take the region from an advertised host name such as us-east-1
+    #[arg(long)]
+    no_infer_locality: bool,
     /// Return when the node serves, or waits for others or for init, and let it run on in the
     /// background
     #[arg(long)]
@@ -195,6 +198,15 @@ fn locality(args: &NodeArgs) -> Result<Vec<(String, String)>, Failure> {
     parse_locality(text.trim()).map_err(bad)
 }
 
+/// The first label of a host name, if it looks like a region: `us-east-1`.
+fn region_of(host: &str) -> Option<&str> {
+    let label = host.split('.').next()?;
+    let [area, direction, number] = *label.split('-').collect::<Vec<_>>() else { return None };
+    let all = |part: &str, is: fn(&u8) -> bool| !part.is_empty() && part.as_bytes().iter().all(is);
+    let words = all(area, u8::is_ascii_lowercase) && all(direction, u8::is_ascii_lowercase);
+    (words && all(number, u8::is_ascii_digit)).then_some(label)
+}
+
 fn config(
     args: &NodeArgs,
     mode: StartMode,
@@ -214,6 +226,9 @@ fn config(
         (None, None) => None,
         (address, port) => Some(with_port(address.unwrap_or_default(), port)),
     };
+    let advertised = advertise.clone().unwrap_or_default().or(&host, DEFAULT_PORT).host;
+    let infers = locality.is_empty() && args.locality_file.is_none() && !args.no_infer_locality;
+    let inferred = region_of(&advertised).filter(|_| infers);
     let memory = memory_bytes();
     NodeConfig {
         store: args.store.clone(),
@@ -224,7 +239,9 @@ fn config(
         http: if explicit_http { HttpAddress::Exact(http) } else { HttpAddress::Default(http) },
         advertise_http: args.advertise_http_addr.clone(),
         mode,
-        locality,
+        locality: inferred
+            .map_or(locality, |region| vec![("region".to_owned(), region.to_owned())]),
+        locality_inferred: inferred.is_some(),
         cache_bytes: args.cache.of(memory),
         sql_memory_bytes: args.max_sql_memory.of(memory),
         max_offset: args.max_offset,
@@ -272,8 +289,15 @@ async fn life(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> 
         .map_err(|error| Failure::new(format!("cannot write logs: {error}")).exit_code(6))?;
     tracing::info!(version = super::version::build_tag(), pid = std::process::id(), "starting");
     let mut signals = Signals::to_stop()?;
+    let inferred = locality.first().filter(|_| config.locality_inferred);
     let node = Node::start(config, store).map_err(failure)?;
     print_insecure_warning(&listen);
+    if let Some((key, value)) = inferred {
+        notice(&format!(
+            "INFO: inferred --locality={key}={value} from the advertised host name.\n\
+             Pass --locality to choose another, or --no-infer-locality for none."
+        ));
+    }
     if let Some(moved) = node.http_moved() {
         notice(&format!("WARNING: {moved}"));
     }
@@ -464,6 +488,15 @@ mod tests {
     use expect_test::expect;
 
     use super::*;
+
+    #[test]
+    fn a_region_is_inferred_only_from_a_name_that_looks_like_one() {
+        assert_eq!(region_of("us-east-1"), Some("us-east-1"));
+        assert_eq!(region_of("eu-central-12.example.com"), Some("eu-central-12"));
+        for host in ["", "localhost", "node-1", "us-east-", "us-east-1a", "a-b-c-1", "10.0.0.1"] {
+            assert_eq!(region_of(host), None, "{host}");
+        }
+    }
 
     #[test]
     fn a_slow_start_says_what_may_be_missing() {

@@ -27,6 +27,8 @@ pub struct NodeConfig {
     pub mode: StartMode,
     /// Ordered tiers, broad to narrow.
     pub locality: Vec<(String, String)>,
+    /// Whether the locality was derived from the advertised host name.
+    pub locality_inferred: bool,
     /// Memory for cached data.
     pub cache_bytes: u64,
     /// Memory for what SQL statements hold.

@@ -148,6 +148,7 @@ impl Shared {
             sql_address: self.advertised.sql.to_string(),
             http_address: self.advertised.http.to_string(),
             locality: self.config.locality.iter().map(tier).collect(),
+            locality_inferred: self.config.locality_inferred,
             store_uuid: self.store_uuid.clone(),
             incarnation: self.incarnation,
             build_tag: self.config.build_tag.clone(),
