@@ -333,7 +333,10 @@ impl Session {
     async fn begin_statement_at(&mut self, as_of: Option<AsOf>) -> Result<Arc<Snapshot>> {
         let catalog = self.info.node.catalog();
         let snapshot = match as_of {
-            None => catalog.pin().await?,
+            None => {
+                let newest = catalog.pin().await?;
+                self.txn.as_ref().and_then(|open| open.awaited_pin(&newest)).unwrap_or(newest)
+            }
             Some(as_of) => catalog.at(as_of).await?,
         };
         self.info.format.catalog = Some(snapshot.data());

@@ -35,7 +35,7 @@ use super::results::Results;
 use super::run::no_transaction;
 use super::{Prepared, Vars};
 use crate::activity::TxnInfo;
-use crate::catalog::Snapshot;
+use crate::catalog::{DescState, Snapshot};
 use crate::datum::{Datum, Row};
 use crate::error::{SqlError, SqlState};
 
@@ -227,6 +227,16 @@ impl Open {
         if !self.pins.last().is_some_and(|last| Arc::ptr_eq(last, snapshot)) {
             self.pins.push(Arc::clone(snapshot));
         }
+    }
+
+    /// The catalog version that the transaction last used, if a table has gone offline since. That
+    /// schema change waits for the transaction, which must therefore not wait for the table; until it
+    /// ends, the old version stays valid.
+    pub(super) fn awaited_pin(&self, newest: &Snapshot) -> Option<Arc<Snapshot>> {
+        let last = self.pins.last().filter(|last| last.version() < newest.version())?;
+        let was_public = |id| last.table_by_id(id).is_some_and(|it| it.state == DescState::Public);
+        let mut offline = newest.unfinished().filter(|table| table.state == DescState::Offline);
+        offline.any(|table| was_public(table.id)).then(|| Arc::clone(last))
     }
 
     /// Goes on with what a statement began that was to be alone.
