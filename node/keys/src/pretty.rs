@@ -135,6 +135,9 @@ fn table(f: &mut fmt::Formatter<'_>, rest: &[u8]) -> fmt::Result {
         if rest == [FAMILY] {
             return write!(f, "/{FAMILY}");
         }
+        if let Some(value) = ended_string(rest) {
+            return write!(f, "/\"{}\"/PrefixEnd", Escaped(&value));
+        }
         match encoding::decode_any(&mut rest) {
             Ok(Value::Null) => f.write_str("/NULL")?,
             Ok(Value::Int(value)) => write!(f, "/{value}")?,
@@ -146,12 +149,28 @@ fn table(f: &mut fmt::Formatter<'_>, rest: &[u8]) -> fmt::Result {
     Ok(())
 }
 
+/// The string whose keys end at `rest`, as at the end of a partition.
+fn ended_string(rest: &[u8]) -> Option<Vec<u8>> {
+    let (last, head) = rest.split_last()?;
+    let before = [head, &[last.checked_sub(1)?]].concat();
+    let mut input = before.as_slice();
+    encoding::decode_bytes_asc(&mut input).ok().filter(|_| input.is_empty())
+}
+
 #[cfg(test)]
 mod tests {
     use expect_test::expect;
 
     use super::*;
     use crate::{NodeId, RangeId};
+
+    #[test]
+    fn the_end_of_a_string_prefix_names_the_string() {
+        let mut prefix = layout::index_prefix(104, 1);
+        encoding::encode_bytes_asc(&mut prefix, b"eu");
+        let end = layout::prefix_span(&prefix).end;
+        assert_eq!(Pretty(&end).to_string(), "/Table/104/1/\"eu\"/PrefixEnd");
+    }
 
     #[test]
     fn keys_read_well() {

@@ -27,6 +27,7 @@ use std::marker::PhantomData;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 pub use limits::{Bound, LimitError, draw as draw_limit, pairs as limit_pairs};
+pub use registry::{AutoZones, PARTITION_AUTO_ZONES, STRICT_PARTITION_PREFIX};
 pub use registry::{
     CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL, CLOSED_TIMESTAMP_TARGET, CLUSTER_VERSION,
     DECOMMISSION_ALLOW_DEGRADED, FOLLOWER_READS_ENABLED, MAX_BUFFERED_WRITES,

@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use crate::value::{ByteSize, Kind};
-use crate::{Definition, Key, Version};
+use crate::{Definition, Key, Value, Version};
 
 /// Declares settings in the order of their names: a key for the code, a line for the registry.
 macro_rules! settings {
@@ -37,6 +37,27 @@ const fn internal(mut definition: Definition) -> Definition {
 }
 
 const ANY: Kind = Kind::Duration { min: Duration::ZERO };
+
+/// Whether partitions whose values name regions get zone configurations by themselves.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AutoZones {
+    /// Only if the nodes derived their localities from their host names.
+    Auto,
+    /// Always.
+    On,
+    /// Never.
+    Off,
+}
+
+impl Value for AutoZones {
+    fn from_bits(bits: u64) -> Self {
+        match bits {
+            0 => Self::Auto,
+            1 => Self::On,
+            _ => Self::Off,
+        }
+    }
+}
 
 settings! {
     /// Whether a node may leave although ranges have fewer replicas then than they should.
@@ -146,6 +167,22 @@ settings! {
         "bytes of a result that are held back before the first rows go to the client, and of all \
          results that a transaction keeps to compare with: up to there it runs again unseen by its \
          client when it met a concurrent change, beyond it fails with 40001",
+    );
+    /// Whether partition columns must lead the declared primary key.
+    STRICT_PARTITION_PREFIX: bool = public(
+        "sql.defaults.strict_partition_prefix",
+        Kind::Bool,
+        "false",
+        "refuse partition columns that do not lead the primary key, instead of adding them to the \
+         stored key implicitly",
+    );
+    /// Whether PARTITION BY sets zone configurations.
+    PARTITION_AUTO_ZONES: AutoZones = public(
+        "sql.partition.auto_zones",
+        Kind::Enum(&["auto", "on", "off"]),
+        "auto",
+        "constrain partitions whose values name regions to those regions; auto: only if all nodes \
+         inferred their locality from their host names",
     );
     /// Whether READ COMMITTED may be chosen.
     READ_COMMITTED_ENABLED: bool = public(

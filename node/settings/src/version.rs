@@ -49,10 +49,14 @@ impl Version {
     /// Liveness records name store, process and generation of membership.
     pub const MEMBERSHIP: Self = Self::new(0, 1, 3);
 
+    /// Ranges may have non-voting replicas, an even number of voters and lease preferences; zone
+    /// configurations have an owner and a history.
+    pub const PLACEMENT: Self = Self::new(0, 1, 4);
+
     /// The oldest that this binary can run.
     pub const OLDEST: Self = Self::MEMBERSHIP;
     /// The newest that this binary can run; a new cluster begins with it.
-    pub const NEWEST: Self = Self::MEMBERSHIP;
+    pub const NEWEST: Self = Self::PLACEMENT;
 
     /// The step `step` behind `major.minor`.
     #[must_use]

@@ -39,6 +39,9 @@ crdb_settings::limits! {
         /// a list that alone is longer, and whose length is known only when the statement runs, is
         /// 54000.
         pub points: usize = 200_000, min 200_000;
+        /// Listed values and ranges of the partitions of one table, those of a subpartition once for
+        /// each value of its parents; more is 54000.
+        pub partition_spans: usize = 4096, min 4096;
         /// Bytes of one line of a COPY; more is 54000. Bytes are twice as long in text.
         pub copy_line_bytes: usize = 48 << 20, min 48 << 20;
         /// Bytes of the descriptors that one step of a schema change writes; more is 54000.

@@ -15,8 +15,12 @@ fn script(name: &str) {
     let seed = std::env::var("CRDB_SEED").ok().and_then(|seed| seed.parse().ok());
     let drawn = Cluster::drawn(1, seed.unwrap_or_else(rand::random));
     for cluster in [Cluster::new(1), drawn] {
-        if name == "zones" {
-            cluster.settle(&["eu", "us"]);
+        match name {
+            "zones" | "zone_errors" => cluster.settle(&["eu", "us"]),
+            _ if name.starts_with("partition") => {
+                cluster.settle(&["us-east-1", "us-west-1", "eu-central-1"])
+            }
+            _ => {}
         }
         run_on(&cluster, name);
     }
@@ -47,4 +51,4 @@ macro_rules! scripts {
     };
 }
 
-scripts! { splits cluster_settings ddl dml expressions queries subqueries lateral primary_key errors clients evaluation sets times catalog settings types psql sqlstates zones }
+scripts! { splits cluster_settings ddl dml expressions queries subqueries lateral primary_key errors clients evaluation sets times catalog settings types psql sqlstates zones partitions partition_keys partition_zones zone_errors }

@@ -63,6 +63,7 @@ fn reparses(statement: &Statement) -> bool {
         | Statement::ResetVariable { .. }
         | Statement::SetClusterSetting { .. }
         | Statement::AddPrimaryKey(_)
+        | Statement::Repartition(_)
         | Statement::SplitAt(_)
         | Statement::UnsplitAt(_)
         | Statement::Relocate(_)

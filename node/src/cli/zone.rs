@@ -14,7 +14,7 @@ use super::{Failure, client};
 pub(crate) enum ZoneCommand {
     /// List what has a zone configuration
     Ls(LsArgs),
-    /// Print the zone configuration of a database, a table or a built-in zone
+    /// Print the zone configuration of a database, table, index, partition or built-in zone
     Get(GetArgs),
     /// Change a zone configuration by a YAML document, and print what it is then
     Set(SetArgs),
@@ -44,7 +44,8 @@ pub(crate) struct LsArgs {
 /// Flags of `zone get` and `zone rm`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct GetArgs {
-    /// A database, a table as DATABASE.TABLE, or .default, .meta, .liveness, .system
+    /// DATABASE, DATABASE.TABLE, DATABASE.TABLE@INDEX, DATABASE.TABLE.PARTITION,
+    /// or .default, .meta, .liveness, .system
     #[arg(value_name = "ZONE", value_parser = Zone::parse)]
     zone: Zone,
     #[command(flatten)]
@@ -70,12 +71,17 @@ enum Zone {
     /// A built-in zone.
     Named(String),
     Database(String),
-    /// Database, schema if it was named, and table.
-    Table(Vec<String>),
+    /// Database and table.
+    Table(String, String),
+    /// Database, table and index.
+    Index(String, String, String),
+    /// Database, table and partition.
+    Partition(String, String, String),
 }
 
 impl Zone {
-    /// Reads `.default`, `db`, `db.table` or `db.schema.table`. As in SQL, case counts in quotes only.
+    /// Reads `.default`, `db`, `db[.public].table`, and the latter with `@index` or `.partition`.
+    /// As in SQL, case counts in quotes only.
     fn parse(text: &str) -> Result<Self, String> {
         if let Some(name) = text.strip_prefix('.') {
             return Ok(Self::Named(name.to_lowercase()));
@@ -84,64 +90,82 @@ impl Zone {
             Some(quoted) => quoted.to_owned(),
             None => part.to_lowercase(),
         };
-        let parts: Vec<String> = text.split('.').map(plain).collect();
-        if parts.iter().any(String::is_empty) || parts.len() > 3 {
-            return Err("write DATABASE, DATABASE.TABLE, or .default".to_owned());
+        let (path, index) = match text.split_once('@') {
+            Some((path, index)) => (path, Some(plain(index))),
+            None => (text, None),
+        };
+        let mut parts: Vec<String> = path.split('.').map(plain).collect();
+        if matches!(parts.as_slice(), [_, schema, _, ..] if schema == "public") {
+            parts.remove(1);
         }
-        if text.contains('@') {
-            return Err("indexes have no zone configuration of their own yet".to_owned());
-        }
-        match <[String; 1]>::try_from(parts) {
-            Ok([database]) => Ok(Self::Database(database)),
-            Err(parts) => Ok(Self::Table(parts)),
-        }
+        let complete = !parts.iter().chain(&index).any(String::is_empty);
+        let zone = match (parts.as_slice(), index) {
+            ([db], None) => Some(Self::Database(db.clone())),
+            ([db, table], None) => Some(Self::Table(db.clone(), table.clone())),
+            ([db, table], Some(index)) => Some(Self::Index(db.clone(), table.clone(), index)),
+            ([db, table, name], None) => {
+                Some(Self::Partition(db.clone(), table.clone(), name.clone()))
+            }
+            _ => None,
+        };
+        zone.filter(|_| complete)
+            .ok_or_else(|| "write DATABASE[.TABLE[@INDEX | .PARTITION]], or .default".to_owned())
     }
 
     /// As statements name it.
     fn sql(&self) -> String {
-        let quoted = |name: &String| format!("\"{}\"", name.replace('"', "\"\""));
+        let q = |name: &String| format!("\"{}\"", name.replace('"', "\"\""));
         match self {
-            Self::Named(name) => format!("RANGE {}", quoted(name)),
-            Self::Database(name) => format!("DATABASE {}", quoted(name)),
-            Self::Table(parts) => {
-                format!("TABLE {}", parts.iter().map(quoted).collect::<Vec<_>>().join("."))
+            Self::Named(name) => format!("RANGE {}", q(name)),
+            Self::Database(name) => format!("DATABASE {}", q(name)),
+            Self::Table(db, table) => format!("TABLE {}.{}", q(db), q(table)),
+            Self::Index(db, table, name) => format!("INDEX {}.{}@{}", q(db), q(table), q(name)),
+            Self::Partition(db, table, name) => {
+                format!("PARTITION {} OF TABLE {}.{}", q(name), q(db), q(table))
             }
         }
     }
 
-    /// Database and table; neither for a built-in zone.
-    fn names(&self) -> (Option<&str>, Option<&str>) {
+    /// As this command names it.
+    fn name(&self) -> String {
         match self {
-            Self::Named(_) => (None, None),
-            Self::Database(name) => (Some(name), None),
-            Self::Table(parts) => {
-                (parts.first().map(String::as_str), parts.last().map(String::as_str))
+            Self::Named(name) => format!(".{name}"),
+            Self::Database(name) => name.clone(),
+            Self::Table(db, table) => format!("{db}.{table}"),
+            Self::Index(db, table, name) => format!("{db}.{table}@{name}"),
+            Self::Partition(db, table, name) => format!("{db}.{table}.{name}"),
+        }
+    }
+
+    /// Whether `listed` is the same object. A table has one index, which also goes by `primary`.
+    fn is(&self, listed: &Self) -> bool {
+        match (self, listed) {
+            (Self::Index(db, table, _), Self::Index(of_db, of_table, _)) => {
+                (db, table) == (of_db, of_table)
             }
+            _ => self == listed,
         }
     }
 }
 
 /// A row of `crdb_internal.zones`.
 struct Known {
-    range: Option<String>,
-    database: Option<String>,
-    table: Option<String>,
+    zone: Zone,
+    target: String,
     yaml: String,
 }
 
 impl Known {
-    /// The name by which this command calls it.
-    fn name(&self) -> String {
-        match (&self.range, &self.database, &self.table) {
-            (Some(range), _, _) => format!(".{range}"),
-            (_, Some(database), Some(table)) => format!("{database}.{table}"),
-            (_, database, _) => database.clone().unwrap_or_default(),
-        }
-    }
-
-    fn is(&self, range: Option<&str>, names: (Option<&str>, Option<&str>)) -> bool {
-        let own = (self.database.as_deref(), self.table.as_deref());
-        self.range.as_deref() == range && own == names
+    fn of_row(row: Vec<Option<String>>) -> Option<Self> {
+        let [target, yaml, names @ ..] = <[Option<String>; 7]>::try_from(row).ok()?;
+        let zone = match names {
+            [Some(range), ..] => Zone::Named(range),
+            [_, db, None, ..] => Zone::Database(db?),
+            [_, db, table, None, _] => Zone::Table(db?, table?),
+            [_, db, table, index, None] => Zone::Index(db?, table?, index?),
+            [_, db, table, _, partition] => Zone::Partition(db?, table?, partition?),
+        };
+        Some(Self { zone, target: target?, yaml: yaml? })
     }
 }
 
@@ -152,14 +176,14 @@ pub(crate) fn run(command: &ZoneCommand) -> Result<ExitCode, Failure> {
             ZoneCommand::Ls(args) => {
                 let mut client = connect(&args.connection).await?;
                 let mut names: Vec<String> =
-                    known(&mut client).await?.iter().map(Known::name).collect();
+                    known(&mut client).await?.iter().map(|known| known.zone.name()).collect();
                 names.sort_unstable();
                 super::print(&(names.join("\n") + "\n"))
             }
             ZoneCommand::Get(args) => {
                 let mut client = connect(&args.connection).await?;
                 let found = find(&mut client, &args.zone).await?;
-                super::print(&format!("{}\n{}", found.name(), found.yaml))
+                super::print(&format!("{}\n{}", found.zone.name(), found.yaml))
             }
             ZoneCommand::Set(args) => {
                 let document = document(args)?;
@@ -214,35 +238,23 @@ fn document(args: &SetArgs) -> Result<String, Failure> {
 
 /// All zone configurations.
 async fn known(client: &mut Client) -> Result<Vec<Known>, Failure> {
-    let statement = "SELECT range_name, database_name, table_name, full_config_yaml \
-                     FROM crdb_internal.zones";
+    let statement = "SELECT target, full_config_yaml, range_name, database_name, table_name, \
+                     index_name, partition_name FROM crdb_internal.zones";
     let rows = client.run(statement).await.map_err(failure)?.rows;
-    let known = |row: Vec<Option<String>>| match <[Option<String>; 4]>::try_from(row) {
-        Ok([range, database, table, yaml]) => {
-            Ok(Known { range, database, table, yaml: yaml.unwrap_or_default() })
-        }
-        Err(row) => Err(Failure::new(format!("a zone configuration has {} columns", row.len()))),
-    };
-    rows.into_iter().map(known).collect()
+    let known: Option<Vec<Known>> = rows.into_iter().map(Known::of_row).collect();
+    known.ok_or_else(|| Failure::new("crdb_internal.zones has a row that names no object"))
 }
 
 /// The configuration that `zone` has, its own or that of the nearest it inherits from.
 async fn find(client: &mut Client, zone: &Zone) -> Result<Known, Failure> {
-    // Says whether there is such an object.
+    // Fails if there is no such object, and names the object that it inherits from.
     let statement = format!("SHOW ZONE CONFIGURATION FROM {}", zone.sql());
-    client.run(&statement).await.map_err(failure)?;
-    let (database, table) = zone.names();
-    let range = if let Zone::Named(name) = zone { Some(name.as_str()) } else { None };
-    let candidates =
-        [(range, (database, table)), (None, (database, None)), (Some("default"), (None, None))];
-    let mut all = known(client).await?;
-    let place = candidates
-        .iter()
-        .find_map(|(range, names)| all.iter().position(|known| known.is(*range, *names)));
-    match place {
-        Some(place) => Ok(all.swap_remove(place)),
-        None => Err(Failure::new("the cluster has no default zone configuration")),
-    }
+    let rows = client.run(&statement).await.map_err(failure)?.rows;
+    let source = rows.into_iter().flatten().next().flatten();
+    let mut all = known(client).await?.into_iter();
+    all.find(|known| zone.is(&known.zone) || source.as_ref() == Some(&known.target)).ok_or_else(
+        || Failure::new("the zone configuration was removed meanwhile").hint("repeat the command"),
+    )
 }
 
 #[cfg(test)]
@@ -255,10 +267,13 @@ mod tests {
         assert_eq!(sql(".default").as_deref(), Ok("RANGE \"default\""));
         assert_eq!(sql("Company").as_deref(), Ok("DATABASE \"company\""));
         assert_eq!(sql("company.employees").as_deref(), Ok("TABLE \"company\".\"employees\""));
-        assert_eq!(sql("c.public.\"E\"").as_deref(), Ok("TABLE \"c\".\"public\".\"E\""));
-        for bad in ["", "a.", "a..b", "a.b.c.d", "a.b@c"] {
+        assert_eq!(sql("c.public.\"E\"").as_deref(), Ok("TABLE \"c\".\"E\""));
+        for bad in ["", "a.", "a..b", "a.b.c.d", "a@c", "a.b@"] {
             assert!(Zone::parse(bad).is_err(), "{bad}");
         }
-        assert_eq!(Zone::parse("c.public.t").unwrap().names(), (Some("c"), Some("t")));
+        assert_eq!(sql("c.t@i").as_deref(), Ok(r#"INDEX "c"."t"@"i""#));
+        for partition in ["c.t.p", "c.public.t.p"] {
+            assert_eq!(sql(partition).as_deref(), Ok(r#"PARTITION "p" OF TABLE "c"."t""#));
+        }
     }
 }

@@ -69,7 +69,8 @@ impl NamedZone {
     }
 
     /// The keys that it alone is about.
-    pub(crate) fn span(self) -> Option<Span> {
+    #[must_use]
+    pub fn span(self) -> Option<Span> {
         match self {
             Self::Meta => Some(layout::meta_span()),
             Self::Liveness => Some(layout::liveness_span()),

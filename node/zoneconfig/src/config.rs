@@ -1,6 +1,5 @@
 //! The record: fields that an object sets itself, and what it inherits.
 
-use std::fmt::Write as _;
 use std::time::Duration;
 
 use crdb_allocator::{Conjunction, SpanConfig};
@@ -232,22 +231,23 @@ impl ZoneConfig {
     /// The statement that sets these fields of `target`, such as `TABLE t`: one field on a line.
     #[must_use]
     pub fn to_sql(&self, target: &str) -> String {
-        let mut sql = format!("ALTER {target} CONFIGURE ZONE USING");
-        let mut between = "\n\t";
-        for field in Field::ALL {
-            let Some(text) = self.text(field) else { continue };
-            let text = match field.kind() {
-                FieldKind::Text => format!("'{}'", text.replace('\'', "''")),
-                FieldKind::Int | FieldKind::Bool => text,
-            };
-            // Writing to a string does not fail.
-            write!(sql, "{between}{} = {text}", field.name()).unwrap_or_default();
-            between = ",\n\t";
+        match self.assignments().as_slice() {
+            [] => format!("ALTER {target} CONFIGURE ZONE USING DEFAULT"),
+            fields => format!("ALTER {target} CONFIGURE ZONE USING\n\t{}", fields.join(",\n\t")),
         }
-        if between == "\n\t" {
-            sql.push_str(" DEFAULT");
-        }
-        sql
+    }
+
+    /// The fields that are set, as SQL: `num_replicas = 3`.
+    #[must_use]
+    pub fn assignments(&self) -> Vec<String> {
+        let assignment = |field: Field| {
+            let (name, text) = (field.name(), self.text(field)?);
+            Some(match field.kind() {
+                FieldKind::Text => format!("{name} = '{}'", text.replace('\'', "''")),
+                FieldKind::Int | FieldKind::Bool => format!("{name} = {text}"),
+            })
+        };
+        Field::ALL.into_iter().filter_map(assignment).collect()
     }
 
     /// What stores make of a whole configuration. With fewer live voters than `lacks_below` a range

@@ -14,7 +14,7 @@
 //! ```
 //!
 //! Each field of an object's configuration comes from the nearest object on its [`ZonePath`] that
-//! sets it: the table, its database, `RANGE default`.
+//! sets it: the partition, its index, the table, its database, `RANGE default`.
 //!
 //! Invariants:
 //! 1. `RANGE default` sets every field that has a default, so an inherited configuration is whole.
@@ -36,7 +36,7 @@ pub use builtin::{NamedZone, SYSTEM_DATABASE};
 pub use config::{Field, FieldKind, FieldValue, ZoneConfig};
 pub use record::DecodeError;
 pub use rules::Rules;
-pub use zones::{Changed, ZoneChange, ZoneConfigs, ZonePath};
+pub use zones::{Changed, PRIMARY_INDEX_SUBZONE, ZoneChange, ZoneConfigs, ZonePath, split_zone_id};
 
 /// Why a zone configuration is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -258,8 +258,11 @@ fn stores_get_the_configuration_of_each_key() {
     let mut zones = ZoneConfigs::default();
     change(&mut zones, &table(), &set(&[("num_replicas", "5"), ("gc.ttlseconds", "9")]).unwrap());
     let system = ZonePath::named(NamedZone::System);
+    let named = |zone: NamedZone| Some((zone.span()?, ZonePath::named(zone)));
+    let of_table = |id| (layout::table_span(id), ZonePath::table(DATABASE, id));
     let compiled = |zones: &ZoneConfigs| {
-        let configs = zones.span_configs([(DATABASE, TABLE - 2), (DATABASE, TABLE)]);
+        let named = NamedZone::ALL.into_iter().filter_map(named);
+        let configs = zones.span_configs(named.chain([TABLE - 2, TABLE].map(of_table)));
         let at = |key: &[u8]| {
             let config = configs.at(key);
             (config.replicas, config.lacks_below, config.gc_ttl.as_secs())
@@ -279,7 +282,7 @@ fn stores_get_the_configuration_of_each_key() {
     change(&mut zones, &system, &set(&[("num_replicas", "5")]).unwrap());
     change(&mut zones, &ZonePath::database(DATABASE), &set(&[("gc.ttlseconds", "7")]).unwrap());
     assert_eq!(compiled(&zones), [meta, liveness, (5, 5, 14_400), rest, (5, 5, 9), rest]);
-    let configs = zones.span_configs([(DATABASE, TABLE + 1)]);
+    let configs = zones.span_configs([of_table(TABLE + 1)]);
     assert_eq!(configs.at(&layout::table_prefix(TABLE + 1)).gc_ttl, Duration::from_secs(7));
 }
 

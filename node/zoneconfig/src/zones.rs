@@ -4,10 +4,22 @@
 use std::collections::BTreeMap;
 
 use crdb_allocator::{SpanConfig, SpanConfigs};
-use crdb_keys::layout;
+use crdb_keys::Span;
 
 use crate::builtin::{built_in, lacks_below};
 use crate::{Field, FieldValue, NamedZone, Rules, ZoneConfig, ZoneError};
+
+/// The number of the primary index among the subzones of a table; partitions have the higher ones.
+pub const PRIMARY_INDEX_SUBZONE: u32 = 1;
+
+/// The id of a subzone holds the id of its table in this many low bits, and its number above them.
+const TABLE_BITS: u32 = 32;
+
+/// Splits the id of a zone into the id of its descriptor and its number as a subzone, or 0.
+#[must_use]
+pub fn split_zone_id(id: u64) -> (u64, u64) {
+    (id % (1 << TABLE_BITS), id >> TABLE_BITS)
+}
 
 /// An object and those it inherits from, by id: itself first, `RANGE default` last.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +43,22 @@ impl ZonePath {
     #[must_use]
     pub fn table(database: u64, id: u64) -> Self {
         Self(vec![id, database, NamedZone::Default.id()])
+    }
+
+    /// Of a subzone of a table: its primary index, or a partition of that index.
+    #[must_use]
+    pub fn subzone(database: u64, table: u64, number: u32) -> Self {
+        let id = |number: u32| u64::from(number) << TABLE_BITS | table;
+        let mut ids = vec![id(number), id(PRIMARY_INDEX_SUBZONE)];
+        ids.dedup();
+        ids.extend(Self::table(database, table).0);
+        Self(ids)
+    }
+
+    /// Of the object that this one inherits from; `RANGE default` is its own parent.
+    #[must_use]
+    pub fn parent(&self) -> Self {
+        if self.parents().is_empty() { self.clone() } else { Self(self.parents().to_vec()) }
     }
 
     /// The object itself.
@@ -98,6 +126,12 @@ impl ZoneConfigs {
         self.0.contains_key(&id)
     }
 
+    /// Whether an object has a configuration of its own, stored or built in.
+    #[must_use]
+    pub fn is_configured(&self, id: u64) -> bool {
+        self.is_stored(id) || built_in(id).is_some()
+    }
+
     /// The stored records.
     pub fn stored(&self) -> impl Iterator<Item = (u64, &ZoneConfig)> {
         self.0.iter().map(|(id, config)| (*id, config))
@@ -117,7 +151,7 @@ impl ZoneConfigs {
     /// The nearest object on the path that has a configuration.
     #[must_use]
     pub fn source(&self, path: &ZonePath) -> u64 {
-        let found = path.0.iter().find(|id| self.own(**id).is_some());
+        let found = path.0.iter().find(|id| self.is_configured(**id));
         found.copied().unwrap_or(NamedZone::Default.id())
     }
 
@@ -199,20 +233,15 @@ impl ZoneConfigs {
         Ok(())
     }
 
-    /// What stores go by: the configurations of the system's ranges, and of `tables`, given by the
-    /// ids of their database and their own.
+    /// What stores go by: the configurations of the disjoint `spans`, and `RANGE default` elsewhere.
     #[must_use]
-    pub fn span_configs(&self, tables: impl IntoIterator<Item = (u64, u64)>) -> SpanConfigs {
-        let named = NamedZone::ALL
-            .into_iter()
-            .filter_map(|zone| Some((zone.span()?, self.compiled(&ZonePath::named(zone)))));
-        let of_tables = tables.into_iter().filter_map(|(database, table)| {
-            let path = ZonePath::table(database, table);
-            let differs = self.source(&path) != NamedZone::Default.id();
-            differs.then(|| (layout::table_span(table), self.compiled(&path)))
+    pub fn span_configs(&self, spans: impl IntoIterator<Item = (Span, ZonePath)>) -> SpanConfigs {
+        // Many spans share one zone.
+        let mut compiled = BTreeMap::new();
+        let spans = spans.into_iter().map(|(span, path)| {
+            (span, compiled.entry(path.id()).or_insert_with(|| self.compiled(&path)).clone())
         });
-        let default = self.compiled(&ZonePath::named(NamedZone::Default));
-        SpanConfigs::new(default, named.chain(of_tables))
+        SpanConfigs::new(self.compiled(&ZonePath::named(NamedZone::Default)), spans)
     }
 
     fn compiled(&self, path: &ZonePath) -> SpanConfig {

@@ -2,8 +2,8 @@
 
 use crdb_proto::admin::{
     DeleteZoneConfigRequest, DeleteZoneConfigResponse, SetZoneConfigRequest, SetZoneConfigResponse,
-    ZoneConfigReport, ZoneConfigsRequest, ZoneConfigsResponse, ZoneTable, ZoneTarget,
-    zone_target::Target,
+    ZoneConfigReport, ZoneConfigsRequest, ZoneConfigsResponse, ZoneIndex, ZonePartition, ZoneTable,
+    ZoneTarget, zone_target::Target,
 };
 use crdb_sql::SqlError;
 use crdb_sql::catalog::{ZoneName, ZoneReport};
@@ -59,6 +59,12 @@ fn name(target: Option<ZoneTarget>) -> Result<ZoneName, Status> {
         Some(Target::Range(name)) => Ok(ZoneName::Range(name)),
         Some(Target::Database(name)) => Ok(ZoneName::Database(name)),
         Some(Target::Table(ZoneTable { database, name })) => Ok(ZoneName::Table { database, name }),
+        Some(Target::Index(ZoneIndex { database, table, name })) => {
+            Ok(ZoneName::Index { database, table, name })
+        }
+        Some(Target::Partition(ZonePartition { database, table, name })) => {
+            Ok(ZoneName::Partition { database, table, name })
+        }
         None => Err(invalid("the request does not say whose zone configuration is meant")),
     }
 }
@@ -68,6 +74,12 @@ fn report(report: ZoneReport) -> ZoneConfigReport {
         ZoneName::Range(name) => Target::Range(name),
         ZoneName::Database(name) => Target::Database(name),
         ZoneName::Table { database, name } => Target::Table(ZoneTable { database, name }),
+        ZoneName::Index { database, table, name } => {
+            Target::Index(ZoneIndex { database, table, name })
+        }
+        ZoneName::Partition { database, table, name } => {
+            Target::Partition(ZonePartition { database, table, name })
+        }
     };
     ZoneConfigReport {
         target: Some(ZoneTarget { target: Some(target) }),
@@ -78,7 +90,7 @@ fn report(report: ZoneReport) -> ZoneConfigReport {
 
 fn refused(error: SqlError) -> Status {
     match error.code.0 {
-        "3D000" | "42P01" => status(Code::NotFound, UNKNOWN_OBJECT, &error.message, ""),
+        "3D000" | "42P01" | "42704" => status(Code::NotFound, UNKNOWN_OBJECT, &error.message, ""),
         // Only who asks can mend these: a rule is broken, or stores could not obey it.
         "23514" | "22023" | "0A000" => invalid(&error.message),
         _ => Status::unavailable(error.to_string()),

@@ -166,7 +166,9 @@ fn lift_correlated(
 /// Whether the groups hold the whole primary key of the only table.
 fn grouped_by_key(plan: &Plan, groups: &[Expr]) -> bool {
     match plan {
-        Plan::Scan(scan) => scan.table.key.iter().all(|k| groups.contains(&Expr::Column(k.column))),
+        Plan::Scan(scan) => {
+            scan.table.declared_key().iter().all(|k| groups.contains(&Expr::Column(k.column)))
+        }
         Plan::Filter { input, .. } | Plan::Apply { input, .. } => grouped_by_key(input, groups),
         _ => false,
     }

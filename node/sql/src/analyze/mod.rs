@@ -8,6 +8,7 @@ mod expr;
 mod from;
 mod group;
 mod locking;
+mod partition;
 mod query;
 mod select;
 mod subquery;
@@ -20,6 +21,7 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast;
 
+pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
 use types::coerce;
 

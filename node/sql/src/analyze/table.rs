@@ -3,10 +3,10 @@
 use crdb_sqlfront::ast;
 
 use super::types::type_spec;
-use super::{Analyzer, Place, Scope, table_name};
+use super::{Analyzer, Place, Scope, partitioned, table_name};
 use crate::cast::CastContext;
 use crate::catalog::ddl::NewTable;
-use crate::catalog::{CatalogData, ColumnDesc, DescState, KeyColumn, TableDesc};
+use crate::catalog::{CatalogData, ColumnDesc, DescState, KeyColumn, Partitioning, TableDesc};
 use crate::encoding::is_key_type;
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::Expr;
@@ -76,24 +76,23 @@ pub(crate) fn new_table(
         columns.push(column);
     }
     let (key, key_name) = primary_key(create, &mut columns, &name.name)?;
-    Ok(NewTable {
+    let desc = TableDesc {
+        id: 0,
         database: name.database,
-        if_not_exists: create.if_not_exists,
-        desc: TableDesc {
-            id: 0,
-            database: name.database,
-            name: name.name,
-            columns,
-            key,
-            key_name,
-            index_id: 1,
-            next_index_id: 2,
-            rewriting: None,
-            state: DescState::Public,
-            modified: 0,
-            modified_nanos: 0,
-        },
-    })
+        name: name.name,
+        columns,
+        key,
+        key_name,
+        partitioning: Partitioning::default(),
+        index_id: 1,
+        next_index_id: 2,
+        rewriting: None,
+        state: DescState::Public,
+        modified: 0,
+        modified_nanos: 0,
+    };
+    let desc = partitioned(info, snapshot, &desc, create.partition_by.as_ref())?;
+    Ok(NewTable { database: name.database, if_not_exists: create.if_not_exists, desc })
 }
 
 fn new_column(
@@ -199,7 +198,11 @@ fn check_default(
     Ok(())
 }
 
-fn key_column(columns: &[ColumnDesc], name: &ast::Ident, descending: bool) -> Result<KeyColumn> {
+pub(super) fn key_column(
+    columns: &[ColumnDesc],
+    name: &ast::Ident,
+    descending: bool,
+) -> Result<KeyColumn> {
     let column = columns.iter().position(|c| c.name == name.value).ok_or_else(|| {
         SqlError::new(
             SqlState::UNDEFINED_COLUMN,
@@ -238,7 +241,7 @@ fn key_columns(
 }
 
 /// Makes columns those of a primary key: none is NULL.
-fn make_key(columns: &mut [ColumnDesc], key: &[KeyColumn]) -> Result<()> {
+pub(super) fn make_key(columns: &mut [ColumnDesc], key: &[KeyColumn]) -> Result<()> {
     for part in key {
         let Some(column) = columns.get_mut(part.column) else { continue };
         if !is_key_type(column.spec.ty) {
@@ -262,7 +265,7 @@ pub(crate) fn with_primary_key(table: &TableDesc, add: &ast::AddPrimaryKey) -> R
             && column.default.as_deref() == Some(HIDDEN_DEFAULT);
         ours.then_some(part.column)
     };
-    let old = match table.key.as_slice() {
+    let old = match table.declared_key() {
         [only] => hidden(only),
         _ => None,
     };
@@ -273,6 +276,11 @@ pub(crate) fn with_primary_key(table: &TableDesc, add: &ast::AddPrimaryKey) -> R
         )
         .with_position(add.pos.0));
     };
+    if !table.partitioning.partitions.is_empty() {
+        return Err(SqlError::unsupported("ADD PRIMARY KEY on a partitioned table").with_hint(
+            "Use PARTITION BY NOTHING first, and partition the table again afterwards.",
+        ));
+    }
     let mut new = table.clone();
     new.key = key_columns(&new.columns, &add.columns, add.pos)?;
     make_key(&mut new.columns, &new.key)?;

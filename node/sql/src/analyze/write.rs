@@ -217,7 +217,7 @@ impl Analyzer<'_> {
                 for name in names {
                     columns.push(target(table, name)?);
                 }
-                let mut key: Vec<usize> = table.key.iter().map(|k| k.column).collect();
+                let mut key: Vec<usize> = table.declared_key().iter().map(|k| k.column).collect();
                 key.sort_unstable();
                 columns.sort_unstable();
                 if key != columns {

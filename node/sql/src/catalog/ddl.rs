@@ -8,12 +8,14 @@ use bytes::Bytes;
 use crdb_keys::{Key, NodeId, Timestamp, layout};
 use crdb_kv::SendError;
 use crdb_liveness::LivenessRecord;
+use crdb_zoneconfig::ZoneConfig;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready, select};
 
 use super::bootstrap::ROOT;
 use super::desc::{DatabaseDesc, DescState, DroppedSpan, TableDesc};
-use super::{Catalog, Snapshot};
+use super::rekey::implicit_notice;
+use super::{Catalog, Snapshot, ZoneObject};
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, retry_error, sql, to_sql_error};
 use crate::node::SqlNode;
@@ -60,8 +62,13 @@ impl Change {
         self.writes.push((layout::namespace_key(parent, name), value));
     }
 
-    /// Removes the zone configuration of a database or table that goes.
-    fn drop_zone(&mut self, snapshot: &Snapshot, id: u64) {
+    /// Stores the zone configuration of an object.
+    pub(super) fn put_zone(&mut self, id: u64, config: &ZoneConfig) {
+        self.writes.push((layout::zone_config_key(id), Some(config.encode().into())));
+    }
+
+    /// Removes the zone configuration of an object, if it has one.
+    pub(super) fn drop_zone(&mut self, snapshot: &Snapshot, id: u64) {
         if snapshot.zones.is_stored(id) {
             self.writes.push((layout::zone_config_key(id), None));
         }
@@ -310,8 +317,10 @@ impl SqlNode {
         Ok(created)
     }
 
-    /// CREATE TABLE; none when it exists and may, else the new id.
-    pub(crate) async fn create_table(&self, new: &NewTable) -> Result<Option<u64>> {
+    /// CREATE TABLE; none when it exists and may, else the notices.
+    pub(crate) async fn create_table(&self, new: &NewTable) -> Result<Option<Vec<String>>> {
+        let partitioned = !new.desc.partitioning.partitions.is_empty();
+        let placement = if partitioned { Some(self.placement().await?) } else { None };
         let (created, version) = self
             .catalog()
             .change(self.random_u64(), |snapshot, now| {
@@ -338,8 +347,12 @@ impl SqlNode {
                 desc.modified = snapshot.version() + 1;
                 desc.modified_nanos = now;
                 change.name(new.database, &desc.name, Some(desc.id));
+                let mut notices = Vec::from_iter(implicit_notice(&desc));
+                if let Some(placement) = &placement {
+                    notices.extend(placement.apply(snapshot, &mut desc, &mut change));
+                }
                 change.put_table(&desc);
-                Ok(Decision::Publish(change, Some(desc.id)))
+                Ok(Decision::Publish(change, Some(notices)))
             })
             .await?;
         self.wait(version).await?;
@@ -503,7 +516,9 @@ impl SqlNode {
                             change.drop_rows(table.id, None, now);
                             change.name(table.database, &table.name, None);
                             change.writes.push((layout::descriptor_key(table.id), None));
-                            change.drop_zone(snapshot, table.id);
+                            for object in ZoneObject::within(table) {
+                                change.drop_zone(snapshot, object.path().id());
+                            }
                         }
                     }
                 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use prost::Message;
 
+use super::Partitioning;
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::{SqlType, TypeSpec};
 
@@ -74,8 +75,10 @@ pub struct TableDesc {
     pub name: String,
     /// Columns in order of creation.
     pub columns: Vec<ColumnDesc>,
-    /// Columns of the primary key.
+    /// Columns of the stored key: implicit partition columns, then the declared primary key.
     pub key: Vec<KeyColumn>,
+    /// The partitions of the primary index.
+    pub partitioning: Partitioning,
     /// Name of the primary key's constraint.
     pub key_name: String,
     /// Id of the primary index; a new one after each TRUNCATE.
@@ -103,6 +106,15 @@ impl TableDesc {
     #[must_use]
     pub fn is_key_column(&self, column: usize) -> bool {
         self.key.iter().any(|k| k.column == column)
+    }
+
+    /// Fails unless the table has an index of this name.
+    pub(crate) fn check_index(&self, name: &str) -> Result<()> {
+        if name == self.key_name || name == "primary" {
+            return Ok(());
+        }
+        Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist"))
+            .with_detail(format!("The indexes of {}: {}.", self.name, self.key_name)))
     }
 
     /// Takes the id of a new index.
@@ -227,6 +239,8 @@ struct WireTable {
     next_index_id: Option<u64>,
     #[prost(uint64, optional, tag = "9")]
     rewriting: Option<u64>,
+    #[prost(message, optional, tag = "10")]
+    partitioning: Option<Partitioning>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -362,6 +376,7 @@ impl Descriptor {
                     index_id: table.index_id,
                     next_index_id: table.next_index_id.unwrap_or(table.index_id + 1),
                     rewriting: table.rewriting,
+                    partitioning: table.partitioning.unwrap_or_default(),
                     state,
                     modified: wire.modified,
                     modified_nanos: wire.modified_nanos,
@@ -415,6 +430,7 @@ impl TableDesc {
                 index_id: self.index_id,
                 next_index_id: Some(self.next_index_id),
                 rewriting: self.rewriting,
+                partitioning: (self.partitioning.last_id > 0).then(|| self.partitioning.clone()),
             }),
             state: state_number(self.state),
             modified: self.modified,

@@ -13,7 +13,7 @@
 //! CREATE    v+1 public, wait                        (visible everywhere when it returns)
 //! DROP      v+1 dropping, wait; v+2 removed, rows on the garbage list
 //! TRUNCATE  v+1 offline, wait;  v+2 new index, public, old rows on the garbage list
-//! ADD PRIMARY KEY  see `rekey`
+//! ADD PRIMARY KEY, PARTITION BY  see `rekey`
 //! ```
 //!
 //! Invariants:
@@ -28,13 +28,17 @@
 //! 4. While a table is offline no statement touches its rows; so no row of the old index is written
 //!    after, and none is lost or comes back by, the switch to the new index.
 
+mod auto_zones;
 mod bootstrap;
 pub(crate) mod ddl;
 mod desc;
 mod gc;
 mod lease;
+pub(crate) mod partition;
 mod past;
 mod rekey;
+mod topology;
+mod zone_object;
 mod zones;
 
 use std::collections::{BTreeMap, HashMap};
@@ -53,8 +57,10 @@ pub use desc::{
     ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, KeyColumn, TableDesc,
     VersionRecord,
 };
-pub(crate) use zones::ZoneObject;
-pub use zones::{ZoneName, ZoneReport};
+pub use partition::Partitioning;
+pub use zone_object::ZoneName;
+pub(crate) use zone_object::ZoneObject;
+pub use zones::ZoneReport;
 
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, Kv, Reply, sql};
@@ -205,7 +211,7 @@ impl CatalogData {
     /// What ranges should be like, by their keys, as the stores go by it.
     #[must_use]
     pub fn span_configs(&self) -> SpanConfigs {
-        self.zones.span_configs(self.tables.values().map(|table| (table.database, table.id)))
+        self.zones.span_configs(self.zone_spans())
     }
 
     pub(crate) fn unfinished(&self) -> impl Iterator<Item = &Arc<TableDesc>> {

@@ -168,6 +168,7 @@ mod tests {
                 index_id: 1,
                 next_index_id: 2,
                 rewriting: None,
+                partitioning: Default::default(),
                 state: *state,
                 modified: version,
                 modified_nanos: 0,

@@ -1,4 +1,8 @@
-//! ALTER TABLE ... ADD PRIMARY KEY: the rows move to a new primary index.
+//! ALTER TABLE ... ADD PRIMARY KEY and PARTITION BY: changes of the primary index.
+//!
+//! New partitions over the same stored key take one catalog version. If the listed values of implicit
+//! columns change, the table goes offline first, so that no statement checks uniqueness against the
+//! old list or writes a removed value. If the stored key changes, the rows move to a new index:
 //!
 //! ```text
 //! v+1 offline, rewriting = new index; wait
@@ -19,11 +23,15 @@ use crdb_keys::{Key, Span, layout};
 use crdb_kv::SendError;
 use crdb_proto::kv::KeyValue;
 
+use super::Snapshot;
+use super::auto_zones::Placement;
 use super::ddl::{Change, Decision, TableName, mark_table, undefined_table};
 use super::desc::{DescState, TableDesc};
 use crate::activity::CancelFlag;
 use crate::datum::{Datum, FormatSettings, Row};
-use crate::encoding::{RowDecoder, checked_row_key, checked_row_value, shown_key};
+use crate::encoding::{
+    RowDecoder, checked_row_key, checked_row_value, shown_implicit_key, shown_key,
+};
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql, to_sql_error};
 use crate::node::SqlNode;
@@ -31,15 +39,26 @@ use crate::node::SqlNode;
 /// What the new key is computed from: the table as it is.
 pub(crate) type NewKey<'a> = &'a (dyn Fn(&TableDesc) -> Result<TableDesc> + Sync);
 
+/// How far the first catalog version of a change got.
+enum Begun {
+    /// The change is complete, with these notices.
+    Done(Vec<String>),
+    /// The table is offline.
+    Offline(Arc<TableDesc>),
+}
+
 impl SqlNode {
-    /// Gives a table without primary key one. `new_key` yields the table as it is to be.
-    pub(crate) async fn add_primary_key(
+    /// Changes the key or the partitions of a table. `new_key` yields the table as it is to be;
+    /// `placement` is given when the partitions change. Returns the notices.
+    pub(crate) async fn alter_primary_index(
         &self,
         name: &TableName,
         new_key: NewKey<'_>,
+        placement: Option<&Placement>,
         cancel: &CancelFlag,
-    ) -> Result<()> {
-        let (old, version) = self
+    ) -> Result<Vec<String>> {
+        let started = self.clock.wall_nanos();
+        let (begun, version) = self
             .catalog()
             .change(self.random_u64(), |snapshot, now| {
                 let table = match snapshot.table(name.database, &name.name) {
@@ -47,55 +66,86 @@ impl SqlNode {
                     Some(table) if table.state == DescState::Public => table,
                     _ => return Err(undefined_table(&name.shown)),
                 };
-                new_key(table)?;
+                let new = new_key(table)?;
+                if same_rows(table, &new)
+                    && table.partitioning.prefixes == new.partitioning.prefixes
+                {
+                    let (change, notices) = switch(snapshot, table, &new, placement, now);
+                    return Ok(Decision::Publish(change, Begun::Done(notices)));
+                }
                 let mut change = Change::new(snapshot);
                 let mut offline = mark_table(table, DescState::Offline, snapshot, now);
                 offline.rewriting = Some(offline.take_index_id());
                 change.put_table(&offline);
-                Ok(Decision::Publish(change, Arc::new(offline)))
+                Ok(Decision::Publish(change, Begun::Offline(Arc::new(offline))))
             })
             .await?;
-        let mut outcome = self.copy_rows(&old, version, new_key, cancel).await;
-        if outcome.is_ok() {
-            outcome = self.switch_index(&old, new_key).await;
-        }
-        if outcome.is_err() {
-            // What this cannot do, the upkeep of some node does.
-            drop(self.give_up_rewriting(old.id, old.rewriting, |_| true).await);
+        let old = match begun {
+            Begun::Done(notices) => return self.wait(version).await.map(|()| notices),
+            Begun::Offline(old) => old,
+        };
+        let outcome = async {
+            let hint =
+                "The table is as it was; repeat the statement when long transactions have ended.";
+            self.wait(version).await.map_err(|error| error.with_hint(hint))?;
+            let new = rewritten(&old, new_key)?;
+            if same_rows(&old, &new) {
+                self.check_removed_values(&old, &new, cancel).await?;
+            } else {
+                self.copy_rows(&old, &new, cancel).await?;
+            }
+            self.switch_index(&old, &new, placement).await
+        };
+        let outcome = Box::pin(outcome).await;
+        // The upkeep of some node repeats either clean-up if it fails here.
+        match outcome {
+            Ok(_) => drop(self.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await),
+            Err(_) => drop(self.give_up_rewriting(old.id, old.rewriting, |_| true).await),
         }
         outcome
     }
 
-    async fn copy_rows(
+    /// Fails if a row has implicit column values that `new` no longer lists.
+    async fn check_removed_values(
         &self,
         old: &TableDesc,
-        version: u64,
-        new_key: NewKey<'_>,
+        new: &TableDesc,
         cancel: &CancelFlag,
     ) -> Result<()> {
-        self.wait(version).await?;
-        let new = rewritten(old, new_key)?;
+        let (kept, mut removed) = (new.declared_key_prefixes(), old.declared_key_prefixes());
+        removed.retain(|prefix| kept.binary_search(prefix).is_err());
+        let mut left: Vec<Span> = removed.iter().map(|it| layout::prefix_span(it)).collect();
+        let mut renewed = self.clock.wall_nanos();
+        while let Some(pairs) = self.read_chunk(&mut left).await? {
+            cancel.check()?;
+            if let Some(pair) = pairs.first() {
+                let wanted = vec![true; old.columns.len()];
+                let row = RowDecoder::new(old, &wanted).decode(&pair.key, &pair.value)?;
+                return Err(unlisted(new, &row));
+            }
+            self.renew_rewriting(old, &mut renewed).await?;
+        }
+        Ok(())
+    }
+
+    async fn copy_rows(&self, old: &TableDesc, new: &TableDesc, cancel: &CancelFlag) -> Result<()> {
         let wanted = vec![true; old.columns.len()];
         let decoder = RowDecoder::new(old, &wanted);
         let mut renewed = self.clock.wall_nanos();
-        let renew = u64::try_from(self.limits.rekey_renew.as_nanos()).unwrap_or(u64::MAX);
         let mut left = vec![layout::index_span(old.id, old.index_id)];
         let mut found = self.read_chunk(&mut left).await?;
         while let Some(pairs) = found {
             cancel.check()?;
             let mut rows = Vec::with_capacity(pairs.len());
             for pair in pairs {
-                rows.push(moved(old, &new, decoder.decode(&pair.key, &pair.value)?)?);
+                rows.push(moved(old, new, decoder.decode(&pair.key, &pair.value)?)?);
             }
             // The table is offline: what comes next is the same whenever it is read.
             let (written, next) =
-                futures::join!(self.write_rows(&new, rows), self.read_chunk(&mut left));
+                futures::join!(self.write_rows(new, rows), self.read_chunk(&mut left));
             written?;
             found = next?;
-            if self.clock.wall_nanos().saturating_sub(renewed) > renew {
-                self.renew_rewriting(old).await?;
-                renewed = self.clock.wall_nanos();
-            }
+            self.renew_rewriting(old, &mut renewed).await?;
         }
         Ok(())
     }
@@ -159,8 +209,12 @@ impl SqlNode {
         Ok(())
     }
 
-    /// Says that the copy goes on; fails when it was given up meanwhile.
-    async fn renew_rewriting(&self, old: &TableDesc) -> Result<()> {
+    /// Says from time to time that the work goes on; fails when it was given up meanwhile.
+    async fn renew_rewriting(&self, old: &TableDesc, renewed: &mut u64) -> Result<()> {
+        let renew = u64::try_from(self.limits.rekey_renew.as_nanos()).unwrap_or(u64::MAX);
+        if self.clock.wall_nanos().saturating_sub(*renewed) <= renew {
+            return Ok(());
+        }
         self.catalog()
             .change(self.random_u64(), |snapshot, now| {
                 let table = under_rewriting(snapshot.table_by_id(old.id), old.rewriting)?;
@@ -169,22 +223,26 @@ impl SqlNode {
                 Ok(Decision::Publish(change, ()))
             })
             .await?;
+        *renewed = self.clock.wall_nanos();
         Ok(())
     }
 
     /// Makes the new index the table's.
-    async fn switch_index(&self, old: &TableDesc, new_key: NewKey<'_>) -> Result<()> {
-        self.catalog()
+    async fn switch_index(
+        &self,
+        old: &TableDesc,
+        new: &TableDesc,
+        placement: Option<&Placement>,
+    ) -> Result<Vec<String>> {
+        let (notices, _) = self
+            .catalog()
             .change(self.random_u64(), |snapshot, now| {
-                let table = under_rewriting(snapshot.table_by_id(old.id), old.rewriting)?;
-                let mut change = Change::new(snapshot);
-                change.drop_rows(table.id, Some(table.index_id), now);
-                let new = rewritten(table, new_key)?;
-                change.put_table(&mark_table(&new, DescState::Public, snapshot, now));
-                Ok(Decision::Publish(change, ()))
+                under_rewriting(snapshot.table_by_id(old.id), old.rewriting)?;
+                let (change, notices) = switch(snapshot, old, new, placement, now);
+                Ok(Decision::Publish(change, notices))
             })
             .await?;
-        Ok(())
+        Ok(notices)
     }
 
     /// Takes a table whose rows are being copied back to its old index, if it still is in that state
@@ -211,6 +269,52 @@ impl SqlNode {
             .await?;
         Ok(())
     }
+}
+
+/// Whether both descriptors store rows in the same way.
+fn same_rows(old: &TableDesc, new: &TableDesc) -> bool {
+    old.key == new.key && old.columns == new.columns
+}
+
+/// The catalog version that replaces `old` with `new`, and its notices.
+fn switch(
+    snapshot: &Snapshot,
+    old: &TableDesc,
+    new: &TableDesc,
+    placement: Option<&Placement>,
+    now: u64,
+) -> (Change, Vec<String>) {
+    let (mut change, mut notices) = (Change::new(snapshot), Vec::new());
+    let mut new = mark_table(new, DescState::Public, snapshot, now);
+    let copied = new.index_id != old.index_id;
+    if copied {
+        change.drop_rows(old.id, Some(old.index_id), now);
+    }
+    if let Some(placement) = placement {
+        if copied {
+            notices.extend(implicit_notice(&new));
+            notices.push(format!(
+                "table \"{}\" was offline while its rows were rewritten under the key ({}); their old \
+                 versions follow the table's zone configuration until gc.ttlseconds has passed",
+                new.name,
+                new.column_names(&new.key)
+));
+        }
+        notices.extend(placement.apply(snapshot, &mut new, &mut change));
+    }
+    change.put_table(&new);
+    (change, notices)
+}
+
+/// The notice for a table that has just received implicit columns.
+pub(super) fn implicit_notice(table: &TableDesc) -> Option<String> {
+    let verb = match table.implicit_key() {
+        [] => return None,
+        [_] => "was",
+        _ => "were",
+    };
+    let columns = table.column_names(table.implicit_key());
+    Some(format!("{columns} {verb} added implicitly to the key of every index partition"))
 }
 
 /// Parts of so many bytes at most, or of one row.
@@ -249,7 +353,9 @@ fn under_rewriting(
 /// The table with its new key, under the index that the rows are copied to.
 fn rewritten(old: &TableDesc, new_key: NewKey<'_>) -> Result<TableDesc> {
     let mut new = new_key(old)?;
-    new.index_id = old.rewriting.unwrap_or(new.index_id);
+    if !same_rows(old, &new) {
+        new.index_id = old.rewriting.unwrap_or(new.index_id);
+    }
     new.rewriting = None;
     Ok(new)
 }
@@ -274,7 +380,14 @@ fn moved(old: &TableDesc, new: &TableDesc, row: Row) -> Result<Row> {
             ));
         }
     }
-    Ok(kept)
+    if new.accepts(&kept) { Ok(kept) } else { Err(unlisted(new, &kept)) }
+}
+
+fn unlisted(new: &TableDesc, row: &[Datum]) -> SqlError {
+    let values = shown_implicit_key(new, row, &FormatSettings::default());
+    SqlError::unsupported("rows outside of every partition of an implicitly partitioned table")
+        .with_detail(format!("Table \"{}\" has rows with {values}.", new.name))
+        .with_hint("List the value in a partition, or update or delete these rows first.")
 }
 
 fn duplicate(new: &TableDesc, row: &[Datum]) -> SqlError {

@@ -3,74 +3,17 @@
 //! Unlike a schema change it waits for nobody: a statement that began before reads and writes the
 //! same rows in the same places.
 
-use std::sync::Arc;
-
 use crdb_keys::layout;
 use crdb_proto::kv::NodeDescriptor;
 use crdb_settings::{CLUSTER_VERSION, Version};
-use crdb_zoneconfig::{Changed, NamedZone, Rules, ZoneChange, ZoneConfig, ZoneError, ZonePath};
+use crdb_zoneconfig::{Changed, Rules, ZoneChange, ZoneConfig, ZoneError};
 use prost::Message as _;
 
-use super::ddl::{Change, Decision, undefined_table};
-use super::{CatalogData, DatabaseDesc, DescState, TableDesc};
+use super::ddl::{Change, Decision};
+use super::{ZoneName, ZoneObject};
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
-
-/// What can have a zone configuration.
-#[derive(Clone, Debug)]
-pub(crate) enum ZoneObject {
-    /// A built-in zone.
-    Named(NamedZone),
-    /// A database.
-    Database(Arc<DatabaseDesc>),
-    /// A table.
-    Table(Arc<TableDesc>),
-}
-
-impl ZoneObject {
-    /// The object and those it inherits from.
-    pub(crate) fn path(&self) -> ZonePath {
-        match self {
-            Self::Named(zone) => ZonePath::named(*zone),
-            Self::Database(database) => ZonePath::database(database.id),
-            Self::Table(table) => ZonePath::table(table.database, table.id),
-        }
-    }
-
-    /// Fails if the object is gone from `catalog`.
-    fn check(&self, catalog: &CatalogData) -> Result<()> {
-        match self {
-            Self::Named(_) => Ok(()),
-            Self::Database(own) if catalog.databases().any(|it| it.id == own.id) => Ok(()),
-            Self::Database(own) => Err(SqlError::new(
-                SqlState::INVALID_CATALOG_NAME,
-                format!("database \"{}\" does not exist", own.name),
-            )),
-            Self::Table(own) => {
-                let there = catalog.table_by_id(own.id);
-                let there = there.is_some_and(|table| table.state != DescState::Dropping);
-                if there { Ok(()) } else { Err(undefined_table(&own.name)) }
-            }
-        }
-    }
-}
-
-/// An object with a zone configuration, by its exact name.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum ZoneName {
-    /// A built-in zone.
-    Range(String),
-    /// A database.
-    Database(String),
-    /// A table.
-    Table {
-        /// Its database.
-        database: String,
-        /// Its own name.
-        name: String,
-    },
-}
 
 /// The zone configuration of an object.
 #[derive(Clone, Debug)]
@@ -81,45 +24,6 @@ pub struct ZoneReport {
     pub own: Option<ZoneConfig>,
     /// With all it inherits.
     pub whole: ZoneConfig,
-}
-
-impl ZoneName {
-    fn find(&self, catalog: &CatalogData) -> Result<ZoneObject> {
-        let database = |name: &String| {
-            catalog.database(name).ok_or_else(|| {
-                let message = format!("database \"{name}\" does not exist");
-                SqlError::new(SqlState::INVALID_CATALOG_NAME, message)
-            })
-        };
-        Ok(match self {
-            Self::Range(name) => ZoneObject::Named(NamedZone::find(name)?),
-            Self::Database(name) => ZoneObject::Database(Arc::clone(database(name)?)),
-            Self::Table { database: of, name } => {
-                let table = catalog.table(database(of)?.id, name);
-                ZoneObject::Table(Arc::clone(table.ok_or_else(|| undefined_table(name))?))
-            }
-        })
-    }
-
-    /// Everything that has a configuration of its own.
-    fn configured(catalog: &CatalogData) -> Vec<Self> {
-        let mut names: Vec<Self> =
-            NamedZone::ALL.iter().map(|zone| Self::Range(zone.name().to_owned())).collect();
-        for database in catalog.databases() {
-            let of = || database.name.clone();
-            names.push(Self::Database(of()));
-            let tables = catalog.tables(database.id);
-            names.extend(
-                tables.map(|table| Self::Table { database: of(), name: table.name.clone() }),
-            );
-        }
-        let has_one = |name: &Self| {
-            let found = name.find(catalog);
-            found.is_ok_and(|object| catalog.zones.own(object.path().id()).is_some())
-        };
-        names.retain(has_one);
-        names
-    }
 }
 
 impl From<ZoneError> for SqlError {
@@ -142,10 +46,15 @@ impl SqlNode {
     /// There is no such object, or the catalog cannot be read.
     pub async fn zone_configs(&self, names: Vec<ZoneName>) -> Result<Vec<ZoneReport>> {
         let catalog = self.catalog().pin().await?.data();
-        let names = if names.is_empty() { ZoneName::configured(&catalog) } else { names };
+        let names = if names.is_empty() {
+            ZoneObject::configured(&catalog).iter().map(|object| object.name(&catalog)).collect()
+        } else {
+            names
+        };
         let report = |name: ZoneName| {
-            let path = name.find(&catalog)?.path();
-            let (own, whole) = (catalog.zones.own(path.id()), catalog.zones.whole(&path));
+            let object = name.find(&catalog)?;
+            let own = catalog.zones.own(object.path().id());
+            let whole = catalog.zones.whole(&object.governing(&catalog).path());
             Ok(ZoneReport { name, own, whole })
         };
         names.into_iter().map(report).collect()
@@ -167,7 +76,8 @@ impl SqlNode {
         object: &ZoneObject,
         change: &ZoneChange,
     ) -> Result<bool> {
-        self.check_zone_version().await?;
+        let needed = if object.is_subzone() { Version::PLACEMENT } else { Version::ZONE_CONFIGS };
+        self.require_version(needed, "zone configurations").await?;
         let range_max_bytes_min =
             i64::try_from(self.limits.range_max_bytes_min).unwrap_or(i64::MAX);
         let rules = Rules { range_max_bytes_min, localities: self.node_localities().await? };
@@ -192,9 +102,8 @@ impl SqlNode {
         Ok(known)
     }
 
-    /// Fails while a node may not know of zone configurations, and would not go by them.
-    async fn check_zone_version(&self) -> Result<()> {
-        let needed = Version::ZONE_CONFIGS;
+    /// Fails while a node may not know of `what` came with the version `needed`.
+    pub(super) async fn require_version(&self, needed: Version, what: &str) -> Result<()> {
         if self.settings.get(CLUSTER_VERSION) < needed {
             // This node may only not have read it yet.
             self.refresh_settings().await?;
@@ -203,9 +112,7 @@ impl SqlNode {
         if active >= needed {
             return Ok(());
         }
-        let message = format!(
-            "zone configurations need version {needed} of the cluster, which is at {active}"
-        );
+        let message = format!("{what} need version {needed} of the cluster, which is at {active}");
         Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
             .with_hint("Start every node with the newer binary; the version follows by itself."))
     }

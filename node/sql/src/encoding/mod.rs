@@ -16,8 +16,8 @@ mod value;
 
 pub(crate) use key::{encode_key_datum, is_key_type};
 pub(crate) use row::{
-    RowDecoder, checked_row_key, checked_row_value, decode_row_key, encode_row_key, has_exact_keys,
-    shown_key,
+    RowDecoder, checked_row_key, checked_row_value, decode_row_key, encode_declared_key,
+    encode_row_key, has_exact_keys, shown_implicit_key, shown_key,
 };
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crdb_keys::{Key, encoding as prim, layout};
 
 use super::key::{corrupt, decode_key_datum, encode_key_datum, is_composite};
 use super::value::{put_datum, put_varint, skip_datum, take_datum, take_varint};
-use crate::catalog::TableDesc;
+use crate::catalog::{KeyColumn, TableDesc};
 use crate::datum::{Datum, FormatSettings, Row};
 use crate::error::{Result, SqlError, SqlState};
 use crate::limits::Limits;
@@ -19,9 +19,17 @@ const SHOWN_CHARS: usize = 100;
 
 /// The key of a row; `row` has a value for every column.
 pub(crate) fn encode_row_key(table: &TableDesc, row: &[Datum]) -> Key {
-    let mut key = layout::index_prefix(table.id, table.index_id);
+    finish_key(layout::index_prefix(table.id, table.index_id), &table.key, row)
+}
+
+/// The end of the key of a row: what follows the implicit partition columns.
+pub(crate) fn encode_declared_key(table: &TableDesc, row: &[Datum]) -> Key {
+    finish_key(Vec::new(), table.declared_key(), row)
+}
+
+fn finish_key(mut key: Vec<u8>, parts: &[KeyColumn], row: &[Datum]) -> Key {
     key.reserve(24);
-    for part in &table.key {
+    for part in parts {
         let value = row.get(part.column).unwrap_or(&Datum::Null);
         encode_key_datum(&mut key, value, part.descending);
     }
@@ -47,9 +55,15 @@ pub(crate) fn encode_row_value(table: &TableDesc, row: &[Datum]) -> Bytes {
 }
 
 /// Shows the key of a row, as `(a, b)=(1, 2)`; of long values the beginning, if `most` says so.
-fn key_text(table: &TableDesc, row: &[Datum], format: &FormatSettings, most: usize) -> String {
+fn key_text(
+    table: &TableDesc,
+    parts: &[KeyColumn],
+    row: &[Datum],
+    format: &FormatSettings,
+    most: usize,
+) -> String {
     let (mut names, mut values) = (Vec::new(), Vec::new());
-    for part in &table.key {
+    for part in parts {
         let Some(column) = table.columns.get(part.column) else { continue };
         names.push(column.name.as_str());
         let text = match row.get(part.column) {
@@ -66,7 +80,16 @@ fn key_text(table: &TableDesc, row: &[Datum], format: &FormatSettings, most: usi
 
 /// Shows the key of a row, as `(a, b)=(1, 2)`.
 pub(crate) fn shown_key(table: &TableDesc, row: &[Datum], format: &FormatSettings) -> String {
-    key_text(table, row, format, usize::MAX)
+    key_text(table, table.declared_key(), row, format, usize::MAX)
+}
+
+/// Shows the implicit partition columns of a row in the same way.
+pub(crate) fn shown_implicit_key(
+    table: &TableDesc,
+    row: &[Datum],
+    format: &FormatSettings,
+) -> String {
+    key_text(table, table.implicit_key(), row, format, SHOWN_CHARS)
 }
 
 /// The key of a row to be written; 54000 if it is too long.
@@ -111,7 +134,7 @@ fn too_large(
         SqlState::PROGRAM_LIMIT,
         format!("{what} \"{}\" is {bytes} bytes, more than the limit of {most}", table.name),
     )
-    .with_detail(format!("Key {}", key_text(table, row, format, SHOWN_CHARS)))
+    .with_detail(format!("Key {}", key_text(table, &table.key, row, format, SHOWN_CHARS)))
     .with_table(&table.name)
 }
 

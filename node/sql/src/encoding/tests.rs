@@ -75,6 +75,7 @@ fn table(types: &[SqlType], keys: usize, descending: bool) -> TableDesc {
         index_id: 1,
         next_index_id: 2,
         rewriting: None,
+        partitioning: Default::default(),
         state: DescState::Public,
         modified: 1,
         modified_nanos: 0,

@@ -7,7 +7,7 @@ use super::op::{Made, Op};
 use crate::datum::{Datum, Row};
 use crate::error::Result;
 use crate::expr::{EvalCtx, Expr};
-use crate::plan::{Join, JoinKind, Scan, leading, spans_of};
+use crate::plan::{Join, JoinKind, KeyLookup, Scan};
 
 /// A join that runs.
 pub(crate) struct JoinOp<'p> {
@@ -17,7 +17,7 @@ pub(crate) struct JoinOp<'p> {
     built: Option<Built>,
     /// Which of the join's keys are the leading key columns of the right side, where only the partners
     /// of each batch of the left side are read: a scan that locks must not touch other rows.
-    lookup: Option<Vec<usize>>,
+    lookup: Option<KeyLookup>,
     /// Memory that the partners of the last batch hold, in bytes.
     held: usize,
     /// Rows of the left side that were read and not joined yet.
@@ -38,13 +38,14 @@ impl<'p> JoinOp<'p> {
         let right = Op::new(&join.right);
         let keeps_right = matches!(join.kind, JoinKind::Right | JoinKind::Full);
         let lookup = whole(&right).filter(|scan| scan.lock.is_some() && !keeps_right);
-        let lookup = lookup.map(|scan| leading(&scan.table, join.keys.iter().map(|(_, r)| r)));
+        let lookup =
+            lookup.and_then(|scan| KeyLookup::new(&scan.table, join.keys.iter().map(|(_, r)| r)));
         Self {
             join,
             left: Op::new(&join.left),
             right,
             built: None,
-            lookup: lookup.filter(|places| !places.is_empty()),
+            lookup,
             held: 0,
             pending: Vec::new().into_iter(),
             left_done: false,
@@ -122,13 +123,13 @@ impl<'p> JoinOp<'p> {
     fn narrow_left(&mut self, ctx: &ExecCtx<'_>, table: &HashMap<Row, Vec<usize>>) {
         let keeps_left = matches!(self.join.kind, JoinKind::Left | JoinKind::Full);
         let Some(scan) = whole(&self.left).filter(|_| !keeps_left) else { return };
-        let places = leading(&scan.table, self.join.keys.iter().map(|(l, _)| l));
+        let lookup = KeyLookup::new(&scan.table, self.join.keys.iter().map(|(l, _)| l));
         let few = table.len() <= ctx.limits.lookup_keys;
-        if !places.is_empty()
+        if let Some(lookup) = lookup
             && (few || scan.lock.is_some())
             && let Op::Scan(op) = &mut self.left
         {
-            op.narrow(spans_of(&scan.table, &places, table.keys(), scan.reverse));
+            op.narrow(lookup.spans(scan, table.keys()));
         }
     }
 
@@ -147,10 +148,10 @@ impl<'p> JoinOp<'p> {
             partners.extend(keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), row)?);
         }
         self.right = Op::new(&self.join.right);
-        if let (Op::Scan(op), Some(places)) = (&mut self.right, &self.lookup)
+        if let (Op::Scan(op), Some(lookup)) = (&mut self.right, &self.lookup)
             && let Some(scan) = op.whole()
         {
-            op.narrow(spans_of(&scan.table, places, partners.iter(), scan.reverse));
+            op.narrow(lookup.spans(scan, partners.iter()));
         }
         self.built = Some(self.build(ctx).await?);
         self.held = ctx.memory.saturating_sub(before);

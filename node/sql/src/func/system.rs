@@ -147,7 +147,8 @@ fn index_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
     };
     match usize::try_from(int_at(args, 1)) {
         Ok(number @ 1..) => {
-            let column = table.key.get(number - 1).and_then(|k| table.columns.get(k.column));
+            let column =
+                table.declared_key().get(number - 1).and_then(|k| table.columns.get(k.column));
             column.map_or(Datum::Null, |c| Datum::text(crate::names::quote_ident(&c.name)))
         }
         _ => Datum::text(crate::vtable::index_definition(&ctx.info.database, &table)),

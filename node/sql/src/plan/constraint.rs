@@ -1,8 +1,12 @@
 //! Which keys of a table a condition allows: spans from equalities, lists and ranges on a prefix of
 //! the primary key.
+//!
+//! In an implicitly partitioned table, a condition on the declared key alone *fans out*: it yields its
+//! spans once under each listed value of the implicit columns.
 
 use crdb_keys::{Key, Span, encoding as prim, layout};
 
+use super::Scan;
 use crate::catalog::{KeyColumn, TableDesc};
 use crate::datum::{Datum, Row};
 use crate::encoding::encode_key_datum;
@@ -22,6 +26,8 @@ enum Part {
 /// What is allowed for a prefix of the key. Its expressions read no row of the table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Constraint {
+    /// Whether the parts begin at the declared key, behind the implicit columns.
+    fans_out: bool,
     parts: Vec<Part>,
     /// Bounds of the column behind the parts; true for inclusive.
     low: Option<(Expr, bool)>,
@@ -88,10 +94,30 @@ impl Constraint {
     /// a subquery's list and those behind it say: [`Constraint::spans`] leaves them out if that list
     /// turns out to be long.
     pub(crate) fn extract(table: &TableDesc, most: usize, conditions: &mut Vec<Expr>) -> Self {
+        if !table.is_implicitly_partitioned() {
+            return Self::on_key(&table.key, most, conditions);
+        }
+        let mut rest = conditions.clone();
+        let direct = Self::on_key(&table.key, most, conditions);
+        let each = most / table.partitioning.prefixes.len().max(1);
+        let fanned = Self { fans_out: true, ..Self::on_key(table.declared_key(), each, &mut rest) };
+        let narrower = if direct.is_full() {
+            !fanned.is_full()
+        } else {
+            direct.parts.len() < table.implicit_key().len() && fanned.names_rows(table)
+        };
+        if !narrower {
+            return direct;
+        }
+        *conditions = rest;
+        fanned
+    }
+
+    fn on_key(columns: &[KeyColumn], most: usize, conditions: &mut Vec<Expr>) -> Self {
         let mut constraint = Self::default();
         let mut points = 1usize;
         let mut is_certain = true;
-        for key in &table.key {
+        for key in columns {
             let position = conditions
                 .iter()
                 .enumerate()
@@ -141,9 +167,19 @@ impl Constraint {
         self.parts.is_empty() && self.low.is_none() && self.high.is_none()
     }
 
+    /// Whether every key column has its values listed.
+    fn names_rows(&self, table: &TableDesc) -> bool {
+        self.parts.len() == key_columns(table, self.fans_out).len()
+    }
+
+    /// Whether it reads under each listed value of the implicit columns.
+    pub(crate) fn fans_out(&self) -> bool {
+        self.fans_out
+    }
+
     /// How many leading key columns have a single value.
     pub(crate) fn equal_columns(&self) -> usize {
-        self.parts.iter().take_while(|p| matches!(p, Part::Equal(_))).count()
+        self.parts.iter().take_while(|p| !self.fans_out && matches!(p, Part::Equal(_))).count()
     }
 
     /// Words for EXPLAIN.
@@ -151,7 +187,7 @@ impl Constraint {
         if self.is_full() {
             return "FULL SCAN".to_owned();
         }
-        if self.parts.len() == table.key.len() {
+        if self.names_rows(table) {
             return "point lookup on the primary key".to_owned();
         }
         let range = usize::from(self.low.is_some() || self.high.is_some());
@@ -185,12 +221,11 @@ impl Constraint {
         ctx: &EvalCtx<'_>,
         reverse: bool,
     ) -> Result<Vec<Span>> {
-        let base = layout::index_prefix(table.id, table.index_id);
         if self.is_full() {
-            return Ok(vec![layout::prefix_span(&base)]);
+            return Ok(vec![layout::index_span(table.id, table.index_id)]);
         }
-        let mut prefixes = vec![base];
-        let mut key = table.key.iter();
+        let mut prefixes = key_prefixes(table, self.fans_out);
+        let mut key = key_columns(table, self.fans_out).iter();
         let mut are_tested = false;
         for part in &self.parts {
             let Some(column) = key.next() else { break };
@@ -210,7 +245,7 @@ impl Constraint {
             prefixes = extend(&prefixes, &values, *column);
         }
         let mut spans = Vec::with_capacity(prefixes.len());
-        if self.parts.len() == table.key.len() {
+        if self.names_rows(table) {
             for mut prefix in prefixes {
                 prim::encode_uvarint(&mut prefix, 0);
                 spans.push(Span::point(prefix));
@@ -264,34 +299,66 @@ fn ordered(spans: impl IntoIterator<Item = Span>, reverse: bool) -> Vec<Span> {
     spans
 }
 
-/// Which of the expressions are the leading columns of a table's primary key, in the order of the key.
-pub(crate) fn leading<'e>(
-    table: &TableDesc,
-    exprs: impl Iterator<Item = &'e Expr> + Clone,
-) -> Vec<usize> {
-    let place = |key: &KeyColumn| exprs.clone().position(|e| *e == Expr::Column(key.column));
-    table.key.iter().map_while(place).collect()
+/// The columns that follow the [`key_prefixes`].
+fn key_columns(table: &TableDesc, fans_out: bool) -> &[KeyColumn] {
+    if fans_out { table.declared_key() } else { &table.key }
 }
 
-/// Where the rows are whose leading key columns have the values at `places` of one of `values`.
-pub(crate) fn spans_of<'v>(
-    table: &TableDesc,
-    places: &[usize],
-    values: impl Iterator<Item = &'v Row>,
-    reverse: bool,
-) -> Vec<Span> {
-    let spans = values.map(|row| {
-        let mut key = layout::index_prefix(table.id, table.index_id);
-        for (place, column) in places.iter().zip(&table.key) {
-            encode_key_datum(&mut key, row.get(*place).unwrap_or(&Datum::Null), column.descending);
+fn key_prefixes(table: &TableDesc, fans_out: bool) -> Vec<Vec<u8>> {
+    if fans_out {
+        table.declared_key_prefixes()
+    } else {
+        vec![layout::index_prefix(table.id, table.index_id)]
+    }
+}
+
+/// How a join finds rows of a table by the values that it compares.
+pub(crate) struct KeyLookup {
+    /// Which of the values belong to the leading key columns, in the order of the key.
+    places: Vec<usize>,
+    fans_out: bool,
+}
+
+impl KeyLookup {
+    /// `None` unless some of the expressions are leading columns of the stored or declared key.
+    pub(crate) fn new<'e>(
+        table: &TableDesc,
+        exprs: impl Iterator<Item = &'e Expr> + Clone,
+    ) -> Option<Self> {
+        let place = |key: &KeyColumn| exprs.clone().position(|e| *e == Expr::Column(key.column));
+        [false, true].into_iter().find_map(|fans_out| {
+            let places: Vec<usize> = key_columns(table, fans_out).iter().map_while(place).collect();
+            (!places.is_empty()).then_some(Self { places, fans_out })
+        })
+    }
+
+    /// Spans that contain the rows matching any of `values`: the whole table if a fan-out would name
+    /// more keys than the scan allows.
+    pub(crate) fn spans<'v>(
+        &self,
+        scan: &Scan,
+        values: impl ExactSizeIterator<Item = &'v Row>,
+    ) -> Vec<Span> {
+        let table = &scan.table;
+        let (prefixes, columns) =
+            (key_prefixes(table, self.fans_out), key_columns(table, self.fans_out));
+        if self.fans_out && prefixes.len().saturating_mul(values.len()) > scan.points {
+            return vec![layout::index_span(table.id, table.index_id)];
         }
-        if places.len() < table.key.len() {
-            return layout::prefix_span(&key);
-        }
-        prim::encode_uvarint(&mut key, 0);
-        Span::point(key)
-    });
-    ordered(spans, reverse)
+        let pairs = values.flat_map(|row| prefixes.iter().map(move |prefix| (prefix.clone(), row)));
+        let spans = pairs.map(|(mut key, row)| {
+            for (place, column) in self.places.iter().zip(columns) {
+                let value = row.get(*place).unwrap_or(&Datum::Null);
+                encode_key_datum(&mut key, value, column.descending);
+            }
+            if self.places.len() < columns.len() {
+                return layout::prefix_span(&key);
+            }
+            prim::encode_uvarint(&mut key, 0);
+            Span::point(key)
+        });
+        ordered(spans, scan.reverse)
+    }
 }
 
 struct Bounds {

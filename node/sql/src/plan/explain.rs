@@ -32,6 +32,11 @@ impl Scan {
             _ => self.constraint.describe(&self.table),
         };
         detail(out, depth, &format!("spans: {spans}"));
+        if self.constraint.fans_out() {
+            let values = self.table.partitioning.prefixes.len();
+            let columns = self.table.column_names(self.table.implicit_key());
+            detail(out, depth, &format!("fan-out: {values} partition value(s) of ({columns})"));
+        }
         if self.filter.is_some() {
             detail(out, depth, "filter: on each row");
         }

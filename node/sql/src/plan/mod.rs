@@ -8,7 +8,7 @@ mod push;
 
 use std::sync::Arc;
 
-pub(crate) use constraint::{Constraint, Point, leading, spans_of};
+pub(crate) use constraint::{Constraint, KeyLookup, Point};
 pub(crate) use extreme::read_ends;
 pub(crate) use order::MergeKey;
 pub(crate) use push::{push_filter, use_columns, volatile, with_condition};

@@ -96,9 +96,14 @@ impl Scan {
             column: part.column,
             descending: part.descending != self.reverse,
         };
+        // An implicit column may occur again in the declared key, where it adds no order.
+        let implicit = self.table.implicit_key();
+        let parts = self.table.key.iter().enumerate().skip(equal).filter(|(at, part)| {
+            !implicit.iter().take(*at).any(|before| before.column == part.column)
+        });
         Order {
             fixed: self.table.key.iter().take(equal).map(|part| part.column).collect(),
-            columns: self.table.key.iter().skip(equal).map(sorted).collect(),
+            columns: parts.map(|(_, part)| sorted(part)).collect(),
             unique: true,
         }
     }

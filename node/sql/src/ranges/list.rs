@@ -2,15 +2,17 @@
 
 use crdb_keys::{Key, Span, encoding, layout};
 use crdb_sqlfront::ast::{RangesOf, TableOrIndex};
+use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 
 use super::columns::{Col, Line, Object};
 use super::keys::Form;
 use super::{RangeInfo, load, localities};
-use crate::analyze::{shown, user_table};
+use crate::analyze::user_table;
 use crate::catalog::CatalogData;
-use crate::datum::Row;
+use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError, SqlState};
 use crate::session::{Column, SessionInfo};
+use crate::types::SqlType;
 
 /// A list of ranges that was asked for.
 struct Request<'a> {
@@ -19,22 +21,21 @@ struct Request<'a> {
     indexes: bool,
     details: bool,
     keys: bool,
+    zone: bool,
+    explain: bool,
 }
 
 impl<'a> Request<'a> {
     fn new(of: &'a RangesOf, options: &[String]) -> Result<Self> {
         let has = |option: &str| options.iter().any(|given| given == option);
-        for option in ["EXPLAIN", "ZONE"] {
-            if has(option) {
-                return Err(SqlError::unsupported(format!("SHOW RANGES ... WITH {option}")));
-            }
-        }
         let request = Self {
             of,
             tables: has("TABLES"),
             indexes: has("INDEXES"),
             details: has("DETAILS"),
             keys: has("KEYS"),
+            zone: has("ZONE"),
+            explain: has("EXPLAIN"),
         };
         let refused = match of {
             RangesOf::Table(of) if request.tables => Some(("TABLES", of.index.is_some())),
@@ -115,7 +116,13 @@ fn headers(columns: &[Col]) -> Vec<Column> {
 
 /// The columns of SHOW RANGES.
 pub(crate) fn ranges_columns(of: &RangesOf, options: &[String]) -> Result<Vec<Column>> {
-    Ok(headers(&Request::new(of, options)?.columns()))
+    let request = Request::new(of, options)?;
+    if request.explain {
+        return Ok(vec![Column::new("query", SqlType::Text)]);
+    }
+    let mut columns = headers(&request.columns());
+    columns.extend(request.zone.then(|| Column::new("zone_config", SqlType::Jsonb)));
+    Ok(columns)
 }
 
 /// The columns of SHOW RANGE ... FOR ROW.
@@ -130,23 +137,19 @@ pub(crate) fn table_of(
     of: &TableOrIndex,
 ) -> Result<Object> {
     let table = user_table(info, catalog, &of.table)?;
-    if let Some(index) = &of.index
-        && index.value != table.key_name
-        && index.value != "primary"
-    {
-        return Err(SqlError::new(
-            SqlState::UNDEFINED_OBJECT,
-            format!("index \"{}\" does not exist", index.value),
-        )
-        .with_position(index.pos.0)
-        .with_detail(format!("The indexes of {}: {}.", shown(&of.table), table.key_name)));
+    if let Some(index) = &of.index {
+        table.check_index(&index.value).map_err(|error| error.with_position(index.pos.0))?;
     }
-    let database = catalog.databases().find(|database| database.id == table.database);
+    let database = catalog.database_of(&table);
     Ok(Object::new(database.map_or("", |database| database.name.as_str()), &table))
 }
 
 /// The tables whose ranges are listed, in the order of their keys.
-fn objects(info: &SessionInfo, catalog: &CatalogData, of: &RangesOf) -> Result<Vec<Object>> {
+pub(crate) fn objects(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    of: &RangesOf,
+) -> Result<Vec<Object>> {
     let mut objects: Vec<Object> = match of {
         RangesOf::Table(of) => vec![table_of(info, catalog, of)?],
         RangesOf::Cluster => catalog
@@ -186,6 +189,14 @@ pub(crate) async fn ranges_rows(
     let objects = objects(info, catalog, of)?;
     let by_index = request.indexes || request.form() == Form::Index;
     let span_of = |o: &Object| if by_index { o.index_span.clone() } else { o.table_span.clone() };
+    if request.explain {
+        let spans = match of {
+            RangesOf::Cluster => vec![all_keys()],
+            _ => objects.iter().map(span_of).collect(),
+        };
+        return Ok(vec![vec![Datum::text(equivalent_query(&spans, request.details))]]);
+    }
+    let zones = request.zone.then(|| catalog.zone_spans());
     let span = match (of, objects.first(), objects.last()) {
         (RangesOf::Cluster, _, _) => all_keys(),
         (_, Some(first), Some(last)) => Span::new(span_of(first).start, span_of(last).end),
@@ -197,7 +208,8 @@ pub(crate) async fn ranges_rows(
     let mut rows = Vec::new();
     let mut line = |range: &RangeInfo, object: Option<&Object>| {
         let line = Line { range, object, form: request.form(), localities: &localities };
-        rows.push(columns.iter().map(|column| line.cell(*column)).collect());
+        let zone = zones.as_ref().map(|zones| zone_config(catalog, zones, range.start()));
+        rows.push(columns.iter().map(|column| line.cell(*column)).chain(zone).collect());
     };
     for range in &ranges {
         let inside: Vec<&Object> =
@@ -210,6 +222,38 @@ pub(crate) async fn ranges_rows(
         }
     }
     Ok(rows)
+}
+
+/// What WITH EXPLAIN prints: a query that selects the same ranges from `crdb_internal`.
+fn equivalent_query(spans: &[Span], details: bool) -> String {
+    let hex = |key: &Key| Datum::Bytes((**key).into()).to_text(SqlType::Bytea, &Default::default());
+    let overlaps = |span: &Span| {
+        format!("(start_key < '{}' AND end_key > '{}')", hex(&span.end), hex(&span.start))
+    };
+    let filter = match spans {
+        [] => "false".to_owned(),
+        _ => spans.iter().map(overlaps).collect::<Vec<_>>().join(" OR "),
+    };
+    let table = if details { "ranges" } else { "ranges_no_leases" };
+    format!("SELECT * FROM crdb_internal.{table} WHERE {filter} ORDER BY start_key")
+}
+
+/// What WITH ZONE adds: the configuration that a range starting at `key` obeys.
+fn zone_config(catalog: &CatalogData, zones: &[(Span, ZonePath)], key: &Key) -> Datum {
+    let found = zones.get(zones.partition_point(|(span, _)| span.end <= *key));
+    let config = match found.filter(|(span, _)| span.contains_key(key)) {
+        Some((_, path)) => catalog.zones.whole(path),
+        None => catalog.zones.whole(&ZonePath::named(NamedZone::Default)),
+    };
+    let fields = config.fields().into_iter().map(|(field, value)| {
+        let value: serde_json::Value = match value {
+            FieldValue::Int(value) => value.into(),
+            FieldValue::Bool(value) => value.into(),
+            FieldValue::Text(value) => value.into(),
+        };
+        (field.name(), value)
+    });
+    Datum::json(fields.collect())
 }
 
 /// The row of SHOW RANGE ... FOR ROW: the range of a key of a table.

@@ -14,6 +14,7 @@ mod cancel;
 mod control;
 mod copy;
 mod modes;
+mod partitions;
 mod prepare;
 mod ranges;
 mod relocate;

@@ -54,12 +54,17 @@ pub(super) async fn range_of_row(
     let object = table_of(info, catalog, of)?;
     let key = &object.table.key;
     if values.len() != key.len() {
-        return Err(SqlError::syntax(format!(
+        let error = SqlError::syntax(format!(
             "expected {} values for the key of \"{}\", got {}",
             key.len(),
             object.table.name,
             values.len()
-        )));
+        ));
+        if !object.table.is_implicitly_partitioned() {
+            return Err(error);
+        }
+        let columns = object.table.column_names(key);
+        return Err(error.with_hint(format!("The partition columns come first: ({columns}).")));
     }
     let key = key_of(info, catalog, &object, values)?;
     row_range(info, &object, key).await

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast;
 
-use super::{Column, SessionInfo, settings, zones};
+use super::{Column, SessionInfo, partitions, settings, zones};
 use crate::activity;
 use crate::analyze::{shown, user_table};
 use crate::catalog::{CatalogData, TableDesc};
@@ -95,9 +95,12 @@ pub(crate) fn show_columns(show: &ast::Show) -> Result<Vec<Column>> {
         ast::Show::ClusterSettings { .. } => columns(&settings::COLUMNS),
         ast::Show::Activity { what, .. } => activity::show_columns(*what),
         ast::Show::Zone { .. } | ast::Show::Zones => columns(&zones::COLUMNS),
-        ast::Show::Locality | ast::Show::Types => {
-            return Err(unavailable(show));
+        ast::Show::Partitions(_) | ast::Show::DatabasePartitions(_) => {
+            columns(&partitions::COLUMNS)
         }
+        ast::Show::Regions => columns(&partitions::REGION_COLUMNS),
+        ast::Show::Locality => columns(&[("locality", S::Text)]),
+        ast::Show::Types => return Err(unavailable(show)),
     })
 }
 
@@ -112,11 +115,7 @@ fn column_of(name: &str) -> &str {
 }
 
 fn unavailable(show: &ast::Show) -> SqlError {
-    let what = match show {
-        ast::Show::Locality => "SHOW LOCALITY",
-        _ => "SHOW TYPES",
-    };
-    SqlError::unsupported(what).with_hint("It comes with a later version.")
+    SqlError::unsupported(show).with_hint("It comes with a later version.")
 }
 
 /// The rows of a SHOW.
@@ -131,6 +130,17 @@ pub(crate) async fn show_rows(info: &SessionInfo, show: &ast::Show) -> Result<Ve
         }
         ast::Show::Activity { what, local, all } => {
             Ok(activity::show_rows(info, *what, *local, *all).await)
+        }
+        ast::Show::Partitions(of) => {
+            partitions::rows(info, &catalog, &ast::RangesOf::Table(of.clone()))
+        }
+        ast::Show::DatabasePartitions(name) => {
+            partitions::rows(info, &catalog, &ast::RangesOf::Database(name.clone()))
+        }
+        ast::Show::Regions => partitions::region_rows(info).await,
+        ast::Show::Locality => {
+            let own = crate::ranges::localities(&info.node).await?.remove(&info.node.node_id.get());
+            Ok(vec![vec![text(own.unwrap_or_default())]])
         }
         show => catalog_rows(info, &catalog, show),
     }
@@ -179,7 +189,8 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
         }
         ast::Show::CreateTable { table } => {
             let desc = user_table(info, snapshot, table)?;
-            vec![vec![text(shown(table)), text(create_table(&desc))]]
+            let statement = create_table(&desc) + &partitions::create_suffix(snapshot, &desc);
+            vec![vec![text(shown(table)), text(statement)]]
         }
         ast::Show::CreateDatabase { database } => {
             database_id(snapshot, &database.value)?;
@@ -273,7 +284,7 @@ fn table_indexes(table: &TableDesc) -> Vec<Row> {
                 text(name.as_str()),
                 text(direction),
                 Datum::Bool(direction == "N/A"),
-                Datum::Bool(false),
+                Datum::Bool(i < table.implicit_key().len()),
                 Datum::Bool(true),
             ])
         })
@@ -283,7 +294,7 @@ fn table_indexes(table: &TableDesc) -> Vec<Row> {
 /// The columns of a table's primary key with their directions.
 pub(crate) fn key_list(table: &TableDesc) -> String {
     let parts: Vec<String> = table
-        .key
+        .declared_key()
         .iter()
         .filter_map(|k| {
             let column = table.columns.get(k.column)?;

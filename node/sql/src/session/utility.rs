@@ -9,10 +9,32 @@ use super::run::read_only_error;
 use super::show::show_rows;
 use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, VarChange, literal_text};
 use crate::analyze::{OFFLINE, new_table, table_name, with_primary_key};
+use crate::catalog::ZoneObject;
+use crate::catalog::ddl::TableName;
 use crate::error::{Result, SqlError, SqlState};
 
 fn tagged(tag: &str) -> ExecResult {
     ExecResult { tag: tag.to_owned(), ..ExecResult::default() }
+}
+
+fn noticed(tag: &str, notices: Vec<String>) -> ExecResult {
+    ExecResult { notices: notices.into_iter().map(Notice::new).collect(), ..tagged(tag) }
+}
+
+/// The answer to an ALTER that ended with notices or an error.
+pub(super) fn altered(
+    tag: &str,
+    name: &TableName,
+    if_exists: bool,
+    outcome: Result<Vec<String>>,
+) -> Result<ExecResult> {
+    let notices = match outcome {
+        Err(error) if if_exists && error.code == SqlState::UNDEFINED_TABLE => {
+            vec![format!("relation \"{}\" does not exist, skipping", name.shown)]
+        }
+        outcome => outcome?,
+    };
+    Ok(noticed(tag, notices))
 }
 
 impl Session {
@@ -47,7 +69,9 @@ impl Session {
             }
             Statement::CreateTable(create) => self.create_table(create).await,
             Statement::AddPrimaryKey(add) => self.add_primary_key(add, cancel).await,
-            Statement::DropDatabase(_) | Statement::DropTable(_) | Statement::Truncate(_) => {
+            Statement::Repartition(alter) => Box::pin(self.repartition(alter, cancel)).await,
+            Statement::Truncate(truncate) => Box::pin(self.truncate(truncate, cancel)).await,
+            Statement::DropDatabase(_) | Statement::DropTable(_) => {
                 self.drop_something(statement).await
             }
             Statement::Show(show) => self.show(show, cancel).await,
@@ -99,12 +123,8 @@ impl Session {
             new_table(&self.info, &snapshot, create)?
         };
         let created = self.info.node.create_table(&new).await?;
-        let mut result = tagged("CREATE TABLE");
-        if created.is_none() {
-            let message = format!("relation \"{}\" already exists, skipping", new.desc.name);
-            result.notices.push(Notice::new(message));
-        }
-        Ok(result)
+        let skipped = || vec![format!("relation \"{}\" already exists, skipping", new.desc.name)];
+        Ok(noticed("CREATE TABLE", created.unwrap_or_else(skipped)))
     }
 
     async fn add_primary_key(
@@ -116,21 +136,9 @@ impl Session {
             let snapshot = self.begin_statement().await?;
             table_name(&self.info, &snapshot, &add.table)?
         };
-        let node = std::sync::Arc::clone(&self.info.node);
-        let started = node.clock.wall_nanos();
         let new_key = |table: &crate::catalog::TableDesc| with_primary_key(table, add);
-        let mut result = tagged("ALTER TABLE");
-        match node.add_primary_key(&name, &new_key, cancel).await {
-            Ok(()) => {}
-            Err(error) if add.if_exists && error.code == SqlState::UNDEFINED_TABLE => {
-                let message = format!("relation \"{}\" does not exist, skipping", name.shown);
-                result.notices.push(Notice::new(message));
-            }
-            Err(error) => return Err(error),
-        }
-        // The statement has taken effect; rows that are left are deleted by whoever comes next.
-        drop(node.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await);
-        Ok(result)
+        let outcome = self.info.node.alter_primary_index(&name, &new_key, None, cancel).await;
+        altered("ALTER TABLE", &name, add.if_exists, outcome)
     }
 
     async fn drop_something(&mut self, statement: &Statement) -> Result<ExecResult> {
@@ -164,11 +172,6 @@ impl Session {
                 }
                 result
             }
-            Statement::Truncate(truncate) => {
-                let names = self.table_names(&truncate.names, false).await?;
-                node.truncate_tables(&names).await?;
-                tagged("TRUNCATE TABLE")
-            }
             other => return Err(refused(other)),
         };
         // The statement has taken effect; rows that are left are deleted by whoever comes next.
@@ -178,11 +181,41 @@ impl Session {
         Ok(result)
     }
 
+    /// TRUNCATE outside of a transaction.
+    async fn truncate(
+        &mut self,
+        truncate: &ast::Truncate,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
+        let names = self.table_names(&truncate.names, false).await?;
+        let catalog = self.begin_statement().await?.data();
+        let placed = names
+            .iter()
+            .filter_map(|name| catalog.table(name.database, &name.name))
+            .flat_map(ZoneObject::partitions)
+            .any(|partition| catalog.zones.is_stored(partition.path().id()));
+        if placed {
+            // A new index would start out in a range that no partition constrains, and would free
+            // the old versions of the rows to move anywhere.
+            self.open(self.defaults, false);
+            let result = self.truncate_rows(truncate, cancel).await?;
+            let committed = self.has_written();
+            self.commit(cancel).await?;
+            return Ok(ExecResult { committed, ..result });
+        }
+        let node = &self.info.node;
+        let started = node.clock.wall_nanos();
+        node.truncate_tables(&names).await?;
+        // The statement has taken effect; rows that are left are deleted by whoever comes next.
+        drop(node.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await);
+        Ok(tagged("TRUNCATE TABLE"))
+    }
+
     async fn table_names(
         &mut self,
         names: &[ast::ObjectName],
         if_exists: bool,
-    ) -> Result<Vec<crate::catalog::ddl::TableName>> {
+    ) -> Result<Vec<TableName>> {
         let snapshot = self.begin_statement().await?;
         let mut found = Vec::new();
         for name in names {
@@ -410,6 +443,7 @@ fn schema_change(statement: &Statement) -> Option<&'static str> {
         Statement::Truncate(_) => "TRUNCATE",
         Statement::SetClusterSetting { .. } => "SET CLUSTER SETTING",
         Statement::AddPrimaryKey(_) => "ALTER TABLE ... ADD PRIMARY KEY",
+        Statement::Repartition(_) => "ALTER TABLE ... PARTITION BY",
         Statement::ConfigureZone(_) => "ALTER ... CONFIGURE ZONE",
         Statement::SplitAt(_) => "ALTER TABLE ... SPLIT AT",
         Statement::UnsplitAt(_) => "ALTER TABLE ... UNSPLIT AT",

@@ -3,15 +3,17 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast::{self, ZoneAction, ZoneTarget};
-use crdb_zoneconfig::{Field, FieldKind, FieldValue, NamedZone, ZoneChange, ZoneError};
+use crdb_zoneconfig::{
+    Field, FieldKind, FieldValue, NamedZone, ZoneChange, ZoneError, split_zone_id,
+};
 
-use super::{ExecResult, Session, SessionInfo};
+use super::{ExecResult, Notice, Session, SessionInfo};
 use crate::analyze::{OFFLINE, constant, user_table};
-use crate::catalog::{CatalogData, ZoneObject};
+use crate::catalog::{CatalogData, TableDesc, ZoneObject};
 use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError, SqlState};
 use crate::func::system_names::PUBLIC;
-use crate::names::quote_ident;
+use crate::ranges::list::table_of;
 use crate::types::{SqlType as S, TypeSpec};
 
 /// The columns of SHOW ZONE CONFIGURATION.
@@ -51,15 +53,34 @@ fn object(info: &SessionInfo, catalog: &CatalogData, target: &ZoneTarget) -> Res
             .with_position(name.pos.0)),
         },
         ZoneTarget::Table(name) => Ok(ZoneObject::Table(user_table(info, catalog, name)?)),
-        ZoneTarget::Index(of) => {
-            let pos = of.table.pos().0;
-            Err(SqlError::unsupported("zone configurations of indexes").with_position(pos))
-        }
-        ZoneTarget::Partition { name, .. } => {
-            Err(SqlError::unsupported("zone configurations of partitions")
-                .with_position(name.pos.0))
+        ZoneTarget::Index(of) => Ok(ZoneObject::Index(indexed_table(info, catalog, of)?)),
+        ZoneTarget::Partition { name, of, .. } => {
+            let found = ZoneObject::find_partition(indexed_table(info, catalog, of)?, &name.value);
+            found.map_err(|error| error.with_position(name.pos.0))
         }
     }
+}
+
+/// The table of `t@i` or `t`, or of an index of the current database that is named without it.
+fn indexed_table(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    of: &ast::TableOrIndex,
+) -> Result<Arc<TableDesc>> {
+    let error = match table_of(info, catalog, of) {
+        Ok(object) => return Ok(object.table),
+        Err(error) => error,
+    };
+    if let ([name], None, SqlState::UNDEFINED_TABLE) =
+        (of.table.parts.as_slice(), &of.index, error.code)
+        && let Some(database) = catalog.database(&info.database)
+    {
+        let mut tables = catalog.tables(database.id).filter(|table| table.key_name == name.value);
+        if let (Some(only), None) = (tables.next(), tables.next()) {
+            return Ok(Arc::clone(only));
+        }
+    }
+    Err(error)
 }
 
 /// The change that a statement asks for.
@@ -128,9 +149,15 @@ impl Session {
             }
         };
         let node = Arc::clone(&self.info.node);
+        let topology = node.topology().await?;
         let known = node.configure_zone(&object, &change).await?;
         let tag = format!("CONFIGURE ZONE {}", u8::from(known));
-        Ok(ExecResult { tag, ..ExecResult::default() })
+        let shortage = node.catalog().latest().and_then(|catalog| {
+            let whole = catalog.zones.whole(&object.governing(&catalog).path());
+            topology.shortage(&object.shown(&catalog), &whole)
+        });
+        let notices = shortage.into_iter().map(Notice::new).collect();
+        Ok(ExecResult { tag, notices, ..ExecResult::default() })
     }
 }
 
@@ -142,21 +169,10 @@ fn text(value: impl Into<Arc<str>>) -> Datum {
 /// has one.
 pub(super) fn row(info: &SessionInfo, catalog: &CatalogData, target: &ZoneTarget) -> Result<Row> {
     let object = object(info, catalog, target)?;
-    let path = object.path();
-    let source = catalog.zones.source(&path);
-    let shown = match (&object, target) {
-        (ZoneObject::Database(_) | ZoneObject::Table(_), target) if source == path.id() => {
-            target.to_string()
-        }
-        (ZoneObject::Table(table), _) if source == table.database => {
-            let name = catalog.databases().find(|database| database.id == source);
-            format!("DATABASE {}", name.map_or_else(String::new, |it| quote_ident(&it.name)))
-        }
-        _ => {
-            let zone = NamedZone::ALL.into_iter().find(|zone| zone.id() == source);
-            format!("RANGE {}", zone.unwrap_or(NamedZone::Default).name())
-        }
-    };
+    let governing = object.governing(catalog);
+    let path = governing.path();
+    let as_written = path == object.path() && !matches!(object, ZoneObject::Named(_));
+    let shown = if as_written { target.to_string() } else { governing.shown(catalog) };
     let sql = catalog.zones.whole(&path).to_sql(&shown);
     Ok(vec![text(shown), text(sql)])
 }
@@ -173,21 +189,28 @@ pub(super) fn rows(catalog: &CatalogData) -> Vec<Row> {
 
 /// The objects that have a configuration, by id, with the names under which they are shown.
 fn configured(catalog: &CatalogData) -> Vec<(ZoneObject, String)> {
-    let named = NamedZone::ALL.into_iter();
-    let mut objects: Vec<(ZoneObject, String)> =
-        named.map(|zone| (ZoneObject::Named(zone), format!("RANGE {}", zone.name()))).collect();
-    for database in catalog.databases() {
-        let name = quote_ident(&database.name);
-        let tables = catalog.tables(database.id).map(|table| {
-            let shown = format!("TABLE {name}.{PUBLIC}.{}", quote_ident(&table.name));
-            (ZoneObject::Table(Arc::clone(table)), shown)
-        });
-        objects.extend(tables);
-        objects.push((ZoneObject::Database(Arc::clone(database)), format!("DATABASE {name}")));
-    }
-    objects.retain(|(object, _)| catalog.zones.own(object.path().id()).is_some());
-    objects.sort_by_key(|(object, _)| object.path().id());
-    objects
+    let mut objects = ZoneObject::configured(catalog);
+    objects.sort_by_key(|object| split_zone_id(object.path().id()));
+    objects.iter().map(|object| (object.clone(), object.shown(catalog))).collect()
+}
+
+/// The columns of `crdb_internal.zones` from `range_name` to `partition_name`.
+fn name_columns(catalog: &CatalogData, object: &ZoneObject) -> [Datum; 6] {
+    let table = object.table();
+    let (range, database) = match object {
+        ZoneObject::Named(zone) => (Some(zone.name()), None),
+        ZoneObject::Database(database) => (None, Some(database)),
+        _ => (None, table.and_then(|table| catalog.database_of(table))),
+    };
+    let names = [
+        range,
+        database.map(|database| database.name.as_str()),
+        table.map(|_| PUBLIC),
+        table.map(|table| table.name.as_str()),
+        table.filter(|_| object.is_subzone()).map(|table| table.key_name.as_str()),
+        object.partition().map(|partition| partition.name.as_str()),
+    ];
+    names.map(|name| name.map_or(Datum::Null, text))
 }
 
 /// The rows of `crdb_internal.zones`.
@@ -197,23 +220,11 @@ pub(crate) fn internal_rows(info: &SessionInfo) -> Vec<Row> {
         let path = object.path();
         let own = catalog.zones.own(path.id()).unwrap_or_default();
         let whole = catalog.zones.whole(&path);
-        let database = |id: u64| catalog.databases().find(|database| database.id == id);
-        let database_name = |id| database(id).map_or(Datum::Null, |it| text(it.name.as_str()));
-        let names = match &object {
-            ZoneObject::Named(zone) => [text(zone.name()), Datum::Null, Datum::Null, Datum::Null],
-            ZoneObject::Database(it) => {
-                [Datum::Null, text(it.name.as_str()), Datum::Null, Datum::Null]
-            }
-            ZoneObject::Table(it) => {
-                [Datum::Null, database_name(it.database), text(PUBLIC), text(it.name.as_str())]
-            }
-        };
-        let id = Datum::Int(i64::try_from(path.id()).unwrap_or(i64::MAX));
-        let mut row = vec![id, Datum::Int(0), text(shown.as_str())];
-        row.extend(names);
+        let (zone, subzone) = split_zone_id(path.id());
+        let int = |id: u64| Datum::Int(id.cast_signed());
+        let mut row = vec![int(zone), int(subzone), text(shown.as_str())];
+        row.extend(name_columns(catalog, &object));
         row.extend([
-            Datum::Null,
-            Datum::Null,
             text(own.to_yaml()),
             text(own.to_sql(&shown)),
             Datum::Bytes(own.encode().into()),

@@ -228,7 +228,7 @@ fn columns(info: &SessionInfo) -> Result<Vec<Row>> {
 fn key_columns(info: &SessionInfo) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for t in tables(info).1 {
-        for (i, k) in t.key.iter().enumerate() {
+        for (i, k) in t.declared_key().iter().enumerate() {
             let Some(c) = t.columns.get(k.column) else { continue };
             rows.push(vec![
                 text(t.key_name.as_str()),
@@ -250,7 +250,7 @@ fn constraint_columns(info: &SessionInfo) -> Result<Vec<Row>> {
     let database = || text(info.database.as_str());
     let mut rows = Vec::new();
     for t in tables(info).1 {
-        for c in t.key.iter().filter_map(|k| t.columns.get(k.column)) {
+        for c in t.declared_key().iter().filter_map(|k| t.columns.get(k.column)) {
             let mut row = vec![database(), text(PUBLIC), text(t.name.as_str())];
             row.extend([text(c.name.as_str()), database(), text(PUBLIC)]);
             row.push(text(t.key_name.as_str()));

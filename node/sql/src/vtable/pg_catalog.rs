@@ -388,7 +388,14 @@ fn classes(info: &SessionInfo) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for t in tables(info).1 {
         rows.push(class(t.oid(), &t.name, PUBLIC_OID, "r", t.columns.len(), true));
-        rows.push(class(index_oid(&t), &t.key_name, PUBLIC_OID, "i", t.key.len(), false));
+        rows.push(class(
+            index_oid(&t),
+            &t.key_name,
+            PUBLIC_OID,
+            "i",
+            t.declared_key().len(),
+            false,
+        ));
     }
     for t in super::all() {
         let namespace = schema_oid(t.schema).unwrap_or(INFORMATION_SCHEMA_OID);
@@ -448,7 +455,7 @@ fn attributes(info: &SessionInfo) -> Result<Vec<Row>> {
                 c.hidden,
             );
         }
-        for (i, k) in t.key.iter().enumerate() {
+        for (i, k) in t.declared_key().iter().enumerate() {
             if let Some(c) = t.columns.get(k.column) {
                 push(index_oid(&t), i, &c.name, c.spec.ty, c.spec.typmod, false, false, false);
             }
@@ -463,19 +470,20 @@ fn attributes(info: &SessionInfo) -> Result<Vec<Row>> {
 }
 
 fn key_numbers(table: &TableDesc) -> Datum {
-    Datum::array(S::Int2, table.key.iter().map(|k| int(k.column + 1)).collect())
+    Datum::array(S::Int2, table.declared_key().iter().map(|k| int(k.column + 1)).collect())
 }
 
 fn indexes(info: &SessionInfo) -> Result<Vec<Row>> {
     let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
     let tables = tables(info).1;
     let rows = tables.iter().map(|t| {
-        let options = t.key.iter().map(|k| int(if k.descending { 3 } else { 0 })).collect();
+        let options =
+            t.declared_key().iter().map(|k| int(if k.descending { 3 } else { 0 })).collect();
         vec![
             oid(index_oid(t)),
             oid(t.oid()),
-            int(t.key.len()),
-            int(t.key.len()),
+            int(t.declared_key().len()),
+            int(t.declared_key().len()),
             yes(),
             yes(),
             no(),
@@ -491,8 +499,11 @@ fn indexes(info: &SessionInfo) -> Result<Vec<Row>> {
             yes(),
             yes(),
             no(),
-            Datum::array(S::Oid, t.key.iter().map(|_| oid(0)).collect()),
-            Datum::array(S::Oid, t.key.iter().map(|k| oid(collation(t, k.column))).collect()),
+            Datum::array(S::Oid, t.declared_key().iter().map(|_| oid(0)).collect()),
+            Datum::array(
+                S::Oid,
+                t.declared_key().iter().map(|k| oid(collation(t, k.column))).collect(),
+            ),
         ]
     });
     Ok(rows.collect())

@@ -48,6 +48,7 @@ impl Statement {
     fn fmt_session(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
             Statement::AddPrimaryKey(add) => add.fmt(f),
+            Statement::Repartition(alter) => alter.fmt(f),
             Statement::SplitAt(split) => split.fmt(f),
             Statement::UnsplitAt(unsplit) => unsplit.fmt(f),
             Statement::Relocate(relocate) => relocate.fmt(f),
@@ -263,6 +264,9 @@ impl Display for CreateTable {
             write!(f, "{gap}{constraint}")?;
         }
         f.write_char(')')?;
+        if let Some(by) = &self.partition_by {
+            write!(f, " {by}")?;
+        }
         for clause in &self.unsupported {
             write!(f, " /* unsupported: {} */", clause.feature)?;
         }

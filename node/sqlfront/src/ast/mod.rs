@@ -19,6 +19,7 @@ mod display;
 mod display_statement;
 mod expr;
 mod name;
+mod partition;
 mod query;
 mod show;
 mod statement;
@@ -33,6 +34,7 @@ pub use expr::{
     Quantifier, Subscript, TypeModifiers, TypeName, UnaryOp, WindowClause, WindowSpec,
 };
 pub use name::{ColumnRef, Ident, ObjectName, Pos};
+pub use partition::{Partition, PartitionBy, PartitionValue, PartitionValues, Repartition};
 pub use query::{
     Cte, Distinct, Join, JoinConstraint, JoinKind, LockStrength, LockWait, Locking, OrderBy, Query,
     QueryBody, Select, SelectItem, SetOp, ShowSource, TableAlias, TableExpr, TableFunction,

@@ -84,6 +84,12 @@ pub enum Show {
         /// Where the row stands.
         pos: Pos,
     },
+    /// `SHOW PARTITIONS FROM DATABASE d`.
+    DatabasePartitions(Ident),
+    /// `SHOW PARTITIONS FROM TABLE t | INDEX t@i`.
+    Partitions(TableOrIndex),
+    /// `SHOW REGIONS FROM CLUSTER`.
+    Regions,
     /// `SHOW LOCALITY`.
     Locality,
     /// `SHOW USERS` and `SHOW ROLES`.
@@ -163,6 +169,9 @@ impl Display for Show {
                 list(f, values)?;
                 f.write_str(")")
             }
+            Self::DatabasePartitions(name) => write!(f, "PARTITIONS FROM DATABASE {name}"),
+            Self::Partitions(of) => write!(f, "PARTITIONS FROM {of}"),
+            Self::Regions => f.write_str("REGIONS FROM CLUSTER"),
             Self::Locality => f.write_str("LOCALITY"),
             Self::Users => f.write_str("USERS"),
             Self::Activity { what, local, all } => {

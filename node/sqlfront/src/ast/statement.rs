@@ -1,8 +1,9 @@
 //! Statements.
 
 use super::{
-    AddPrimaryKey, Cancel, ConfigureZone, Copy, Expr, Ident, ObjectName, Pos, Query, Relocate,
-    Scatter, SelectItem, Show, SplitAt, TableExpr, TableRef, TypeName, UnsplitAt,
+    AddPrimaryKey, Cancel, ConfigureZone, Copy, Expr, Ident, ObjectName, PartitionBy, Pos, Query,
+    Relocate, Repartition, Scatter, SelectItem, Show, SplitAt, TableExpr, TableRef, TypeName,
+    UnsplitAt,
 };
 
 /// One statement.
@@ -30,6 +31,8 @@ pub enum Statement {
     Explain(Explain),
     /// `ALTER TABLE ... ADD PRIMARY KEY`.
     AddPrimaryKey(AddPrimaryKey),
+    /// `ALTER TABLE ... PARTITION BY`.
+    Repartition(Box<Repartition>),
     /// `ALTER TABLE ... SPLIT AT`.
     SplitAt(SplitAt),
     /// `ALTER TABLE ... UNSPLIT`.
@@ -303,7 +306,9 @@ pub struct CreateTable {
     pub constraints: Vec<TableConstraint>,
     /// `AS query`.
     pub as_query: Option<Box<Query>>,
-    /// Clauses that are recognised and not available: `FAMILY`, `PARTITION BY`, `LOCALITY`.
+    /// `PARTITION BY`, unless it is `NOTHING`.
+    pub partition_by: Option<PartitionBy>,
+    /// Clauses that are recognised and not available: `FAMILY`, `LOCALITY`.
     pub unsupported: Vec<Unsupported>,
 }
 

@@ -3,10 +3,10 @@
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::cursor::Cursor;
-use super::{create, prepass, unavailable, zone};
+use super::{create, partition, prepass, unavailable, zone};
 use crate::ast::{
     AddPrimaryKey, Cancel, CancelIds, CancelWhat, Expr, Pos, Query, RangeNumbers, Relocate,
-    Scatter, SplitAt, Statement, TableConstraint, TableOrIndex, UnsplitAt,
+    Repartition, Scatter, SplitAt, Statement, TableConstraint, TableOrIndex, UnsplitAt,
 };
 use crate::convert::Result;
 use crate::error::ParseError;
@@ -75,6 +75,10 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
             }
         };
         return Ok(Statement::Scatter(Box::new(Scatter { of, bounds, pos: start })));
+    }
+    if cursor.peek_word().as_deref() == Some("PARTITION") {
+        let partition_by = partition::partition_by(cursor)?;
+        return Ok(Statement::Repartition(Box::new(Repartition { of, if_exists, partition_by })));
     }
     if zone::follows(cursor, 0) && !if_exists {
         return zone::configure(cursor, zone::table_or_index(of, is_table), start);

@@ -4,7 +4,7 @@ use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
 use super::cursor::Cursor;
-use super::unavailable;
+use super::{partition, unavailable};
 use crate::ast::{
     ColumnDef, CreateTable, ForeignKey, Ident, IndexColumn, Maintenance, Pos, Statement,
     TableConstraint,
@@ -46,6 +46,7 @@ fn create_table(cursor: &mut Cursor<'_>) -> Result<Statement> {
         columns: Vec::new(),
         constraints: Vec::new(),
         as_query: None,
+        partition_by: None,
         unsupported: Vec::new(),
     };
     if cursor.peek_word().as_deref() == Some("AS") {
@@ -344,9 +345,8 @@ fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()>
                 cursor.next();
                 storage_parameters(cursor)?;
             }
-            Some("PARTITION") => {
-                table.unsupported.push(feature("PARTITION BY", pos));
-                cursor.skip_rest();
+            Some("PARTITION") if table.partition_by.is_none() => {
+                table.partition_by = partition::partition_by(cursor)?;
             }
             Some("LOCALITY") => {
                 table.unsupported.push(feature("LOCALITY", pos));

@@ -6,6 +6,7 @@ mod count;
 mod create;
 mod cursor;
 mod library_error;
+mod partition;
 mod prepass;
 mod session;
 mod show;

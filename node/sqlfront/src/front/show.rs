@@ -71,6 +71,8 @@ fn shown(cursor: &mut Cursor<'_>) -> Result<Show> {
         "RANGES" => ranges(cursor, pos),
         "RANGE" => range_for_row(cursor),
         "ZONE" => zone(cursor),
+        "PARTITIONS" => partitions(cursor),
+        "REGIONS" => regions(cursor, pos),
         "LOCALITY" => {
             cursor.next();
             Ok(Show::Locality)
@@ -197,6 +199,23 @@ fn ranges(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
     Ok(Show::Ranges { of, options, pos })
 }
 
+fn partitions(cursor: &mut Cursor<'_>) -> Result<Show> {
+    cursor.expect_word("PARTITIONS")?;
+    cursor.expect_word("FROM")?;
+    if cursor.eat_word("DATABASE") {
+        return Ok(Show::DatabasePartitions(cursor.ident()?));
+    }
+    Ok(Show::Partitions(table_or_index(cursor)?))
+}
+
+fn regions(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
+    if cursor.eat_words(&["REGIONS", "FROM", "CLUSTER"]) {
+        return Ok(Show::Regions);
+    }
+    let hint = Some("SHOW REGIONS FROM CLUSTER lists the regions of the nodes.".to_owned());
+    Err(ParseError { hint, ..ParseError::unsupported("regions of databases", pos) })
+}
+
 fn range_options(cursor: &mut Cursor<'_>) -> Result<Vec<String>> {
     const OPTIONS: [&str; 6] = ["DETAILS", "TABLES", "INDEXES", "KEYS", "EXPLAIN", "ZONE"];
     let mut options = Vec::new();
@@ -247,8 +266,7 @@ fn range_for_row(cursor: &mut Cursor<'_>) -> Result<Show> {
 
 /// The forms that CockroachDB has and that are not here yet, and otherwise a session variable.
 fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
-    const NOT_YET: [&str; 19] = [
-        "REGIONS",
+    const NOT_YET: [&str; 17] = [
         "SURVIVAL",
         "JOB",
         "JOBS",
@@ -263,7 +281,6 @@ fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
         "SEQUENCES",
         "ENUMS",
         "FUNCTIONS",
-        "PARTITIONS",
         "TRACE",
         "SAVEPOINT",
         "FINGERPRINTS",

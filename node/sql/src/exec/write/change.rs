@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use crdb_keys::Key;
 
+use super::unique::identity;
 use super::{WriteOutcome, assigned, duplicate, insert_rows, returned};
 use crate::datum::Row;
 use crate::encoding::encode_row_key;
@@ -83,10 +84,14 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
             ctx.txn.delete(old_key.clone()).await?;
         }
     }
-    if new_keys.len() != changed.len() {
-        let mut seen: HashSet<&Key> = HashSet::new();
-        if let Some((.., row)) = changed.iter().find(|(_, new_key, _)| !seen.insert(new_key)) {
-            return Err(duplicate(ctx, table, row));
+    let implicit = table.is_implicitly_partitioned();
+    if implicit || new_keys.len() != changed.len() {
+        let mut seen: HashSet<Key> = HashSet::new();
+        for (_, key, row) in &changed {
+            ctx.pace.row().await?;
+            if !seen.insert(identity(table, key, row)) {
+                return Err(duplicate(ctx, table, row));
+            }
         }
     }
     let (mut moved_keys, mut moved) = (Vec::new(), Vec::new());
@@ -100,7 +105,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
             moved.push(new);
         }
     }
-    insert_rows(ctx, table, moved_keys, &moved, false).await?;
+    insert_rows(ctx, table, moved_keys, &moved, implicit).await?;
     let rows = returned(ctx, &out, plan.returning.as_deref()).await?;
     Ok(WriteOutcome { count, rows, unproven: moved })
 }

@@ -4,9 +4,8 @@ use std::collections::{HashMap, HashSet};
 
 use crdb_keys::Key;
 
-use super::{
-    Seen, WriteOutcome, assigned, check_not_null, duplicate, insert_rows, lock_keys, returned,
-};
+use super::unique::{identity, lock_rows};
+use super::{Seen, WriteOutcome, assigned, check_not_null, duplicate, insert_rows, returned};
 use crate::catalog::TableDesc;
 use crate::datum::{Datum, Row};
 use crate::encoding::{RowDecoder, has_exact_keys};
@@ -64,6 +63,7 @@ async fn insert_pieces(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<Write
     let few = piece.is_none();
     ctx.unseen = ctx.txn.alone
         && !few
+        && !plan.table.is_implicitly_partitioned()
         && matches!(plan.conflict, Conflict::Fail)
         && !drawn_key(plan)
         && has_exact_keys(&plan.table);
@@ -126,6 +126,8 @@ async fn insert_input(
     let table = &plan.table;
     let rows = new_rows(ctx, plan, input).await?;
     let drawn = drawn_key(plan);
+    // The commit checks only the keys that are written, not those in other partitions.
+    let alone = alone && !table.is_implicitly_partitioned();
     let look = !alone && !drawn;
     // Rows that the commit may find to exist, and only by it.
     let mut unproven = Vec::new();
@@ -153,7 +155,7 @@ fn drawn_key(plan: &InsertPlan) -> bool {
         matches!(default, Some("unique_rowid()" | "gen_random_uuid()"))
             && plan.sources.get(column).is_none_or(Option::is_none)
     };
-    plan.table.key.iter().any(|k| drawn(k.column))
+    plan.table.declared_key().iter().any(|k| drawn(k.column))
 }
 
 async fn insert_new(
@@ -163,10 +165,10 @@ async fn insert_new(
     look: bool,
 ) -> Result<Vec<Row>> {
     if rows.len() > 1 {
-        let mut seen: HashSet<&Key> = HashSet::with_capacity(rows.len());
+        let mut seen: HashSet<Key> = HashSet::with_capacity(rows.len());
         for (key, row) in &rows {
             ctx.pace.row().await?;
-            if !seen.insert(key) {
+            if !seen.insert(identity(table, key, row)) {
                 return Err(duplicate(ctx, table, row));
             }
         }
@@ -186,21 +188,19 @@ fn next_chunk(
     (!chunk.is_empty()).then_some(chunk)
 }
 
-/// The rows that exist, by key. All keys are locked.
+/// The rows that exist with their stored keys, by identity. All keys are locked.
 async fn existing(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
     chunk: &[(Key, Row)],
-) -> Result<HashMap<Key, Row>> {
+) -> Result<HashMap<Key, (Key, Row)>> {
     let wanted = vec![true; table.columns.len()];
     let decoder = RowDecoder::new(table, &wanted);
-    let keys: Vec<Key> = chunk.iter().map(|(key, _)| key.clone()).collect();
+    let identities: Vec<Key> = chunk.iter().map(|(key, row)| identity(table, key, row)).collect();
     let mut found = HashMap::new();
-    for (value, key) in lock_keys(ctx, table, &keys).await?.into_iter().zip(keys) {
-        if let Some(value) = value {
-            let row = decoder.decode(&key, &value)?;
-            found.insert(key, row);
-        }
+    for (identity, (key, value)) in lock_rows(ctx, table, &identities).await? {
+        let row = decoder.decode(&key, &value)?;
+        found.insert(identity, (key, row));
     }
     Ok(found)
 }
@@ -220,27 +220,32 @@ async fn upsert(
     seen: &mut Seen,
 ) -> Result<Vec<Row>> {
     let table = &plan.table;
-    for (key, _) in &rows {
+    for (key, row) in &rows {
         ctx.pace.row().await?;
-        if !seen.first_time(ctx, key)? {
+        if !seen.first_time(ctx, &identity(table, key, row))? {
             return Err(twice("UPSERT"));
         }
     }
     // Columns that are not named keep the value of the row that exists.
     let all_named =
         plan.sources.iter().enumerate().all(|(i, s)| s.is_some() || table.is_key_column(i));
+    // The row to replace may be in another partition.
+    let blind = all_named && !table.is_implicitly_partitioned();
     let mut out = Vec::with_capacity(rows.len());
     let mut rows = rows.into_iter();
     while let Some(chunk) = next_chunk(ctx, &mut rows) {
-        let mut found =
-            if all_named { HashMap::new() } else { existing(ctx, table, &chunk).await? };
-        for (key, mut row) in chunk {
+        let mut found = if blind { HashMap::new() } else { existing(ctx, table, &chunk).await? };
+        for (mut key, mut row) in chunk {
             ctx.pace.row().await?;
-            if let Some(old) = found.remove(&key) {
+            if let Some((old_key, old)) = found.remove(&identity(table, &key, &row)) {
                 for ((slot, old), source) in row.iter_mut().zip(old).zip(&plan.sources) {
                     if source.is_none() {
                         *slot = old;
                     }
+                }
+                key = ctx.row_key(table, &row)?;
+                if key != old_key {
+                    ctx.txn.delete(old_key).await?;
                 }
             }
             let value = ctx.row_value(table, &key, &row)?;
@@ -274,8 +279,9 @@ async fn insert_or_update(
         let mut found = existing(ctx, table, &chunk).await?;
         for (key, row) in chunk {
             ctx.pace.row().await?;
-            let again = !seen.first_time(ctx, &key)?;
-            match (&plan.conflict, found.remove(&key)) {
+            let identity = identity(table, &key, &row);
+            let again = !seen.first_time(ctx, &identity)?;
+            match (&plan.conflict, found.remove(&identity)) {
                 (Conflict::DoUpdate { .. }, _) if again => {
                     return Err(twice("ON CONFLICT DO UPDATE"));
                 }
@@ -284,7 +290,7 @@ async fn insert_or_update(
                     insert_rows(ctx, table, vec![key], std::slice::from_ref(&row), false).await?;
                     out.rows.push(row);
                 }
-                (Conflict::DoUpdate { sets, filter }, Some(old)) => {
+                (Conflict::DoUpdate { sets, filter }, Some((key, old))) => {
                     let mut pair = old.clone();
                     pair.extend(row);
                     if let Some(filter) = filter
@@ -318,7 +324,7 @@ async fn change(
         ctx.txn.put(key, value).await?;
     } else {
         ctx.txn.delete(key).await?;
-        seen.first_time(ctx, &new_key)?;
+        seen.first_time(ctx, &identity(table, &new_key, &new))?;
         insert_rows(ctx, table, vec![new_key], std::slice::from_ref(&new), !alone).await?;
         out.moved.push(new.clone());
     }

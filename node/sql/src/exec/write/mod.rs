@@ -3,7 +3,8 @@
 //! Whether a new key exists already is found out by a read that locks it, also if it is absent, and
 //! the statement fails at once. Two cases save the read: a statement that is alone in its
 //! transaction, since the commit that follows says the same, and a key with a number that was just
-//! drawn for it. Either way the write itself says that the key must be absent.
+//! drawn for it. Either way the write itself says that the key must be absent. The first case
+//! does not apply to implicitly partitioned tables, see `unique`.
 //!
 //! A key is made once for each row, and goes with it.
 //!
@@ -12,6 +13,7 @@
 
 mod change;
 mod insert;
+mod unique;
 
 use std::collections::HashSet;
 
@@ -23,7 +25,8 @@ use super::ExecCtx;
 use crate::catalog::TableDesc;
 use crate::datum::{Datum, Row};
 use crate::encoding::{
-    checked_row_key, checked_row_value, decode_row_key, encode_row_key, shown_key,
+    checked_row_key, checked_row_value, decode_row_key, encode_row_key, shown_implicit_key,
+    shown_key,
 };
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::Expr;
@@ -77,16 +80,8 @@ async fn insert_rows(
     rows: &[Row],
     look: bool,
 ) -> Result<()> {
-    let mut unseen = if look { keys.as_slice() } else { &[] };
-    while !unseen.is_empty() {
-        let (asked, rest) = unseen.split_at(ctx.next_lookup().min(unseen.len()));
-        let values = lock_keys(ctx, table, asked).await?;
-        if let Some(at) = values.iter().position(Option::is_some) {
-            let at = keys.len() - unseen.len() + at;
-            let row = rows.get(at).map(Vec::as_slice).unwrap_or_default();
-            return Err(duplicate(ctx, table, row));
-        }
-        unseen = rest;
+    if look {
+        unique::check_absent(ctx, table, &keys, rows).await?;
     }
     for (row, key) in rows.iter().zip(keys) {
         ctx.pace.row().await?;
@@ -133,6 +128,14 @@ fn duplicate(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> SqlError {
 impl ExecCtx<'_> {
     /// The key of a row to be written.
     fn row_key(&self, table: &TableDesc, row: &[Datum]) -> Result<Key> {
+        if !table.accepts(row) {
+            let message = format!("no partition of relation \"{}\" found for row", table.name);
+            let values = shown_implicit_key(table, row, &self.info.format);
+            return Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
+                .with_detail(format!("Partition key of the failing row contains {values}."))
+                .with_hint("Add the value to a partition with ALTER TABLE ... PARTITION BY.")
+                .with_table(&table.name));
+        }
         checked_row_key(&self.limits, table, row, &self.info.format)
     }
 

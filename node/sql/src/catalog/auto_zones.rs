@@ -1,0 +1,146 @@
+//! Zone configurations for partitions whose values name regions (`sql.partition.auto_zones`).
+//!
+//! A value names the regions `value` and `value-<number>`. A partition of one region requires that
+//! region. Constraints have no OR, so a partition of several regions prohibits all others.
+//!
+//! Invariants:
+//! 1. The zone configurations change in the same catalog version as the partitions.
+//! 2. A configuration that a user wrote or changed is never replaced, and inherited constraints are
+//!    never overridden.
+//! 3. Whatever is set or removed is reported in a notice.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crdb_settings::{AutoZones, PARTITION_AUTO_ZONES, Version};
+use crdb_zoneconfig::{Field, FieldValue, ZoneConfig};
+
+use super::ddl::Change;
+use super::partition::Partition;
+use super::topology::{REGION, Topology};
+use super::{Snapshot, TableDesc, ZoneObject};
+use crate::error::Result;
+use crate::names::quote_literal;
+use crate::node::SqlNode;
+
+/// What decides the zone configurations of new partitions.
+pub(crate) struct Placement {
+    topology: Topology,
+    /// Whether to set configurations rather than suggest them.
+    automatic: bool,
+}
+
+impl SqlNode {
+    /// Prepares a statement that writes partitions; fails while some node could not read them.
+    pub(crate) async fn placement(&self) -> Result<Placement> {
+        self.require_version(Version::PLACEMENT, "partitions").await?;
+        let topology = self.topology().await?;
+        let automatic = match self.settings.get(PARTITION_AUTO_ZONES) {
+            AutoZones::Auto => topology.is_inferred(),
+            AutoZones::On => true,
+            AutoZones::Off => false,
+        };
+        Ok(Placement { topology, automatic })
+    }
+}
+
+impl Placement {
+    /// Adds to `change` the zone configurations for the new partitions of `table`, and removes those
+    /// of the partitions that it no longer has. Returns the notices.
+    pub(super) fn apply(
+        &self,
+        snapshot: &Snapshot,
+        table: &mut TableDesc,
+        change: &mut Change,
+    ) -> Vec<String> {
+        let mut notices = Vec::new();
+        for old in snapshot.table_by_id(table.id).into_iter().flat_map(ZoneObject::partitions) {
+            let gone = old.partition().is_some_and(|it| table.partitioning.get(it.id).is_none());
+            if gone && snapshot.zones.is_stored(old.path().id()) {
+                change.drop_zone(snapshot, old.path().id());
+                notices.push(format!("removed the zone configuration of {}", old.shown(snapshot)));
+            }
+        }
+        let new = Arc::new(table.clone());
+        let objects = ZoneObject::partitions(&new);
+        for (partition, object) in table.partitioning.partitions.iter_mut().zip(objects) {
+            notices.extend(self.place(snapshot, &object, partition, change));
+        }
+        notices
+    }
+
+    fn place(
+        &self,
+        snapshot: &Snapshot,
+        object: &ZoneObject,
+        partition: &mut Partition,
+        change: &mut Change,
+    ) -> Vec<String> {
+        let (path, target) = (object.path(), object.shown(snapshot));
+        let stored = snapshot.zones.own(path.id());
+        let before = partition.auto_constraints.take();
+        if stored.is_some() && stored != before.as_deref().and_then(config_of) {
+            return Vec::new();
+        }
+        let wanted = constraints(partition, &self.topology.known_regions());
+        if stored.is_some() && wanted == before {
+            partition.auto_constraints = before;
+            return Vec::new();
+        }
+        let inherited = snapshot.zones.whole(&path.parent());
+        let placing =
+            [&inherited.constraints, &inherited.voter_constraints, &inherited.lease_preferences];
+        let unplaced = placing.into_iter().flatten().all(Vec::is_empty);
+        let mut notices = Vec::new();
+        if let Some((text, config)) = wanted.as_deref().and_then(|it| Some((it, config_of(it)?))) {
+            let literal = quote_literal(text);
+            let statement = format!("ALTER {target} CONFIGURE ZONE USING constraints = {literal}");
+            if self.automatic && unplaced {
+                notices.push(format!("sql.partition.auto_zones applied: {statement}"));
+                notices.extend(self.topology.shortage(&target, &config.over(&inherited)));
+                change.put_zone(path.id(), &config);
+                partition.auto_constraints = wanted;
+                return notices;
+            }
+            let name = &partition.name;
+            notices.push(format!("to keep the rows of {name} in their regions, run: {statement}"));
+        }
+        if stored.is_some() {
+            change.drop_zone(snapshot, path.id());
+            notices.insert(0, format!("removed the automatic zone configuration of {target}"));
+        }
+        notices
+    }
+}
+
+/// The configuration that sets only `constraints`; `None` if they cannot spell a region's name.
+fn config_of(constraints: &str) -> Option<ZoneConfig> {
+    let mut config = ZoneConfig::default();
+    config.set(Field::Constraints, &FieldValue::Text(constraints.to_owned())).ok()?;
+    Some(config)
+}
+
+/// The constraints for a top-level list partition, if each of its values names a region.
+fn constraints(partition: &Partition, regions: &BTreeSet<&str>) -> Option<String> {
+    if partition.is_range || partition.parent.is_some() {
+        return None;
+    }
+    let mut named: BTreeSet<&str> = BTreeSet::new();
+    for tuple in &partition.tuples {
+        let value = tuple.texts.first()?;
+        let mut matching = regions.iter().filter(|region| names(value, region)).peekable();
+        matching.peek()?;
+        named.extend(matching);
+    }
+    let constraints: Vec<String> = match named.len() {
+        1 => named.iter().map(|region| format!("+{REGION}={region}")).collect(),
+        _ => regions.difference(&named).map(|region| format!("-{REGION}={region}")).collect(),
+    };
+    (!constraints.is_empty()).then(|| format!("[{}]", constraints.join(", ")))
+}
+
+/// Whether an SQL literal is the name of a region, with or without the region's number.
+fn names(literal: &str, region: &str) -> bool {
+    let numbered = region.rsplit_once('-').filter(|(_, number)| number.parse::<u32>().is_ok());
+    literal == quote_literal(region) || numbered.is_some_and(|(it, _)| literal == quote_literal(it))
+}

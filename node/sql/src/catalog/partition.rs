@@ -1,0 +1,236 @@
+//! The partitions of a primary index: names for parts of its key space.
+//!
+//! What it is: the part of a table descriptor that lists the partitions, and the mapping from keys to
+//! partitions. What it is not: a partition moves no data. A zone configuration on it does.
+//!
+//! When the partition columns do not lead the declared primary key, they are *implicit*: the stored
+//! key is the implicit columns followed by the declared key.
+//!
+//! ```text
+//! PRIMARY KEY (id) PARTITION BY LIST (region)        /Table/104/1/"eu"/7
+//!                                                                 ───┬ ┬
+//!                                                      implicit prefix  declared key
+//! ```
+//!
+//! Invariants:
+//! 1. Every row of an implicitly partitioned table begins with one of the listed prefixes. Reading a
+//!    declared key under each of them therefore finds its row, or proves that there is none.
+//! 2. The spans of two partitions are disjoint, or one lies within the other; the inner one wins.
+//! 3. A partition keeps its id, and so its zone configuration, as long as its name stays in the
+//!    table. Ids are never reused.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use crdb_keys::{Key, Span, layout};
+use prost::{Enumeration, Message};
+
+use super::{KeyColumn, TableDesc};
+use crate::datum::Datum;
+use crate::encoding::encode_key_datum;
+use crate::names::quote_ident;
+
+/// The partitions of a table; none if it is not partitioned.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Partitioning {
+    /// In the order of their declaration, each before its subpartitions.
+    #[prost(message, repeated, tag = "1")]
+    pub(crate) partitions: Vec<Partition>,
+    /// How many leading columns of the stored key are implicit.
+    #[prost(uint32, tag = "2")]
+    pub(crate) implicit_columns: u32,
+    /// The listed values of the implicit columns, key-encoded and sorted.
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub(crate) prefixes: Vec<Bytes>,
+    /// The highest id that a partition of the table ever had.
+    #[prost(uint32, tag = "4")]
+    pub(crate) last_id: u32,
+}
+
+/// A partition or subpartition.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Partition {
+    /// Its number among the subzones of the table.
+    #[prost(uint32, tag = "1")]
+    pub(crate) id: u32,
+    #[prost(string, tag = "2")]
+    pub(crate) name: String,
+    /// The partition that it subdivides.
+    #[prost(uint32, optional, tag = "3")]
+    pub(crate) parent: Option<u32>,
+    /// The position of its first column in the stored key.
+    #[prost(uint32, tag = "4")]
+    pub(crate) first_column: u32,
+    /// Whether `tuples` are the two bounds of a range rather than a list.
+    #[prost(bool, tag = "5")]
+    pub(crate) is_range: bool,
+    #[prost(message, repeated, tag = "6")]
+    pub(crate) tuples: Vec<Tuple>,
+    /// The constraints that `sql.partition.auto_zones` set for it.
+    #[prost(string, optional, tag = "7")]
+    pub(crate) auto_constraints: Option<String>,
+}
+
+/// Values for the columns of a partition: constants, then one keyword for all remaining columns.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub(crate) struct Tuple {
+    /// The constants, key-encoded.
+    #[prost(bytes = "bytes", repeated, tag = "1")]
+    pub(crate) constants: Vec<Bytes>,
+    #[prost(enumeration = "Tail", tag = "2")]
+    pub(crate) tail: i32,
+    /// Each value as SQL, keywords included.
+    #[prost(string, repeated, tag = "3")]
+    pub(crate) texts: Vec<String>,
+}
+
+/// What follows the constants of a tuple.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub(crate) enum Tail {
+    Nothing = 0,
+    Default = 1,
+    Min = 2,
+    Max = 3,
+}
+
+impl Tuple {
+    /// The keys under `prefix` that continue with the constants.
+    fn span(&self, prefix: &[u8]) -> Span {
+        layout::prefix_span(&[prefix, &self.constants.concat()].concat())
+    }
+
+    /// The key under `prefix` that this bound of a range stands for.
+    pub(crate) fn bound(&self, prefix: &[u8]) -> Key {
+        let span = self.span(prefix);
+        if self.tail() == Tail::Max { span.end } else { span.start }
+    }
+
+    /// The tuple as SQL: `('a', 1)`.
+    pub(crate) fn sql(&self) -> String {
+        format!("({})", self.texts.join(", "))
+    }
+}
+
+impl Partition {
+    /// Its values as SQL: `('a'), ('b')` or `(1) TO (5)`.
+    pub(crate) fn values_sql(&self) -> String {
+        let tuples: Vec<String> = self.tuples.iter().map(Tuple::sql).collect();
+        tuples.join(if self.is_range { " TO " } else { ", " })
+    }
+
+    /// The names of its columns, separated by commas.
+    pub(crate) fn column_names(&self, table: &TableDesc) -> String {
+        let width = self.tuples.first().map_or(0, |tuple| tuple.texts.len());
+        table.column_names(table.key.iter().skip(self.first_column as usize).take(width))
+    }
+}
+
+impl Partitioning {
+    /// The partition with an id.
+    pub(crate) fn get(&self, id: u32) -> Option<&Partition> {
+        self.partitions.iter().find(|partition| partition.id == id)
+    }
+
+    /// The partition with a name.
+    pub(crate) fn find(&self, name: &str) -> Option<&Partition> {
+        self.partitions.iter().find(|partition| partition.name == name)
+    }
+
+    /// The direct subpartitions of `parent`, or the top level.
+    pub(crate) fn children(&self, parent: Option<u32>) -> impl Iterator<Item = &Partition> {
+        self.partitions.iter().filter(move |partition| partition.parent == parent)
+    }
+
+    /// Assigns the keys under `prefix` to the subpartitions of `parent`, wider spans first.
+    fn assign<'a>(&'a self, parent: Option<u32>, prefix: &[u8], map: &mut PartitionMap<'a>) {
+        let mut listed = Vec::new();
+        for partition in self.children(parent) {
+            match partition.tuples.as_slice() {
+                [from, to] if partition.is_range => {
+                    map.assign(Span::new(from.bound(prefix), to.bound(prefix)), partition);
+                }
+                tuples => listed.extend(tuples.iter().map(|tuple| (tuple, partition))),
+            }
+        }
+        listed.sort_by_key(|(tuple, _)| tuple.constants.len());
+        for (tuple, partition) in listed {
+            let span = tuple.span(prefix);
+            map.assign(span.clone(), partition);
+            if map.subdivided.contains(&partition.id) {
+                self.assign(Some(partition.id), &span.start, map);
+            }
+        }
+    }
+}
+
+/// The partition of each key, while it is being computed.
+struct PartitionMap<'a> {
+    /// Each entry holds from its key up to the next entry.
+    starts: BTreeMap<Key, Option<&'a Partition>>,
+    /// The partitions that have subpartitions.
+    subdivided: BTreeSet<u32>,
+}
+
+impl<'a> PartitionMap<'a> {
+    /// Assigns a span that has no entry inside it yet.
+    fn assign(&mut self, span: Span, partition: &'a Partition) {
+        let after = self.starts.range(..=span.end.clone()).next_back().and_then(|(_, it)| *it);
+        self.starts.insert(span.start, Some(partition));
+        self.starts.insert(span.end, after);
+    }
+}
+
+impl TableDesc {
+    /// The partition columns that precede the declared key in the stored key.
+    pub(crate) fn implicit_key(&self) -> &[KeyColumn] {
+        self.key.get(..self.partitioning.implicit_columns as usize).unwrap_or_default()
+    }
+
+    /// The primary key as it was declared, which is what must be unique.
+    pub(crate) fn declared_key(&self) -> &[KeyColumn] {
+        self.key.get(self.implicit_key().len()..).unwrap_or_default()
+    }
+
+    /// Whether the stored key has implicit columns.
+    pub(crate) fn is_implicitly_partitioned(&self) -> bool {
+        self.partitioning.implicit_columns > 0
+    }
+
+    /// Whether a partition lists the values that `row` has in the implicit columns, if any.
+    pub(crate) fn accepts(&self, row: &[Datum]) -> bool {
+        let mut prefix = Vec::new();
+        for part in self.implicit_key() {
+            let value = row.get(part.column).unwrap_or(&Datum::Null);
+            encode_key_datum(&mut prefix, value, part.descending);
+        }
+        prefix.is_empty() || self.partitioning.prefixes.binary_search(&prefix.into()).is_ok()
+    }
+
+    /// Every sequence of bytes that may precede a declared key, in key order.
+    pub(crate) fn declared_key_prefixes(&self) -> Vec<Vec<u8>> {
+        let index = layout::index_prefix(self.id, self.index_id);
+        if !self.is_implicitly_partitioned() {
+            return vec![index];
+        }
+        self.partitioning.prefixes.iter().map(|value| [index.as_slice(), value].concat()).collect()
+    }
+
+    /// The names of key columns, separated by commas.
+    pub(crate) fn column_names<'a>(&self, key: impl IntoIterator<Item = &'a KeyColumn>) -> String {
+        let columns = key.into_iter().filter_map(|part| self.columns.get(part.column));
+        columns.map(|column| quote_ident(&column.name)).collect::<Vec<_>>().join(", ")
+    }
+
+    /// All keys of the table as adjacent spans, each with its innermost partition.
+    pub(crate) fn partition_spans(&self) -> Vec<(Span, Option<&Partition>)> {
+        let whole = layout::table_span(self.id);
+        let mut map = PartitionMap {
+            starts: BTreeMap::from([(whole.start, None), (whole.end, None)]),
+            subdivided: self.partitioning.partitions.iter().filter_map(|it| it.parent).collect(),
+        };
+        self.partitioning.assign(None, &layout::index_prefix(self.id, self.index_id), &mut map);
+        let pairs = map.starts.iter().zip(map.starts.keys().skip(1));
+        pairs.map(|((start, it), end)| (Span::new(start.clone(), end.clone()), *it)).collect()
+    }
+}

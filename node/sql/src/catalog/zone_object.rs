@@ -1,0 +1,268 @@
+//! The objects that can have a zone configuration: their names, what they inherit from, and the keys
+//! that each of them governs.
+//!
+//! ```text
+//! RANGE default ◀─ DATABASE ◀─ TABLE ◀─ INDEX ◀─ PARTITION
+//! ```
+//!
+//! The configuration of a subpartition inherits from the index, not from the enclosing partition. A
+//! subpartition without a configuration is simply part of the enclosing partition.
+
+use std::sync::Arc;
+
+use crdb_keys::Span;
+use crdb_zoneconfig::{NamedZone, PRIMARY_INDEX_SUBZONE, ZonePath};
+
+use super::ddl::undefined_table;
+use super::partition::Partition;
+use super::{CatalogData, DatabaseDesc, DescState, TableDesc};
+use crate::error::{Result, SqlError, SqlState};
+use crate::func::system_names::PUBLIC;
+use crate::names::quote_ident;
+
+/// What can have a zone configuration.
+#[derive(Clone, Debug)]
+pub(crate) enum ZoneObject {
+    /// A built-in zone.
+    Named(NamedZone),
+    /// A database.
+    Database(Arc<DatabaseDesc>),
+    /// A table.
+    Table(Arc<TableDesc>),
+    /// The primary index of a table.
+    Index(Arc<TableDesc>),
+    /// The partition of a table that has this id.
+    Partition(Arc<TableDesc>, u32),
+}
+
+/// An object with a zone configuration, by its exact name.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ZoneName {
+    /// A built-in zone.
+    Range(String),
+    /// A database.
+    Database(String),
+    /// A table.
+    Table {
+        /// Its database.
+        database: String,
+        /// Its own name.
+        name: String,
+    },
+    /// An index.
+    Index {
+        /// The database of its table.
+        database: String,
+        /// Its table.
+        table: String,
+        /// Its own name.
+        name: String,
+    },
+    /// A partition of a primary index.
+    Partition {
+        /// The database of its table.
+        database: String,
+        /// Its table.
+        table: String,
+        /// Its own name.
+        name: String,
+    },
+}
+
+fn undefined_database(name: &str) -> SqlError {
+    SqlError::new(SqlState::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
+}
+
+fn undefined_partition(table: &TableDesc, name: &str) -> SqlError {
+    let message = format!("partition \"{name}\" does not exist on table \"{}\"", table.name);
+    SqlError::new(SqlState::UNDEFINED_OBJECT, message)
+}
+
+impl ZoneObject {
+    /// The index `name` of a table.
+    pub(crate) fn find_index(table: Arc<TableDesc>, name: &str) -> Result<Self> {
+        table.check_index(name)?;
+        Ok(Self::Index(table))
+    }
+
+    /// The partition `name` of a table.
+    pub(crate) fn find_partition(table: Arc<TableDesc>, name: &str) -> Result<Self> {
+        let id = table.partitioning.find(name).ok_or_else(|| undefined_partition(&table, name))?.id;
+        Ok(Self::Partition(table, id))
+    }
+
+    /// The partitions of a table, in the order of their declaration.
+    pub(crate) fn partitions(table: &Arc<TableDesc>) -> impl Iterator<Item = Self> {
+        table.partitioning.partitions.iter().map(|it| Self::Partition(Arc::clone(table), it.id))
+    }
+
+    /// A table, its index and its partitions.
+    pub(crate) fn within(table: &Arc<TableDesc>) -> impl Iterator<Item = Self> {
+        let whole = [Self::Table(Arc::clone(table)), Self::Index(Arc::clone(table))];
+        whole.into_iter().chain(Self::partitions(table))
+    }
+
+    /// Everything that has a configuration of its own.
+    pub(crate) fn configured(catalog: &CatalogData) -> Vec<Self> {
+        let mut objects = NamedZone::ALL.map(Self::Named).to_vec();
+        for database in catalog.databases() {
+            objects.push(Self::Database(Arc::clone(database)));
+            objects.extend(catalog.tables(database.id).flat_map(Self::within));
+        }
+        objects.retain(|object| catalog.zones.is_configured(object.path().id()));
+        objects
+    }
+
+    /// The table that it is, or is a part of.
+    pub(crate) fn table(&self) -> Option<&Arc<TableDesc>> {
+        match self {
+            Self::Named(_) | Self::Database(_) => None,
+            Self::Table(table) | Self::Index(table) | Self::Partition(table, _) => Some(table),
+        }
+    }
+
+    /// The partition, if it is one.
+    pub(crate) fn partition(&self) -> Option<&Partition> {
+        if let Self::Partition(table, id) = self { table.partitioning.get(*id) } else { None }
+    }
+
+    /// Whether it is a part of a table.
+    pub(crate) fn is_subzone(&self) -> bool {
+        matches!(self, Self::Index(_) | Self::Partition(..))
+    }
+
+    /// The object and those it inherits from.
+    pub(crate) fn path(&self) -> ZonePath {
+        match self {
+            Self::Named(zone) => ZonePath::named(*zone),
+            Self::Database(database) => ZonePath::database(database.id),
+            Self::Table(it) => ZonePath::table(it.database, it.id),
+            Self::Index(it) => ZonePath::subzone(it.database, it.id, PRIMARY_INDEX_SUBZONE),
+            Self::Partition(it, id) => ZonePath::subzone(it.database, it.id, *id),
+        }
+    }
+
+    /// The innermost object around this one, or this one itself, that has a configuration.
+    pub(crate) fn governing(&self, catalog: &CatalogData) -> Self {
+        if catalog.zones.is_configured(self.path().id()) {
+            return self.clone();
+        }
+        let default = Self::Named(NamedZone::Default);
+        let outer = match self {
+            Self::Named(_) | Self::Database(_) => return default,
+            Self::Table(table) => {
+                catalog.database_of(table).cloned().map_or(default, Self::Database)
+            }
+            Self::Index(table) => Self::Table(Arc::clone(table)),
+            Self::Partition(table, _) => match self.partition().and_then(|it| it.parent) {
+                Some(parent) => Self::Partition(Arc::clone(table), parent),
+                None => Self::Index(Arc::clone(table)),
+            },
+        };
+        outer.governing(catalog)
+    }
+
+    /// Its exact name.
+    pub(crate) fn name(&self, catalog: &CatalogData) -> ZoneName {
+        let database = self.table().and_then(|table| catalog.database_of(table));
+        let database = database.map(|it| it.name.clone()).unwrap_or_default();
+        match self {
+            Self::Named(zone) => ZoneName::Range(zone.name().to_owned()),
+            Self::Database(it) => ZoneName::Database(it.name.clone()),
+            Self::Table(it) => ZoneName::Table { database, name: it.name.clone() },
+            Self::Index(it) => {
+                ZoneName::Index { database, table: it.name.clone(), name: it.key_name.clone() }
+            }
+            Self::Partition(it, _) => {
+                let name = self.partition().map(|it| it.name.clone()).unwrap_or_default();
+                ZoneName::Partition { database, table: it.name.clone(), name }
+            }
+        }
+    }
+
+    /// Its fully qualified name in statements, such as `TABLE d.public.t`.
+    pub(crate) fn shown(&self, catalog: &CatalogData) -> String {
+        let qualified = |database: &str, table: &str| {
+            format!("{}.{PUBLIC}.{}", quote_ident(database), quote_ident(table))
+        };
+        let index = self.table().map(|table| quote_ident(&table.key_name)).unwrap_or_default();
+        match self.name(catalog) {
+            ZoneName::Range(name) => format!("RANGE {name}"),
+            ZoneName::Database(name) => format!("DATABASE {}", quote_ident(&name)),
+            ZoneName::Table { database, name } => format!("TABLE {}", qualified(&database, &name)),
+            ZoneName::Index { database, table, .. } => {
+                format!("INDEX {}@{index}", qualified(&database, &table))
+            }
+            ZoneName::Partition { database, table, name } => {
+                let (name, table) = (quote_ident(&name), qualified(&database, &table));
+                format!("PARTITION {name} OF INDEX {table}@{index}")
+            }
+        }
+    }
+
+    /// Fails if the object is gone from `catalog`.
+    pub(super) fn check(&self, catalog: &CatalogData) -> Result<()> {
+        match self {
+            Self::Named(_) => Ok(()),
+            Self::Database(own) if catalog.databases().any(|it| it.id == own.id) => Ok(()),
+            Self::Database(own) => Err(undefined_database(&own.name)),
+            Self::Table(own) | Self::Index(own) | Self::Partition(own, _) => {
+                let table = catalog.table_by_id(own.id).filter(|t| t.state != DescState::Dropping);
+                let table = table.ok_or_else(|| undefined_table(&own.name))?;
+                match self.partition().filter(|it| table.partitioning.get(it.id).is_none()) {
+                    Some(gone) => Err(undefined_partition(table, &gone.name)),
+                    None => Ok(()),
+                }
+            }
+        }
+    }
+}
+
+impl ZoneName {
+    /// The object of this name.
+    pub(crate) fn find(&self, catalog: &CatalogData) -> Result<ZoneObject> {
+        let database = |name: &str| catalog.database(name).ok_or_else(|| undefined_database(name));
+        let table_of = |of: &str, name: &str| {
+            catalog.table(database(of)?.id, name).cloned().ok_or_else(|| undefined_table(name))
+        };
+        match self {
+            Self::Range(name) => Ok(ZoneObject::Named(NamedZone::find(name)?)),
+            Self::Database(name) => Ok(ZoneObject::Database(Arc::clone(database(name)?))),
+            Self::Table { database, name } => Ok(ZoneObject::Table(table_of(database, name)?)),
+            Self::Index { database, table, name } => {
+                ZoneObject::find_index(table_of(database, table)?, name)
+            }
+            Self::Partition { database, table, name } => {
+                ZoneObject::find_partition(table_of(database, table)?, name)
+            }
+        }
+    }
+}
+
+impl CatalogData {
+    /// The database of a table, whatever its state.
+    pub(crate) fn database_of(&self, table: &TableDesc) -> Option<&Arc<DatabaseDesc>> {
+        self.databases.values().find(|database| database.id == table.database)
+    }
+
+    /// The keys that `RANGE default` does not govern, as sorted and disjoint spans, each with the path
+    /// of the object whose configuration does.
+    #[must_use]
+    pub fn zone_spans(&self) -> Vec<(Span, ZonePath)> {
+        let named = |zone: NamedZone| Some((zone.span()?, ZonePath::named(zone)));
+        let mut spans: Vec<_> = NamedZone::ALL.into_iter().filter_map(named).collect();
+        for table in self.tables.values() {
+            for (span, partition) in table.partition_spans() {
+                let object = match partition {
+                    Some(partition) => ZoneObject::Partition(Arc::clone(table), partition.id),
+                    // This includes the keys that the primary index had before it was rewritten.
+                    None => ZoneObject::Index(Arc::clone(table)),
+                };
+                spans.push((span, object.governing(self).path()));
+            }
+        }
+        spans.retain(|(_, path)| path.id() != NamedZone::Default.id());
+        spans.sort_by(|(a, _), (b, _)| a.cmp(b));
+        spans
+    }
+}

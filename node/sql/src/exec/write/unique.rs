@@ -1,0 +1,86 @@
+//! Uniqueness of the declared primary key.
+//!
+//! In an implicitly partitioned table, two rows with the same declared key may have different stored
+//! keys, so their writes do not conflict. A statement that introduces a declared key therefore first
+//! reads it under every listed prefix, and locks each of these keys even if it is absent.
+//!
+//! ```text
+//! INSERT (id 7, region 'eu')    lock "eu"/7, lock "us"/7 ─▶ both absent ─▶ write "eu"/7
+//! INSERT (id 7, region 'us')    lock "eu"/7 ... waits ...................▶ found: 23505
+//! ```
+//!
+//! Invariants:
+//! 1. Of two transactions that introduce the same declared key, each has read the key that the other
+//!    writes. The commit validates locking reads at every isolation level, so at most one of them
+//!    commits, even if a leaseholder loses its locks.
+//! 2. All transactions that use a table agree on its listed prefixes: they change only while the
+//!    table is offline (`catalog::rekey`).
+//! 3. Only a key that `unique_rowid()` or `gen_random_uuid()` has just generated skips the check.
+
+use std::collections::HashMap;
+
+use bytes::Bytes;
+use crdb_keys::Key;
+
+use super::{duplicate, lock_keys};
+use crate::catalog::TableDesc;
+use crate::datum::{Datum, Row};
+use crate::encoding::encode_declared_key;
+use crate::error::Result;
+use crate::exec::ExecCtx;
+
+/// Bytes that two rows share exactly if their declared keys are equal. `key` is the row's stored key.
+pub(super) fn identity(table: &TableDesc, key: &Key, row: &[Datum]) -> Key {
+    if table.is_implicitly_partitioned() { encode_declared_key(table, row) } else { key.clone() }
+}
+
+/// Locks every key under which a row with one of the `identities` could be stored. Returns the key
+/// and value of the rows that exist, by identity.
+pub(super) async fn lock_rows(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    identities: &[Key],
+) -> Result<HashMap<Key, (Key, Bytes)>> {
+    let mut found = HashMap::new();
+    if !table.is_implicitly_partitioned() {
+        for (key, value) in identities.iter().zip(lock_keys(ctx, table, identities).await?) {
+            found.extend(value.map(|value| (key.clone(), (key.clone(), value))));
+        }
+        return Ok(found);
+    }
+    let per_batch = (ctx.limits.lookup_keys / identities.len().max(1)).max(1);
+    for prefixes in table.declared_key_prefixes().chunks(per_batch) {
+        let mut keys: Vec<Key> = Vec::with_capacity(prefixes.len() * identities.len());
+        for prefix in prefixes {
+            keys.extend(identities.iter().map(|it| Key::from([prefix.as_slice(), it].concat())));
+        }
+        let values = lock_keys(ctx, table, &keys).await?;
+        for ((key, value), identity) in keys.into_iter().zip(values).zip(identities.iter().cycle())
+        {
+            found.extend(value.map(|value| (identity.clone(), (key, value))));
+        }
+    }
+    Ok(found)
+}
+
+/// Fails if a row exists that has the declared key of one of `rows`, whose stored keys are `keys`.
+pub(super) async fn check_absent(
+    ctx: &mut ExecCtx<'_>,
+    table: &TableDesc,
+    mut keys: &[Key],
+    mut rows: &[Row],
+) -> Result<()> {
+    while !keys.is_empty() {
+        let count = ctx.next_lookup().min(keys.len());
+        let identities: Vec<Key> =
+            keys.iter().zip(rows).take(count).map(|(key, row)| identity(table, key, row)).collect();
+        let found = lock_rows(ctx, table, &identities).await?;
+        if let Some((_, row)) = identities.iter().zip(rows).find(|(it, _)| found.contains_key(*it))
+        {
+            return Err(duplicate(ctx, table, row));
+        }
+        keys = keys.get(count..).unwrap_or_default();
+        rows = rows.get(count..).unwrap_or_default();
+    }
+    Ok(())
+}

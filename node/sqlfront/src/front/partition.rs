@@ -1,0 +1,110 @@
+//! The `PARTITION BY` clause.
+
+use sqlparser::tokenizer::Token;
+
+use super::cursor::Cursor;
+use crate::MAX_DEPTH;
+use crate::ast::{Partition, PartitionBy, PartitionValue, PartitionValues};
+use crate::convert::{Result, too_deep};
+use crate::error::ParseError;
+
+/// Parses the clause from `PARTITION` on; `None` for `PARTITION BY NOTHING`.
+pub(super) fn partition_by(cursor: &mut Cursor<'_>) -> Result<Option<PartitionBy>> {
+    cursor.expect_word("PARTITION")?;
+    // ALL extends the clause to every index, and the primary index is the only one.
+    cursor.eat_word("ALL");
+    level(cursor, 0)
+}
+
+fn level(cursor: &mut Cursor<'_>, depth: usize) -> Result<Option<PartitionBy>> {
+    cursor.expect_word("BY")?;
+    let pos = cursor.pos();
+    if depth >= MAX_DEPTH {
+        return Err(too_deep(pos));
+    }
+    if cursor.eat_word("NOTHING") {
+        return Ok(None);
+    }
+    if cursor.eat_word("HASH") {
+        return Err(ParseError::unsupported("PARTITION BY HASH", pos));
+    }
+    let is_list = cursor.eat_word("LIST");
+    if !is_list {
+        cursor.expect_word("RANGE")?;
+    }
+    let columns = cursor.paren_idents()?;
+    if !cursor.at_open_paren() {
+        // PostgreSQL's form, in which each partition is a table.
+        return Err(ParseError::unsupported("PARTITION BY without a list of partitions", pos));
+    }
+    let partitions = parenthesized(cursor, |cursor| {
+        cursor.expect_word("PARTITION")?;
+        let name = cursor.any_ident()?;
+        cursor.expect_word("VALUES")?;
+        let values = if is_list { list(cursor)? } else { range(cursor)? };
+        let nested = cursor.eat_word("PARTITION");
+        let partition_by = if nested { level(cursor, depth + 1)? } else { None };
+        Ok(Partition { name, values, partition_by })
+    })?;
+    Ok(Some(PartitionBy { columns, partitions }))
+}
+
+fn list(cursor: &mut Cursor<'_>) -> Result<PartitionValues> {
+    cursor.expect_word("IN")?;
+    let tuples = parenthesized(cursor, |cursor| {
+        if tuple_follows(cursor) { parenthesized(cursor, value) } else { Ok(vec![value(cursor)?]) }
+    })?;
+    Ok(PartitionValues::List(tuples))
+}
+
+/// Whether parentheses enclose the whole next item, unlike in `(1 + 2) * 3`.
+fn tuple_follows(cursor: &Cursor<'_>) -> bool {
+    if !cursor.at_open_paren() || cursor.subquery_follows() {
+        return false;
+    }
+    let mut open = 0usize;
+    // Looking ahead costs as much as it skips, so a long item counts as a tuple.
+    for at in 0..MAX_DEPTH {
+        match cursor.ahead(at) {
+            Token::LParen => open += 1,
+            Token::RParen if open == 1 => {
+                return matches!(cursor.ahead(at + 1), Token::Comma | Token::RParen);
+            }
+            Token::RParen => open -= 1,
+            _ => {}
+        }
+    }
+    true
+}
+
+fn range(cursor: &mut Cursor<'_>) -> Result<PartitionValues> {
+    cursor.expect_word("FROM")?;
+    let from = parenthesized(cursor, value)?;
+    cursor.expect_word("TO")?;
+    Ok(PartitionValues::Range([from, parenthesized(cursor, value)?]))
+}
+
+fn value(cursor: &mut Cursor<'_>) -> Result<PartitionValue> {
+    let keyword = match cursor.peek_word().as_deref() {
+        Some("DEFAULT") => PartitionValue::Default,
+        Some("MINVALUE") => PartitionValue::Min,
+        Some("MAXVALUE") => PartitionValue::Max,
+        _ => return Ok(PartitionValue::Expr(Box::new(cursor.expr()?))),
+    };
+    cursor.next();
+    Ok(keyword)
+}
+
+/// `(item, ...)`.
+fn parenthesized<T>(
+    cursor: &mut Cursor<'_>,
+    item: impl Fn(&mut Cursor<'_>) -> Result<T>,
+) -> Result<Vec<T>> {
+    cursor.expect_open_paren()?;
+    let mut items = vec![item(cursor)?];
+    while cursor.eat_comma() {
+        items.push(item(cursor)?);
+    }
+    cursor.expect_close_paren()?;
+    Ok(items)
+}
