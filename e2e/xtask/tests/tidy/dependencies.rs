@@ -24,6 +24,7 @@ const LAYERS: &[&[&str]] = &[
 /// The crates beside the layers, with everything of ours that they may use.
 const BESIDE: &[(&str, &[&str])] = &[
     ("crdb-shell", &[]),
+    ("crdb-balancer", &[]),
     (
         "crdb-sim",
         &[
@@ -41,7 +42,7 @@ const BESIDE: &[(&str, &[&str])] = &[
         ],
     ),
     ("crdb-api", &[]),
-    ("crdb-operator", &["crdb-api", "crdb-proto"]),
+    ("crdb-operator", &["crdb-api", "crdb-balancer", "crdb-proto"]),
     ("kubectl-crdb", &["crdb-api", "crdb-proto", "crdb-shell"]),
     ("crdb-kind", &[]),
     ("xtask", &["crdb-kind"]),
@@ -49,7 +50,7 @@ const BESIDE: &[(&str, &[&str])] = &[
     ("crdb-e2e", &["crdb-api", "crdb-proto", "crdb-kind", "crdb-workload"]),
 ];
 /// The binary may use these besides what is below it.
-const BINARY_ALSO: &[&str] = &["crdb-shell"];
+const BINARY_ALSO: &[&str] = &["crdb-balancer", "crdb-shell"];
 /// Who may name a dependency of weight.
 const ONLY: &[(&str, &[&str])] = &[
     ("rocksdb", &["crdb-storage"]),
