@@ -24,6 +24,7 @@ use crate::inbox::{Inbox, Queued, Reading, read};
 use crate::latency::Latencies;
 use crate::output::Output;
 use crate::report::{Fatal, error_fields, notice_fields, violation};
+use crate::retirement::Retirement;
 use crate::rows::Rows;
 use crate::server::PgServer;
 use crate::startup::{Opening, Startup, StartupError, open};
@@ -58,8 +59,13 @@ pub(crate) type Step<T = ()> = Result<T, End>;
 
 /// Serves one connection to its end. `admission` is its place among those that have not said who
 /// they are: a client that is refused keeps it to its end.
-pub(crate) async fn serve<S, A>(server: &PgServer, mut stream: S, peer: &str, admission: A)
-where
+pub(crate) async fn serve<S, A>(
+    server: &PgServer,
+    mut stream: S,
+    peer: &str,
+    admission: A,
+    retirement: &Retirement,
+) where
     S: AsyncRead + AsyncWrite + Unpin + Send,
     A: Send,
 {
@@ -74,7 +80,7 @@ where
         Ok(Ok(Opening::Session(_))) if server.is_draining() => shutting_down(),
         Ok(Ok(Opening::Session(startup))) => {
             drop(admission);
-            match session(server, stream, buffer, startup, peer).await {
+            match session(server, stream, buffer, startup, peer, retirement).await {
                 Ok(()) | Err(End::Gone | End::Sql(_) | End::Fatal(_)) => {}
                 Err(End::Io(error)) => debug!(%peer, %error, "SQL connection broke"),
             }
@@ -162,6 +168,7 @@ async fn session<S>(
     buffer: BytesMut,
     startup: Startup,
     peer: &str,
+    retirement: &Retirement,
 ) -> Step
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
@@ -213,6 +220,7 @@ where
     };
     let mut worker = Worker {
         server,
+        retirement,
         session,
         output,
         writer,
@@ -387,6 +395,7 @@ impl Guard {
 /// Answers the messages of one client.
 pub(crate) struct Worker<'a, W> {
     pub(crate) server: &'a PgServer,
+    retirement: &'a Retirement,
     pub(crate) session: Session,
     pub(crate) output: Output,
     pub(crate) writer: Writer<W>,
@@ -495,6 +504,9 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             () = self.guard.flag.closed() => Err(self.guard.cancelled()),
             () = self.server.draining.cancelled(), if !self.in_batch && !in_transaction => {
                 Err(End::Fatal(shutting_down()))
+            }
+            fatal = self.retirement.requested(), if !self.in_batch && !in_transaction => {
+                Err(End::Fatal(fatal))
             }
             queued = inbox.next() => queued.ok_or(End::Gone),
             () = idle_over => Err(End::Fatal(if in_transaction {

@@ -33,10 +33,12 @@ mod inbox;
 mod latency;
 mod output;
 mod report;
+mod retirement;
 mod rows;
 mod server;
 mod simple;
 mod startup;
 
 pub use config::Config;
+pub use retirement::Retirement;
 pub use server::PgServer;

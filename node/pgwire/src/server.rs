@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use crate::cancel::{self, Registry};
 use crate::config::Config;
 use crate::connection;
+use crate::retirement::Retirement;
 
 /// Serves the SQL clients of a node. The node's listener hands over each connection; the task that
 /// calls [`PgServer::serve`] is the connection's only task.
@@ -67,19 +68,24 @@ impl PgServer {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
     {
-        self.serve_admitted(stream, peer, ()).await;
+        self.serve_admitted(stream, peer, (), &Retirement::default()).await;
     }
 
     /// The same for a listener that bounds the clients that have not said who they are: `admission`
-    /// is dropped once this one has.
-    pub async fn serve_admitted<S, A>(&self, stream: S, peer: &str, admission: A)
-    where
+    /// is dropped once this one has. `retirement` lets the caller end the session.
+    pub async fn serve_admitted<S, A>(
+        &self,
+        stream: S,
+        peer: &str,
+        admission: A,
+        retirement: &Retirement,
+    ) where
         S: AsyncRead + AsyncWrite + Unpin + Send,
         A: Send,
     {
         self.connections.fetch_add(1, Ordering::AcqRel);
         let _counted = Counted(self);
-        Box::pin(connection::serve(self, stream, peer, admission)).await;
+        Box::pin(connection::serve(self, stream, peer, admission, retirement)).await;
     }
 
     /// Interrupts the statement of a session of this node, if the secret is right.

@@ -157,6 +157,8 @@ crdb_settings::limits! {
         pub stores_look: Duration = Duration::from_millis(50), min Duration::from_millis(10);
         /// Time for another node to tell its SQL sessions.
         pub sessions_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(1);
+        /// How often a SQL connection checks its age, and whether its proxy is still trusted.
+        pub retirement_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// How long a client may take to say what it speaks.
         pub stranger_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(1);
         /// Connections that have not said who they are; further ones wait in the kernel's queue.

@@ -46,6 +46,8 @@ pub struct Reading {
     pub log_syncs: u64,
     /// Open SQL connections.
     pub sql_connections: u64,
+    /// SQL connections that reached their maximum age.
+    pub sql_connections_aged_out: u64,
     /// SQL statements that run.
     pub sql_statements: u64,
     /// SQL transactions that are open.
@@ -143,6 +145,9 @@ impl Default for Metrics {
         metrics.add("raftlog_size_total", "Bytes of all raft logs", |r| r.log_bytes);
         metrics.add("raftlog_size_max", "Bytes of the longest raft log", |r| r.log_bytes_longest);
         metrics.add("sql_conns", "Number of open SQL connections", |r| r.sql_connections);
+        metrics.add("sql_conns_aged_out", "Number of SQL connections ended for their age", |r| {
+            r.sql_connections_aged_out
+        });
         metrics.add("sql_statements_active", "Number of SQL statements that run", |r| {
             r.sql_statements
         });

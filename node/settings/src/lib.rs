@@ -18,22 +18,27 @@
 //! 3. Only settings that some code reads are registered.
 
 mod limits;
+mod networks;
 mod registry;
 mod value;
 mod version;
 
 use std::collections::HashMap;
 use std::marker::PhantomData;
+use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use parking_lot::RwLock;
+
 pub use limits::{Bound, LimitError, draw as draw_limit, pairs as limit_pairs};
+pub use networks::Networks;
 pub use registry::{AutoZones, PARTITION_AUTO_ZONES, STRICT_PARTITION_PREFIX};
 pub use registry::{
     CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL, CLOSED_TIMESTAMP_TARGET, CLUSTER_VERSION,
-    DECOMMISSION_ALLOW_DEGRADED, FOLLOWER_READS_ENABLED, MAX_BUFFERED_WRITES,
-    READ_COMMITTED_ENABLED, RECOMMISSION_WINDOW, RESULTS_BUFFER_SIZE, SHUTDOWN_CONNECTIONS_TIMEOUT,
-    SHUTDOWN_INITIAL_WAIT, SHUTDOWN_LEASE_TRANSFER_TIMEOUT, SHUTDOWN_TRANSACTIONS_TIMEOUT,
-    SNAPSHOT_MAX_RATE, TIME_UNTIL_STORE_DEAD,
+    CONNECTION_MAX_AGE, DECOMMISSION_ALLOW_DEGRADED, FOLLOWER_READS_ENABLED, MAX_BUFFERED_WRITES,
+    PROXY_TRUSTED_CIDRS, READ_COMMITTED_ENABLED, RECOMMISSION_WINDOW, RESULTS_BUFFER_SIZE,
+    SHUTDOWN_CONNECTIONS_TIMEOUT, SHUTDOWN_INITIAL_WAIT, SHUTDOWN_LEASE_TRANSFER_TIMEOUT,
+    SHUTDOWN_TRANSACTIONS_TIMEOUT, SNAPSHOT_MAX_RATE, TIME_UNTIL_STORE_DEAD,
 };
 pub use value::{ByteSize, Kind, ParseError, format_bytes, format_duration, parse_duration};
 pub use version::{ActiveVersion, NoVersion, Version, VersionError};
@@ -98,6 +103,8 @@ pub struct Settings {
 struct Slot {
     bits: AtomicU64,
     overridden: AtomicBool,
+    /// The value of a setting of [`Kind::Networks`], whose default is the empty list.
+    networks: RwLock<Networks>,
 }
 
 impl Default for Settings {
@@ -105,6 +112,7 @@ impl Default for Settings {
         let slot = |setting: &Definition| Slot {
             bits: AtomicU64::new(setting.default_bits()),
             overridden: AtomicBool::new(false),
+            networks: RwLock::default(),
         };
         Self { slots: registry::ALL.iter().map(slot).collect() }
     }
@@ -125,14 +133,23 @@ impl Settings {
         T::from_bits(self.slots.get(key.index).map_or(0, |slot| slot.bits.load(Ordering::Relaxed)))
     }
 
+    /// Whether a list of networks covers an address.
+    #[must_use]
+    pub fn covers(&self, key: Key<Networks>, address: IpAddr) -> bool {
+        self.slots.get(key.index).is_some_and(|slot| slot.networks.read().contains(address))
+    }
+
     /// The value of a setting as text, and whether it differs from the default by an order.
     #[must_use]
     pub fn shown(&self, setting: &Definition) -> (String, bool) {
         let index = registry::ALL.iter().position(|known| known.name == setting.name);
         match index.and_then(|index| self.slots.get(index)) {
             Some(slot) => {
-                let bits = slot.bits.load(Ordering::Relaxed);
-                (setting.kind.format(bits), slot.overridden.load(Ordering::Relaxed))
+                let text = match setting.kind {
+                    Kind::Networks { .. } => slot.networks.read().text.clone(),
+                    kind => kind.format(slot.bits.load(Ordering::Relaxed)),
+                };
+                (text, slot.overridden.load(Ordering::Relaxed))
             }
             None => (setting.default.to_owned(), false),
         }
@@ -153,6 +170,10 @@ impl Settings {
                 }
                 None => None,
             };
+            if let Kind::Networks { max } = setting.kind {
+                let list = given.and_then(|text| Networks::parse(text, max).ok());
+                *slot.networks.write() = list.unwrap_or_default();
+            }
             slot.bits.store(bits.unwrap_or_else(|| setting.default_bits()), Ordering::Relaxed);
             slot.overridden.store(bits.is_some(), Ordering::Relaxed);
         }

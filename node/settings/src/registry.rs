@@ -4,7 +4,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use crate::value::{ByteSize, Kind};
-use crate::{Definition, Key, Value, Version};
+use crate::{Definition, Key, Networks, Value, Version};
 
 /// Declares settings in the order of their names: a key for the code, a line for the registry.
 macro_rules! settings {
@@ -112,6 +112,14 @@ settings! {
         "the time for which a decommissioned node can be recommissioned while its process lives on; \
          0: never; -1: as long as it lives",
     );
+    /// The proxies that may name the client of a connection.
+    PROXY_TRUSTED_CIDRS: Networks = public(
+        "server.proxy_protocol.trusted_cidrs",
+        Kind::Networks { max: 4096 },
+        "",
+        "comma-separated addresses and networks from which a PROXY protocol v2 header is \
+         accepted; sessions through a proxy that is removed end between transactions",
+    );
     /// How long a draining node waits for clients to close their connections.
     SHUTDOWN_CONNECTIONS_TIMEOUT: Duration = also(
         public(
@@ -151,6 +159,14 @@ settings! {
             "the time a draining node waits for statements and transactions to finish",
         ),
         "server.shutdown.query_wait",
+    );
+    /// How long a SQL connection lives; zero: without end.
+    CONNECTION_MAX_AGE: Duration = public(
+        "server.sql.connection_max_age",
+        ANY,
+        "0s",
+        "the age by which a session ends with 57P01 between transactions, so that its client \
+         reconnects and new nodes get work; 0: never",
     );
     /// When a node that is silent counts as dead.
     TIME_UNTIL_STORE_DEAD: Duration = public(

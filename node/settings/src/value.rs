@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::{Value, Version};
+use crate::{Networks, Value, Version};
 
-/// What may stand in a setting. All of it fits 64 bits.
+/// What may stand in a setting. All of it fits 64 bits, except for [`Kind::Networks`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {
     /// On or off.
@@ -36,6 +36,11 @@ pub enum Kind {
     Enum(&'static [&'static str]),
     /// The version of a cluster.
     Version,
+    /// A list of IP networks. Its bits are always zero; the list is kept beside them.
+    Networks {
+        /// The most entries.
+        max: usize,
+    },
 }
 
 /// A number of bytes.
@@ -44,7 +49,7 @@ pub struct ByteSize(pub u64);
 
 /// Why a text cannot stand in a setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ParseError(String);
+pub struct ParseError(pub(crate) String);
 
 impl std::fmt::Display for ParseError {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -105,6 +110,15 @@ impl Kind {
             Self::ByteSize { .. } => "z",
             Self::Enum(_) => "e",
             Self::Version => "m",
+            Self::Networks { .. } => "s",
+        }
+    }
+
+    /// The form in which a text is stored and shown.
+    pub fn canonical(self, text: &str) -> Result<String, ParseError> {
+        match self {
+            Self::Networks { max } => Networks::parse(text, max).map(|list| list.text),
+            _ => self.parse(text).map(|bits| self.format(bits)),
         }
     }
 
@@ -170,6 +184,7 @@ impl Kind {
                     ))
                 })
             }
+            Self::Networks { max } => Networks::parse(text, max).map(|_| 0),
             Self::Version => {
                 let version = text.parse::<Version>();
                 version.map(Version::bits).map_err(|error| ParseError(error.to_string()))
@@ -192,6 +207,7 @@ impl Kind {
                 word.copied().unwrap_or_default().to_owned()
             }
             Self::Version => Version::from_bits(bits).to_string(),
+            Self::Networks { .. } => String::new(),
         }
     }
 }

@@ -5,13 +5,18 @@
 //! client opens with 0x16. The bytes are only peeked at: whoever takes the connection sees all of
 //! it.
 //!
+//! A trusted proxy may put one PROXY header in front, which is consumed; the same rules then apply
+//! to the bytes behind it.
+//!
 //! Bounds: [`Bounds::deadline`] to say what it speaks, [`Bounds::room`] connections that have not
 //! done so, or not said yet who they are; more wait in the kernel's queue. A connection's place is
 //! its [`Admission`]: an HTTP/2 connection gives it back when its preface is complete (from then on
 //! the server's pings bound it), a SQL connection when its startup packet is.
 
+use std::fmt;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,6 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
+use super::proxy_protocol::{self, SIGNATURE, SIGNATURE_V1};
 use super::reject::reject;
 use crate::limits::Limits;
 
@@ -74,13 +80,34 @@ pub(crate) struct Destinations {
     pub sql: Arc<dyn SqlHandler>,
 }
 
+/// The other end of a connection.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Peer {
+    /// The client, as the socket or a PROXY header names it.
+    pub client: SocketAddr,
+    /// The proxy that sent the header.
+    pub proxy: Option<IpAddr>,
+}
+
+impl fmt::Display for Peer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.proxy {
+            Some(proxy) => write!(f, "{} via {proxy}", self.client),
+            None => write!(f, "{}", self.client),
+        }
+    }
+}
+
 /// Runs connections of PostgreSQL clients.
 pub(crate) trait SqlHandler: Send + Sync {
+    /// Whether a PROXY header is accepted from an address.
+    fn trusts_proxy(&self, address: IpAddr) -> bool;
+
     /// Serves one connection until it ends; drops `admission` once it has said who it is.
     fn serve(
         self: Arc<Self>,
         stream: TcpStream,
-        peer: SocketAddr,
+        peer: Peer,
         admission: Admission,
     ) -> futures::future::BoxFuture<'static, ()>;
 }
@@ -106,7 +133,7 @@ pub(crate) async fn accept_loop(
         };
         // The semaphore is never closed.
         let Ok(admission) = admission else { return };
-        let (stream, peer) = match accepted {
+        let (mut stream, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
                 warn!(%error, "cannot accept a connection");
@@ -117,12 +144,13 @@ pub(crate) async fn accept_loop(
         let destinations = destinations.clone();
         let stop = stop.clone();
         tasks.spawn(async move {
+            let sql = destinations.sql.as_ref();
             let identified = tokio::select! {
                 () = stop.cancelled() => return,
-                identified = identify(&stream, bounds.deadline) => identified,
+                identified = identify(&mut stream, peer, sql, bounds.deadline) => identified,
             };
             match identified {
-                Ok(opening) => {
+                Ok((opening, peer)) => {
                     let connection = Connection { stream, peer, admission };
                     dispatch(connection, opening, accepts, destinations).await;
                 }
@@ -138,22 +166,50 @@ enum Opening {
     Http2,
     Postgres,
     Tls,
+    ProxyV1,
+    ProxyV2,
     Unknown(u8),
 }
 
 /// An accepted connection.
 struct Connection {
     stream: TcpStream,
-    peer: SocketAddr,
+    peer: Peer,
     admission: Admission,
 }
 
-async fn identify(stream: &TcpStream, deadline: Duration) -> io::Result<Opening> {
+/// Finds out what a connection speaks and whose it is, all within one deadline.
+async fn identify(
+    stream: &mut TcpStream,
+    remote: SocketAddr,
+    sql: &dyn SqlHandler,
+    deadline: Duration,
+) -> io::Result<(Opening, Peer)> {
     stream.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
-    SockRef::from(stream).set_tcp_keepalive(&keepalive)?;
-    let opening = tokio::time::timeout(deadline, first_bytes(stream)).await;
-    opening.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+    SockRef::from(&*stream).set_tcp_keepalive(&keepalive)?;
+    let mut expired = pin!(tokio::time::sleep(deadline));
+    let opening = before(&mut expired, first_bytes(stream)).await?;
+    if opening != Opening::ProxyV2 || !sql.trusts_proxy(remote.ip()) {
+        return Ok((opening, Peer { client: remote, proxy: None }));
+    }
+    let client = before(&mut expired, proxy_protocol::read(stream)).await.inspect_err(|error| {
+        warn!(peer = %remote, %error, "connection refused: truncated or malformed PROXY header");
+    })?;
+    let peer = Peer { client: client.unwrap_or(remote), proxy: Some(remote.ip()) };
+    Ok((before(&mut expired, first_bytes(stream)).await?, peer))
+}
+
+/// Runs `work` unless `expired` comes first.
+async fn before<T>(
+    expired: impl Future<Output = ()>,
+    work: impl Future<Output = io::Result<T>>,
+) -> io::Result<T> {
+    tokio::select! {
+        biased;
+        outcome = work => outcome,
+        () = expired => Err(io::ErrorKind::TimedOut.into()),
+    }
 }
 
 async fn first_bytes(stream: &TcpStream) -> io::Result<Opening> {
@@ -163,12 +219,15 @@ async fn first_bytes(stream: &TcpStream) -> io::Result<Opening> {
         // Peeking does not say that the client has closed its side after some bytes: the deadline
         // ends the wait for the rest.
         let seen = seen.get(..count).unwrap_or_default();
+        let openings = [HTTP2_PREFACE, SIGNATURE, SIGNATURE_V1];
         match seen {
             [] => return Err(io::ErrorKind::UnexpectedEof.into()),
             [0, ..] => return Ok(Opening::Postgres),
             [0x16, ..] => return Ok(Opening::Tls),
             _ if seen == HTTP2_PREFACE => return Ok(Opening::Http2),
-            [first, ..] if !HTTP2_PREFACE.starts_with(seen) => {
+            _ if seen.starts_with(SIGNATURE) => return Ok(Opening::ProxyV2),
+            _ if seen.starts_with(SIGNATURE_V1) => return Ok(Opening::ProxyV1),
+            [first, ..] if !openings.iter().any(|opening| opening.starts_with(seen)) => {
                 return Ok(Opening::Unknown(*first));
             }
             _ => {}
@@ -202,6 +261,19 @@ async fn dispatch(
         (Opening::Http2, Accepts::Sql) => {
             warn!(%peer, "RPC connection refused: this address serves SQL alone");
         }
+        (Opening::ProxyV1 | Opening::ProxyV2, _) if peer.proxy.is_some() => {
+            warn!(%peer, "connection refused: a second PROXY header follows the first");
+        }
+        (Opening::ProxyV1, _) => {
+            warn!(%peer, "connection refused: PROXY protocol v1; have the proxy send v2");
+        }
+        (Opening::ProxyV2, _) => {
+            warn!(
+                %peer,
+                "connection refused: PROXY header from an address that is not in \
+                 server.proxy_protocol.trusted_cidrs"
+            );
+        }
         (Opening::Tls, _) => {
             warn!(%peer, "TLS connection refused: this node runs with --insecure");
         }
@@ -233,14 +305,18 @@ mod tests {
     }
 
     impl SqlHandler for Keeper {
+        fn trusts_proxy(&self, _: IpAddr) -> bool {
+            true
+        }
+
         fn serve(
             self: Arc<Self>,
             _stream: TcpStream,
-            peer: SocketAddr,
+            peer: Peer,
             admission: Admission,
         ) -> futures::future::BoxFuture<'static, ()> {
             Box::pin(async move {
-                self.came.lock().push(peer);
+                self.came.lock().push(peer.client);
                 self.news.notify_one();
                 self.let_go.notified().await;
                 drop(admission);
@@ -324,7 +400,7 @@ mod tests {
     async fn who_does_not_say_what_it_speaks_is_let_go() {
         let bounds = Bounds { deadline: Duration::from_millis(50), ..bounds() };
         let world = world(bounds).await;
-        for opening in [&b""[..], b"P", b"PRI * HTTP/2.0\r\n"] {
+        for opening in [&b""[..], b"P", b"PRI * HTTP/2.0\r\n", &SIGNATURE[..5], SIGNATURE] {
             let mut client = world.say(opening).await;
             let mut answer = Vec::new();
             // A reset counts as closed.

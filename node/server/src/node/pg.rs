@@ -1,12 +1,14 @@
 //! The way of SQL clients into the node: turned away while it cannot serve, counted while it does.
 
-use std::net::SocketAddr;
+use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crdb_keys::NodeId;
-use crdb_pgwire::{Config, PgServer};
+use crdb_pgwire::{Config, PgServer, Retirement};
+use crdb_settings::{CONNECTION_MAX_AGE, PROXY_TRUSTED_CIDRS};
 use crdb_sql::SqlNode;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -14,11 +16,14 @@ use tokio::net::TcpStream;
 use tracing::debug;
 
 use super::shared::{Phase, Shared};
-use crate::net::accept::{Admission, SqlHandler};
+use crate::clock::elapsed;
+use crate::net::accept::{Admission, Peer, SqlHandler};
 use crate::net::reject::reject;
 
 /// For sessions to end once their statements were abandoned.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
+/// The share of the maximum age by which a session may end early.
+const MAX_AGE_JITTER: f64 = 0.2;
 
 /// Takes the connections of SQL clients from the listener.
 pub(crate) struct SqlGate {
@@ -32,10 +37,14 @@ impl SqlGate {
 }
 
 impl SqlHandler for SqlGate {
+    fn trusts_proxy(&self, address: IpAddr) -> bool {
+        self.shared.settings.covers(PROXY_TRUSTED_CIDRS, address)
+    }
+
     fn serve(
         self: Arc<Self>,
         stream: TcpStream,
-        peer: SocketAddr,
+        peer: Peer,
         admission: Admission,
     ) -> BoxFuture<'static, ()> {
         let (tasks, main) = (self.shared.tasks.clone(), self.shared.main.clone());
@@ -48,7 +57,7 @@ impl SqlHandler for SqlGate {
                     reject(stream, "57P01", text).await
                 }
                 Some(front) => {
-                    front.serve(stream, peer, admission).await;
+                    front.serve(&self.shared, stream, peer, admission).await;
                     return;
                 }
                 None if self.shared.identity.get().is_some() => {
@@ -73,6 +82,7 @@ pub(crate) struct PgFront {
     /// Drained once; then another takes its place.
     server: Mutex<Arc<PgServer>>,
     refusing: AtomicBool,
+    aged_out: AtomicU64,
     sql: Arc<SqlNode>,
     node: NodeId,
     config: Config,
@@ -81,7 +91,14 @@ pub(crate) struct PgFront {
 /// The sessions of a node that starts to serve.
 pub(crate) fn server(sql: Arc<SqlNode>, node: NodeId, seed: u64, config: Config) -> Arc<PgFront> {
     let server = Mutex::new(PgServer::new(Arc::clone(&sql), node.get(), seed, config));
-    Arc::new(PgFront { server, refusing: AtomicBool::new(false), sql, node, config })
+    Arc::new(PgFront {
+        server,
+        refusing: AtomicBool::new(false),
+        aged_out: AtomicU64::new(0),
+        sql,
+        node,
+        config,
+    })
 }
 
 impl PgFront {
@@ -133,7 +150,39 @@ impl PgFront {
         false
     }
 
-    async fn serve(&self, stream: TcpStream, peer: SocketAddr, admission: Admission) {
-        self.current().serve_admitted(stream, &peer.to_string(), admission).await;
+    /// Sessions that were told to end because of their age.
+    pub(crate) fn aged_out(&self) -> u64 {
+        self.aged_out.load(Ordering::Relaxed)
+    }
+
+    async fn serve(&self, shared: &Shared, stream: TcpStream, peer: Peer, admission: Admission) {
+        let (server, client) = (self.current(), peer.client.to_string());
+        let retirement = Retirement::default();
+        let mut session = pin!(server.serve_admitted(stream, &client, admission, &retirement));
+        tokio::select! {
+            biased;
+            () = &mut session => return,
+            reason = self.due(shared, peer) => retirement.request(reason),
+        }
+        session.await;
+    }
+
+    /// Waits until a new connection is due to be retired, and returns why. The settings are read
+    /// each time, so a change also reaches the connections that are open.
+    async fn due(&self, shared: &Shared, peer: Peer) -> &'static str {
+        let (settings, opened) = (&shared.settings, elapsed());
+        // A pool opens its connections together; they should not all end together.
+        let share = 1.0 - MAX_AGE_JITTER * rand::random::<f64>();
+        loop {
+            tokio::time::sleep(shared.limits().retirement_interval).await;
+            if peer.proxy.is_some_and(|proxy| !settings.covers(PROXY_TRUSTED_CIDRS, proxy)) {
+                return "the proxy of this connection is being taken out of service";
+            }
+            let max_age = settings.get(CONNECTION_MAX_AGE);
+            if !max_age.is_zero() && elapsed() >= opened + max_age.mul_f64(share) {
+                self.aged_out.fetch_add(1, Ordering::Relaxed);
+                return "the connection has reached server.sql.connection_max_age";
+            }
+        }
     }
 }

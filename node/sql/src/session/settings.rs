@@ -44,7 +44,11 @@ pub(super) fn column(name: &str) -> Result<Column> {
         Kind::Int { .. } => S::Int8,
         Kind::Float => S::Float8,
         Kind::Duration { .. } => S::Interval,
-        Kind::ByteSize { .. } | Kind::Enum(_) | Kind::Version | Kind::Window => S::Text,
+        Kind::ByteSize { .. }
+        | Kind::Enum(_)
+        | Kind::Version
+        | Kind::Window
+        | Kind::Networks { .. } => S::Text,
     };
     Ok(Column::new(name, ty))
 }
@@ -62,7 +66,11 @@ pub(super) fn value(info: &SessionInfo, name: &str) -> Result<Datum> {
             let micros = i64::try_from(micros).unwrap_or(i64::MAX);
             Datum::Interval(Interval { months: 0, days: 0, micros })
         }
-        Kind::ByteSize { .. } | Kind::Enum(_) | Kind::Version | Kind::Window => Datum::text(text),
+        Kind::ByteSize { .. }
+        | Kind::Enum(_)
+        | Kind::Version
+        | Kind::Window
+        | Kind::Networks { .. } => Datum::text(text),
     })
 }
 
@@ -119,12 +127,12 @@ impl SqlNode {
         match value {
             None => batch.delete(key),
             Some(text) => {
-                let bits = setting.kind.parse(text).map_err(|error| {
+                let text = setting.kind.canonical(text).map_err(|error| {
                     let name = setting.name;
                     let message = format!("invalid value for cluster setting {name}: {error}");
                     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
                 })?;
-                batch.put(key, setting.kind.format(bits));
+                batch.put(key, text);
             }
         }
         sql(self.kv.send(batch, None, None).await)?;

@@ -1,0 +1,100 @@
+//! Version 2 of the PROXY protocol, by which a TCP proxy names the client of a connection.
+//!
+//! ```text
+//! signature (12) | version, command (1) | family, transport (1) | length (2) | addresses | TLVs
+//! ```
+//!
+//! This module only decodes; the listener decides who may send a header and how long that may take.
+//! It reads the header and not one byte more, and skips the TLVs.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+
+use tokio::io::{AsyncRead, AsyncReadExt as _};
+
+/// The first bytes of a header of version 2.
+pub(super) const SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
+/// The first bytes of a header of version 1, which is refused.
+pub(super) const SIGNATURE_V1: &[u8] = b"PROXY ";
+
+/// The proxy speaks for itself, as in a health check.
+const LOCAL: u8 = 0x20;
+/// The proxy relays a client.
+const PROXY: u8 = 0x21;
+const UNSPECIFIED: u8 = 0x00;
+const TCP_V4: u8 = 0x11;
+const TCP_V6: u8 = 0x21;
+const UNIX_STREAM: u8 = 0x31;
+
+/// Reads a header whose signature the caller has peeked at. Returns the client, or `None` if the
+/// header names no client with an IP address.
+pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<SocketAddr>> {
+    let mut fixed = [0; 16];
+    stream.read_exact(&mut fixed).await?;
+    let [.., command, family, high, low] = fixed;
+    let mut body = vec![0; usize::from(u16::from_be_bytes([high, low]))];
+    stream.read_exact(&mut body).await?;
+    let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidData, text);
+    let client = match (command, family) {
+        (LOCAL, _) | (PROXY, UNSPECIFIED | UNIX_STREAM) => return Ok(None),
+        (PROXY, TCP_V4) => source::<4>(&body),
+        (PROXY, TCP_V6) => source::<16>(&body),
+        (PROXY, _) => return Err(invalid(format!("transport {family:#04x} is not TCP"))),
+        _ => return Err(invalid(format!("unknown version and command {command:#04x}"))),
+    };
+    client.map(Some).ok_or_else(|| invalid("the addresses are cut short".to_owned()))
+}
+
+/// The source in a block of source address, destination address, source port, destination port.
+fn source<const BYTES: usize>(body: &[u8]) -> Option<SocketAddr>
+where
+    IpAddr: From<[u8; BYTES]>,
+{
+    let address = IpAddr::from(*body.first_chunk::<BYTES>()?);
+    let [high, low, _, _] = *body.get(2 * BYTES..)?.first_chunk::<4>()?;
+    Some(SocketAddr::new(address.to_canonical(), u16::from_be_bytes([high, low])))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const V4: &[u8] = &[192, 0, 2, 7, 10, 0, 0, 1, 0x30, 0x39, 0x66, 0x91];
+
+    fn header(command: u8, family: u8, body: &[u8]) -> Vec<u8> {
+        let length = u16::try_from(body.len()).unwrap().to_be_bytes();
+        [SIGNATURE, &[command, family], &length, body].concat()
+    }
+
+    #[tokio::test]
+    async fn the_client_is_read_and_what_follows_is_left() {
+        let v6 = [&[0xfd; 2][..], &[0; 30], &[0, 80, 0, 81]].concat();
+        for (header, client) in [
+            (header(PROXY, TCP_V4, V4), Some("192.0.2.7:12345")),
+            (header(PROXY, TCP_V4, &[V4, &[4, 0, 1, 0]].concat()), Some("192.0.2.7:12345")),
+            (header(PROXY, TCP_V6, &v6), Some("[fdfd::]:80")),
+            (header(LOCAL, TCP_V4, V4), None),
+            (header(PROXY, UNSPECIFIED, &[]), None),
+        ] {
+            let bytes = [&header[..], b"rest"].concat();
+            let mut stream = &bytes[..];
+            let found = read(&mut stream).await.unwrap().map(|client| client.to_string());
+            assert_eq!((found.as_deref(), stream), (client, &b"rest"[..]));
+        }
+    }
+
+    #[tokio::test]
+    async fn malformed_and_truncated_headers_are_errors() {
+        let whole = header(PROXY, TCP_V4, V4);
+        let truncated = (0..whole.len()).map(|end| whole[..end].to_vec());
+        let malformed = [
+            header(0x31, TCP_V4, V4),
+            header(PROXY, 0x12, V4),
+            header(PROXY, TCP_V6, V4),
+            header(PROXY, TCP_V4, &V4[..11]),
+        ];
+        for bytes in truncated.chain(malformed) {
+            assert!(read(&mut &bytes[..]).await.is_err(), "{bytes:?}");
+        }
+    }
+}
