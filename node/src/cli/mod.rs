@@ -7,6 +7,7 @@ mod debug_keys;
 mod decommission;
 mod demo;
 mod drain;
+mod generate;
 mod init;
 mod limits;
 mod machine;
@@ -54,6 +55,9 @@ enum Command {
     /// Find out why a cluster is not as it should be
     #[command(subcommand)]
     Debug(debug::DebugCommand),
+    /// Write the configuration of a load balancer for a cluster
+    #[command(subcommand)]
+    Gen(generate::GenCommand),
     /// Open a SQL shell, or run statements
     Sql(Box<sql::SqlArgs>),
     /// Run a cluster in this process, with a SQL shell; its data is gone afterwards
@@ -133,6 +137,7 @@ pub(crate) fn main() -> ExitCode {
         Command::Node(command) => (command.name(), node::run(&command)),
         Command::Zone(command) => (command.name(), zone::run(&command)),
         Command::Debug(command) => (command.name(), debug::run(&command)),
+        Command::Gen(command) => (command.name(), generate::run(&command)),
         Command::Sql(args) => ("sql", sql::run(&args)),
         Command::Demo(args) => ("demo", demo::run(&args)),
         Command::Version { build_tag } => ("version", print_version(build_tag)),
@@ -153,7 +158,7 @@ fn bad_arguments(error: &clap::Error) -> ExitCode {
     let mut words = std::env::args().skip(1).take_while(|word| !word.starts_with('-'));
     let command = match words.next() {
         // These have commands of their own.
-        Some(group) if matches!(group.as_str(), "node" | "zone" | "debug") => {
+        Some(group) if matches!(group.as_str(), "node" | "zone" | "debug" | "gen") => {
             words.next().map_or_else(|| group.clone(), |word| format!("{group} {word}"))
         }
         Some(command) => command,
