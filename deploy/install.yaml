@@ -208,8 +208,143 @@ spec:
                     port: 26257
                     type: ClusterIP
                   type: Service
+                  zoneAware: true
                 description: How clients reach the nodes.
                 properties:
+                  envoy:
+                    description: The proxies of type Envoy.
+                    nullable: true
+                    properties:
+                      drainSeconds:
+                        default: 30
+                        description: How long a proxy that is being replaced keeps
+                          its sessions. Afterwards the nodes end them between transactions,
+                          with SQLSTATE 57P01.
+                        format: uint32
+                        maximum: 86400
+                        minimum: 5
+                        type: integer
+                      image:
+                        description: Full reference of the image; left out, the one
+                          that comes with the operator.
+                        maxLength: 512
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      maxConnections:
+                        default: 5000
+                        description: The most client connections of one proxy.
+                        format: uint32
+                        maximum: 100000
+                        minimum: 1
+                        type: integer
+                      proxyProtocol:
+                        default: true
+                        description: Tells the nodes the address of each client. Turn
+                          it off where the network rewrites source addresses between
+                          pods; sessions are then cut when a proxy stops.
+                        type: boolean
+                      replicas:
+                        default: 2
+                        description: Proxies in each zone.
+                        format: uint32
+                        maximum: 16
+                        minimum: 1
+                        type: integer
+                      resources:
+                        description: Requests and limits of a proxy's container; left
+                          out, requests of 50m and 64Mi.
+                        nullable: true
+                        properties:
+                          limits:
+                            additionalProperties:
+                              minimum: 0
+                              nullable: false
+                              pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            description: 'The most that the container may use, for
+                              example memory: 8Gi.'
+                            maxProperties: 16
+                            type: object
+                          requests:
+                            additionalProperties:
+                              minimum: 0
+                              nullable: false
+                              pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            description: 'What is set aside for the container, for
+                              example cpu: "2", memory: 8Gi.'
+                            maxProperties: 16
+                            type: object
+                        type: object
+                    type: object
+                  haproxy:
+                    description: The proxies of type HAProxy.
+                    nullable: true
+                    properties:
+                      drainSeconds:
+                        default: 30
+                        description: How long a proxy that is being replaced keeps
+                          its sessions. Afterwards the nodes end them between transactions,
+                          with SQLSTATE 57P01.
+                        format: uint32
+                        maximum: 86400
+                        minimum: 5
+                        type: integer
+                      image:
+                        description: Full reference of the image; left out, the one
+                          that comes with the operator.
+                        maxLength: 512
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      maxConnections:
+                        default: 5000
+                        description: The most client connections of one proxy.
+                        format: uint32
+                        maximum: 100000
+                        minimum: 1
+                        type: integer
+                      proxyProtocol:
+                        default: true
+                        description: Tells the nodes the address of each client. Turn
+                          it off where the network rewrites source addresses between
+                          pods; sessions are then cut when a proxy stops.
+                        type: boolean
+                      replicas:
+                        default: 2
+                        description: Proxies in each zone.
+                        format: uint32
+                        maximum: 16
+                        minimum: 1
+                        type: integer
+                      resources:
+                        description: Requests and limits of a proxy's container; left
+                          out, requests of 50m and 64Mi.
+                        nullable: true
+                        properties:
+                          limits:
+                            additionalProperties:
+                              minimum: 0
+                              nullable: false
+                              pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            description: 'The most that the container may use, for
+                              example memory: 8Gi.'
+                            maxProperties: 16
+                            type: object
+                          requests:
+                            additionalProperties:
+                              minimum: 0
+                              nullable: false
+                              pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            description: 'What is set aside for the container, for
+                              example cpu: "2", memory: 8Gi.'
+                            maxProperties: 16
+                            type: object
+                        type: object
+                    type: object
                   service:
                     default:
                       externalTrafficPolicy: Cluster
@@ -217,7 +352,8 @@ spec:
                       perZone: false
                       port: 26257
                       type: ClusterIP
-                    description: The Service for SQL clients.
+                    description: The Service for SQL clients. Its address is the same
+                      for every type.
                     properties:
                       annotations:
                         additionalProperties:
@@ -252,7 +388,8 @@ spec:
                         type: integer
                       perZone:
                         default: false
-                        description: One more Service for each zone. Not served yet.
+                        description: One more Service of type ClusterIP for each zone,
+                          named CLUSTER-sql-ZONE.
                         type: boolean
                       port:
                         default: 26257
@@ -285,17 +422,26 @@ spec:
                         type NodePort or LoadBalancer
                       rule: self.type != 'ClusterIP' || self.externalTrafficPolicy
                         == 'Cluster'
-                    - message: 'perZone is not served yet: Services per zone come
-                        with the balancers in a later version'
-                      rule: '!self.perZone'
                   type:
                     default: Service
-                    description: 'What balances: Service. Proxies come with a later
-                      version.'
+                    description: Service, Envoy or HAProxy. It can be changed while
+                      the cluster is in use.
                     enum:
                     - Service
+                    - Envoy
+                    - HAProxy
                     type: string
+                  zoneAware:
+                    default: true
+                    description: Keeps connections in the client's zone while a node
+                      there is ready. Turn it off if most clients run in one zone.
+                    type: boolean
                 type: object
+                x-kubernetes-validations:
+                - message: envoy belongs to type Envoy
+                  rule: self.type == 'Envoy' || !has(self.envoy)
+                - message: haproxy belongs to type HAProxy
+                  rule: self.type == 'HAProxy' || !has(self.haproxy)
               maintenance:
                 description: Nodes that give their leases and clients away, and stay
                   where they are with their data. They serve again when their entries
@@ -406,7 +552,7 @@ spec:
                           nullable: false
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
-                        description: 'The most that the node may use, for example
+                        description: 'The most that the container may use, for example
                           memory: 8Gi.'
                         maxProperties: 16
                         type: object
@@ -416,7 +562,7 @@ spec:
                           nullable: false
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
-                        description: 'What is set aside for the node, for example
+                        description: 'What is set aside for the container, for example
                           cpu: "2", memory: 8Gi.'
                         maxProperties: 16
                         type: object
@@ -456,8 +602,9 @@ spec:
                         type: boolean
                     type: object
                   terminationGracePeriodSeconds:
-                    description: 'How long a node may take to stop. Default: the sum
-                      of the node''s drain waits plus 30 s; a smaller value is refused.'
+                    description: How long a node may take to stop. It is raised to
+                      the sum of the cluster settings server.shutdown.* plus 30 s;
+                      less than 60 is refused.
                     format: int64
                     maximum: 86400
                     minimum: 1
@@ -533,7 +680,7 @@ spec:
                             nullable: false
                             pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                             x-kubernetes-int-or-string: true
-                          description: 'The most that the node may use, for example
+                          description: 'The most that the container may use, for example
                             memory: 8Gi.'
                           maxProperties: 16
                           type: object
@@ -543,7 +690,7 @@ spec:
                             nullable: false
                             pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                             x-kubernetes-int-or-string: true
-                          description: 'What is set aside for the node, for example
+                          description: 'What is set aside for the container, for example
                             cpu: "2", memory: 8Gi.'
                           maxProperties: 16
                           type: object
@@ -803,6 +950,66 @@ spec:
                 required:
                 - http
                 - sql
+                type: object
+              loadBalancer:
+                description: What stands between clients and nodes.
+                nullable: true
+                properties:
+                  drainingProxies:
+                    description: Proxies that get no new connections and wait for
+                      their sessions to end.
+                    format: uint32
+                    minimum: 0
+                    type: integer
+                  nodeDrainSeconds:
+                    description: The longest drain of a node, by the cluster settings
+                      as they were last read.
+                    format: uint32
+                    minimum: 0
+                    nullable: true
+                    type: integer
+                  serving:
+                    description: What new connections go through. It differs from
+                      the spec until that type is ready.
+                    enum:
+                    - Service
+                    - Envoy
+                    - HAProxy
+                    type: string
+                  zones:
+                    description: The zones that have nodes.
+                    items:
+                      description: What serves the clients of one zone.
+                      properties:
+                        name:
+                          description: The zone; for pools without one their region,
+                            or `default`.
+                          type: string
+                        readyNodes:
+                          description: Nodes that take connections.
+                          format: uint32
+                          minimum: 0
+                          type: integer
+                        readyProxies:
+                          description: Proxies of the declared type that take connections.
+                          format: uint32
+                          minimum: 0
+                          type: integer
+                        sql:
+                          description: Host and port of the zone's own Service, with
+                            spec.loadBalancer.service.perZone.
+                          nullable: true
+                          type: string
+                      required:
+                      - name
+                      - readyNodes
+                      - readyProxies
+                      type: object
+                    maxItems: 64
+                    type: array
+                required:
+                - drainingProxies
+                - serving
                 type: object
               nodeRows:
                 description: State of each node that the database knows, those that
@@ -1240,6 +1447,13 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [get, list, watch, create, patch, delete]
+  # Envoy and HAProxy, and the list of nodes that they read.
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [get, list, watch, create, patch, delete]
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get, list, watch, create, patch, delete]
   # What an apply cannot mend is replaced, which is an update.
   - apiGroups: [""]
     resources: [services]
@@ -1254,9 +1468,10 @@ rules:
     resources: [networkpolicies]
     verbs: [get, list, create, patch, delete]
   # A pod that is down is deleted so that it is made anew from a mended template.
+  # A proxy's pod is annotated so that its kubelet fetches a changed list of nodes at once.
   - apiGroups: [""]
     resources: [pods]
-    verbs: [get, list, watch, delete]
+    verbs: [get, list, watch, patch, delete]
   # A pod whose node the database does not hear of is not called ready any more.
   - apiGroups: [""]
     resources: [pods/status]
@@ -1389,6 +1604,8 @@ spec:
           args:
             - run
             - --lease=crdb-operator
+            - --envoy-image=crdb-envoy:v0.1.0
+            - --haproxy-image=crdb-haproxy:v0.1.0
             - --log=info
             - --log-json
           env:

@@ -4,6 +4,10 @@ image:
   # Tag of the image; empty: the chart's appVersion.
   tag: ""
   pullPolicy: IfNotPresent
+# Repositories of the images for spec.loadBalancer.type Envoy and HAProxy; the tag is the operator's.
+proxyRepositories:
+  envoy: crdb-envoy
+  haproxy: crdb-haproxy
 # Secrets with credentials of the registry: [{name: ...}].
 imagePullSecrets: []
 

@@ -5,6 +5,8 @@
 //! names are cached for longer than a pod takes to restart. Addresses are used again, so whoever
 //! answers must say that it is the node that was meant.
 
+mod settings;
+
 use std::collections::BTreeMap;
 use std::future::Future;
 use std::time::Duration;

@@ -27,6 +27,8 @@ pub(crate) enum Command {
     Run(RunOptions),
     /// Makes a one-node cluster, runs SQL on it, removes it and checks that nothing is left.
     SmokeTest(SmokeTestOptions),
+    /// Runs Envoy or HAProxy in front of the nodes that a file lists.
+    Proxy(crate::proxy::Options),
 }
 
 #[derive(Clone, Debug, ClapArgs)]
@@ -54,6 +56,14 @@ pub(crate) struct RunOptions {
         default_value_t = crate::admin::default_address_template()
     )]
     pub(crate) node_address: String,
+    /// Image of the proxies of type Envoy, unless a cluster names another.
+    #[arg(long, env = "CRDB_OPERATOR_ENVOY_IMAGE")]
+    #[arg(default_value = concat!("crdb-envoy:v", env!("CARGO_PKG_VERSION")))]
+    pub(crate) envoy_image: String,
+    /// Image of the proxies of type HAProxy, unless a cluster names another.
+    #[arg(long, env = "CRDB_OPERATOR_HAPROXY_IMAGE")]
+    #[arg(default_value = concat!("crdb-haproxy:v", env!("CARGO_PKG_VERSION")))]
+    pub(crate) haproxy_image: String,
     /// Ends the process at a point of a pass, for tests.
     #[arg(long, env = "CRDB_OPERATOR_EXIT_AT", value_enum, hide = true)]
     pub(crate) exit_at: Option<FaultPoint>,

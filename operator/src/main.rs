@@ -2,6 +2,7 @@
 //!
 //! `run` is the operator itself: health and metrics on every process, passes on the leader only.
 //! `smoke-test` proves on a live cluster that the operator works; the Helm test runs it.
+//! `proxy` is the main process of the pods that run Envoy or HAProxy.
 
 mod admin;
 mod args;
@@ -9,6 +10,7 @@ mod cluster;
 mod fault;
 mod http;
 mod leader;
+mod proxy;
 mod quantity;
 mod run;
 mod smoke_test;
@@ -30,6 +32,7 @@ fn main() -> ExitCode {
         runtime.block_on(async {
             match args.command {
                 Command::Run(options) => run::run(options).await,
+                Command::Proxy(options) => proxy::run(options).await,
                 Command::SmokeTest(options) => smoke_test::run(options).await,
             }
         })

@@ -74,6 +74,7 @@ async fn lead(
     if !wait_for_definitions(&client, &stop).await {
         return Ok(());
     }
+    let operator = identity(options, &client).await?;
     ready.store(true, Ordering::Relaxed);
     let me = options.identity.clone().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
     let lease = &options.lease;
@@ -90,7 +91,7 @@ async fn lead(
         client,
         admin: NodeAdmin::new(options.node_address.clone()),
         claim: election.claim(),
-        operator: OperatorIdentity { namespace: options.namespace.clone() },
+        operator,
         metrics: metrics.clone(),
         fault: FaultPoints::new(options.exit_at),
         failures: Table::new(),
@@ -124,6 +125,20 @@ async fn lead(
     passes.await;
     metrics.set_leader(false);
     election.release().await
+}
+
+/// What the objects of every cluster depend on.
+async fn identity(options: &RunOptions, client: &Client) -> anyhow::Result<OperatorIdentity> {
+    let asked = tokio::time::timeout(CRD_TIMEOUT, client.apiserver_version()).await;
+    let unknown = "the API server does not tell its version";
+    let version = asked.context(unknown)?.context(unknown)?.git_version;
+    let minor = version.split('.').nth(1).and_then(|minor| minor.parse().ok());
+    Ok(OperatorIdentity {
+        namespace: options.namespace.clone(),
+        kubernetes_minor: minor.with_context(|| format!("{version:?} is not a version"))?,
+        envoy_image: options.envoy_image.clone(),
+        haproxy_image: options.haproxy_image.clone(),
+    })
 }
 
 /// Waits until the API server serves our resources. False: `stop` came first.

@@ -180,8 +180,127 @@ spec:
                     port: 26257
                     type: ClusterIP
                   type: Service
+                  zoneAware: true
                 description: How clients reach the nodes.
                 properties:
+                  envoy:
+                    description: The proxies of type Envoy.
+                    nullable: true
+                    properties:
+                      drainSeconds:
+                        default: 30
+                        description: How long a proxy that is being replaced keeps its sessions. Afterwards the nodes end them between transactions, with SQLSTATE 57P01.
+                        format: uint32
+                        maximum: 86400.0
+                        minimum: 5.0
+                        type: integer
+                      image:
+                        description: Full reference of the image; left out, the one that comes with the operator.
+                        maxLength: 512
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      maxConnections:
+                        default: 5000
+                        description: The most client connections of one proxy.
+                        format: uint32
+                        maximum: 100000.0
+                        minimum: 1.0
+                        type: integer
+                      proxyProtocol:
+                        default: true
+                        description: Tells the nodes the address of each client. Turn it off where the network rewrites source addresses between pods; sessions are then cut when a proxy stops.
+                        type: boolean
+                      replicas:
+                        default: 2
+                        description: Proxies in each zone.
+                        format: uint32
+                        maximum: 16.0
+                        minimum: 1.0
+                        type: integer
+                      resources:
+                        description: Requests and limits of a proxy's container; left out, requests of 50m and 64Mi.
+                        nullable: true
+                        properties:
+                          limits:
+                            additionalProperties:
+                              minimum: 0.0
+                              nullable: false
+                              pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            description: 'The most that the container may use, for example memory: 8Gi.'
+                            maxProperties: 16
+                            type: object
+                          requests:
+                            additionalProperties:
+                              minimum: 0.0
+                              nullable: false
+                              pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            description: 'What is set aside for the container, for example cpu: "2", memory: 8Gi.'
+                            maxProperties: 16
+                            type: object
+                        type: object
+                    type: object
+                  haproxy:
+                    description: The proxies of type HAProxy.
+                    nullable: true
+                    properties:
+                      drainSeconds:
+                        default: 30
+                        description: How long a proxy that is being replaced keeps its sessions. Afterwards the nodes end them between transactions, with SQLSTATE 57P01.
+                        format: uint32
+                        maximum: 86400.0
+                        minimum: 5.0
+                        type: integer
+                      image:
+                        description: Full reference of the image; left out, the one that comes with the operator.
+                        maxLength: 512
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      maxConnections:
+                        default: 5000
+                        description: The most client connections of one proxy.
+                        format: uint32
+                        maximum: 100000.0
+                        minimum: 1.0
+                        type: integer
+                      proxyProtocol:
+                        default: true
+                        description: Tells the nodes the address of each client. Turn it off where the network rewrites source addresses between pods; sessions are then cut when a proxy stops.
+                        type: boolean
+                      replicas:
+                        default: 2
+                        description: Proxies in each zone.
+                        format: uint32
+                        maximum: 16.0
+                        minimum: 1.0
+                        type: integer
+                      resources:
+                        description: Requests and limits of a proxy's container; left out, requests of 50m and 64Mi.
+                        nullable: true
+                        properties:
+                          limits:
+                            additionalProperties:
+                              minimum: 0.0
+                              nullable: false
+                              pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            description: 'The most that the container may use, for example memory: 8Gi.'
+                            maxProperties: 16
+                            type: object
+                          requests:
+                            additionalProperties:
+                              minimum: 0.0
+                              nullable: false
+                              pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
+                              x-kubernetes-int-or-string: true
+                            description: 'What is set aside for the container, for example cpu: "2", memory: 8Gi.'
+                            maxProperties: 16
+                            type: object
+                        type: object
+                    type: object
                   service:
                     default:
                       externalTrafficPolicy: Cluster
@@ -189,7 +308,7 @@ spec:
                       perZone: false
                       port: 26257
                       type: ClusterIP
-                    description: The Service for SQL clients.
+                    description: The Service for SQL clients. Its address is the same for every type.
                     properties:
                       annotations:
                         additionalProperties:
@@ -221,7 +340,7 @@ spec:
                         type: integer
                       perZone:
                         default: false
-                        description: One more Service for each zone. Not served yet.
+                        description: One more Service of type ClusterIP for each zone, named CLUSTER-sql-ZONE.
                         type: boolean
                       port:
                         default: 26257
@@ -248,15 +367,24 @@ spec:
                       rule: self.type != 'ClusterIP' || !has(self.nodePort)
                     - message: externalTrafficPolicy Local belongs to a Service of type NodePort or LoadBalancer
                       rule: self.type != 'ClusterIP' || self.externalTrafficPolicy == 'Cluster'
-                    - message: 'perZone is not served yet: Services per zone come with the balancers in a later version'
-                      rule: '!self.perZone'
                   type:
                     default: Service
-                    description: 'What balances: Service. Proxies come with a later version.'
+                    description: Service, Envoy or HAProxy. It can be changed while the cluster is in use.
                     enum:
                     - Service
+                    - Envoy
+                    - HAProxy
                     type: string
+                  zoneAware:
+                    default: true
+                    description: Keeps connections in the client's zone while a node there is ready. Turn it off if most clients run in one zone.
+                    type: boolean
                 type: object
+                x-kubernetes-validations:
+                - message: envoy belongs to type Envoy
+                  rule: self.type == 'Envoy' || !has(self.envoy)
+                - message: haproxy belongs to type HAProxy
+                  rule: self.type == 'HAProxy' || !has(self.haproxy)
               maintenance:
                 description: Nodes that give their leases and clients away, and stay where they are with their data. They serve again when their entries are taken out, or shortly after the operator is gone. `kubectl crdb drain` writes them.
                 items:
@@ -351,7 +479,7 @@ spec:
                           nullable: false
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
-                        description: 'The most that the node may use, for example memory: 8Gi.'
+                        description: 'The most that the container may use, for example memory: 8Gi.'
                         maxProperties: 16
                         type: object
                       requests:
@@ -360,7 +488,7 @@ spec:
                           nullable: false
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                           x-kubernetes-int-or-string: true
-                        description: 'What is set aside for the node, for example cpu: "2", memory: 8Gi.'
+                        description: 'What is set aside for the container, for example cpu: "2", memory: 8Gi.'
                         maxProperties: 16
                         type: object
                     type: object
@@ -396,7 +524,7 @@ spec:
                         type: boolean
                     type: object
                   terminationGracePeriodSeconds:
-                    description: 'How long a node may take to stop. Default: the sum of the node''s drain waits plus 30 s; a smaller value is refused.'
+                    description: How long a node may take to stop. It is raised to the sum of the cluster settings server.shutdown.* plus 30 s; less than 60 is refused.
                     format: int64
                     maximum: 86400.0
                     minimum: 1.0
@@ -464,7 +592,7 @@ spec:
                             nullable: false
                             pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                             x-kubernetes-int-or-string: true
-                          description: 'The most that the node may use, for example memory: 8Gi.'
+                          description: 'The most that the container may use, for example memory: 8Gi.'
                           maxProperties: 16
                           type: object
                         requests:
@@ -473,7 +601,7 @@ spec:
                             nullable: false
                             pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$
                             x-kubernetes-int-or-string: true
-                          description: 'What is set aside for the node, for example cpu: "2", memory: 8Gi.'
+                          description: 'What is set aside for the container, for example cpu: "2", memory: 8Gi.'
                           maxProperties: 16
                           type: object
                       type: object
@@ -689,6 +817,61 @@ spec:
                 required:
                 - http
                 - sql
+                type: object
+              loadBalancer:
+                description: What stands between clients and nodes.
+                nullable: true
+                properties:
+                  drainingProxies:
+                    description: Proxies that get no new connections and wait for their sessions to end.
+                    format: uint32
+                    minimum: 0.0
+                    type: integer
+                  nodeDrainSeconds:
+                    description: The longest drain of a node, by the cluster settings as they were last read.
+                    format: uint32
+                    minimum: 0.0
+                    nullable: true
+                    type: integer
+                  serving:
+                    description: What new connections go through. It differs from the spec until that type is ready.
+                    enum:
+                    - Service
+                    - Envoy
+                    - HAProxy
+                    type: string
+                  zones:
+                    description: The zones that have nodes.
+                    items:
+                      description: What serves the clients of one zone.
+                      properties:
+                        name:
+                          description: The zone; for pools without one their region, or `default`.
+                          type: string
+                        readyNodes:
+                          description: Nodes that take connections.
+                          format: uint32
+                          minimum: 0.0
+                          type: integer
+                        readyProxies:
+                          description: Proxies of the declared type that take connections.
+                          format: uint32
+                          minimum: 0.0
+                          type: integer
+                        sql:
+                          description: Host and port of the zone's own Service, with spec.loadBalancer.service.perZone.
+                          nullable: true
+                          type: string
+                      required:
+                      - name
+                      - readyNodes
+                      - readyProxies
+                      type: object
+                    maxItems: 64
+                    type: array
+                required:
+                - drainingProxies
+                - serving
                 type: object
               nodeRows:
                 description: State of each node that the database knows, those that left included; at most 100 of them.

@@ -69,6 +69,13 @@ seccompProfile:
 - apiGroups: [apps]
   resources: [statefulsets]
   verbs: [get, list, watch, create, patch, delete]
+# Envoy and HAProxy, and the list of nodes that they read.
+- apiGroups: [apps]
+  resources: [deployments]
+  verbs: [get, list, watch, create, patch, delete]
+- apiGroups: [""]
+  resources: [configmaps]
+  verbs: [get, list, watch, create, patch, delete]
 # What an apply cannot mend is replaced, which is an update.
 - apiGroups: [""]
   resources: [services]
@@ -83,9 +90,10 @@ seccompProfile:
   resources: [networkpolicies]
   verbs: [get, list, create, patch, delete]
 # A pod that is down is deleted so that it is made anew from a mended template.
+# A proxy's pod is annotated so that its kubelet fetches a changed list of nodes at once.
 - apiGroups: [""]
   resources: [pods]
-  verbs: [get, list, watch, delete]
+  verbs: [get, list, watch, patch, delete]
 # A pod whose node the database does not hear of is not called ready any more.
 - apiGroups: [""]
   resources: [pods/status]

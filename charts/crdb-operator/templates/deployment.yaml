@@ -43,6 +43,8 @@ spec:
           args:
             - run
             - --lease={{ include "crdb-operator.fullname" . }}
+            - --envoy-image={{ .Values.proxyRepositories.envoy }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+            - --haproxy-image={{ .Values.proxyRepositories.haproxy }}:{{ .Values.image.tag | default .Chart.AppVersion }}
             - --log={{ .Values.log.filter }}
             {{- if .Values.log.json }}
             - --log-json

@@ -41,7 +41,7 @@ fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
                 json!({"type": "LoadBalancer"}),
                 "needs loadBalancerSourceRanges",
             ),
-            ("/spec/loadBalancer/service", json!({"perZone": true}), "perZone is not served yet"),
+            ("/spec/loadBalancer", json!({"envoy": {}}), "envoy belongs to type Envoy"),
             (
                 "/spec/pools",
                 json!([{"name": "a", "nodes": 1, "region": "elsewhere"}]),

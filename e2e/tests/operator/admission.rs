@@ -44,12 +44,12 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
             with("deletionPolicy", json!({"whenDeleted": "Delete"})),
             "only deletionPolicy.whenDeleted Retain is accepted",
         ),
-        (with("loadBalancer", json!({"service": {"perZone": true}})), "perZone is not served yet"),
+        (with("loadBalancer", json!({"envoy": {}})), "envoy belongs to type Envoy"),
         (
             with("loadBalancer", json!({"service": {"type": "LoadBalancer"}})),
             "needs loadBalancerSourceRanges",
         ),
-        (with("loadBalancer", json!({"type": "Envoy"})), "Unsupported value"),
+        (with("loadBalancer", json!({"type": "Nginx"})), "Unsupported value"),
         (
             with("pools", json!([{"name": "a", "nodes": 1, "region": "r1"}])),
             "every pool's region must be listed",

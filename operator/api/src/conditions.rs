@@ -26,7 +26,7 @@ pub const DECOMMISSIONING: &str = "Decommissioning";
 pub const STORAGE_READY: &str = "StorageReady";
 /// Connections are protected by valid certificates.
 pub const CERTIFICATES_VALID: &str = "CertificatesValid";
-/// The SQL Service has an address and ready endpoints.
+/// The SQL Service has an address and leads to ready nodes through the declared type.
 pub const LOAD_BALANCER_READY: &str = "LoadBalancerReady";
 
 /// Every condition that is reported.

@@ -5,12 +5,18 @@
 
 use std::collections::BTreeMap;
 
+use crate::v1alpha1::LoadBalancerType;
+
 /// Name of the cluster an object belongs to.
 pub const LABEL_CLUSTER: &str = "crdb.dev/cluster";
 /// Pool of a slot.
 pub const LABEL_POOL: &str = "crdb.dev/pool";
 /// Number of a slot within its pool.
 pub const LABEL_SLOT: &str = "crdb.dev/slot";
+/// Zone of a node or a proxy.
+pub const LABEL_ZONE: &str = "crdb.dev/zone";
+/// The program that a proxy runs: `envoy` or `haproxy`.
+pub const LABEL_PROXY: &str = "crdb.dev/proxy";
 /// Set to `true`, it lifts the deletion protection of the object.
 pub const LABEL_RELEASE: &str = "crdb.dev/release";
 
@@ -29,6 +35,8 @@ pub const LABEL_PART_OF: &str = "app.kubernetes.io/part-of";
 pub const APP_NAME: &str = "crdb";
 /// Value of [`LABEL_COMPONENT`] on a database node's objects.
 pub const COMPONENT_NODE: &str = "node";
+/// Value of [`LABEL_COMPONENT`] on the pods of proxies.
+pub const COMPONENT_PROXY: &str = "proxy";
 /// Value of [`LABEL_COMPONENT`] on objects that concern the whole cluster.
 pub const COMPONENT_CLUSTER: &str = "cluster";
 /// Value of [`LABEL_MANAGED_BY`], and the field manager of everything but status.
@@ -42,6 +50,9 @@ pub const PLUGIN_MANAGER: &str = "kubectl-crdb";
 pub const ANNOTATION_REVISION: &str = "crdb.dev/revision";
 /// The restart that a pod was made for, from spec.upgrade.restartRequest.
 pub const ANNOTATION_RESTART: &str = "crdb.dev/restart-request";
+/// Hash of the endpoints that a proxy's pod should have. A change makes the kubelet refresh the
+/// pod's volumes at once, instead of within a minute or two.
+pub const ANNOTATION_ENDPOINTS: &str = "crdb.dev/endpoints";
 /// Cluster id of the store on a volume.
 pub const ANNOTATION_CLUSTER_ID: &str = "crdb.dev/cluster-id";
 /// Node id of the store on a volume.
@@ -71,6 +82,16 @@ pub fn cluster_selector(cluster: &str) -> BTreeMap<String, String> {
 pub fn node_selector(cluster: &str) -> BTreeMap<String, String> {
     let mut labels = cluster_selector(cluster);
     labels.insert(LABEL_COMPONENT.to_owned(), COMPONENT_NODE.to_owned());
+    labels
+}
+
+/// Labels that select the pods to which a type of load balancer sends clients first.
+pub fn serving_selector(cluster: &str, type_: LoadBalancerType) -> BTreeMap<String, String> {
+    let mut labels = node_selector(cluster);
+    if type_ != LoadBalancerType::Service {
+        labels.insert(LABEL_COMPONENT.to_owned(), COMPONENT_PROXY.to_owned());
+        labels.insert(LABEL_PROXY.to_owned(), type_.key().to_owned());
+    }
     labels
 }
 

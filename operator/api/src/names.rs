@@ -11,6 +11,8 @@ pub const RPC_PORT: u16 = 26258;
 pub const SQL_PORT: u16 = 26257;
 /// Port of health, metrics and console.
 pub const HTTP_PORT: u16 = 8080;
+/// Port of a proxy's statistics and metrics.
+pub const PROXY_STATS_PORT: u16 = 9901;
 
 /// Name of the headless Service whose DNS names the nodes advertise.
 pub fn peers_service(cluster: &str) -> String {
@@ -20,6 +22,11 @@ pub fn peers_service(cluster: &str) -> String {
 /// Name of the Service for SQL clients.
 pub fn sql_service(cluster: &str) -> String {
     format!("{cluster}-sql")
+}
+
+/// Name of the ConfigMap that lists the nodes for the proxies.
+pub fn endpoints_config_map(cluster: &str) -> String {
+    format!("{cluster}-endpoints")
 }
 
 /// Name of the Service for HTTP.

@@ -6,7 +6,7 @@
 //!    API server, should two first uses meet;
 //! 2. only whole objects are applied, never a fetched and edited one;
 //! 3. what the API server refuses is reported and keeps nothing else from being written;
-//! 4. the sweep of what is not wanted any more touches Services, budgets and network policies only;
+//! 4. the sweep of what is not wanted any more touches only objects that hold no data;
 //!    StatefulSets and volume claims go by steps of their own, Secrets never.
 
 use std::collections::BTreeMap;
@@ -14,8 +14,8 @@ use std::fmt::Debug;
 
 use crdb_api::keys;
 use crdb_api::names::SlotName;
-use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service, ServiceAccount};
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -30,7 +30,13 @@ use super::observed::{Kind, Observed, VolumeMark};
 use super::status::Applied;
 
 /// Kinds that the sweep may delete.
-const SWEPT: [Kind; 3] = [Kind::Service, Kind::PodDisruptionBudget, Kind::NetworkPolicy];
+const SWEPT: [Kind; 5] = [
+    Kind::ConfigMap,
+    Kind::Deployment,
+    Kind::Service,
+    Kind::PodDisruptionBudget,
+    Kind::NetworkPolicy,
+];
 
 /// Applies the objects of a pass, or nothing when one of their names belongs to somebody else than
 /// `owner`, the UID of the cluster.
@@ -54,6 +60,8 @@ pub(crate) async fn apply(
             Object::Service(object) => mend(client, namespace, object.as_ref()).await,
             Object::NetworkPolicy(object) => write(client, namespace, object.as_ref()).await,
             Object::PodDisruptionBudget(object) => mend(client, namespace, object.as_ref()).await,
+            Object::ConfigMap(object) => write(client, namespace, object.as_ref()).await,
+            Object::Deployment(object) => write(client, namespace, object.as_ref()).await,
             Object::StatefulSet(object) => write(client, namespace, object.as_ref()).await,
         };
         let (kind, name) = object.id();
@@ -146,6 +154,8 @@ async fn find_conflicts(
             Object::PodDisruptionBudget(_) => {
                 meta::<PodDisruptionBudget>(client, namespace, &name).await?
             }
+            Object::ConfigMap(_) => meta::<ConfigMap>(client, namespace, &name).await?,
+            Object::Deployment(_) => meta::<Deployment>(client, namespace, &name).await?,
             Object::StatefulSet(_) => meta::<StatefulSet>(client, namespace, &name).await?,
         };
         // One of this cluster that lost its labels gets them back.
@@ -212,6 +222,8 @@ async fn sweep(
                 delete::<PodDisruptionBudget>(client, namespace, name, uid).await?;
             }
             Kind::NetworkPolicy => delete::<NetworkPolicy>(client, namespace, name, uid).await?,
+            Kind::ConfigMap => delete::<ConfigMap>(client, namespace, name, uid).await?,
+            Kind::Deployment => delete::<Deployment>(client, namespace, name, uid).await?,
             Kind::ServiceAccount | Kind::StatefulSet | Kind::PersistentVolumeClaim => {}
         }
     }
@@ -298,7 +310,7 @@ pub(crate) async fn mark_volume(
 pub(crate) async fn call_unready(
     client: &Client,
     namespace: &str,
-    slot: &SlotName,
+    pod: &str,
     uid: &str,
     now: &Time,
 ) -> Result<(), kube::Error> {
@@ -306,15 +318,15 @@ pub(crate) async fn call_unready(
         "type": "Ready",
         "status": "False",
         "reason": "NodeNotAlive",
-        "message": "the database does not hear of this node",
+        "message": "the database does not hear of a node on this machine",
         "lastTransitionTime": now,
     });
     let patch = json!({"metadata": {"uid": uid}, "status": {"conditions": [condition]}});
     let params =
         PatchParams { field_manager: Some(keys::MANAGER.to_owned()), ..Default::default() };
     let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
-    tracing::info!(%slot, uid, "taking the pod of a silent node out of the Services");
-    match api.patch_status(&slot.pod(), &params, &Patch::Strategic(patch)).await {
+    tracing::info!(pod, uid, "a node is silent: taking a pod out of the Services");
+    match api.patch_status(pod, &params, &Patch::Strategic(patch)).await {
         // Another pod has its name, or none.
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(()),
         outcome => outcome.map(drop),

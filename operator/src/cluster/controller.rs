@@ -10,8 +10,8 @@ use std::time::Duration;
 use crdb_api::keys;
 use crdb_api::v1alpha1::CrdbCluster;
 use futures::StreamExt as _;
-use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{ObjectReference, PersistentVolumeClaim, Pod, Service};
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::core::v1::{ConfigMap, ObjectReference, PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::Api;
 use kube::core::DeserializeGuard;
@@ -177,6 +177,8 @@ pub(crate) async fn run(ctx: Arc<Context>, namespace: Option<String>, stop: Canc
     Controller::new(clusters, watcher::Config::default())
         .with_config(config)
         .watches(api::<StatefulSet>(client, scope), managed.clone(), touched(ctx.clone()))
+        .watches(api::<Deployment>(client, scope), managed.clone(), touched(ctx.clone()))
+        .watches(api::<ConfigMap>(client, scope), managed.clone(), touched(ctx.clone()))
         .watches(api::<Service>(client, scope), managed.clone(), touched(ctx.clone()))
         .watches(api::<PodDisruptionBudget>(client, scope), managed.clone(), touched(ctx.clone()))
         .watches(api::<Pod>(client, scope), managed.clone(), touched(ctx.clone()))

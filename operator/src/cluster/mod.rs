@@ -18,6 +18,7 @@
 //! 5. whatever keeps a cluster from being worked on is told in its status, not in logs alone.
 
 mod apply;
+mod balancer;
 mod build;
 mod claims;
 mod controller;
@@ -297,12 +298,13 @@ async fn act(
         }
     }
     for (slot, uid) in &plan.unheard {
-        apply::call_unready(&ctx.client, &desired.namespace, slot, uid, &now()).await?;
+        apply::call_unready(&ctx.client, &desired.namespace, &slot.pod(), uid, &now()).await?;
     }
     let (client, admin, namespace) = (&ctx.client, &ctx.admin, &desired.namespace);
     let hands = execute::Hands { client, admin, namespace, observed };
     // What fails here keeps no step from being done: it may be the repair of the very node.
     let renewed = hands.renew_drains(&plan.drained).await;
+    let renewed = renewed.and(hands.tend_balancer(&plan.balancer).await);
     if plan.step == Step::None {
         return Ok(renewed.err().map(Error::Step));
     }

@@ -118,6 +118,10 @@ fn notice(condition: &Condition, first: bool) -> Option<Notice> {
             let stuck = ["Blocked", "Stalled", "StaleIntent"].contains(&reason);
             (stuck, stuck || reason == "AwaitingFinalize")
         }
+        conditions::LOAD_BALANCER_READY => {
+            let failing = condition.reason == "ProxyFailing";
+            (failing, failing || condition.reason == "Switching")
+        }
         conditions::CERTIFICATES_VALID => (true, first),
         conditions::STORAGE_READY => {
             (matches!(condition.reason.as_str(), "Ephemeral" | "Terminating"), true)

@@ -6,9 +6,9 @@ use crdb_api::keys;
 use crdb_api::names::{self, SlotName};
 use crdb_api::v1alpha1::Membership;
 use futures::StreamExt as _;
-use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::core::v1::{
-    PersistentVolumeClaim, Pod, PodCondition, Service, ServiceAccount,
+    ConfigMap, PersistentVolumeClaim, Pod, PodCondition, Service, ServiceAccount,
 };
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -16,6 +16,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::api::{Api, ListParams};
 use kube::{Client, Resource, ResourceExt as _};
 
+use super::balancer;
 use super::build::CONTAINER;
 use super::observed::{
     Answer, ClaimTemplate, Kind, Observed, PodView, SlotView, VolumeMark, VolumeView,
@@ -60,6 +61,8 @@ pub(crate) async fn observe(
     note_owned(owned, subject, Kind::NetworkPolicy, &list::<NetworkPolicy>(client, subject).await?);
     let budgets = list::<PodDisruptionBudget>(client, subject).await?;
     note_owned(owned, subject, Kind::PodDisruptionBudget, &budgets);
+    note_owned(owned, subject, Kind::ConfigMap, &list::<ConfigMap>(client, subject).await?);
+    note_owned(owned, subject, Kind::Deployment, &list::<Deployment>(client, subject).await?);
     // By their owner alone: a slot that lost its labels is still one, and gets them back.
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), subject.namespace);
     let sets = sets.list(&ListParams::default()).await?.items;
@@ -67,12 +70,13 @@ pub(crate) async fn observe(
 
     observed.external_address = external_address(&services, subject);
     let pods = list::<Pod>(client, subject).await?;
+    let now = super::now();
+    observed.balancer = balancer::observe::view(subject.name, &services, &pods, &now);
     let mut pods: BTreeMap<SlotName, Pod> = pods
         .into_iter()
         .filter_map(|pod| Some((slot_of(&pod.metadata, subject)?, pod)))
         .filter(|(slot, pod)| pod.name_any() == slot.pod())
         .collect();
-    let now = super::now();
     for set in sets.iter().filter(|set| is_owned(&set.metadata, subject)) {
         let Some(slot) = SlotName::from_stateful_set(subject.name, &set.name_any()) else {
             continue;
@@ -106,6 +110,8 @@ pub(crate) async fn observe(
     }
     observed.answers = ask_nodes(admin, subject, &observed.slots).await;
     observed.recall_who_left();
+    observed.balancer.settings =
+        balancer::observe::settings(admin, subject.namespace, &observed).await;
     Ok(observed)
 }
 

@@ -10,6 +10,8 @@ use std::time::Duration;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{Liveness, Membership, RemovalStatus};
 
+use super::balancer::BalancerView;
+
 /// Kinds of the objects that the operator makes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Kind {
@@ -19,6 +21,8 @@ pub(crate) enum Kind {
     PodDisruptionBudget,
     StatefulSet,
     PersistentVolumeClaim,
+    ConfigMap,
+    Deployment,
 }
 
 impl fmt::Display for Kind {
@@ -44,6 +48,8 @@ pub(crate) struct Observed {
     pub(crate) unavailable_for: Duration,
     /// Address that the cloud gave the SQL Service.
     pub(crate) external_address: Option<String>,
+    /// The proxies, and what else the load balancer depends on.
+    pub(crate) balancer: BalancerView,
     /// Whether nodes could leave, by node id.
     pub(crate) removals: BTreeMap<u32, Removal>,
     /// How far nodes are on their way out, by node id.

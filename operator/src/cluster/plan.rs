@@ -14,6 +14,7 @@
 //! departure -> see `departure`: the next act for the nodes that are to leave
 //! maintenance -> see `maintenance`: the next node that is to rest, or to serve again
 //! restart   -> see `restart`: the next pod that was made for an older request
+//! balancer  -> see `balancer`: where the SQL Service leads, and what proxies need
 //! ```
 //!
 //! Invariants:
@@ -34,6 +35,7 @@ use crdb_api::v1alpha1::{
     CrdbClusterStatus, Liveness, Membership, Operation, OperationType, VolumePolicy,
 };
 
+use super::balancer::{BalancerPlan, plan_balancer};
 use super::claims::plan_claims;
 use super::departure::plan_departures;
 use super::loss::{Loss, losses, unheard};
@@ -87,6 +89,8 @@ pub(crate) struct Plan {
     pub(crate) drained: Vec<u32>,
     /// How far a restart of all nodes is, in words.
     pub(crate) restarting: Option<String>,
+    /// What stands between clients and nodes.
+    pub(crate) balancer: BalancerPlan,
     /// When to look again.
     pub(crate) recheck_after: Duration,
 }
@@ -229,6 +233,7 @@ pub(crate) fn plan(
     if plan.restarting.is_some() {
         plan.recheck_after = plan.recheck_after.min(WHILE_LEAVING);
     }
+    plan_balancer(desired, status, observed, &mut plan);
     if plan.step != Step::None {
         plan.recheck_after = SOON;
     }

@@ -11,6 +11,8 @@
 //! that the API server ends; `status`, `conditions`, `rows`, `numbers` and `running` the status or a part
 //! of it; `object` a built object; `record` what is written before a step.
 
+mod balancer;
+
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write as _;
@@ -91,6 +93,7 @@ impl goldenscript::Runner for Scene {
             }
             ("verdict", [node, verdict]) => self.verdict(node, verdict, &keys)?,
             ("progress", [node]) => self.progress(node, &keys)?,
+            ("lb", words) => return self.balancer(words, &keys),
             ("marked", []) => self.mark()?,
             ("written", []) => {
                 let request = self.desired()?.spec.upgrade.restart_request;
@@ -505,7 +508,12 @@ impl Scene {
 
     fn built(&mut self) -> Result<build::Objects, Box<dyn Error>> {
         let (desired, plan) = self.planned()?;
-        let operator = OperatorIdentity { namespace: "crdb-system".to_owned() };
+        let operator = OperatorIdentity {
+            namespace: "crdb-system".to_owned(),
+            kubernetes_minor: 34,
+            envoy_image: "crdb-envoy:v0.1.0".to_owned(),
+            haproxy_image: "crdb-haproxy:v0.1.0".to_owned(),
+        };
         Ok(build::build(&desired, &plan, &operator))
     }
 
@@ -534,6 +542,8 @@ impl Scene {
                 Object::Service(object) => serde_yaml::to_string(&object)?,
                 Object::NetworkPolicy(object) => serde_yaml::to_string(&object)?,
                 Object::PodDisruptionBudget(object) => serde_yaml::to_string(&object)?,
+                Object::ConfigMap(object) => serde_yaml::to_string(&object)?,
+                Object::Deployment(object) => serde_yaml::to_string(&object)?,
                 Object::StatefulSet(object) => serde_yaml::to_string(&object)?,
             });
         }

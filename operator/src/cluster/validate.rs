@@ -6,7 +6,8 @@
 use crdb_api::keys::RESERVED_PREFIX;
 use crdb_api::v1alpha1::{
     CLUSTER_NAME_MAX, CrdbCluster, CrdbClusterSpec, ExternalTrafficPolicy, FREE_FLAGS,
-    POOL_NAME_MAX, Pool, Profile, ServiceType, SqlService, TlsMode, VolumePolicy, is_reserved_flag,
+    LoadBalancer, LoadBalancerType, POOL_NAME_MAX, Pool, Profile, ServiceType, SqlService, TlsMode,
+    VolumePolicy, is_reserved_flag,
 };
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -54,7 +55,7 @@ pub(crate) fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
     if spec.deletion_policy.when_deleted != VolumePolicy::Retain {
         faults.push("spec.deletionPolicy.whenDeleted: only Retain is accepted".to_owned());
     }
-    check_service(&spec.load_balancer.service, &mut faults);
+    check_balancer(&spec.load_balancer, &mut faults);
     check_flags(spec, &mut faults);
     check_pools(spec, &mut faults);
     if let Some(seconds) = spec.node_defaults.termination_grace_period_seconds
@@ -83,11 +84,18 @@ pub(crate) fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
     })
 }
 
+fn check_balancer(balancer: &LoadBalancer, faults: &mut Vec<String>) {
+    use LoadBalancerType::{Envoy, HAProxy};
+    for (type_, block) in [(Envoy, &balancer.envoy), (HAProxy, &balancer.haproxy)] {
+        if block.is_some() && balancer.type_ != type_ {
+            faults.push(format!("spec.loadBalancer.{}: only for type {type_}", type_.key()));
+        }
+    }
+    check_service(&balancer.service, faults);
+}
+
 fn check_service(service: &SqlService, faults: &mut Vec<String>) {
     let field = "spec.loadBalancer.service";
-    if service.per_zone {
-        faults.push(format!("{field}.perZone: not served yet"));
-    }
     let balancer = service.type_ == ServiceType::LoadBalancer;
     if balancer && service.load_balancer_source_ranges.is_empty() {
         faults.push(format!("{field}.loadBalancerSourceRanges: required without TLS"));

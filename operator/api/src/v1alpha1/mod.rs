@@ -6,6 +6,7 @@
 
 #![expect(unreachable_pub, reason = "the derive of KubeSchema makes hidden copies of the types")]
 
+mod balancer;
 mod departure;
 mod nodes;
 mod service;
@@ -15,6 +16,7 @@ use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use balancer::{LoadBalancer, LoadBalancerStatus, LoadBalancerType, ProxySpec, ZoneEndpoint};
 pub use departure::{
     AutoReplace, DepartureSource, Finalization, NodeDecommission, NodeLoss, NodeMaintenance,
 };
@@ -22,10 +24,7 @@ pub use nodes::{
     DataVolume, ExtraArgs, FREE_FLAGS, HostAntiAffinity, NodeDefaults, PodTemplate, Pool,
     RESERVED_FLAGS, Storage, is_reserved_flag,
 };
-pub use service::{
-    ExternalTrafficPolicy, LoadBalancer, LoadBalancerType, NetworkPolicySpec, ServiceType,
-    SqlService,
-};
+pub use service::{ExternalTrafficPolicy, NetworkPolicySpec, ServiceType, SqlService};
 pub use status::{
     CrdbClusterStatus, DecommissionState, DecommissionStatus, EndpointsStatus, Liveness,
     Membership, NodeCounts, NodeRow, Operation, OperationType, PoolStatus, RangeStatus,

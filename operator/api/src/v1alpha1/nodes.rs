@@ -37,7 +37,7 @@ fn quantity_schema(_: &mut SchemaGenerator) -> Schema {
 
 // The generated schema repeats the manual of quantities at every place and offers claims, which need
 // a pod that makes them.
-fn resources_schema(generator: &mut SchemaGenerator) -> Schema {
+pub(super) fn resources_schema(generator: &mut SchemaGenerator) -> Schema {
     let quantity = quantity_schema(generator);
     let map = |description: &str| {
         json_schema!({
@@ -51,8 +51,8 @@ fn resources_schema(generator: &mut SchemaGenerator) -> Schema {
         "type": "object",
         "nullable": true,
         "properties": {
-            "requests": map("What is set aside for the node, for example cpu: \"2\", memory: 8Gi."),
-            "limits": map("The most that the node may use, for example memory: 8Gi."),
+            "requests": map("What is set aside for the container, for example cpu: \"2\", memory: 8Gi."),
+            "limits": map("The most that the container may use, for example memory: 8Gi."),
         },
     })
 }
@@ -78,8 +78,8 @@ pub struct NodeDefaults {
     /// See [`HostAntiAffinity`], whose comment is the one that the schema shows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host_anti_affinity: Option<HostAntiAffinity>,
-    /// How long a node may take to stop. Default: the sum of the node's drain waits plus 30 s; a
-    /// smaller value is refused.
+    /// How long a node may take to stop. It is raised to the sum of the cluster settings
+    /// server.shutdown.* plus 30 s; less than 60 is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 86400))]
     pub termination_grace_period_seconds: Option<i64>,

@@ -6,26 +6,6 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How clients reach the nodes.
-#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
-#[serde(rename_all = "camelCase")]
-pub struct LoadBalancer {
-    /// What balances: Service. Proxies come with a later version.
-    #[serde(default, rename = "type")]
-    pub type_: LoadBalancerType,
-    /// The Service for SQL clients.
-    #[serde(default)]
-    pub service: SqlService,
-}
-
-/// What balances connections.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum LoadBalancerType {
-    /// A Kubernetes Service in front of all ready nodes.
-    #[default]
-    Service,
-}
-
 /// The Service for SQL clients.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
@@ -45,10 +25,6 @@ pub enum LoadBalancerType {
     validation = (
         "self.type != 'ClusterIP' || self.externalTrafficPolicy == 'Cluster'",
         "externalTrafficPolicy Local belongs to a Service of type NodePort or LoadBalancer"
-    ),
-    validation = (
-        "!self.perZone",
-        "perZone is not served yet: Services per zone come with the balancers in a later version"
     )
 )]
 pub struct SqlService {
@@ -71,7 +47,7 @@ pub struct SqlService {
     #[serde(default)]
     #[schemars(length(max = 64), inner(length(max = 64)))]
     pub load_balancer_source_ranges: Vec<String>,
-    /// One more Service for each zone. Not served yet.
+    /// One more Service of type ClusterIP for each zone, named CLUSTER-sql-ZONE.
     #[serde(default)]
     pub per_zone: bool,
     /// Cluster, or Local: only nodes on the machine that took the connection.

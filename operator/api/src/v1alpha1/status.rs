@@ -31,6 +31,9 @@ pub struct CrdbClusterStatus {
     /// Where clients connect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoints: Option<EndpointsStatus>,
+    /// What stands between clients and nodes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub load_balancer: Option<super::LoadBalancerStatus>,
     /// The one disruptive step under way, written before it is done.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operation: Option<Operation>,

@@ -214,9 +214,12 @@ fn node_ports_and_local_traffic_need_a_reachable_service() {
 }
 
 #[test]
-fn services_per_zone_come_later() {
-    create("/spec/loadBalancer/service/perZone", json!(false)).unwrap();
-    refused(create("/spec/loadBalancer/service/perZone", json!(true)), "perZone is not served");
+fn a_load_balancer_takes_only_the_block_of_its_type() {
+    let balancer = "/spec/loadBalancer";
+    create(balancer, json!({"type": "HAProxy", "service": {"perZone": true}})).unwrap();
+    create(balancer, json!({"type": "Envoy", "envoy": {"replicas": 3}})).unwrap();
+    refused(create(balancer, json!({"envoy": {}})), "envoy belongs to type Envoy");
+    refused(create(balancer, json!({"type": "Envoy", "haproxy": {}})), "haproxy belongs");
 }
 
 #[test]

@@ -9,13 +9,14 @@
 //! 2. a slot's revision is a hash of user-visible inputs only: a new operator restarts no node;
 //! 3. scaling changes no existing pod template.
 
+mod balancer;
 mod network;
 mod slot;
 
 use crdb_api::keys;
 use crdb_api::names::SlotName;
-use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Service, ServiceAccount};
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
@@ -27,24 +28,29 @@ use super::validate::Desired;
 
 pub(crate) use slot::revision;
 
-/// Name of the node's container in its pod.
+/// Name of the main container in the pod of a node or a proxy.
 pub(crate) const CONTAINER: &str = "crdb";
 
-/// How long a node waits for open transactions when it drains.
-const DRAIN_TRANSACTIONS_SECONDS: i64 = 10;
-/// How long a node tries to hand over its leases when it drains.
-const DRAIN_LEASES_SECONDS: i64 = 20;
 /// Added to the waits of a drain before a pod is killed.
 const GRACE_MARGIN_SECONDS: i64 = 30;
-/// How long a pod may take to stop.
-pub(crate) const GRACE_PERIOD_SECONDS: i64 =
-    DRAIN_TRANSACTIONS_SECONDS + DRAIN_LEASES_SECONDS + GRACE_MARGIN_SECONDS;
+/// The least time that a node's pod gets to stop; it covers the default waits of a drain.
+pub(crate) const GRACE_PERIOD_SECONDS: i64 = 60;
+/// Time between two readiness probes of a node.
+pub(crate) const READINESS_PERIOD_SECONDS: u16 = 2;
+/// Failed probes in a row that take a node out of the Services.
+pub(crate) const READINESS_FAILURES: u16 = 2;
 
 /// What the objects need to know of the operator itself.
 #[derive(Clone, Debug)]
 pub(crate) struct OperatorIdentity {
     /// Namespace of the operator's pods, which may reach the nodes' RPC port.
     pub(crate) namespace: String,
+    /// Minor version of the API server.
+    pub(crate) kubernetes_minor: u32,
+    /// Default image of Envoy proxies.
+    pub(crate) envoy_image: String,
+    /// Default image of HAProxy proxies.
+    pub(crate) haproxy_image: String,
 }
 
 /// An object to apply.
@@ -55,6 +61,8 @@ pub(crate) enum Object {
     NetworkPolicy(Box<NetworkPolicy>),
     PodDisruptionBudget(Box<PodDisruptionBudget>),
     StatefulSet(Box<StatefulSet>),
+    ConfigMap(Box<ConfigMap>),
+    Deployment(Box<Deployment>),
 }
 
 impl Object {
@@ -66,6 +74,8 @@ impl Object {
             Object::NetworkPolicy(object) => (Kind::NetworkPolicy, &object.metadata),
             Object::PodDisruptionBudget(object) => (Kind::PodDisruptionBudget, &object.metadata),
             Object::StatefulSet(object) => (Kind::StatefulSet, &object.metadata),
+            Object::ConfigMap(object) => (Kind::ConfigMap, &object.metadata),
+            Object::Deployment(object) => (Kind::Deployment, &object.metadata),
         };
         (kind, metadata.name.clone().unwrap_or_default())
     }
@@ -88,7 +98,7 @@ pub(crate) fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity)
     let mut apply = vec![
         Object::ServiceAccount(Box::new(service_account(desired))),
         Object::Service(Box::new(network::peers_service(desired))),
-        Object::Service(Box::new(network::sql_service(desired))),
+        Object::Service(Box::new(network::sql_service(desired, &plan.balancer, operator))),
         Object::Service(Box::new(network::http_service(desired))),
     ];
     if desired.spec.network_policy.enabled {
@@ -97,7 +107,10 @@ pub(crate) fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity)
     if plan.initialized && plan.members > 1 {
         apply.push(Object::PodDisruptionBudget(Box::new(budget(desired, plan.members))));
     }
+    apply.extend(balancer::objects(desired, plan, operator));
     let mut keep: Vec<(Kind, String)> = apply.iter().map(Object::id).collect();
+    keep.extend(plan.balancer.retained.iter().cloned());
+    let grace = grace_period_seconds(desired, plan);
     let mut claims = Vec::new();
     for planned in &plan.slots {
         keep.push((Kind::StatefulSet, planned.slot.stateful_set()));
@@ -106,13 +119,20 @@ pub(crate) fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity)
             continue;
         }
         // A changed template restarts nothing by itself.
-        let set = slot::stateful_set(desired, pool, &planned.slot);
+        let set = slot::stateful_set(desired, pool, &planned.slot, grace);
         apply.push(Object::StatefulSet(Box::new(set)));
         if !desired.spec.storage_of(pool).ephemeral {
             claims.push(planned.slot.clone());
         }
     }
     Objects { apply, keep, claims }
+}
+
+/// How long a node's pod may take to stop: never less than the cluster settings let it drain.
+fn grace_period_seconds(desired: &Desired, plan: &Plan) -> i64 {
+    let declared = desired.spec.node_defaults.termination_grace_period_seconds;
+    let drain = i64::from(plan.balancer.node_drain_seconds.unwrap_or(0));
+    declared.unwrap_or(GRACE_PERIOD_SECONDS).max(drain + GRACE_MARGIN_SECONDS)
 }
 
 /// Metadata of an object of the whole cluster.

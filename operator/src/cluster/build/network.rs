@@ -14,9 +14,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{OperatorIdentity, cluster_metadata};
+use crate::cluster::balancer::BalancerPlan;
 use crate::cluster::validate::Desired;
 
-fn port(name: &str, port: u16, target: u16) -> ServicePort {
+pub(super) fn port(name: &str, port: u16, target: u16) -> ServicePort {
     ServicePort {
         name: Some(name.to_owned()),
         port: i32::from(port),
@@ -42,8 +43,12 @@ pub(super) fn peers_service(desired: &Desired) -> Service {
     }
 }
 
-/// The Service for SQL clients: ready nodes only.
-pub(super) fn sql_service(desired: &Desired) -> Service {
+/// The Service for SQL clients: it leads to the ready nodes, or to the ready proxies.
+pub(super) fn sql_service(
+    desired: &Desired,
+    plan: &BalancerPlan,
+    operator: &OperatorIdentity,
+) -> Service {
     let wanted = &desired.spec.load_balancer.service;
     let mut metadata = cluster_metadata(desired, names::sql_service(&desired.name));
     if !wanted.annotations.is_empty() {
@@ -52,13 +57,17 @@ pub(super) fn sql_service(desired: &Desired) -> Service {
     let mut sql = port("sql", wanted.port, SQL_PORT);
     sql.node_port = wanted.node_port.map(i32::from);
     let external = wanted.type_ != ServiceType::ClusterIP;
+    let zone_aware = desired.spec.load_balancer.zone_aware
+        && desired.spec.pools.iter().any(|pool| pool.zone.is_some());
+    let distribution = same_zone(operator.kubernetes_minor).filter(|_| zone_aware);
     let ranges = &wanted.load_balancer_source_ranges;
     Service {
         metadata,
         spec: Some(ServiceSpec {
             type_: Some(wanted.type_.as_str().to_owned()),
-            selector: Some(keys::node_selector(&desired.name)),
+            selector: Some(keys::serving_selector(&desired.name, plan.serving)),
             ports: Some(vec![sql]),
+            traffic_distribution: distribution.map(str::to_owned),
             external_traffic_policy: external.then(|| {
                 match wanted.external_traffic_policy {
                     ExternalTrafficPolicy::Cluster => "Cluster",
@@ -70,6 +79,15 @@ pub(super) fn sql_service(desired: &Desired) -> Service {
             ..ServiceSpec::default()
         }),
         status: None,
+    }
+}
+
+/// The traffic distribution that prefers the client's zone, where it needs no feature gate.
+fn same_zone(kubernetes_minor: u32) -> Option<&'static str> {
+    match kubernetes_minor {
+        ..=30 => None,
+        31..=33 => Some("PreferClose"),
+        34.. => Some("PreferSameZone"),
     }
 }
 

@@ -22,7 +22,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 
-use super::{CONTAINER, GRACE_PERIOD_SECONDS};
+use super::{CONTAINER, READINESS_FAILURES, READINESS_PERIOD_SECONDS};
 use crate::cluster::validate::Desired;
 use crate::quantity;
 
@@ -75,7 +75,12 @@ fn canonical(value: &Value) -> String {
 }
 
 /// Builds the StatefulSet of one slot.
-pub(super) fn stateful_set(desired: &Desired, pool: &Pool, slot: &SlotName) -> StatefulSet {
+pub(super) fn stateful_set(
+    desired: &Desired,
+    pool: &Pool,
+    slot: &SlotName,
+    grace_seconds: i64,
+) -> StatefulSet {
     let labels = keys::slot_labels(&desired.name, &pool.name, slot.number);
     let mut selector = keys::node_selector(&desired.name);
     for key in [keys::LABEL_POOL, keys::LABEL_SLOT] {
@@ -106,7 +111,7 @@ pub(super) fn stateful_set(desired: &Desired, pool: &Pool, slot: &SlotName) -> S
                 },
             ),
             selector: LabelSelector { match_labels: Some(selector), ..LabelSelector::default() },
-            template: pod_template(desired, pool, slot, &labels),
+            template: pod_template(desired, pool, slot, &labels, grace_seconds),
             volume_claim_templates: volume_claims(desired, pool, &labels),
             ..StatefulSetSpec::default()
         },
@@ -145,9 +150,11 @@ fn pod_template(
     pool: &Pool,
     slot: &SlotName,
     labels: &BTreeMap<String, String>,
+    grace_seconds: i64,
 ) -> PodTemplateSpec {
     let spec = &desired.spec;
-    let defaults = &spec.node_defaults;
+    let mut labels = labels.clone();
+    labels.extend(pool.zone.clone().map(|zone| (keys::LABEL_ZONE.to_owned(), zone)));
     let ephemeral = spec.storage_of(pool).ephemeral;
     let mut annotations =
         BTreeMap::from([(keys::ANNOTATION_REVISION.to_owned(), revision(desired, pool))]);
@@ -159,7 +166,7 @@ fn pod_template(
     let secrets = secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     let mut template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
-            labels: Some(labels.clone()),
+            labels: Some(labels),
             annotations: Some(annotations),
             ..ObjectMeta::default()
         }),
@@ -170,19 +177,9 @@ fn pod_template(
             enable_service_links: Some(false),
             image_pull_secrets: (secrets.len() > 0).then(|| secrets.collect()),
             node_selector: (!pool.node_selector.is_empty()).then(|| pool.node_selector.clone()),
-            security_context: Some(PodSecurityContext {
-                run_as_non_root: Some(true),
-                run_as_user: Some(USER_ID),
-                run_as_group: Some(USER_ID),
-                fs_group: Some(USER_ID),
-                fs_group_change_policy: Some("OnRootMismatch".to_owned()),
-                seccomp_profile: Some(seccomp()),
-                ..PodSecurityContext::default()
-            }),
+            security_context: Some(pod_security()),
             service_account_name: Some(names::cluster_object(&desired.name)),
-            termination_grace_period_seconds: Some(
-                defaults.termination_grace_period_seconds.unwrap_or(GRACE_PERIOD_SECONDS),
-            ),
+            termination_grace_period_seconds: Some(grace_seconds),
             volumes: ephemeral.then(|| {
                 vec![Volume {
                     name: "data".to_owned(),
@@ -204,8 +201,21 @@ fn pod_template(
     template
 }
 
+/// An unprivileged user, which owns the volumes.
+pub(super) fn pod_security() -> PodSecurityContext {
+    PodSecurityContext {
+        run_as_non_root: Some(true),
+        run_as_user: Some(USER_ID),
+        run_as_group: Some(USER_ID),
+        fs_group: Some(USER_ID),
+        fs_group_change_policy: Some("OnRootMismatch".to_owned()),
+        seccomp_profile: Some(seccomp()),
+        ..PodSecurityContext::default()
+    }
+}
+
 /// No privileges at all.
-fn restricted() -> SecurityContext {
+pub(super) fn restricted() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
         capabilities: Some(Capabilities { add: None, drop: Some(vec!["ALL".to_owned()]) }),
@@ -251,7 +261,11 @@ fn container(desired: &Desired, pool: &Pool, slot: &SlotName) -> Container {
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         startup_probe: Some(probe("/health", 1, STARTUP_FAILURES_MAX)),
         liveness_probe: Some(probe("/health", 10, 6)),
-        readiness_probe: Some(probe("/health?ready=1", 2, 2)),
+        readiness_probe: Some(probe(
+            "/health?ready=1",
+            READINESS_PERIOD_SECONDS.into(),
+            READINESS_FAILURES.into(),
+        )),
         volume_mounts: Some(vec![VolumeMount {
             name: "data".to_owned(),
             mount_path: MOUNT_PATH.to_owned(),
@@ -261,7 +275,7 @@ fn container(desired: &Desired, pool: &Pool, slot: &SlotName) -> Container {
     }
 }
 
-fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
+pub(super) fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> Probe {
     Probe {
         http_get: Some(HTTPGetAction {
             path: Some(path.to_owned()),

@@ -4,6 +4,7 @@
 //! enough from what is stored. Everything is computed from this pass's observation, apart from
 //! the transition times and Initialized, which never turns back.
 
+mod balancer;
 mod degraded;
 mod operation;
 mod rows;
@@ -15,7 +16,7 @@ use crdb_api::conditions::{self, State, condition, set_condition};
 use crdb_api::names::{self, HTTP_PORT, SlotName};
 use crdb_api::v1alpha1::{
     CrdbCluster, CrdbClusterStatus, EndpointsStatus, Liveness, NodeCounts, NodeRow, PoolStatus,
-    RangeStatus, Reconcile, ServiceType, VersionStatus,
+    RangeStatus, Reconcile, VersionStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
@@ -113,6 +114,7 @@ pub(crate) fn status(
         nodes: Some(pass.counts()),
         ranges: pass.ranges(),
         endpoints: Some(pass.endpoints()),
+        load_balancer: Some(pass.balancer_status()),
         operation: pass.operation(now),
         pools: pass.pools(&rows),
         conditions: before.conditions.clone(),
@@ -490,18 +492,6 @@ impl Pass<'_> {
     fn certificates(&self) -> Verdict {
         let text = "tls.mode is Disabled: traffic is not encrypted, nobody is authenticated";
         (conditions::CERTIFICATES_VALID, State::False, "Disabled", text.to_owned())
-    }
-
-    fn load_balancer(&self, ready: u32) -> Verdict {
-        let cloud = self.desired.spec.load_balancer.service.type_ == ServiceType::LoadBalancer;
-        let (state, reason, text) = if cloud && self.observed.external_address.is_none() {
-            (State::False, "Pending", "the cloud has given no address yet")
-        } else if ready == 0 {
-            (State::False, "NoReadyEndpoints", "no node is ready for SQL")
-        } else {
-            (State::True, "Ready", "")
-        };
-        (conditions::LOAD_BALANCER_READY, state, reason, text.to_owned())
     }
 }
 

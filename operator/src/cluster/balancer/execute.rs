@@ -1,0 +1,36 @@
+//! The writes of a load balancer's plan that are not whole objects. Each can be repeated.
+
+use crdb_api::keys;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{Api, Patch, PatchParams};
+use serde_json::json;
+
+use super::observe::informed_node;
+use super::{BalancerPlan, hash};
+use crate::cluster::apply::call_unready;
+use crate::cluster::execute::{ExecuteError, Hands};
+use crate::cluster::now;
+
+impl Hands<'_> {
+    /// Brings the proxies' pods and the cluster settings in line with the plan.
+    pub(crate) async fn tend_balancer(&self, plan: &BalancerPlan) -> Result<(), ExecuteError> {
+        for (pod, uid) in &plan.unheard {
+            call_unready(self.client, self.namespace, pod, uid, &now()).await?;
+        }
+        for (name, value) in &plan.settings {
+            let target = informed_node(self.admin, self.namespace, self.observed);
+            tracing::info!(name, value, "changing a cluster setting");
+            self.admin.set_setting(&target.ok_or(ExecuteError::Silent)?, name, value).await?;
+        }
+        let Some(hash) = plan.endpoints.as_deref().map(hash) else { return Ok(()) };
+        let pods: Api<Pod> = Api::namespaced(self.client.clone(), self.namespace);
+        let patch = json!({"metadata": {"annotations": {keys::ANNOTATION_ENDPOINTS: hash}}});
+        for pod in self.observed.balancer.proxies.iter().filter(|pod| pod.endpoints_hash != hash) {
+            match pods.patch(&pod.name, &PatchParams::default(), &Patch::Merge(&patch)).await {
+                Err(kube::Error::Api(status)) if status.is_not_found() => {}
+                outcome => drop(outcome?),
+            }
+        }
+        Ok(())
+    }
+}

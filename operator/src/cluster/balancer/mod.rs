@@ -1,0 +1,233 @@
+//! Decides what stands between clients and nodes: the SQL Service alone, or proxies behind it.
+//!
+//! Pure, like the rest of the plan; `observe` and `execute` hold the I/O.
+//!
+//! ```text
+//! client -> SQL Service -> [proxy of the zone -> Service of one slot ->] node
+//!
+//! switch: start the new proxies -> nodes trust them -> they become ready -> the selector moves
+//!     -> delete the old ones -> drain time -> nodes stop trusting them and end their sessions
+//! ```
+//!
+//! Proxies reach a node through a Service of its slot. Its address outlives the pod, so the list of
+//! endpoints changes only with the membership, and nodes can restart while the operator is down.
+//!
+//! Invariants:
+//! 1. The SQL Service keeps its name and address; only its selector changes.
+//! 2. It selects a type of proxy once that is ready in every zone that has a ready node, and
+//!    selects the nodes again when no proxy is ready.
+//! 3. The proxies of a type are deleted only after the Service was seen to select something else.
+//! 4. Nodes trust a proxy from when it has an address until its drain time is over.
+
+mod execute;
+pub(super) mod observe;
+mod settings;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::time::Duration;
+
+use crdb_api::names::{self, HTTP_PORT, SQL_PORT, SlotName};
+use crdb_api::v1alpha1::{CrdbClusterStatus, LoadBalancerType, Pool};
+use crdb_balancer::{Endpoint, Locality};
+use sha2::{Digest as _, Sha256};
+
+use super::observed::{Kind, Observed, Trouble};
+use super::plan::Plan;
+use super::validate::Desired;
+
+/// Time after a proxy's drain time in which open transactions can finish.
+pub(super) const TRANSACTIONS_SECONDS: u32 = 15;
+/// By how much the grace period of a proxy's pod exceeds its drain time.
+pub(super) const GRACE_MARGIN_SECONDS: u32 = TRANSACTIONS_SECONDS + 5;
+/// The most characters of a zone in the name of an object.
+const SUFFIX_CHARS_MAX: usize = 28;
+
+/// What one pass saw of the load balancer.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct BalancerView {
+    /// What the SQL Service selects.
+    pub(crate) serving: LoadBalancerType,
+    /// The addresses of the slots' Services.
+    pub(crate) addresses: BTreeMap<SlotName, IpAddr>,
+    pub(crate) proxies: Vec<ProxyPod>,
+    /// The cluster settings; empty if no ready node told them.
+    pub(crate) settings: BTreeMap<String, String>,
+}
+
+/// The pod of a proxy.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ProxyPod {
+    pub(crate) name: String,
+    pub(crate) uid: String,
+    pub(crate) type_: LoadBalancerType,
+    /// Name of its [`Zone`].
+    pub(crate) zone: String,
+    pub(crate) machine: Option<String>,
+    pub(crate) ip: Option<IpAddr>,
+    /// Whether it is Ready and not being deleted.
+    pub(crate) ready: bool,
+    /// What is left of its drain time, once it is being deleted.
+    pub(crate) drain_left: Option<Duration>,
+    /// Hash of the endpoints that its kubelet was last prompted to fetch.
+    pub(crate) endpoints_hash: String,
+    pub(crate) trouble: Option<Trouble>,
+}
+
+impl BalancerView {
+    /// The ready proxies of a type in a zone.
+    pub(super) fn ready(&self, type_: LoadBalancerType, zone: &Zone) -> usize {
+        let here = self.proxies.iter().filter(|pod| pod.type_ == type_ && pod.zone == zone.name);
+        here.filter(|pod| pod.ready).count()
+    }
+}
+
+/// What one pass does about the load balancer.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct BalancerPlan {
+    /// What the SQL Service is to select.
+    pub(crate) serving: LoadBalancerType,
+    pub(crate) zones: Vec<Zone>,
+    /// The text of the endpoints file, while any proxy exists or is wanted.
+    pub(crate) endpoints: Option<String>,
+    /// Objects of the previous type, which stay as they are while it serves.
+    pub(crate) retained: Vec<(Kind, String)>,
+    /// Names and UIDs of ready proxies that share a machine with a node that fell silent.
+    pub(crate) unheard: Vec<(String, String)>,
+    /// Cluster settings to change.
+    pub(crate) settings: Vec<(&'static str, String)>,
+    /// The longest drain of a node, once the settings have been read.
+    pub(crate) node_drain_seconds: Option<u32>,
+}
+
+/// A zone that has nodes. Pools without a zone form one by region, or one called `default`.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Zone {
+    pub(crate) name: String,
+    pub(crate) locality: Locality,
+    pub(crate) ready_nodes: u32,
+    /// Whether a pod of the serving type is ready here.
+    pub(crate) served: bool,
+}
+
+impl Zone {
+    /// Name of the zone's Deployment and disruption budget.
+    pub(super) fn deployment(&self, cluster: &str, type_: LoadBalancerType) -> String {
+        format!("{}{}", deployment_prefix(cluster, type_), self.suffix())
+    }
+
+    /// Name of the zone's own SQL Service, if it has one.
+    pub(super) fn service(&self, desired: &Desired) -> Option<String> {
+        let wanted = desired.spec.load_balancer.service.per_zone && self.locality.zone.is_some();
+        wanted.then(|| format!("{}-{}", names::sql_service(&desired.name), self.suffix()))
+    }
+
+    /// The name as the end of a DNS label. A hash keeps names apart that have to be altered.
+    fn suffix(&self) -> String {
+        let mut plain = self.name.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
+        if plain == self.name && plain.len() <= SUFFIX_CHARS_MAX {
+            return plain;
+        }
+        let hash = hash(&self.name);
+        plain.truncate(SUFFIX_CHARS_MAX - hash.len() - 1);
+        format!("{plain}-{hash}")
+    }
+}
+
+fn deployment_prefix(cluster: &str, type_: LoadBalancerType) -> String {
+    format!("{cluster}-{}-", type_.key())
+}
+
+fn hash(text: &str) -> String {
+    hex::encode(Sha256::digest(text).get(..4).unwrap_or_default())
+}
+
+/// Plans the load balancer for the slots of `plan`.
+pub(super) fn plan_balancer(
+    desired: &Desired,
+    status: &CrdbClusterStatus,
+    observed: &Observed,
+    plan: &mut Plan,
+) {
+    let (view, wanted) = (&observed.balancer, desired.spec.load_balancer.type_);
+    let mut zones = zones(desired, observed, plan);
+    let serving = serving(wanted, view, &zones);
+    for zone in &mut zones {
+        zone.served = match serving {
+            LoadBalancerType::Service => zone.ready_nodes > 0,
+            proxy => view.ready(proxy, zone) > 0,
+        };
+    }
+    let previous = deployment_prefix(&desired.name, view.serving);
+    let retained = observed.owned.keys().filter(|(kind, name)| {
+        let of_proxies = matches!(kind, Kind::Deployment | Kind::PodDisruptionBudget);
+        of_proxies && view.serving != wanted && name.starts_with(&previous)
+    });
+    let proxied = wanted != LoadBalancerType::Service || !view.proxies.is_empty();
+    let known_drain = status.load_balancer.as_ref().and_then(|known| known.node_drain_seconds);
+    plan.balancer = BalancerPlan {
+        serving,
+        zones,
+        endpoints: proxied.then(|| endpoints(desired, view, plan)),
+        retained: retained.cloned().collect(),
+        unheard: unheard(observed, plan),
+        settings: settings::changes(wanted, view, plan.members),
+        node_drain_seconds: settings::drain_seconds(view).or(known_drain),
+    };
+    // Nothing in Kubernetes changes when a drain time ends.
+    let drains = view.proxies.iter().filter_map(|pod| pod.drain_left);
+    plan.recheck_after = drains.filter(|left| !left.is_zero()).fold(plan.recheck_after, Ord::min);
+}
+
+fn serving(wanted: LoadBalancerType, view: &BalancerView, zones: &[Zone]) -> LoadBalancerType {
+    let anywhere = |type_| zones.iter().any(|zone| view.ready(type_, zone) > 0);
+    let everywhere = zones.iter().all(|zone| zone.ready_nodes == 0 || view.ready(wanted, zone) > 0);
+    if wanted == LoadBalancerType::Service || (everywhere && anywhere(wanted)) {
+        wanted
+    } else if anywhere(view.serving) {
+        view.serving
+    } else {
+        LoadBalancerType::Service
+    }
+}
+
+fn locality(pool: &Pool) -> Locality {
+    Locality { region: pool.region.clone(), zone: pool.zone.clone() }
+}
+
+fn zones(desired: &Desired, observed: &Observed, plan: &Plan) -> Vec<Zone> {
+    let mut zones = BTreeMap::new();
+    for planned in &plan.slots {
+        let Some(pool) = desired.pool(&planned.slot.pool) else { continue };
+        let name = pool.zone.as_deref().or(pool.region.as_deref()).unwrap_or("default");
+        let new = || Zone { name: name.to_owned(), locality: locality(pool), ..Zone::default() };
+        let pod = observed.slots.get(&planned.slot).and_then(|slot| slot.pod.as_ref());
+        let ready = pod.is_some_and(|pod| pod.ready && !pod.terminating);
+        zones.entry(name).or_insert_with(new).ready_nodes += u32::from(ready);
+    }
+    zones.into_values().collect()
+}
+
+/// Lists every slot whose Service has an address, ready or not: the proxies check that themselves.
+fn endpoints(desired: &Desired, view: &BalancerView, plan: &Plan) -> String {
+    let endpoints = plan.slots.iter().filter_map(|planned| {
+        Some(Endpoint {
+            name: planned.slot.to_string().try_into().ok()?,
+            host: *view.addresses.get(&planned.slot)?,
+            sql_port: SQL_PORT,
+            http_port: HTTP_PORT,
+            locality: desired.pool(&planned.slot.pool).map(locality).unwrap_or_default(),
+        })
+    });
+    let endpoints: Vec<Endpoint> = endpoints.collect();
+    serde_json::to_string_pretty(&endpoints).expect("endpoints consist of strings and numbers")
+}
+
+/// Kubernetes takes most of a minute to notice a lost machine; the database takes seconds.
+fn unheard(observed: &Observed, plan: &Plan) -> Vec<(String, String)> {
+    let silent = plan.unheard.iter().filter_map(|(slot, _)| observed.slots.get(slot)?.pod.as_ref());
+    let machines: Vec<&String> = silent.filter_map(|pod| pod.machine.as_ref()).collect();
+    let ready = observed.balancer.proxies.iter().filter(|pod| pod.ready);
+    let there = ready.filter(|pod| pod.machine.as_ref().is_some_and(|it| machines.contains(&it)));
+    there.map(|pod| (pod.name.clone(), pod.uid.clone())).collect()
+}

@@ -1,0 +1,67 @@
+//! The cluster settings that a load balancer depends on.
+//!
+//! Users share these settings with the operator. It only ever raises the initial wait. In the list
+//! of trusted proxies it owns the bare addresses and leaves the entries in CIDR notation alone.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use crdb_api::v1alpha1::LoadBalancerType;
+use jiff::SignedDuration;
+
+use super::BalancerView;
+use crate::cluster::build::{READINESS_FAILURES, READINESS_PERIOD_SECONDS};
+
+const TRUSTED_CIDRS: &str = "server.proxy_protocol.trusted_cidrs";
+const INITIAL_WAIT: &str = "server.shutdown.initial_wait";
+/// The phases of a node's drain.
+const DRAIN_WAITS: [&str; 4] = [
+    INITIAL_WAIT,
+    "server.shutdown.connections.timeout",
+    "server.shutdown.transactions.timeout",
+    "server.shutdown.lease_transfer_iteration.timeout",
+];
+
+/// The settings that differ from what the load balancer needs, with their new values.
+pub(super) fn changes(
+    wanted: LoadBalancerType,
+    view: &BalancerView,
+    members: usize,
+) -> Vec<(&'static str, String)> {
+    let mut changes = Vec::new();
+    if let Some(current) = view.settings.get(TRUSTED_CIDRS) {
+        let trusted = trusted(current, view);
+        if trusted != *current {
+            changes.push((TRUSTED_CIDRS, trusted));
+        }
+    }
+    let needed = match wanted {
+        // The kubelet's probes, and a second for kube-proxy.
+        LoadBalancerType::Service => {
+            Duration::from_secs(u64::from(READINESS_FAILURES * READINESS_PERIOD_SECONDS) + 1)
+        }
+        LoadBalancerType::Envoy | LoadBalancerType::HAProxy => crdb_balancer::notice_period(),
+    };
+    // The clients of a single node have nowhere else to go.
+    if members > 1 && duration(view, INITIAL_WAIT).is_some_and(|current| current < needed) {
+        changes.push((INITIAL_WAIT, format!("{}ms", needed.as_millis())));
+    }
+    changes
+}
+
+fn trusted(current: &str, view: &BalancerView) -> String {
+    let of_users = current.split(',').filter(|entry| entry.contains('/')).map(str::to_owned);
+    let proxies = view.proxies.iter().filter(|pod| pod.drain_left != Some(Duration::ZERO));
+    let proxies: BTreeSet<_> = proxies.filter_map(|pod| pod.ip).collect();
+    of_users.chain(proxies.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",")
+}
+
+/// The longest drain of a node, rounded up.
+pub(super) fn drain_seconds(view: &BalancerView) -> Option<u32> {
+    let sum: Option<Duration> = DRAIN_WAITS.iter().map(|name| duration(view, name)).sum();
+    u32::try_from(sum?.as_millis().div_ceil(1000)).ok()
+}
+
+fn duration(view: &BalancerView, name: &str) -> Option<Duration> {
+    view.settings.get(name)?.parse::<SignedDuration>().ok()?.try_into().ok()
+}

@@ -1,0 +1,119 @@
+//! How Envoy and HAProxy are started, and how each takes new endpoints without ending a session.
+
+use std::fs;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use crdb_balancer::{Endpoint, Proxy, envoy, haproxy};
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::UnixStream;
+use tokio::process::{Child, Command};
+
+const ENVOY_BOOTSTRAP: &str = "envoy.yaml";
+const ENVOY_ENDPOINTS: &str = "endpoints.yaml";
+const HAPROXY_CONFIG: &str = "haproxy.cfg";
+const HAPROXY_MASTER: &str = "master.sock";
+/// A file that is being written.
+const STAGED: &str = "staged";
+/// How long HAProxy may take to accept a reload.
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A proxy program.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub(super) enum Program {
+    Envoy,
+    Haproxy,
+}
+
+impl Program {
+    /// Writes the configuration into `dir` and starts the program, which ends with the handle.
+    pub(super) async fn start(
+        self,
+        dir: &Path,
+        proxy: &Proxy,
+        endpoints: &[Endpoint],
+    ) -> Result<Child> {
+        self.install(dir, proxy, endpoints).await?;
+        let mut command = self.command();
+        match self {
+            Program::Envoy => {
+                let path = dir.join(ENVOY_BOOTSTRAP);
+                write(&path, &envoy::bootstrap(proxy, &dir.join(ENVOY_ENDPOINTS)))?;
+                command.args([
+                    "--disable-hot-restart",
+                    "--concurrency",
+                    "2",
+                    "--log-level",
+                    "warn",
+                ]);
+                command.arg("--config-path").arg(path);
+            }
+            Program::Haproxy => {
+                // With a master process, old workers keep their sessions after a reload.
+                command.args(["-W", "-db", "-S"]).arg(dir.join(HAPROXY_MASTER));
+                command.arg("-f").arg(dir.join(HAPROXY_CONFIG));
+            }
+        }
+        command.spawn().with_context(|| format!("cannot start {self:?}"))
+    }
+
+    /// Makes the running program use other endpoints.
+    pub(super) async fn update(
+        self,
+        dir: &Path,
+        proxy: &Proxy,
+        endpoints: &[Endpoint],
+    ) -> Result<()> {
+        self.install(dir, proxy, endpoints).await?;
+        match self {
+            // Envoy watches for the rename.
+            Program::Envoy => Ok(()),
+            Program::Haproxy => {
+                let reloaded = tokio::time::timeout(RELOAD_TIMEOUT, reload_haproxy(dir)).await;
+                reloaded.context("HAProxy does not answer")?.context("cannot reload HAProxy")
+            }
+        }
+    }
+
+    /// Replaces the file that holds the endpoints, atomically.
+    async fn install(self, dir: &Path, proxy: &Proxy, endpoints: &[Endpoint]) -> Result<()> {
+        let staged = dir.join(STAGED);
+        let name = match self {
+            Program::Envoy => {
+                write(&staged, &envoy::endpoints(proxy, endpoints))?;
+                ENVOY_ENDPOINTS
+            }
+            Program::Haproxy => {
+                write(&staged, &haproxy::managed(proxy, endpoints))?;
+                let checked = self.command().args(["-c", "-f"]).arg(&staged).output().await;
+                let checked = checked.context("cannot run haproxy")?;
+                let said = String::from_utf8_lossy(&checked.stderr);
+                ensure!(checked.status.success(), "HAProxy rejects the configuration: {said}");
+                HAPROXY_CONFIG
+            }
+        };
+        fs::rename(staged, dir.join(name)).with_context(|| format!("cannot replace {name}"))
+    }
+
+    fn command(self) -> Command {
+        let mut command = Command::new(match self {
+            Program::Envoy => "envoy",
+            Program::Haproxy => "haproxy",
+        });
+        command.kill_on_drop(true);
+        command
+    }
+}
+
+/// Uses the master's socket, because a signal is lost while the master starts or reloads.
+async fn reload_haproxy(dir: &Path) -> std::io::Result<()> {
+    let mut master = UnixStream::connect(dir.join(HAPROXY_MASTER)).await?;
+    master.write_all(b"reload\n").await?;
+    master.shutdown().await?;
+    tokio::io::copy(&mut master, &mut tokio::io::sink()).await.map(drop)
+}
+
+fn write(path: &Path, text: &str) -> Result<()> {
+    fs::write(path, text).with_context(|| format!("cannot write {}", path.display()))
+}
