@@ -94,6 +94,15 @@ pub(crate) enum Command {
         kubectl crdb restart -y --wait=false"
     )]
     Restart(Changing),
+    /// Show or change what stands between clients and nodes
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  \
+        kubectl crdb lb status\n  \
+        kubectl crdb lb endpoints\n  \
+        kubectl crdb lb switch envoy"
+    )]
+    Lb(crate::balancer::LbCommand),
     /// Say in words what the operator waits for, or what keeps a node from leaving
     #[command(after_help = "Examples:\n  \
         kubectl crdb why\n  \

@@ -93,8 +93,7 @@ fn wanted(typed: &[String], current: &str) -> Option<Named> {
 fn static_candidates(typed: &[String], current: &str) -> Vec<String> {
     let mut root = Cli::command();
     root.build();
-    let command = typed.iter().find_map(|word| root.find_subcommand(word));
-    let here = command.unwrap_or(&root);
+    let here = typed.iter().fold(&root, |here, word| here.find_subcommand(word).unwrap_or(here));
     let previous = typed.last().map_or("", String::as_str);
     let flag = here.get_arguments().find(|argument| {
         argument.get_long().is_some_and(|long| previous.strip_prefix("--") == Some(long))
@@ -110,14 +109,9 @@ fn static_candidates(typed: &[String], current: &str) -> Vec<String> {
         let long = here.get_arguments().filter_map(clap::Arg::get_long);
         return long.map(|name| format!("--{name}")).collect();
     }
-    match command {
-        Some(command) => command
-            .get_positionals()
-            .flat_map(clap::Arg::get_possible_values)
-            .map(|value| value.get_name().to_owned())
-            .collect(),
-        None => root.get_subcommands().map(|command| command.get_name().to_owned()).collect(),
-    }
+    let values = here.get_positionals().flat_map(clap::Arg::get_possible_values);
+    let commands = here.get_subcommands().map(|command| command.get_name().to_owned());
+    commands.chain(values.map(|value| value.get_name().to_owned())).collect()
 }
 
 /// Names in the clusters of the namespace asked for; none when they cannot be read in time.
@@ -183,6 +177,7 @@ mod tests {
         assert_eq!(complete("s"), ["status", "scale", "sql"]);
         assert_eq!(complete("decommission --re"), ["--replace", "--reason"]);
         assert_eq!(complete("-n db nod"), ["nodes"]);
+        assert_eq!(complete("lb s"), ["status", "switch"]);
         assert_eq!(complete("nodes --z"), ["--zone"]);
         assert_eq!(complete("nodes -o ya"), ["yaml"]);
         assert_eq!(complete("sql --format js"), ["json"]);

@@ -9,6 +9,7 @@
 //!
 //! Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused, 4 not done in time.
 
+mod balancer;
 mod cli;
 mod cluster;
 mod completion;
@@ -70,6 +71,7 @@ async fn run(arguments: Vec<String>) -> Result<ExitCode, Failure> {
         Command::Drain(args) => Box::pin(maintenance::run(&cli.common, args, true)).await,
         Command::Undrain(args) => Box::pin(maintenance::run(&cli.common, args, false)).await,
         Command::Restart(changing) => Box::pin(restart::run(&cli.common, changing)).await,
+        Command::Lb(command) => Box::pin(balancer::run(&cli.common, command)).await,
         Command::Scale(args) => Box::pin(scale::run(&cli.common, args)).await,
         Command::Why { node } => Box::pin(why::run(&cli.common, node.as_deref())).await,
         Command::Sql(args) => Box::pin(sql::run(&cli.common, args)).await,

@@ -173,6 +173,7 @@ fn tone(condition: &Condition) -> Tone {
         | ("Ready", "False", "Initializing" | "Paused" | "PoweredOff")
         | ("Initialized", "False", "WaitingForFirstNode")
         | ("Available" | "FullyReplicated" | "LoadBalancerReady", "False", "Pending")
+        | ("LoadBalancerReady", _, "Switching" | "ReducedCapacity")
         | (_, "Unknown", _) => Tone::Note,
         // A node that leaves as it was told to is as it should be.
         ("Decommissioning", "True", reason) if !matches!(reason, "Blocked" | "Stalled") => {
