@@ -17,6 +17,7 @@
 
 #![expect(clippy::print_stderr, reason = "what explains a failure is shown with it")]
 
+mod balancer;
 mod bench;
 mod departure;
 mod durability;

@@ -11,7 +11,7 @@ use crate::sql::Writer;
 use crate::zones;
 
 /// A cluster with these pools, each named as its zone and of so many nodes.
-fn declared(pools: &[(&str, u32)]) -> Result<Value> {
+pub(crate) fn declared(pools: &[(&str, u32)]) -> Result<Value> {
     let environment = environment()?;
     let (repository, version) = image(&environment.node_image)?;
     let zone = |name: &str| format!("r1-{name}");

@@ -9,6 +9,7 @@ use crdb_kind::cache::Key;
 use crdb_kind::docker::Docker;
 use crdb_kind::{Cmd, Host, ImageSource};
 
+use crate::proxies;
 use crate::workspace::{BUILD_FOR_TESTS, Profile, Workspace};
 
 /// The names of the images that were built. Each image has two: with the version, which is what a
@@ -19,17 +20,24 @@ pub(crate) struct Images {
     pub(crate) node: String,
     /// The image of the operator, with the version.
     pub(crate) operator: String,
+    envoy: String,
+    haproxy: String,
 }
 
 impl Images {
     fn of_this_version() -> Images {
         let named = |name: &str| format!("{name}:v{}", env!("CARGO_PKG_VERSION"));
-        Images { node: named("crdb-node"), operator: named("crdb-operator") }
+        Images {
+            node: named("crdb-node"),
+            operator: named("crdb-operator"),
+            envoy: named("crdb-envoy"),
+            haproxy: named("crdb-haproxy"),
+        }
     }
 
     /// All names, for loading.
-    pub(crate) fn all(&self) -> [&str; 2] {
-        [&self.node, &self.operator]
+    pub(crate) fn all(&self) -> [&str; 4] {
+        [&self.node, &self.operator, &self.envoy, &self.haproxy]
     }
 }
 
@@ -78,8 +86,12 @@ pub(crate) fn build(workspace: &Workspace, profile: Profile) -> Result<Images> {
         ImageSource::Local => Some(load_base(workspace, host.docker())?),
     };
     let images = Images::of_this_version();
-    for (target, name) in [("node-prebuilt", &images.node), ("operator-prebuilt", &images.operator)]
-    {
+    for (target, name) in [
+        ("node-prebuilt", &images.node),
+        ("operator-prebuilt", &images.operator),
+        ("envoy-prebuilt", &images.envoy),
+        ("haproxy-prebuilt", &images.haproxy),
+    ] {
         progress.step(&format!("build the image {name}"), || {
             // The classic builder is in every docker; it needs no plugin and no frontend image.
             let mut docker = host.docker().cmd().env("DOCKER_BUILDKIT", 0).seconds(300);
@@ -106,6 +118,7 @@ fn stage(workspace: &Workspace, profile: Profile) -> Result<tempfile::TempDir> {
         let strip = Cmd::new("strip").arg("-o").path(&staged.path().join(name)).path(&built);
         strip.run().with_context(|| format!("stage {name}"))?;
     }
+    proxies::stage(workspace, staged.path())?;
     Ok(staged)
 }
 

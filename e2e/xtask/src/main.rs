@@ -9,6 +9,7 @@
 
 mod images;
 mod machine;
+mod proxies;
 mod results;
 mod rocksdb;
 mod soak;
@@ -92,7 +93,7 @@ enum Verb {
     Crds,
     /// Rewrite the rendered manifests in `deploy/`
     Manifests,
-    /// Build the container images crdb-node:dev and crdb-operator:dev
+    /// Build the container images crdb-node, crdb-operator, crdb-envoy and crdb-haproxy
     Image {
         /// Optimised programs instead of those of the tests
         #[arg(long)]

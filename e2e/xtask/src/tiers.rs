@@ -17,6 +17,7 @@ use serde_json::Value;
 
 use crate::images::{self, Images};
 use crate::machine;
+use crate::proxies;
 use crate::results::Counts;
 use crate::workspace::{BUILD_FOR_TESTS, Profile, Workspace};
 
@@ -185,6 +186,7 @@ fn run_part(
             build_programs(workspace, left)?;
             let cargo = workspace.cargo(line).envs(&our_programs(workspace));
             let cargo = cargo.env("CRDB_TEST_CLOCK_BIN", test_clock.display());
+            let cargo = cargo.env("PATH", proxies::search_path(workspace)?);
             run_tests(workspace, cargo, left, filter)
         }
         Part::WithControlPlane(line) => {

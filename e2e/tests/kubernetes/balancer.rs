@@ -1,0 +1,159 @@
+//! A cluster in use goes through the three types of load balancer, and no client notices.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use crdb_api::conditions;
+use k8s_openapi::api::core::v1::{ConfigMap, Pod};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use tokio_postgres::NoTls;
+use tokio_postgres::error::SqlState;
+
+use crate::bench::{
+    In as _, Namespace, apply, eventually, explained, kubectl, list, note, plugin, runtime,
+    settled, step, until,
+};
+use crate::sql::Address;
+use crate::{installation, scaling, zones};
+
+/// Clients that keep their sessions; one more connects for each statement.
+const SESSIONS: usize = 6;
+const BETWEEN_STATEMENTS: Duration = Duration::from_millis(100);
+
+#[derive(Debug, Default)]
+struct Counts {
+    statements: AtomicU64,
+    /// Sessions that ended with 57P01.
+    retired: AtomicU64,
+}
+
+/// Clients that reconnect after 57P01 and give up on every other failure.
+struct Clients {
+    tasks: JoinSet<Result<()>>,
+    counts: Arc<Counts>,
+}
+
+impl Clients {
+    fn start(address: &Address) -> Result<Clients> {
+        let (mut tasks, counts) = (JoinSet::new(), Arc::default());
+        for per_session in [u64::MAX; SESSIONS].into_iter().chain([1]) {
+            tasks.spawn_on(
+                client(address.clone(), per_session, Arc::clone(&counts)),
+                runtime()?.handle(),
+            );
+        }
+        Ok(Clients { tasks, counts })
+    }
+
+    /// Waits for more statements, and checks that none has failed. Returns the retired sessions.
+    fn unharmed(&mut self) -> Result<u64> {
+        let done = || self.counts.statements.load(Ordering::Relaxed);
+        let goal = done() + 50;
+        let ended = eventually("statements succeed", || {
+            let ended = self.tasks.try_join_next();
+            ensure!(ended.is_some() || done() >= goal, "{} of {goal}", done());
+            Ok(ended)
+        })?;
+        if let Some(end) = ended {
+            bail!("a client failed: {end:?}");
+        }
+        note(&format!("no failure so far: {:?}", self.counts));
+        Ok(self.counts.retired.load(Ordering::Relaxed))
+    }
+}
+
+async fn client(address: Address, per_session: u64, counts: Arc<Counts>) -> Result<()> {
+    let target = format!("postgresql://root@{}:{}/defaultdb", address.host, address.port);
+    loop {
+        let (client, connection) =
+            tokio_postgres::connect(&target, NoTls).await.context("connect")?;
+        let statements = &counts.statements;
+        let work = async move {
+            for _ in 0..per_session {
+                client.batch_execute("SELECT 1").await?;
+                statements.fetch_add(1, Ordering::Relaxed);
+                tokio::time::sleep(BETWEEN_STATEMENTS).await;
+            }
+            Ok(())
+        };
+        // The error goes to the statement if one is under way, and to the connection otherwise.
+        let (worked, ended) = tokio::join!(work, connection);
+        let errors: Vec<_> = [worked.err(), ended.err()].into_iter().flatten().collect();
+        let retired = errors.iter().any(|error| error.code() == Some(&SqlState::ADMIN_SHUTDOWN));
+        ensure!(retired || errors.is_empty(), "{errors:?}");
+        counts.retired.fetch_add(u64::from(retired), Ordering::Relaxed);
+    }
+}
+
+/// Changes spec.loadBalancer and waits for a reason of the condition LoadBalancerReady.
+fn declare(namespace: &str, balancer: &Value, reason: &str) -> Result<()> {
+    let patch = json!({"spec": {"loadBalancer": balancer}});
+    kubectl("patch crdbcluster prod --type=merge --patch")?.arg(patch).within(namespace).run()?;
+    until(namespace, "prod", reason, |status| {
+        let found = conditions::find(&status.conditions, conditions::LOAD_BALANCER_READY);
+        found.is_some_and(|found| found.reason == reason)
+    })?;
+    note(&plugin(namespace)?.words("lb status").output()?);
+    Ok(())
+}
+
+/// Switches with the plugin and waits until the previous proxies have drained.
+fn switch(namespace: &str, from: &str, to: &str) -> Result<()> {
+    let switch = plugin(namespace)?.words("lb switch --yes --timeout 170s").arg(to);
+    note(&switch.seconds(180).output()?);
+    eventually("the previous proxies are gone", || {
+        let pods: Vec<Pod> = list(namespace, &format!("crdb.dev/proxy={from}"))?;
+        ensure!(pods.is_empty(), "{} are left", pods.len());
+        Ok(())
+    })
+}
+
+#[test]
+fn a_cluster_in_use_switches_through_all_load_balancers() -> Result<()> {
+    let _operator = installation::shared()?;
+    let namespace = Namespace::new("e2e-balancer")?;
+    let namespace = namespace.name();
+    explained(namespace, || {
+        apply(namespace, &scaling::declared(&[("a", 2), ("b", 1)])?)?.run()?;
+        step("three nodes are available", || settled(namespace, "prod"))?;
+        let address = zones::sql_of(namespace, "prod")?;
+        address.repeat("SELECT 1")?;
+        let mut direct = Clients::start(&address)?;
+        step("an image that does not start takes nothing away", || {
+            let envoy = json!({"replicas": 1, "drainSeconds": 5, "image": "No/Such/Image"});
+            declare(namespace, &json!({"type": "Envoy", "envoy": envoy}), "ProxyFailing")
+        })?;
+        step("Envoy takes over, and direct sessions stay", || {
+            declare(namespace, &json!({"envoy": {"image": null}}), "Ready")?;
+            ensure!(direct.unharmed()? == 0, "direct sessions were ended");
+            Ok(())
+        })?;
+        drop(direct);
+        let mut clients = Clients::start(&address)?;
+        for (from, to) in [("envoy", "haproxy"), ("haproxy", "service")] {
+            step(&format!("{to} takes over from {from}"), || {
+                let before = clients.unharmed()?;
+                switch(namespace, from, to)?;
+                ensure!(clients.unharmed()? > before, "no session went through {from}");
+                Ok(())
+            })?;
+        }
+        eventually("nothing of the proxies is left", || {
+            let maps: Vec<ConfigMap> = list(namespace, "crdb.dev/cluster=prod")?;
+            let trusted =
+                address.once("SHOW CLUSTER SETTING server.proxy_protocol.trusted_cidrs")?;
+            ensure!(
+                maps.is_empty() && trusted == [""],
+                "{} lists, trusted: {trusted:?}",
+                maps.len()
+            );
+            Ok(())
+        })?;
+        let wait = address.repeat("SHOW CLUSTER SETTING server.shutdown.initial_wait")?;
+        ensure!(wait == ["00:00:05"], "the initial wait is {wait:?}");
+        Ok(())
+    })
+}
