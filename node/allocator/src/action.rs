@@ -5,7 +5,10 @@ use std::{cmp::Reverse, collections::BTreeSet, fmt};
 use crdb_keys::{NodeId, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
-use crate::{Relocation, SpanConfig, StoreInfo, StoreStatus, balance::Settled, diversity};
+use crate::{
+    Relocation, SpanConfig, StoreInfo, StoreStatus, balance::Settled, diversity,
+    non_voters::NonVoters,
+};
 
 /// What the leaseholder knows about the replicas of its range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -27,7 +30,7 @@ pub enum Action {
     None,
     /// It is not, and nothing can be done about that now.
     Wait(Obstacle),
-    /// Add a learner on a store.
+    /// Add a learner on a store, or make its non-voter one.
     AddLearner(StoreId),
     /// Make learners voters and voters learners through a joint configuration.
     Promote {
@@ -40,7 +43,11 @@ pub enum Action {
     LeaveJoint,
     /// Remove the learner on a store.
     RemoveLearner(StoreId),
-    /// Give the lease to a store, so that the leaseholder's own replica can be replaced.
+    /// Keep the learner on a store as a non-voter.
+    MakeNonVoter(StoreId),
+    /// Remove the non-voter on a store.
+    RemoveNonVoter(StoreId),
+    /// Give the lease to a store: a better one, or so that the leaseholder can be replaced.
     TransferLease(StoreId),
 }
 
@@ -55,6 +62,8 @@ pub enum Obstacle {
     NoHeir,
     /// Other ranges of the store come first. Only the replicate queue says so.
     Turn,
+    /// It holds keys of several configurations. Only the replicate queue says so.
+    Split,
 }
 
 impl fmt::Display for Obstacle {
@@ -66,6 +75,7 @@ impl fmt::Display for Obstacle {
             }
             Self::NoHeir => "no replica that is to stay could take the lease",
             Self::Turn => "other ranges are being moved",
+            Self::Split => "it has still to be split where a zone configuration ends",
         })
     }
 }
@@ -91,6 +101,8 @@ impl fmt::Display for Action {
             }
             Self::LeaveJoint => f.write_str("leave joint configuration"),
             Self::RemoveLearner(store) => write!(f, "remove learner {store}"),
+            Self::MakeNonVoter(store) => write!(f, "make non-voter {store}"),
+            Self::RemoveNonVoter(store) => write!(f, "remove non-voter {store}"),
             Self::TransferLease(store) => write!(f, "transfer lease to {store}"),
         }
     }
@@ -100,30 +112,36 @@ impl fmt::Display for Action {
 /// odd number of nodes that may have one. A node counts, dead or alive, until it is decommissioned: a
 /// range waits for a dead one, or for its replacement, with the voters it has. Where a removal leaves
 /// two nodes it is two, also for a range that was about to get its second replica. But one that never
-/// had more than one grows to three only: two survive no failure more.
+/// had more than one grows to three only: two survive no failure more. Where constraints leave
+/// two nodes it is two in any case, since no third is expected.
 ///
 /// The node of a replica that `stores` does not list counts as well: who just started has not heard of
 /// all nodes yet, and must not take those it has not heard of for gone.
 #[must_use]
 pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
-    let nodes = members(range, stores, config);
+    let nodes = members(range, stores, |store| config.allows_voter(store));
+    let takes_two = || range.replicas.len() > 1 || members(range, stores, |_| true) > nodes;
     match voter_target(nodes, config) {
-        1 if nodes.min(replicas(config)) == 2 && range.replicas.len() > 1 => 2,
+        1 if nodes.min(config.voters()) == 2 && takes_two() => 2,
         target => target,
     }
 }
 
 /// With fewer live voters than this `range` counts as under-replicated: it has not what was asked for,
-/// also where there are not nodes enough for that. Where there is but one, nothing can be done.
+/// also where there are not nodes enough for that. Only a cluster of one node lacks nothing.
 #[must_use]
 pub fn lacks_below(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
-    let wanted = usize::try_from(config.lacks_below).unwrap_or(usize::MAX).min(replicas(config));
-    if members(range, stores, config) > 1 { wanted } else { 1 }
+    let wanted = (config.lacks_below as usize).min(config.voters());
+    if members(range, stores, |_| true) > 1 { wanted } else { 1 }
 }
 
-/// Nodes that may have a replica of `range`.
-fn members(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
-    let stays = |store: &&StoreInfo| !store.decommissioning && config.allows(store);
+/// How many nodes stay in the cluster and are `allowed`.
+pub(crate) fn members(
+    range: &RangeDescriptor,
+    stores: &[StoreInfo],
+    allowed: impl Fn(&StoreInfo) -> bool,
+) -> usize {
+    let stays = |store: &&StoreInfo| !store.decommissioning && allowed(store);
     let mut nodes: BTreeSet<_> = stores.iter().filter(stays).map(|store| store.node_id).collect();
     let known = |id: u32| stores.iter().any(|store| store.store_id.get() == id);
     let unheard_of = range.replicas.iter().filter(|replica| !known(replica.store_id));
@@ -131,21 +149,47 @@ fn members(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -
     nodes.len()
 }
 
-/// How many voters a range should grow to where `nodes` nodes may have one: the largest odd number
-/// that `config` allows.
+/// How many voters a range should grow to where `nodes` nodes may have one: as many as `config` asks
+/// for, or else the largest odd number.
 #[must_use]
 pub fn voter_target(nodes: usize, config: &SpanConfig) -> usize {
-    let target = nodes.min(replicas(config)).max(1);
-    if target.is_multiple_of(2) { target - 1 } else { target }
+    let target = nodes.min(config.voters()).max(1);
+    if target < config.voters() && target.is_multiple_of(2) { target - 1 } else { target }
 }
 
-fn replicas(config: &SpanConfig) -> usize {
-    usize::try_from(config.replicas).unwrap_or(usize::MAX)
-}
-
-/// The next step for `range`, which should be like `config`.
+/// The next step for `range`, which should be like `config`: voters first, then non-voters, then
+/// the lease, and last what only levels the stores.
 #[must_use]
 pub fn next_action(
+    range: &RangeDescriptor,
+    progress: &Progress,
+    stores: &[StoreInfo],
+    config: &SpanConfig,
+) -> Action {
+    let non_voters = || NonVoters::of(range, stores, config);
+    match voter_action(range, progress, stores, config) {
+        Action::RemoveLearner(store) if non_voters().is_some_and(|it| it.keeps(store)) => {
+            // A learner counts against the limit of concurrent moves, so it stays one until it has
+            // its snapshot, unless that would hold up a repair.
+            let urgent = crate::priority(range, stores, config) > crate::Priority::Placement;
+            if urgent || progress.caught_up.contains(&store) {
+                Action::MakeNonVoter(store)
+            } else {
+                Action::Wait(Obstacle::NotCaughtUp)
+            }
+        }
+        idle @ (Action::None | Action::Wait(Obstacle::NoStore)) => {
+            let settled = Settled::of(range, progress, stores, config);
+            let step = non_voters().and_then(|it| it.step()).or_else(|| settled.prefer_lease());
+            let balances = idle == Action::None && progress.may_balance;
+            step.unwrap_or_else(|| if balances { settled.start() } else { idle })
+        }
+        action => action,
+    }
+}
+
+/// The next step that the voters need. A store with a non-voter counts as free.
+fn voter_action(
     range: &RangeDescriptor,
     progress: &Progress,
     stores: &[StoreInfo],
@@ -162,31 +206,30 @@ pub fn next_action(
         return leave_joint(range, progress);
     }
     let find = |id: StoreId| stores.iter().find(|store| store.store_id == id);
-    let is_bad = |id: &StoreId| find(*id).is_some_and(|it| it.is_bad() || !config.allows(it));
+    let is_bad = |id: &StoreId| find(*id).is_some_and(|it| it.is_bad() || !config.allows_voter(it));
 
     if let Some(store) = of_type(ReplicaType::Learner).filter(is_bad).min() {
         return Action::RemoveLearner(store);
     }
     let learners: BTreeSet<_> = of_type(ReplicaType::Learner).collect();
     let voters: BTreeSet<_> = of_type(ReplicaType::Voter).collect();
-    let (bad, good): (Vec<_>, Vec<_>) = voters.iter().copied().partition(is_bad);
+    let (mut bad, good): (Vec<_>, Vec<_>) = voters.iter().copied().partition(is_bad);
     let target = replica_target(range, stores, config);
 
     if good.len() == target && bad.is_empty() {
-        let voters: Vec<_> = good.iter().filter_map(|store| find(*store)).collect();
-        let settled = Settled { progress, stores, config, voters };
+        let settled = Settled::of(range, progress, stores, config);
         if let Some(action) = settled.relocate(&learners) {
             return action;
         }
         return match learners.first() {
             Some(learner) => find(*learner)
                 .map_or(Action::RemoveLearner(*learner), |learner| settled.finish(learner)),
-            None if progress.may_balance => settled.start(),
+            None if settled.voters.len() == target => settled.conform(),
             None => Action::None,
         };
     }
     if good.len() >= target {
-        return shrink(progress, &good, &bad, target, find);
+        return shrink(progress, &good, &bad, target, config, find);
     }
     let missing = target - good.len();
     if learners.len() < missing {
@@ -212,6 +255,8 @@ pub fn next_action(
         return transfer(progress, &good, find)
             .unwrap_or(Action::Promote { promote, demote: Vec::new() });
     }
+    // A voter that is only in the wrong place still protects the data, so it goes last.
+    bad.sort_by_key(|store| !find(*store).is_some_and(StoreInfo::is_bad));
     let excess = (voters.len() + missing).saturating_sub(target);
     Action::Promote { promote, demote: bad.into_iter().take(excess).collect() }
 }
@@ -239,6 +284,7 @@ fn shrink<'a>(
     good: &[StoreId],
     bad: &[StoreId],
     target: usize,
+    config: &SpanConfig,
     find: impl Fn(StoreId) -> Option<&'a StoreInfo>,
 ) -> Action {
     if bad.contains(&progress.leaseholder) {
@@ -247,14 +293,14 @@ fn shrink<'a>(
     let mut demote = bad.to_vec();
     let mut keep = good.to_vec();
     while keep.len() > target {
-        // The voter that adds the least diversity goes, the highest store id among equals.
-        let worst = keep.iter().copied().filter(|store| *store != progress.leaseholder).min_by_key(
-            |&store| {
-                let others =
-                    keep.iter().filter(|other| **other != store).filter_map(|other| find(*other));
-                (find(store).map_or(0, |info| diversity::score(info, others)), Reverse(store))
-            },
-        );
+        // The voter goes that the configuration needs least; among equals not the leaseholder, then
+        // the one that adds the least diversity, then the highest store id.
+        let worst = keep.iter().copied().min_by_key(|&store| {
+            let others = keep.iter().filter(|other| **other != store);
+            let others: Vec<_> = others.filter_map(|other| find(*other)).collect();
+            let adds = find(store).map_or(0, |info| diversity::score(info, others.iter().copied()));
+            (config.misfit(&others), store == progress.leaseholder, adds, Reverse(store))
+        });
         let Some(worst) = worst else { break };
         keep.retain(|store| *store != worst);
         demote.push(worst);
@@ -263,6 +309,9 @@ fn shrink<'a>(
     let whole = keep.iter().all(|store| progress.caught_up.contains(store));
     if !whole {
         return Action::Wait(Obstacle::NotCaughtUp);
+    }
+    if demote.contains(&progress.leaseholder) {
+        return transfer(progress, &keep, find).unwrap_or(Action::Wait(Obstacle::NoHeir));
     }
     if demote.is_empty() { Action::None } else { Action::Promote { promote: Vec::new(), demote } }
 }
@@ -295,15 +344,16 @@ fn candidate(
     held: &[&StoreInfo],
     config: &SpanConfig,
 ) -> Option<StoreId> {
-    let taken: BTreeSet<_> = range.replicas.iter().map(|replica| replica.node_id).collect();
-    let fits = |store: &&StoreInfo| store.is_candidate() && config.allows(store);
+    let taken = range.replicas.iter().filter(|replica| replica.r#type() != ReplicaType::NonVoter);
+    let taken: BTreeSet<_> = taken.map(|replica| replica.node_id).collect();
+    let fits = |store: &&StoreInfo| store.is_candidate() && config.allows_voter(store);
     let stores = stores.iter().filter(fits);
     stores
         .filter(|store| !taken.contains(&store.node_id.get()))
         .max_by_key(|store| {
-            let wanted = config.unmet(held).filter(|set| set.allows(store)).count();
+            let misfit = config.misfit(&[held, &[*store]].concat());
             let score = diversity::score(store, held.iter().copied());
-            (wanted, score, Reverse(store.replicas), Reverse(store.store_id))
+            (Reverse(misfit), score, Reverse(store.replicas), Reverse(store.store_id))
         })
         .map(|store| store.store_id)
 }

@@ -8,9 +8,11 @@
 use std::{cmp::Reverse, collections::BTreeSet};
 
 use crdb_keys::StoreId;
+use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 
 use crate::{
     Action, Obstacle, Progress, Relocation, SpanConfig, StoreInfo, StoreStatus, diversity,
+    span_config::Misfit, store::holders,
 };
 
 /// A move pays when a store has more replicas, or leases, than another by this share of the mean.
@@ -24,15 +26,24 @@ const SLACK_MIN: u64 = 2;
 /// where they began, so that transactions over them stay on one node.
 const LEASES_FEW: u64 = 4;
 
-/// A range whose voters are as many as they should be, on stores that may keep them.
+/// A range whose voters need no repair, or can get none.
 pub(crate) struct Settled<'a> {
-    pub(crate) progress: &'a Progress,
-    pub(crate) stores: &'a [StoreInfo],
-    pub(crate) config: &'a SpanConfig,
+    progress: &'a Progress,
+    stores: &'a [StoreInfo],
+    config: &'a SpanConfig,
     pub(crate) voters: Vec<&'a StoreInfo>,
 }
 
-impl Settled<'_> {
+impl<'a> Settled<'a> {
+    pub(crate) fn of(
+        range: &RangeDescriptor,
+        progress: &'a Progress,
+        stores: &'a [StoreInfo],
+        config: &'a SpanConfig,
+    ) -> Self {
+        Self { progress, stores, config, voters: holders(range, stores, ReplicaDescriptor::votes) }
+    }
+
     /// The next step of the move that somebody asked for; `None` if there is none, or it is done or cannot
     /// be. Whoever holds the lease knows of it alone, so the lease leaves first where it has to.
     pub(crate) fn relocate(&self, learners: &BTreeSet<StoreId>) -> Option<Action> {
@@ -44,7 +55,7 @@ impl Settled<'_> {
         let new = self.stores.iter().find(|store| store.store_id == to)?;
         let others = || self.voters.iter().filter(|voter| voter.store_id != from);
         let shares = others().any(|voter| voter.node_id == new.node_id);
-        if !holds(from) || shares || !new.is_candidate() || !self.config.allows(new) {
+        if !holds(from) || shares || !new.is_candidate() || !self.config.allows_voter(new) {
             return None;
         }
         if from == self.progress.leaseholder {
@@ -69,13 +80,17 @@ impl Settled<'_> {
         let loser = self.voters.iter().copied().filter(|old| {
             let (with, without) = (self.worth_with(old, new), self.worth(&self.voters));
             let relief = old.replicas.saturating_sub(new.replicas);
-            with > without || (with == without && relief > slack)
+            with > without || (with == without && relief > slack && self.voters.len() > 1)
         });
         let loser = loser
             .max_by_key(|old| (self.worth_with(old, new), old.replicas, Reverse(old.store_id)));
         let Some(old) = loser else { return Action::RemoveLearner(new.store_id) };
         if !self.progress.caught_up.contains(&new.store_id) {
             return Action::Wait(Obstacle::NotCaughtUp);
+        }
+        if self.voters.len() == 1 {
+            // Only a voter can take the lease, so the range has two for a moment.
+            return Action::Promote { promote: vec![new.store_id], demote: Vec::new() };
         }
         if old.store_id == self.progress.leaseholder {
             let others = self.voters.iter().filter(|voter| voter.store_id != old.store_id);
@@ -87,32 +102,58 @@ impl Settled<'_> {
         Action::Promote { promote: vec![new.store_id], demote: vec![old.store_id] }
     }
 
-    /// Begins a move that pays, if there is one.
-    pub(crate) fn start(&self) -> Action {
-        // A single voter where there should be more waits for a third node: a second replica, even for a
-        // while, would make it two.
-        let waits = self.voters.len() == 1 && self.config.replicas > 1;
-        if waits || self.voters.iter().any(|voter| voter.status != StoreStatus::Live) {
+    /// Begins a move that the configuration asks for, if there is one.
+    pub(crate) fn conform(&self) -> Action {
+        let now = self.config.misfit(&self.voters);
+        if now == Misfit::default() {
             return Action::None;
         }
-        self.move_replica().or_else(|| self.move_lease()).unwrap_or(Action::None)
+        self.move_replica(|worth, _| worth.fit > Reverse(now)).unwrap_or(Action::None)
     }
 
-    fn move_replica(&self) -> Option<Action> {
-        let now = self.worth(&self.voters);
+    /// Gives the lease to a voter that the lease preferences rank higher, if one is up.
+    pub(crate) fn prefer_lease(&self) -> Option<Action> {
+        let rank = |voter| self.config.lease_rank(voter);
+        let own = self.voters.iter().find(|it| it.store_id == self.progress.leaseholder)?;
+        let stays = |it: &StoreInfo| !it.draining && !it.is_bad() && self.config.allows_voter(it);
+        let better = self.voters.iter().copied().filter(|voter| {
+            rank(voter) < rank(own) && voter.status == StoreStatus::Live && stays(voter)
+        });
+        let best =
+            better.min_by_key(|it| (!self.may_lead(it), rank(it), it.leases, it.store_id))?;
+        Some(if self.may_lead(best) {
+            Action::TransferLease(best.store_id)
+        } else {
+            Action::Wait(Obstacle::NotCaughtUp)
+        })
+    }
+
+    /// Begins a move that pays, if there is one.
+    pub(crate) fn start(&self) -> Action {
+        // To move a single voter takes two for a while, and the failure of either stops the range.
+        // Level stores are not worth that.
+        let single = self.voters.len() == 1;
+        if single || self.voters.iter().any(|voter| voter.status != StoreStatus::Live) {
+            return Action::None;
+        }
+        let (now, slack) = (self.worth(&self.voters), self.replica_slack());
+        let pays = |worth, relief| worth > now || (worth == now && relief > slack);
+        self.move_replica(pays).or_else(|| self.move_lease()).unwrap_or(Action::None)
+    }
+
+    /// Begins the best move that `pays`, given the worth after it and by how much it levels.
+    fn move_replica(&self, pays: impl Fn(Worth, u64) -> bool) -> Option<Action> {
         let taken = |store: &StoreInfo| self.voters.iter().any(|it| it.node_id == store.node_id);
-        let free = self
-            .stores
-            .iter()
-            .filter(|store| store.is_candidate() && self.config.allows(store) && !taken(store));
-        let slack = self.replica_slack();
+        let free = self.stores.iter().filter(|store| {
+            store.is_candidate() && self.config.allows_voter(store) && !taken(store)
+        });
         let moves = free.flat_map(|new| self.voters.iter().map(move |old| (*old, new)));
         let best = moves
             .map(|(old, new)| {
                 let relief = old.replicas.saturating_sub(new.replicas);
                 (self.worth_with(old, new), relief, Reverse(new.store_id))
             })
-            .filter(|(worth, relief, _)| *worth > now || (*worth == now && *relief > slack))
+            .filter(|(worth, relief, _)| pays(*worth, *relief))
             .max()?;
         let (_, _, Reverse(store)) = best;
         Some(Action::AddLearner(store))
@@ -126,7 +167,8 @@ impl Settled<'_> {
     fn move_lease(&self) -> Option<Action> {
         let slack = slack(self.stores.iter().map(|store| store.leases));
         let own = self.voters.iter().find(|it| it.store_id == self.progress.leaseholder)?;
-        let others = self.voters.iter().filter(|voter| self.may_lead(voter));
+        let as_good = |voter| self.config.lease_rank(voter) <= self.config.lease_rank(own);
+        let others = self.voters.iter().filter(|voter| self.may_lead(voter) && as_good(voter));
         let least = others.min_by_key(|voter| (voter.leases, voter.store_id))?;
         let pays = own.leases > LEASES_FEW && own.leases > least.leases.saturating_add(slack);
         pays.then_some(Action::TransferLease(least.store_id))
@@ -146,15 +188,14 @@ impl Settled<'_> {
     }
 
     fn worth(&self, voters: &[&StoreInfo]) -> Worth {
-        let spread = voters.iter().map(|one| diversity::score(one, voters.iter().copied())).sum();
-        Worth { unmet: Reverse(self.config.unmet(voters).count()), spread }
+        Worth { fit: Reverse(self.config.misfit(voters)), spread: diversity::spread(voters) }
     }
 }
 
 /// Constraints come before distance.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Worth {
-    unmet: Reverse<usize>,
+    fit: Reverse<Misfit>,
     spread: u64,
 }
 

@@ -20,3 +20,8 @@ fn distance(a: &StoreInfo, b: &StoreInfo) -> u64 {
     let (tiers, shared) = (tiers as u64, shared as u64);
     ((tiers - shared) * FAR).checked_div(tiers).unwrap_or(0)
 }
+
+/// The sum of the distances between all of `stores`.
+pub(crate) fn spread(stores: &[&StoreInfo]) -> u64 {
+    stores.iter().map(|one| score(one, stores.iter().copied())).sum()
+}

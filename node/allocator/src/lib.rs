@@ -6,17 +6,21 @@
 //!
 //! A missing voter is first added as a learner, gets a snapshot, and becomes a voter through a
 //! joint configuration in the same step that demotes the voter it replaces; all missing voters are
-//! promoted together, so that a range never rests on an even number of voters.
+//! promoted together, so that a range does not rest on an even number of voters unasked.
 //!
 //! Invariants:
 //! 1. The leaseholder's own replica is never demoted or removed; the lease moves first.
 //! 2. A voter is demoted only when enough healthy voters stay.
-//! 3. Diversity (distinct locality tiers) before balance (fewer replicas).
+//! 3. Constraints come before lease preferences, these before diversity (distinct locality tiers),
+//!    and that before balance (fewer replicas).
 //! 4. Same input, same output: ties break by lowest store id.
+//! 5. No replica is added on a store that the constraints exclude, not even to repair a range.
 
 mod action;
 mod balance;
+mod conformance;
 mod diversity;
+mod non_voters;
 mod relocate;
 mod span_config;
 mod store;
@@ -25,6 +29,7 @@ pub use action::{
     Action, Obstacle, Progress, lacks_below, next_action, replica_target, voter_target,
 };
 pub use balance::haste;
+pub use conformance::{Conformance, unsatisfiable};
 pub use relocate::{Priority, Relocation, priority};
 pub use span_config::{Conjunction, Constraint, SpanConfig, SpanConfigs};
 pub use store::{StoreInfo, StoreStatus};

@@ -15,7 +15,7 @@ pub struct Relocation {
 }
 
 impl Relocation {
-    /// Whether `range` has a replica on the one store, and none on the other.
+    /// Whether `range` has a voter on the one store, and none on the other.
     #[must_use]
     pub fn is_done(&self, range: &RangeDescriptor) -> bool {
         let has = |store: StoreId| {
@@ -25,7 +25,8 @@ impl Relocation {
                 .find(|replica| replica.store_id == store.get())
                 .map(|it| it.r#type())
         };
-        has(self.from).is_none() && has(self.to) == Some(ReplicaType::Voter)
+        matches!(has(self.from), None | Some(ReplicaType::NonVoter))
+            && has(self.to) == Some(ReplicaType::Voter)
     }
 
     /// Refuses what will never happen, with the reason.
@@ -36,9 +37,11 @@ impl Relocation {
         config: &SpanConfig,
     ) -> Result<(), &'static str> {
         let on = |store: StoreId| range.replicas.iter().find(|it| it.store_id == store.get());
-        let arrived = on(self.to).filter(|replica| replica.r#type() != ReplicaType::Learner);
-        let leaves = on(self.from).filter(|replica| replica.r#type() != ReplicaType::Learner);
+        let arrived = on(self.to).filter(|replica| replica.votes());
+        let leaves = on(self.from).filter(|replica| replica.votes());
+        let non_voter = on(self.from).is_some_and(|it| it.r#type() == ReplicaType::NonVoter);
         match (leaves, arrived) {
+            (None, None) if non_voter => return Err("a non-voter cannot be moved by hand"),
             (None, None) => return Err("the range has no replica on the node that it is to leave"),
             (Some(leaves), Some(_)) if leaves.r#type() == ReplicaType::Voter => {
                 return Err("the range has a replica on the node that is to get one");
@@ -53,7 +56,7 @@ impl Relocation {
                 "the node that is to get the replica takes none: it does not live, is about to stop, \
                  leaves the cluster, or is nearly full",
             ),
-            Some(store) if !config.allows(store) => {
+            Some(store) if !config.allows_voter(store) => {
                 Err("the zone configuration allows no replica on the node that is to get one")
             }
             Some(_) => Ok(()),
@@ -77,7 +80,7 @@ pub enum Priority {
 /// What `range` waits for its turn with.
 #[must_use]
 pub fn priority(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> Priority {
-    let voters = range.replicas.iter().filter(|replica| replica.r#type() != ReplicaType::Learner);
+    let voters = range.replicas.iter().filter(|replica| replica.votes());
     let voters: Vec<_> = voters.map(|replica| replica.store_id).collect();
     let on = |is: fn(&StoreInfo) -> bool| {
         stores.iter().any(|store| voters.contains(&store.store_id.get()) && is(store))

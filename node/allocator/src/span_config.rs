@@ -54,18 +54,60 @@ impl Conjunction {
     pub fn allows(&self, store: &StoreInfo) -> bool {
         self.constraints.iter().all(|constraint| constraint.allows(store))
     }
+
+    /// How many more of `stores` would have to meet it; 0 for conditions on all replicas.
+    #[must_use]
+    pub fn shortfall(&self, stores: &[&StoreInfo]) -> usize {
+        let met = stores.iter().filter(|store| self.allows(store)).count();
+        (self.replicas.unwrap_or(0) as usize).saturating_sub(met)
+    }
+}
+
+impl fmt::Display for Conjunction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let all: Vec<String> = self.constraints.iter().map(ToString::to_string).collect();
+        f.write_str(&all.join(","))?;
+        self.replicas.map_or(Ok(()), |count| write!(f, ":{count}"))
+    }
+}
+
+/// Whether `sets` leave `store` a place among `replicas` replicas.
+fn admit(sets: &[Conjunction], replicas: usize, store: &StoreInfo) -> bool {
+    let mut of_some = sets.iter().filter(|set| set.replicas.is_some());
+    let asked: usize = sets.iter().filter_map(|set| set.replicas).map(|n| n as usize).sum();
+    sets.iter().all(|set| set.replicas.is_some() || set.allows(store))
+        && (asked < replicas || of_some.any(|set| set.allows(store)))
+}
+
+/// How many replicas `sets` ask for beyond those on `stores`.
+pub(crate) fn shortfall(sets: &[Conjunction], stores: &[&StoreInfo]) -> usize {
+    sets.iter().map(|set| set.shortfall(stores)).sum()
+}
+
+/// How far a set of voters is from what a configuration asks, most important first; less is better.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Misfit {
+    voter_constraints: usize,
+    constraints: usize,
+    lease_rank: usize,
 }
 
 /// What a range should be like.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SpanConfig {
-    /// Voters it should have where there are enough nodes.
+    /// Replicas it should have where there are enough nodes.
     pub replicas: u32,
+    /// How many of them do not vote.
+    pub non_voters: u32,
     /// With fewer live voters than this it counts as under-replicated. Less than `replicas` for
     /// ranges that get more voters than anybody asked for.
     pub lacks_below: u32,
     /// Where its replicas may be.
     pub constraints: Vec<Conjunction>,
+    /// Where its voters may be, in addition.
+    pub voter_constraints: Vec<Conjunction>,
+    /// Where its lease should be, best place first.
+    pub lease_preferences: Vec<Conjunction>,
     /// Bytes below which it may be merged with a neighbour.
     pub range_min_bytes: u64,
     /// Bytes above which it is split.
@@ -78,8 +120,11 @@ impl Default for SpanConfig {
     fn default() -> Self {
         Self {
             replicas: 3,
+            non_voters: 0,
             lacks_below: 3,
             constraints: Vec::new(),
+            voter_constraints: Vec::new(),
+            lease_preferences: Vec::new(),
             range_min_bytes: 128 << 20,
             range_max_bytes: 512 << 20,
             gc_ttl: Duration::from_secs(14_400),
@@ -92,23 +137,44 @@ impl SpanConfig {
     /// conditions of its own, those of one of them.
     #[must_use]
     pub fn allows(&self, store: &StoreInfo) -> bool {
-        let mut of_some = self.constraints.iter().filter(|set| set.replicas.is_some()).peekable();
-        let asked: u32 = of_some.clone().filter_map(|set| set.replicas).sum();
-        let free = of_some.peek().is_none() || asked < self.replicas;
-        let of_all = self.constraints.iter().filter(|set| set.replicas.is_none());
-        of_all.into_iter().all(|set| set.allows(store))
-            && (free || of_some.any(|set| set.allows(store)))
+        admit(&self.constraints, self.replicas as usize, store)
     }
 
-    /// The conditions on some replicas that too few of those on `held` meet.
-    pub(crate) fn unmet<'a>(
-        &'a self,
-        held: &'a [&'a StoreInfo],
-    ) -> impl Iterator<Item = &'a Conjunction> {
-        self.constraints.iter().filter(|set| {
-            let met = held.iter().filter(|store| set.allows(store)).count();
-            set.replicas.is_some_and(|wanted| met < usize::try_from(wanted).unwrap_or(usize::MAX))
-        })
+    /// Whether a voter may be on `store`.
+    #[must_use]
+    pub fn allows_voter(&self, store: &StoreInfo) -> bool {
+        self.allows(store) && admit(&self.voter_constraints, self.voters(), store)
+    }
+
+    /// Whether there can be a store that [`Self::allows`] refuses.
+    #[must_use]
+    pub fn confines(&self) -> bool {
+        let bound = self.constraints.iter().map(|set| set.replicas.unwrap_or(self.replicas));
+        bound.map(u64::from).sum::<u64>() >= u64::from(self.replicas)
+    }
+
+    /// Voters that a range should have where there are enough nodes.
+    #[must_use]
+    pub fn voters(&self) -> usize {
+        self.replicas.saturating_sub(self.non_voters) as usize
+    }
+
+    /// The index of the first lease preference that `store` meets, or their number.
+    #[must_use]
+    pub fn lease_rank(&self, store: &StoreInfo) -> usize {
+        self.lease_preferences.iter().take_while(|set| !set.allows(store)).count()
+    }
+
+    /// Judges `voters` alone. Non-voters are placed afterwards, and each can fill one place that
+    /// the constraints ask for.
+    pub(crate) fn misfit(&self, voters: &[&StoreInfo]) -> Misfit {
+        let ranks = voters.iter().map(|voter| self.lease_rank(voter));
+        Misfit {
+            voter_constraints: shortfall(&self.voter_constraints, voters),
+            constraints: shortfall(&self.constraints, voters)
+                .saturating_sub(self.non_voters as usize),
+            lease_rank: ranks.min().unwrap_or(self.lease_preferences.len()),
+        }
     }
 }
 

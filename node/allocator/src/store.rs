@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crdb_keys::{NodeId, StoreId};
+use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 
 /// Whether a store can keep and take replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -80,4 +81,16 @@ impl StoreInfo {
     pub fn is_bad(&self) -> bool {
         self.status == StoreStatus::Dead || self.decommissioning
     }
+}
+
+/// The stores of the replicas of `range` that `which` selects, as far as `stores` lists them.
+pub(crate) fn holders<'a>(
+    range: &RangeDescriptor,
+    stores: &'a [StoreInfo],
+    which: impl Fn(&ReplicaDescriptor) -> bool,
+) -> Vec<&'a StoreInfo> {
+    let replicas = range.replicas.iter().filter(|replica| which(replica));
+    replicas
+        .filter_map(|it| stores.iter().find(|store| store.store_id.get() == it.store_id))
+        .collect()
 }

@@ -1,6 +1,6 @@
 //! Conversions between wire messages and the types of `crdb-keys`.
 
-use crate::kv;
+use crate::kv::{self, ReplicaType};
 
 impl From<crdb_keys::Timestamp> for kv::Timestamp {
     fn from(ts: crdb_keys::Timestamp) -> Self {
@@ -23,5 +23,22 @@ impl From<crdb_keys::Span> for kv::Span {
 impl From<kv::Span> for crdb_keys::Span {
     fn from(span: kv::Span) -> Self {
         Self { start: span.start, end: span.end }
+    }
+}
+
+impl kv::ReplicaDescriptor {
+    /// Whether the replica votes, in a joint configuration on either side.
+    #[must_use]
+    pub fn votes(&self) -> bool {
+        !matches!(self.r#type(), ReplicaType::Learner | ReplicaType::NonVoter)
+    }
+}
+
+impl kv::RangeDescriptor {
+    /// Whether a change of replicas is under way: there is a learner or a joint configuration.
+    #[must_use]
+    pub fn is_changing(&self) -> bool {
+        let stays = |kind| matches!(kind, ReplicaType::Voter | ReplicaType::NonVoter);
+        !self.replicas.iter().all(|replica| stays(replica.r#type()))
     }
 }

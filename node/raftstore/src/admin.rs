@@ -176,7 +176,7 @@ fn check_split(
     if request.new_range_id == 0 || reserved || request.new_range_id == descriptor.range_id {
         return Err(invalid(format!("{} is no number for a new range", request.new_range_id)));
     }
-    if descriptor.replicas.iter().any(|replica| replica.r#type() != ReplicaType::Voter) {
+    if descriptor.is_changing() {
         let range = RangeId(descriptor.range_id);
         return Err(unavailable(format!("the replicas of {range} are being changed, try again")));
     }

@@ -280,6 +280,10 @@ pub struct RangeStatus {
     /// At the leader: fewer voters respond than the range should have, one needs a snapshot and has
     /// not caught up since, or a change of them is half done.
     pub under_replicated: bool,
+    /// At the leader: the range has more replicas than configured.
+    pub over_replicated: bool,
+    /// At the leader: its replicas violate a constraint.
+    pub violates_constraints: bool,
     /// At the leader: why the replicas of the range are not as they should be, and since when.
     pub waits: Option<(Obstacle, Mono)>,
     /// Nobody is known to serve the range.
@@ -318,6 +322,10 @@ pub struct StoreCounts {
     pub leases: u64,
     /// Ranges led from here that miss a voter.
     pub under_replicated: u64,
+    /// Ranges led from here with more replicas than configured.
+    pub over_replicated: u64,
+    /// Ranges led from here that violate a constraint.
+    pub violating: u64,
     /// Ranges with a replica here that nobody serves.
     pub unavailable: u64,
     /// What they hold.
@@ -330,6 +338,8 @@ pub struct StoreCounts {
     pub proposals: u64,
     /// Writes of the log that waited for the disk since the store was opened.
     pub log_syncs: u64,
+    /// How often the replicate queue looked at a range since the store was opened.
+    pub queue_looks: u64,
 }
 
 /// What the store did since it was opened, for people who count.
@@ -337,6 +347,7 @@ pub struct StoreCounts {
 pub(crate) struct Done {
     pub(crate) proposals: AtomicU64,
     pub(crate) log_syncs: AtomicU64,
+    pub(crate) queue_looks: AtomicU64,
 }
 
 #[derive(Default)]
@@ -428,6 +439,14 @@ impl<E: Engine> StoreHandle<E> {
         ranges.by_id.values().map(|replica| replica.status.lock().clone()).collect()
     }
 
+    /// The ids and keys of the ranges with data here at this moment, in the order of their keys.
+    #[must_use]
+    pub fn spans(&self) -> Vec<RangeDescriptor> {
+        let ranges = self.shared.ranges.read();
+        let all = ranges.by_start.values().map(|replica| (*replica.descriptor()).clone());
+        all.map(|range| RangeDescriptor { replicas: Vec::new(), ..range }).collect()
+    }
+
     /// Sums over the store's ranges, as of the last tick.
     #[must_use]
     pub fn counts(&self) -> StoreCounts {
@@ -435,6 +454,7 @@ impl<E: Engine> StoreHandle<E> {
         let mut counts = StoreCounts {
             proposals: done(&self.shared.done.proposals),
             log_syncs: done(&self.shared.done.log_syncs),
+            queue_looks: done(&self.shared.done.queue_looks),
             ..StoreCounts::default()
         };
         for replica in self.shared.ranges.read().by_id.values() {
@@ -443,6 +463,8 @@ impl<E: Engine> StoreHandle<E> {
             counts.leaders += u64::from(status.is_leader);
             counts.leases += u64::from(status.is_leaseholder || status.transferring);
             counts.under_replicated += u64::from(status.under_replicated);
+            counts.over_replicated += u64::from(status.over_replicated);
+            counts.violating += u64::from(status.violates_constraints);
             counts.unavailable += u64::from(status.unavailable);
             counts.stats += status.stats;
             counts.log_bytes += status.log_bytes;

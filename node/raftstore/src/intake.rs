@@ -71,7 +71,9 @@ impl<E: Engine> Store<E> {
                 self.stores = stores;
             }
             Input::SpanConfigs(configs) => {
-                self.placement += 1;
+                for replica in self.replicas.values_mut() {
+                    replica.reconfigure(&self.span_configs, &configs);
+                }
                 self.span_configs = configs;
             }
             Input::TransferLease { range_id, target } => {

@@ -88,7 +88,7 @@ pub enum Input {
 /// One change of the replicas of a range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaChange {
-    /// Add a learner on a store.
+    /// Add a learner on a store, or make its non-voter one.
     AddLearner(StoreId),
     /// Make the learners on `promote` voters and the voters on `demote` learners, in one step.
     Promote {
@@ -101,6 +101,10 @@ pub enum ReplicaChange {
     LeaveJoint,
     /// Remove the learner on a store.
     RemoveLearner(StoreId),
+    /// Keep the learner on a store as a non-voter.
+    MakeNonVoter(StoreId),
+    /// Remove the non-voter on a store.
+    RemoveNonVoter(StoreId),
 }
 
 impl fmt::Display for ReplicaChange {
@@ -118,6 +122,8 @@ impl fmt::Display for ReplicaChange {
             }
             Self::LeaveJoint => f.write_str("leave joint"),
             Self::RemoveLearner(store) => write!(f, "remove learner {store}"),
+            Self::MakeNonVoter(store) => write!(f, "make non-voter {store}"),
+            Self::RemoveNonVoter(store) => write!(f, "remove non-voter {store}"),
         }
     }
 }

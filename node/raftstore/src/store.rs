@@ -70,7 +70,7 @@ pub struct Store<E: Engine> {
     pub(crate) watched: BTreeSet<RangeId>,
     pub(crate) stores: Vec<StoreInfo>,
     pub(crate) span_configs: Arc<SpanConfigs>,
-    /// Counts the changes of the two for which each range has to be looked at.
+    /// Counts the changes of the stores for which each range has to be looked at.
     pub(crate) placement: u64,
     /// Ranges led from here that are changing their replicas.
     pub(crate) moving: BTreeSet<RangeId>,

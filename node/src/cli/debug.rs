@@ -116,6 +116,7 @@ fn replica(replica: &ReplicaDescriptor) -> String {
     let part = match replica.r#type() {
         ReplicaType::Voter => "",
         ReplicaType::Learner => ":learner",
+        ReplicaType::NonVoter => ":non-voter",
         ReplicaType::VoterIncoming => ":incoming",
         ReplicaType::VoterOutgoing => ":outgoing",
     };

@@ -28,6 +28,8 @@ pub struct ZoneConfig {
     pub voter_constraints: Option<Vec<Conjunction>>,
     /// Where leases should be, best place first; none of them counts replicas.
     pub lease_preferences: Option<Vec<Conjunction>>,
+    /// Who claimed the configuration through the admin API. It is not inherited.
+    pub owner: Option<String>,
 }
 
 /// A field of a zone configuration, in the order in which they are printed.
@@ -187,6 +189,7 @@ impl ZoneConfig {
             constraints: sets(&self.constraints, &parent.constraints),
             voter_constraints: sets(&self.voter_constraints, &parent.voter_constraints),
             lease_preferences: sets(&self.lease_preferences, &parent.lease_preferences),
+            owner: self.owner.clone(),
         }
     }
 
@@ -260,8 +263,11 @@ impl ZoneConfig {
         let seconds = count(self.gc_ttl_seconds).map(|ttl| Duration::from_secs(ttl.into()));
         SpanConfig {
             replicas,
+            non_voters: count(self.num_voters).map_or(0, |voters| replicas.saturating_sub(voters)),
             lacks_below: lacks_below.unwrap_or(replicas).min(replicas),
             constraints: self.constraints.clone().unwrap_or_default(),
+            voter_constraints: self.voter_constraints.clone().unwrap_or_default(),
+            lease_preferences: self.lease_preferences.clone().unwrap_or_default(),
             range_min_bytes: bytes(self.range_min_bytes).unwrap_or(default.range_min_bytes),
             range_max_bytes: bytes(self.range_max_bytes).unwrap_or(default.range_max_bytes),
             gc_ttl: seconds.unwrap_or(default.gc_ttl),

@@ -11,6 +11,13 @@ use crate::ZoneConfig;
 #[error("{0}")]
 pub struct DecodeError(prost::DecodeError);
 
+/// What the stored form has in addition to the fields of [`kv::ZoneConfig`].
+#[derive(prost::Message)]
+struct Ownership {
+    #[prost(string, optional, tag = "15")]
+    owner: Option<String>,
+}
+
 fn to_sets(sets: &[Conjunction]) -> kv::ConstraintSets {
     let one = |one: &Constraint| kv::Constraint {
         prohibited: one.prohibited,
@@ -65,6 +72,7 @@ impl From<kv::ZoneConfig> for ZoneConfig {
             constraints: record.constraints.map(of_sets),
             voter_constraints: record.voter_constraints.map(of_sets),
             lease_preferences: record.lease_preferences.map(of_sets),
+            owner: None,
         }
     }
 }
@@ -73,7 +81,8 @@ impl ZoneConfig {
     /// The stored form.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        kv::ZoneConfig::from(self).encode_to_vec()
+        let ownership = Ownership { owner: self.owner.clone() };
+        [kv::ZoneConfig::from(self).encode_to_vec(), ownership.encode_to_vec()].concat()
     }
 
     /// Reads the stored form.
@@ -81,6 +90,7 @@ impl ZoneConfig {
     /// # Errors
     /// The bytes are damaged.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        kv::ZoneConfig::decode(bytes).map(Self::from).map_err(DecodeError)
+        let Ownership { owner } = Ownership::decode(bytes).map_err(DecodeError)?;
+        Ok(Self { owner, ..kv::ZoneConfig::decode(bytes).map_err(DecodeError)?.into() })
     }
 }

@@ -6,7 +6,7 @@ use crdb_keys::NodeId;
 use test_each_file::test_each_path;
 
 use super::*;
-use crate::{Conjunction, Constraint, StoreStatus};
+use crate::{Conformance, Conjunction, Constraint, StoreStatus};
 
 test_each_path! { in "node/allocator/testscripts" as scripts => run_script }
 
@@ -84,6 +84,12 @@ impl World {
     fn apply(&mut self, action: &Action) {
         match action {
             Action::None | Action::Wait(_) => {}
+            Action::MakeNonVoter(store) => self.set_type(*store, ReplicaType::NonVoter),
+            Action::AddLearner(store)
+                if self.range.replicas.iter().any(|it| it.store_id == store.get()) =>
+            {
+                self.set_type(*store, ReplicaType::Learner);
+            }
             Action::AddLearner(store) => {
                 self.range.next_replica_id += 1;
                 self.range.replicas.push(ReplicaDescriptor {
@@ -103,15 +109,31 @@ impl World {
                     match replica.r#type() {
                         ReplicaType::VoterIncoming => replica.set_type(ReplicaType::Voter),
                         ReplicaType::VoterOutgoing => replica.set_type(ReplicaType::Learner),
-                        ReplicaType::Voter | ReplicaType::Learner => {}
+                        ReplicaType::Voter | ReplicaType::Learner | ReplicaType::NonVoter => {}
                     }
                 }
             }
-            Action::RemoveLearner(store) => {
+            Action::RemoveLearner(store) | Action::RemoveNonVoter(store) => {
                 self.range.replicas.retain(|replica| replica.store_id != store.get());
             }
             Action::TransferLease(store) => self.progress.leaseholder = *store,
         }
+    }
+
+    fn conformance(&self) -> String {
+        let found =
+            Conformance::of(&self.range, self.progress.leaseholder, &self.stores, &self.config);
+        let voters = self.range.replicas.iter().filter(|it| it.votes()).count();
+        let flags = [
+            (found.is_under_replicated(voters), "under-replicated"),
+            (found.over_replicated, "over-replicated"),
+            (found.pending, "pending"),
+        ];
+        let mut all: Vec<_> = flags.iter().filter(|it| it.0).map(|it| it.1.to_owned()).collect();
+        let sets = found.constraints.iter().chain(&found.voter_constraints);
+        all.extend(sets.chain(&found.lease_preference).map(|set| format!("violates {set}")));
+        all.extend(crate::unsatisfiable(&self.stores, &self.config));
+        format!("[{}]\n", all.join("; "))
     }
 
     fn describe(&self) -> String {
@@ -120,6 +142,7 @@ impl World {
             let kind = match replica.r#type() {
                 ReplicaType::Voter => "voter",
                 ReplicaType::Learner => "learner",
+                ReplicaType::NonVoter => "non-voter",
                 ReplicaType::VoterIncoming => "incoming",
                 ReplicaType::VoterOutgoing => "outgoing",
             };
@@ -138,7 +161,14 @@ fn parse_config(
     if let Some(replicas) = args.take_key("replicas") {
         config.replicas = replicas.parse()?;
     }
+    config.non_voters = args.take_key("non_voters").map_or(Ok(0), str::parse)?;
+    config.lacks_below = config.replicas;
     while let Some(set) = args.next_pos() {
+        let (sets, set) = match set.split_once(' ') {
+            Some(("voters", set)) => (&mut config.voter_constraints, set),
+            Some(("lease", set)) => (&mut config.lease_preferences, set),
+            _ => (&mut config.constraints, set),
+        };
         let (count, conditions) = set.split_once('/').ok_or("all/+region:eu or 1/+region:eu")?;
         let constraint = |text: &str| {
             let (key, value) = text.get(1..)?.split_once(':')?;
@@ -148,7 +178,7 @@ fn parse_config(
         let constraints: Option<Vec<_>> = conditions.split(',').map(constraint).collect();
         let replicas = if count == "all" { None } else { Some(count.parse()?) };
         let constraints = constraints.ok_or("conditions are written +region:eu")?;
-        config.constraints.push(Conjunction { replicas, constraints });
+        sets.push(Conjunction { replicas, constraints });
     }
     Ok(config)
 }
@@ -215,7 +245,7 @@ impl goldenscript::Runner for World {
                     self.progress.caught_up.insert(parse_store(store)?);
                 }
             }
-            // config replicas=5 all/+region:eu,-zone:a 1/+zone:b
+            // config replicas=5 all/+region:eu,-zone:a 1/+zone:b "voters 2/+zone:c" "lease all/+zone:c"
             "config" => self.config = parse_config(&mut args)?,
             // From now on ranges may move without need.
             "balance" => self.progress.may_balance = true,
@@ -223,6 +253,7 @@ impl goldenscript::Runner for World {
             "relocate" => {
                 out.push_str(&self.relocate(&mut args)?);
             }
+            "conformance" => out = self.conformance(),
             "priority" => {
                 let priority = crate::priority(&self.range, &self.stores, &self.config);
                 writeln!(out, "{priority:?}")?;
@@ -247,5 +278,72 @@ impl goldenscript::Runner for World {
         }
         args.reject_next()?;
         Ok(out)
+    }
+}
+
+/// Configurations that three zones of three stores can satisfy.
+fn satisfiable_configs() -> Vec<SpanConfig> {
+    let zone = |name: &str, replicas| {
+        let only = Constraint { prohibited: false, key: "zone".into(), value: name.into() };
+        Conjunction { replicas, constraints: vec![only] }
+    };
+    let mut all = Vec::new();
+    for counts in [[1, 1, 1], [2, 2, 1], [1, 1, 3], [0, 3, 0], [2, 0, 2], [0, 0, 1], [3, 1, 0]] {
+        let used = ["0", "1", "2"].into_iter().zip(counts).filter(|(_, count)| *count > 0);
+        let constraints: Vec<_> = used.clone().map(|(name, n)| zone(name, Some(n))).collect();
+        let replicas = counts.iter().sum();
+        for ((name, count), voters) in used.flat_map(|it| [(it, 1), (it, 3), (it, replicas)]) {
+            let base = SpanConfig {
+                replicas,
+                non_voters: replicas.saturating_sub(voters),
+                ..SpanConfig::default()
+            };
+            let pinned = SpanConfig { constraints: constraints.clone(), ..base.clone() };
+            let voter_constraints = vec![zone(name, Some(count.min(voters)))];
+            all.push(SpanConfig { voter_constraints, ..pinned });
+            all.push(SpanConfig { lease_preferences: vec![zone(name, None)], ..base });
+        }
+    }
+    all
+}
+
+#[test]
+fn every_configuration_is_reached_from_others_without_a_replica_outside() {
+    let store = |id: u32| StoreInfo {
+        store_id: StoreId(id),
+        node_id: NodeId(id),
+        locality: vec![("zone".into(), (id % 3).to_string())],
+        status: StoreStatus::Live,
+        draining: false,
+        decommissioning: false,
+        replicas: u64::from(id * 7 % 10),
+        leases: u64::from(id * 3 % 10),
+        used_bytes: 0,
+        capacity_bytes: 0,
+    };
+    let mut world = World { stores: (1..=9).map(store).collect(), ..World::default() };
+    world.apply(&Action::AddLearner(StoreId(1)));
+    world.set_type(StoreId(1), ReplicaType::Voter);
+    world.progress.leaseholder = StoreId(1);
+    let configs = satisfiable_configs();
+    let pairs = configs.iter().flat_map(|from| configs.iter().map(move |to| [from, to]));
+    for (turn, config) in pairs.step_by(13).flatten().enumerate() {
+        world.config = config.clone();
+        world.progress.may_balance = turn % 3 == 0;
+        for steps in 0.. {
+            let action = next_action(&world.range, &world.progress, &world.stores, config);
+            assert!(steps < 60, "{action} without end at {} for {config:?}", world.describe());
+            match &action {
+                Action::None => break,
+                Action::AddLearner(id) => assert!(config.allows(&store(id.get()))),
+                Action::Promote { demote, .. } => {
+                    assert!(!demote.contains(&world.progress.leaseholder))
+                }
+                _ => {}
+            }
+            world.apply(&action);
+        }
+        assert_eq!(world.conformance(), "[]\n", "{} for {config:?}", world.describe());
+        assert_eq!(world.range.replicas.len(), config.replicas as usize);
     }
 }

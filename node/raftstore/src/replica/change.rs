@@ -3,6 +3,7 @@
 
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
+use crdb_settings::Version;
 use crdb_storage::Engine;
 use prost::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
@@ -21,7 +22,9 @@ impl<E: Engine> Replica<E> {
             .is_some_and(|led| !led.is_transferring() && lease.term == led.term)
             && lease.end().is_none()
             && !self.raw.raft.has_pending_conf();
-        if !fits {
+        let readable = !matches!(change, ReplicaChange::MakeNonVoter(_))
+            || ctx.config.settings.version().has(Version::PLACEMENT);
+        if !fits || !readable {
             return;
         }
         let node_of = |store: StoreId| {
@@ -64,10 +67,15 @@ fn plan(
     let mut next = RangeDescriptor { generation: descriptor.generation + 1, ..descriptor.clone() };
     let mut conf = ConfChangeV2::default();
     match change {
+        ReplicaChange::MakeNonVoter(store) => {
+            conf = retype(&mut next, *store, ReplicaType::Learner, ReplicaType::NonVoter)?;
+        }
+        ReplicaChange::AddLearner(store)
+            if descriptor.replicas.iter().any(|replica| replica.store_id == store.get()) =>
+        {
+            conf = retype(&mut next, *store, ReplicaType::NonVoter, ReplicaType::Learner)?;
+        }
         ReplicaChange::AddLearner(store) => {
-            if descriptor.replicas.iter().any(|replica| replica.store_id == store.get()) {
-                return Err("the store has a replica already");
-            }
             let replica_id = next.next_replica_id;
             next.next_replica_id += 1;
             next.replicas.push(ReplicaDescriptor {
@@ -79,9 +87,10 @@ fn plan(
             conf.set_changes(vec![single(ConfChangeType::AddLearnerNode, replica_id)].into());
         }
         ReplicaChange::RemoveLearner(store) => {
-            let id = find(&next, *store, ReplicaType::Learner).ok_or("no learner there")?;
-            next.replicas.retain(|replica| replica.replica_id != id);
-            conf.set_changes(vec![single(ConfChangeType::RemoveNode, id)].into());
+            conf = remove(&mut next, *store, ReplicaType::Learner)?
+        }
+        ReplicaChange::RemoveNonVoter(store) => {
+            conf = remove(&mut next, *store, ReplicaType::NonVoter)?
         }
         ReplicaChange::Promote { promote, demote } => {
             if demote.contains(&own) {
@@ -109,12 +118,41 @@ fn plan(
                 match replica.r#type() {
                     ReplicaType::VoterIncoming => replica.set_type(ReplicaType::Voter),
                     ReplicaType::VoterOutgoing => replica.set_type(ReplicaType::Learner),
-                    ReplicaType::Voter | ReplicaType::Learner => {}
+                    ReplicaType::Voter | ReplicaType::Learner | ReplicaType::NonVoter => {}
                 }
             }
         }
     }
     Ok((next, conf))
+}
+
+/// Turns a learner into a non-voter or back. Raft sees no difference, but a configuration change
+/// orders the step with all other changes of replicas.
+fn retype(
+    descriptor: &mut RangeDescriptor,
+    store: StoreId,
+    from: ReplicaType,
+    to: ReplicaType,
+) -> Result<ConfChangeV2, &'static str> {
+    let id =
+        find(descriptor, store, from).ok_or("the store has another type of replica, or none")?;
+    set_type(descriptor, id, to);
+    let mut conf = ConfChangeV2::default();
+    conf.set_changes(vec![single(ConfChangeType::AddLearnerNode, id)].into());
+    Ok(conf)
+}
+
+fn remove(
+    descriptor: &mut RangeDescriptor,
+    store: StoreId,
+    kind: ReplicaType,
+) -> Result<ConfChangeV2, &'static str> {
+    let id =
+        find(descriptor, store, kind).ok_or("the store has another type of replica, or none")?;
+    descriptor.replicas.retain(|replica| replica.replica_id != id);
+    let mut conf = ConfChangeV2::default();
+    conf.set_changes(vec![single(ConfChangeType::RemoveNode, id)].into());
+    Ok(conf)
 }
 
 fn single(kind: ConfChangeType, replica: u64) -> ConfChangeSingle {

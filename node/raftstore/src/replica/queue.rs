@@ -16,9 +16,14 @@
 //! 2. At most `moves_max` ranges led by a store begin to change their replicas at a time, the most urgent
 //!    first. A range that has begun goes on.
 //! 3. Repair comes first: stores are levelled only while hardly anything else moves.
+//! 4. A change of configurations costs a look only for the ranges whose keys it affects.
+//! 5. A range with keys of several configurations is repaired, but not otherwise moved before it is
+//!    split: the constraints of its first key would drag the other keys along.
 
-use crdb_allocator::{Action, Obstacle, Priority, Progress, Relocation};
-use crdb_keys::{NodeId, StoreId};
+use std::sync::atomic::Ordering;
+
+use crdb_allocator::{Action, Conformance, Obstacle, Priority, Progress, Relocation, SpanConfigs};
+use crdb_keys::{NodeId, Span, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 use crdb_storage::Engine;
 use raft::ProgressState;
@@ -42,8 +47,10 @@ pub(super) struct Upkeep {
     turn: Option<Priority>,
     /// The move that somebody asked for, and until when it is remembered.
     relocation: Option<(Relocation, Mono)>,
-    /// What [`crdb_allocator::lacks_below`] said, for this placement and this generation of the range.
-    lacks_below: (u64, u64, usize),
+    /// How the range differs from its configuration.
+    pub(super) conformance: Conformance,
+    /// The placement and the generation of the range for which that holds.
+    assessed: Option<(u64, u64)>,
 }
 
 impl Upkeep {
@@ -61,12 +68,21 @@ impl<E: Engine> Replica<E> {
             || upkeep.placement != ctx.placement
             || ctx.now >= upkeep.next
             || (often && upkeep.waits.is_some())
+            || (often && upkeep.conformance.pending)
+    }
+
+    /// Makes a look due if `new` configures the keys of the range differently from `old`.
+    pub(crate) fn reconfigure(&mut self, old: &SpanConfigs, new: &SpanConfigs) {
+        let Some(span) = self.descriptor.as_ref().map(span_of) else { return };
+        if self.is_leader() && !old.within(&span).eq(new.within(&span)) {
+            self.upkeep.next = Mono::default();
+            self.upkeep.assessed = None;
+        }
     }
 
     /// Whether this replica leads a range that is changing its replicas.
     pub(crate) fn is_moving(&self) -> bool {
-        let conf = &self.applied.conf;
-        self.is_leader() && (!conf.learners.is_empty() || conf.is_joint())
+        self.is_leader() && self.descriptor.as_ref().is_some_and(RangeDescriptor::is_changing)
     }
 
     /// With what the range waits for its turn to change its replicas, if it does.
@@ -137,6 +153,8 @@ impl<E: Engine> Replica<E> {
             Action::Promote { promote, demote } => ReplicaChange::Promote { promote, demote },
             Action::LeaveJoint => ReplicaChange::LeaveJoint,
             Action::RemoveLearner(store) => ReplicaChange::RemoveLearner(store),
+            Action::MakeNonVoter(store) => ReplicaChange::MakeNonVoter(store),
+            Action::RemoveNonVoter(store) => ReplicaChange::RemoveNonVoter(store),
         };
         self.change_replicas(ctx, &change);
     }
@@ -150,6 +168,12 @@ impl<E: Engine> Replica<E> {
         level: bool,
     ) -> (Action, Option<Priority>) {
         let config = ctx.span_configs.at(&descriptor.start_key);
+        if !self.is_moving()
+            && ctx.span_configs.boundary(&span_of(descriptor)).is_some()
+            && crdb_allocator::priority(descriptor, ctx.stores, config) == Priority::Placement
+        {
+            return (Action::Wait(Obstacle::Split), None);
+        }
         let caught_up = self.caught_up_stores(ctx);
         let leaseholder = self.store_id;
         let mut progress = Progress { leaseholder, caught_up, may_balance: false, relocation };
@@ -181,6 +205,7 @@ impl<E: Engine> Replica<E> {
 
     /// Remembers what came of a look, and when the next is due.
     fn note_look(&mut self, ctx: &Ctx<'_, E>, action: &Action) {
+        ctx.handle.shared.done.queue_looks.fetch_add(1, Ordering::Relaxed);
         let scan = ctx.config.limits.queue_scan;
         // Ranges of one age would otherwise all be looked at in one step, again and again.
         let part = u32::try_from(self.range_id.get() % 16).unwrap_or_default();
@@ -195,17 +220,15 @@ impl<E: Engine> Replica<E> {
         };
     }
 
-    /// With fewer live voters the range counts as under-replicated.
-    pub(super) fn lacks_below(&mut self, ctx: &Ctx<'_, E>) -> usize {
-        let Some(descriptor) = &self.descriptor else { return 0 };
-        let (placement, generation, known) = self.upkeep.lacks_below;
-        if known > 0 && (placement, generation) == (ctx.placement, descriptor.generation) {
-            return known;
+    /// Brings [`Upkeep::conformance`] up to date.
+    pub(super) fn assess(&mut self, ctx: &Ctx<'_, E>) {
+        let Some(descriptor) = &self.descriptor else { return };
+        let now = (ctx.placement, descriptor.generation);
+        if self.upkeep.assessed.replace(now) != Some(now) {
+            let config = ctx.span_configs.at(&descriptor.start_key);
+            self.upkeep.conformance =
+                Conformance::of(descriptor, self.store_id, ctx.stores, config);
         }
-        let config = ctx.span_configs.at(&descriptor.start_key);
-        let wanted = crdb_allocator::lacks_below(descriptor, ctx.stores, config);
-        self.upkeep.lacks_below = (ctx.placement, descriptor.generation, wanted);
-        wanted
     }
 
     fn caught_up_stores(&self, ctx: &Ctx<'_, E>) -> std::collections::BTreeSet<StoreId> {
@@ -225,4 +248,8 @@ impl<E: Engine> Replica<E> {
         let replicas = self.descriptor.iter().flat_map(|descriptor| &descriptor.replicas);
         replicas.filter(caught_up).map(|replica| StoreId(replica.store_id)).collect()
     }
+}
+
+fn span_of(descriptor: &RangeDescriptor) -> Span {
+    Span::new(descriptor.start_key.clone(), descriptor.end_key.clone())
 }

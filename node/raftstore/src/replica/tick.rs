@@ -176,6 +176,8 @@ impl<E: Engine> Replica<E> {
             last_index: self.raw.store().last_index(),
             log_bytes: self.raw.store().bytes(),
             under_replicated,
+            over_replicated: is_leader && self.upkeep.conformance.over_replicated,
+            violates_constraints: is_leader && self.upkeep.conformance.violates_constraints(),
             waits: if is_leader { self.upkeep.waits() } else { None },
             unavailable: if is_leader { !is_leaseholder } else { raft.leader_id == 0 },
             live_voters: live,
@@ -186,7 +188,7 @@ impl<E: Engine> Replica<E> {
 
     /// How many voters answer, and whether the range lacks some.
     fn count_voters(&mut self, ctx: &Ctx<'_, E>) -> (usize, bool) {
-        let wanted = self.lacks_below(ctx);
+        self.assess(ctx);
         let (conf, led) = (&self.applied.conf, self.leadership.as_ref());
         let (mut live, mut whole) = (0, 0);
         for voter in conf.voters.iter().filter(|voter| self.is_responsive(ctx, **voter)) {
@@ -194,6 +196,6 @@ impl<E: Engine> Replica<E> {
             // Who needs a snapshot has not all that was written: losing another may lose it.
             whole += usize::from(!led.is_some_and(|led| led.is_cut_off(*voter)));
         }
-        (live, whole < wanted || conf.is_joint())
+        (live, self.upkeep.conformance.is_under_replicated(whole) || conf.is_joint())
     }
 }

@@ -44,6 +44,8 @@ pub(crate) enum Fate {
         /// How many it should have.
         wanted: usize,
     },
+    /// It will have all its replicas, but too few that meet this constraint.
+    Misplaced(String),
     /// Its replicas cannot leave, for that reason.
     Blocked(String),
 }
@@ -94,21 +96,59 @@ impl<'a> Picture<'a> {
             return Fate::Blocked(text.to_owned());
         }
         let config = self.configs.at(&range.descriptor.start_key);
-        let range = settled(&range.descriptor);
+        let voters = self.fate_of_voters(settled(&range.descriptor), config, terms);
+        if matches!(voters, Fate::Blocked(_)) {
+            return voters;
+        }
+        match self.fate_of_places(config, terms) {
+            blocked @ Fate::Blocked(_) => blocked,
+            places if voters == Fate::Whole => places,
+            _ => voters,
+        }
+    }
+
+    /// What the departure does to per-replica constraints and to non-voters. A dead node fills no
+    /// place, so it may always go.
+    fn fate_of_places(&self, config: &SpanConfig, terms: Terms) -> Fate {
+        let usable = |store: &&StoreInfo| !store.is_bad() && config.allows(store);
+        let before: Vec<_> = self.stores.iter().filter(usable).collect();
+        let after: Vec<_> = self.after.iter().filter(usable).collect();
+        let tolerant = terms.allow_degraded && !terms.strict;
+        let sets = config.constraints.iter().chain(&config.voter_constraints);
+        let hurt = sets.filter(|set| set.shortfall(&after) > set.shortfall(&before));
+        let hurt = hurt.map(|set| (after.iter().filter(|it| set.allows(it)).count(), shown(set)));
+        let (replicas, wanted) = (after.len(), config.replicas as usize);
+        match hurt.min() {
+            Some((left, set)) if left > 0 && tolerant => Fate::Misplaced(set),
+            Some((left, set)) => Fate::Blocked(format!(
+                "{left} of the nodes that stay can meet the constraint {set}: add a node that does, \
+                 or change the zone configuration"
+            )),
+            None if config.non_voters == 0 || replicas >= wanted.min(before.len()) => Fate::Whole,
+            None if tolerant => Fate::Degraded { replicas, wanted },
+            None => {
+                Fate::Blocked(format!("no node is left for a non-voter of its {wanted} replicas"))
+            }
+        }
+    }
+
+    fn fate_of_voters(&self, range: RangeDescriptor, config: &SpanConfig, terms: Terms) -> Fate {
         let find = |id| self.after.iter().find(|store| store.store_id.get() == id);
         let mut stay: Vec<&StoreInfo> = Vec::new();
         for replica in &range.replicas {
             let node = replica.node_id;
             match find(replica.store_id) {
-                Some(store) if store.is_bad() || !config.allows(store) => {}
+                Some(store) if store.is_bad() || !config.allows_voter(store) => {}
                 Some(store) => stay.push(store),
                 None => return Fate::Blocked(format!("nothing is known here of n{node} yet")),
             }
         }
         let holds =
             |store: &StoreInfo| range.replicas.iter().any(|r| r.store_id == store.store_id.get());
-        let free =
-            self.after.iter().filter(|it| it.is_candidate() && config.allows(it) && !holds(it));
+        let free = self
+            .after
+            .iter()
+            .filter(|it| it.is_candidate() && config.allows_voter(it) && !holds(it));
         let (free, wanted) = (free.count(), replica_target(&range, &self.after, config));
         let cannot_grow = || Fate::Blocked(self.allocation_error(config, free, stay.len()));
         if stay.len() + free < wanted {
@@ -128,7 +168,7 @@ impl<'a> Picture<'a> {
         }
         // One that is alone because of its constraints was meant to be near, not to be safe. One that
         // was alone before is no worse off while there is another node for it.
-        let constrained = self.staying().any(|store| !config.allows(store));
+        let constrained = self.staying().any(|store| !config.allows_voter(store));
         let leaves = stay.len() < range.replicas.len();
         let live = self.staying().filter(|store| store.status == StoreStatus::Live).count();
         let single = wanted < 2 && !constrained && (leaves || live < 2);
@@ -160,20 +200,24 @@ impl<'a> Picture<'a> {
             "{free} of {live} live stores are able to take a new replica for the range \
              ({voters} {have} a voter, 0 already have a non-voter)"
         );
-        if config.constraints.is_empty() {
+        if config.constraints.is_empty() && config.voter_constraints.is_empty() {
             text.push_str("; likely not enough nodes in cluster");
-        } else {
-            let all: Vec<String> = config.constraints.iter().map(shown).collect();
-            text.push_str(&format!("; replicas must match constraints [{}]", all.join(" ")));
+        }
+        for (rule, sets) in [
+            ("replicas must match constraints", &config.constraints),
+            ("voting replicas must match voter_constraints", &config.voter_constraints),
+        ] {
+            if !sets.is_empty() {
+                let all: Vec<String> = sets.iter().map(shown).collect();
+                text.push_str(&format!("; {rule} [{}]", all.join(" ")));
+            }
         }
         text
     }
 }
 
 fn shown(conjunction: &Conjunction) -> String {
-    let all: Vec<String> = conjunction.constraints.iter().map(ToString::to_string).collect();
-    let count = conjunction.replicas.map(|count| format!(":{count}")).unwrap_or_default();
-    format!("{{{}{count}}}", all.join(","))
+    format!("{{{conjunction}}}")
 }
 
 /// The range with the voters that it has once the change under way is over.

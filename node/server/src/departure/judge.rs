@@ -16,6 +16,8 @@ pub(crate) struct Judgement {
     /// How many ranges will have fewer replicas than they should: by how many they will have, and
     /// should.
     degraded: BTreeMap<(usize, usize), u64>,
+    /// How many ranges will violate a constraint, by constraint.
+    misplaced: BTreeMap<String, u64>,
     /// Ranges that are being repaired.
     pub(crate) in_repair: u64,
 }
@@ -48,6 +50,9 @@ pub(crate) fn judge(
         if let Fate::Degraded { replicas, wanted } = fate {
             *judgement.degraded.entry((replicas, wanted)).or_default() += 1;
         }
+        if let Fate::Misplaced(constraint) = &fate {
+            *judgement.misplaced.entry(constraint.clone()).or_default() += 1;
+        }
         for node in holders {
             let held = judgement.nodes.entry(node).or_default();
             held.replicas += 1;
@@ -64,7 +69,7 @@ impl Judgement {
     pub(crate) fn verdict(&self) -> Verdict {
         if self.nodes.values().any(|held| !held.blockers.is_empty()) {
             Verdict::Refused
-        } else if self.degraded.is_empty() {
+        } else if self.degraded.is_empty() && self.misplaced.is_empty() {
             Verdict::Ready
         } else {
             Verdict::Degraded
@@ -96,11 +101,16 @@ impl Judgement {
             let noun = if ranges == 1 { "range" } else { "ranges" };
             let so = match replicas {
                 1 => "the loss of the node that holds it is the loss of their data",
-                _ => "they do not survive the failure of a node until there is another one",
+                2 => "they do not survive the failure of a node until there is another one",
+                _ => "they lack non-voters until there is another node",
             };
             format!("{ranges} {noun} will run with {replicas} of {wanted} replicas: {so}")
         };
-        self.degraded.iter().map(warning).collect()
+        let misplaced = self.misplaced.iter().map(|(constraint, ranges)| {
+            let noun = if *ranges == 1 { "range" } else { "ranges" };
+            format!("{ranges} {noun} will violate {constraint} until another node meets it")
+        });
+        self.degraded.iter().map(warning).chain(misplaced).collect()
     }
 }
 
@@ -286,6 +296,28 @@ mod tests {
         assert!(alone.starts_with("Degraded; 1 range will run with 1 of 3"), "{alone}");
         let refused = format!("Refused; n2 [1]: {LAST}");
         assert_eq!(verdict("1 2 3?", "1,2*,3*", &[2], USUAL), refused);
+    }
+
+    #[test]
+    fn a_per_replica_constraint_keeps_its_last_node() {
+        let set = |region: &str, replicas| {
+            let only = Constraint { prohibited: false, key: "region".into(), value: region.into() };
+            Conjunction { replicas: Some(replicas), constraints: vec![only] }
+        };
+        let constraints = vec![set("us", 2), set("eu", 1)];
+        let configs = SpanConfigs::new(SpanConfig { constraints, ..SpanConfig::default() }, []);
+        let of = |stores, node, terms| verdict_of(&configs, stores, "1,2,3", &[node], terms);
+        assert_eq!(of("1us 2us 3eu 4eu", 3, STRICT), "Ready");
+        assert_eq!(
+            of("1us 2us 3eu 4eu", 2, USUAL),
+            "Degraded; 1 range will violate {+region=us:2} until another node meets it"
+        );
+        assert!(of("1us 2us 3eu 4eu", 2, NEVER).starts_with("Refused"));
+        assert_eq!(
+            of("1us 2us 3eu 4us", 3, USUAL),
+            "Refused; n3 [1]: 0 of the nodes that stay can meet the constraint {+region=eu:1}: add \
+             a node that does, or change the zone configuration"
+        );
     }
 
     #[test]

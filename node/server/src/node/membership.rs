@@ -375,7 +375,7 @@ impl Shared {
             {
                 let blocker = match picture.fate(range, terms) {
                     Fate::Blocked(reason) => reason,
-                    Fate::Whole | Fate::Degraded { .. } => String::new(),
+                    Fate::Whole | Fate::Misplaced(_) | Fate::Degraded { .. } => String::new(),
                 };
                 let (range_id, replica_id) = (range.descriptor.range_id, own.replica_id);
                 row.remaining.push(RemainingReplica { range_id, replica_id, blocker });

@@ -26,7 +26,6 @@ use crdb_allocator::SpanConfigs;
 use crdb_keys::pretty::Pretty;
 use crdb_keys::{Key, RangeId, Span, layout};
 use crdb_kv::Sender;
-use crdb_proto::kv::ReplicaType;
 use crdb_raftstore::RangeStatus;
 use crdb_storage::{Engine as _, SplitPoint};
 use futures::{FutureExt as _, StreamExt as _, stream};
@@ -87,7 +86,7 @@ fn boundaries(configs: &SpanConfigs, span: Span, most: usize) -> Vec<Key> {
 /// Where `range` is to be split, if it is.
 fn due(range: &RangeStatus, configs: &SpanConfigs, limits: &Limits) -> Option<Cut> {
     let descriptor = &range.descriptor;
-    let whole = descriptor.replicas.iter().all(|one| one.r#type() == ReplicaType::Voter);
+    let whole = !descriptor.is_changing();
     let of_tables = descriptor.start_key >= layout::tables_span().start;
     if !range.is_leaseholder || range.transferring || !whole || !of_tables {
         return None;
@@ -278,7 +277,8 @@ mod tests {
         }
         let whole = range(start, end, 900);
         let mut joint = whole.clone();
-        Arc::make_mut(&mut joint.descriptor).replicas[1].r#type = ReplicaType::Learner.into();
+        Arc::make_mut(&mut joint.descriptor).replicas[1].r#type =
+            crdb_proto::kv::ReplicaType::Learner.into();
         let mut written = whole.clone();
         (written.stats.val_bytes, written.stats.intent_bytes) = (90, 900);
         for range in [

@@ -212,8 +212,10 @@ impl Line<'_> {
                 let nodes = self.nodes(|_| true);
                 Datum::array(S::Text, nodes.into_iter().map(|n| self.locality(n)).collect())
             }
-            Col::VotingReplicas => ints(self.nodes(|ty| ty != ReplicaType::Learner)),
-            Col::NonVotingReplicas => ints([]),
+            Col::VotingReplicas => {
+                ints(self.nodes(|ty| !matches!(ty, ReplicaType::Learner | ReplicaType::NonVoter)))
+            }
+            Col::NonVotingReplicas => ints(self.nodes(|ty| ty == ReplicaType::NonVoter)),
             Col::LearnerReplicas => ints(self.nodes(|ty| ty == ReplicaType::Learner)),
             _ => enforced_until(self.range),
         }

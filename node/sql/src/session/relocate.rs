@@ -169,7 +169,9 @@ async fn move_replica(
         unchanged += 1;
         let Ok(range) = status(node, key.clone(), false).await else { continue };
         let replicas = &range.descriptor.replicas;
-        let left = replicas.iter().all(|replica| replica.node_id != from_node);
+        let left = replicas
+            .iter()
+            .all(|it| it.node_id != from_node || it.r#type() == ReplicaType::NonVoter);
         let arrived =
             |it: &kv::ReplicaDescriptor| it.node_id == to_node && it.r#type() == ReplicaType::Voter;
         if left && replicas.iter().any(arrived) {
@@ -191,8 +193,7 @@ async fn level_range(node: &SqlNode, key: Key, cancel: &CancelFlag) -> Result<()
     for _ in 0..node.limits.relocation_looks {
         cancel.check()?;
         let range = sql(status(node, key.clone(), false).await)?;
-        let settled =
-            range.descriptor.replicas.iter().all(|replica| replica.r#type() == ReplicaType::Voter);
+        let settled = !range.descriptor.is_changing();
         if settled {
             let now = Some((range.descriptor.generation, range.leaseholder()));
             let waits = range.status.is_some_and(|status| !status.waits_for.is_empty());

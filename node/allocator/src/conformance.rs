@@ -1,0 +1,112 @@
+//! How a range differs from its configuration, and whether a cluster can satisfy one at all.
+//!
+//! Metrics and reports both ask here, and "is there work left" is answered by the allocator
+//! itself, so none of them can disagree with what the stores do.
+
+use crdb_keys::StoreId;
+use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
+
+use crate::{
+    Action, Conjunction, Obstacle, Progress, SpanConfig, StoreInfo, StoreStatus, action::members,
+    lacks_below, next_action, store::holders,
+};
+
+/// How a range differs from its configuration.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Conformance {
+    lacks_below: usize,
+    lacks_non_voters: bool,
+    /// It has more voters or more non-voters than configured.
+    pub over_replicated: bool,
+    /// The constraints that its replicas violate.
+    pub constraints: Vec<Conjunction>,
+    /// The voter constraints that its voters violate.
+    pub voter_constraints: Vec<Conjunction>,
+    /// The first lease preference, if the leaseholder meets none.
+    pub lease_preference: Option<Conjunction>,
+    /// The allocator has a step to take, now or once a store is back.
+    pub pending: bool,
+}
+
+impl Conformance {
+    /// Compares `range`, whose lease is on `leaseholder`, with `config`.
+    #[must_use]
+    pub fn of(
+        range: &RangeDescriptor,
+        leaseholder: StoreId,
+        stores: &[StoreInfo],
+        config: &SpanConfig,
+    ) -> Self {
+        let all = holders(range, stores, |_| true);
+        let voters = holders(range, stores, ReplicaDescriptor::votes);
+        let non_voters = holders(range, stores, |it| it.r#type() == ReplicaType::NonVoter);
+        let lives = |store: &&&StoreInfo| store.status == StoreStatus::Live;
+        let caught_up = all.iter().filter(lives).map(|store| store.store_id).collect();
+        let progress = Progress { leaseholder, caught_up, ..Progress::default() };
+        let unpreferred = voters.iter().any(|it| {
+            it.store_id == leaseholder && config.lease_rank(it) == config.lease_preferences.len()
+        });
+        Self {
+            lacks_below: lacks_below(range, stores, config),
+            lacks_non_voters: non_voters.iter().filter(lives).count() < config.non_voters as usize,
+            over_replicated: voters.len() > config.voters()
+                || non_voters.len() > config.non_voters as usize,
+            constraints: violated(&config.constraints, &all),
+            voter_constraints: violated(&config.voter_constraints, &voters),
+            lease_preference: config.lease_preferences.first().filter(|_| unpreferred).cloned(),
+            pending: match next_action(range, &progress, stores, config) {
+                Action::None => false,
+                Action::Wait(Obstacle::NoStore) => {
+                    members(range, stores, |it| config.allows_voter(it)) > 0
+                }
+                _ => true,
+            },
+        }
+    }
+
+    /// Whether the range lacks replicas if `live_voters` of its voters answer.
+    #[must_use]
+    pub fn is_under_replicated(&self, live_voters: usize) -> bool {
+        live_voters < self.lacks_below || self.lacks_non_voters
+    }
+
+    /// Whether a constraint or a voter constraint is violated.
+    #[must_use]
+    pub fn violates_constraints(&self) -> bool {
+        !self.constraints.is_empty() || !self.voter_constraints.is_empty()
+    }
+}
+
+fn violated(sets: &[Conjunction], holders: &[&StoreInfo]) -> Vec<Conjunction> {
+    let broken = |set: &&Conjunction| match set.replicas {
+        Some(_) => set.shortfall(holders) > 0,
+        None => !holders.iter().all(|store| set.allows(store)),
+    };
+    sets.iter().filter(broken).cloned().collect()
+}
+
+/// Why the stores that stay in the cluster, dead or alive, cannot satisfy `config`.
+#[must_use]
+pub fn unsatisfiable(stores: &[StoreInfo], config: &SpanConfig) -> Option<String> {
+    let members: Vec<_> = stores.iter().filter(|store| !store.decommissioning).collect();
+    let allowed: Vec<_> = members.iter().copied().filter(|it| config.allows(it)).collect();
+    let may_vote: Vec<_> = members.iter().copied().filter(|it| config.allows_voter(it)).collect();
+    let voters = lacks_below(&RangeDescriptor::default(), stores, config);
+    let needs = [
+        ("replicas", voters + config.non_voters as usize, &config.constraints, allowed),
+        ("voters", voters, &config.voter_constraints, may_vote),
+    ];
+    needs.into_iter().find_map(|(what, wanted, sets, nodes)| {
+        let total = members.len();
+        if let Some(set) = sets.iter().find(|set| set.shortfall(&nodes) > 0) {
+            let met = nodes.iter().filter(|store| set.allows(store)).count();
+            return Some(format!(
+                "the constraint {set} on {what} is met by {met} of {total} nodes"
+            ));
+        }
+        let fit = nodes.len();
+        (fit < wanted).then(|| {
+            format!("{fit} of {total} nodes may hold {what}, of which a range needs {wanted}")
+        })
+    })
+}

@@ -1,0 +1,109 @@
+//! Stores under zone configurations: non-voters, and what a change costs.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
+
+mod cluster;
+
+use std::{sync::Arc, time::Duration};
+
+use cluster::{Cluster, get_nearest, key, outcome, put, split};
+use crdb_allocator::{Obstacle, SpanConfig, SpanConfigs};
+use crdb_keys::{Span, Timestamp};
+use crdb_proto::kv::ReplicaType;
+use crdb_raftstore::{Input, StoreSettings};
+use crdb_settings::Version;
+
+fn configure(cluster: &mut Cluster, configs: SpanConfigs) {
+    let configs = Arc::new(configs);
+    for id in cluster.nodes.keys().copied().collect::<Vec<_>>() {
+        cluster.input(id, Input::SpanConfigs(Arc::clone(&configs)));
+    }
+}
+
+fn one_voter() -> SpanConfig {
+    SpanConfig { non_voters: 2, ..SpanConfig::default() }
+}
+
+fn stores_of(cluster: &Cluster, name: &str, kind: ReplicaType) -> Vec<u32> {
+    let replicas = cluster.owner(name).into_iter().flat_map(|(range, _)| range.replicas);
+    replicas.filter(|replica| replica.r#type() == kind).map(|it| it.store_id).collect()
+}
+
+#[test]
+fn non_voters_split_and_serve_follower_reads_but_are_no_part_of_the_quorum() {
+    let mut cluster = Cluster::of_three();
+    configure(&mut cluster, SpanConfigs::new(one_voter(), []));
+    cluster.wait("non-voters", |it| stores_of(it, "x", ReplicaType::NonVoter).len() == 2);
+    assert!(cluster.routed("m", &split("m", 9, None)).error.is_none());
+    assert_eq!(outcome(&cluster.routed("a", &put("a", "1"))), "ok");
+    let others = stores_of(&cluster, "x", ReplicaType::NonVoter);
+    cluster.run(Duration::from_secs(1));
+    let written = Timestamp::new(cluster.wall_nanos(), 0);
+    cluster.run(Duration::from_secs(5));
+    assert_eq!(outcome(&cluster.request(others[0], get_nearest("a", written))), "1");
+
+    others.iter().for_each(|id| cluster.crash(*id, 0));
+    assert_eq!(outcome(&cluster.routed("x", &put("x", "2"))), "ok");
+    others.iter().for_each(|id| cluster.start(*id));
+    configure(&mut cluster, SpanConfigs::default());
+    cluster.wait("voters", |it| stores_of(it, "x", ReplicaType::Voter).len() == 3);
+    assert_eq!(cluster.owner("x").unwrap().0.next_replica_id, 4, "no replica was made anew");
+}
+
+#[test]
+fn no_non_voter_is_made_before_every_node_can_read_it() {
+    let mut cluster = Cluster::three(|config| {
+        config.settings = StoreSettings::new(Version::MEMBERSHIP).into();
+    });
+    configure(&mut cluster, SpanConfigs::new(one_voter(), []));
+    cluster.run(Duration::from_secs(5));
+    assert!(stores_of(&cluster, "x", ReplicaType::NonVoter).is_empty());
+    (1..=3).for_each(|id| cluster.handle(id).config().settings.version().raise(Version::PLACEMENT));
+    cluster.wait("non-voters", |it| stores_of(it, "x", ReplicaType::NonVoter).len() == 2);
+}
+
+#[test]
+fn a_range_is_split_before_it_follows_the_configuration_of_its_first_key() {
+    let mut cluster = Cluster::of_three();
+    assert!(cluster.routed("a", &split("a", 9, None)).error.is_none());
+    let single = SpanConfig { replicas: 1, ..SpanConfig::default() };
+    configure(
+        &mut cluster,
+        SpanConfigs::new(SpanConfig::default(), [(Span::new(key("a"), key("b")), single)]),
+    );
+    cluster.wait("the range to wait", |it| {
+        let waits = it.leaseholder(9).and_then(|holder| it.status(holder, 9)?.waits);
+        matches!(waits, Some((Obstacle::Split, _)))
+    });
+    assert!(cluster.routed("b", &split("b", 10, None)).error.is_none());
+    cluster.wait("one replica", |it| it.owner("a").is_some_and(|it| it.0.replicas.len() == 1));
+    assert_eq!(stores_of(&cluster, "b", ReplicaType::Voter).len(), 3);
+}
+
+#[test]
+fn a_change_of_one_zone_among_a_thousand_costs_one_look() {
+    let mut cluster = Cluster::bootstrap();
+    cluster.crash(1, usize::MAX);
+    cluster.configure = |config| config.limits.queue_scan = Duration::from_secs(3_600);
+    cluster.start(1);
+    let name = |at: u64| format!("{at:04}");
+    for at in (0..=1_000).rev() {
+        assert!(cluster.routed(&name(at), &split(&name(at), 10 + at, None)).error.is_none());
+    }
+    cluster.tell_stores();
+    let mut looks = |changed: Option<u64>| {
+        let spans = (0..1_000).map(|at| {
+            let gc_ttl = Duration::from_secs(if changed == Some(at) { 1 } else { 100 + at });
+            (
+                Span::new(key(&name(at)), key(&name(at + 1))),
+                SpanConfig { gc_ttl, ..SpanConfig::default() },
+            )
+        });
+        let before = cluster.handle(1).counts().queue_looks;
+        configure(&mut cluster, SpanConfigs::new(SpanConfig::default(), spans));
+        cluster.run(Duration::from_secs(1));
+        cluster.handle(1).counts().queue_looks - before
+    };
+    assert!(looks(None) >= 1_000, "every range has a new configuration");
+    assert_eq!(looks(None), 0, "ticks cost no look");
+    assert_eq!(looks(Some(500)), 1);
+}
