@@ -47,6 +47,7 @@ mod txn;
 mod verdict;
 mod watch;
 mod world;
+mod zones;
 
 pub use plan::{Bug, Options};
 pub use world::{Outcome, Stats, run};

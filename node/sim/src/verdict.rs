@@ -162,7 +162,7 @@ impl World {
         }
         let mut descriptors = Vec::new();
         for (range, statuses) in &all {
-            descriptors.push(range_converged(*range, statuses)?);
+            descriptors.push(range_converged(self, *range, statuses)?);
         }
         descriptors.sort_by(|a, b| a.start_key.cmp(&b.start_key));
         let mut end = layout::meta_span().start;
@@ -334,18 +334,23 @@ impl World {
 }
 
 /// The descriptor of a range that has its replicas, all of them caught up, and a leaseholder.
-fn range_converged(range: u64, statuses: &Statuses) -> Result<RangeDescriptor, String> {
+fn range_converged(
+    world: &World,
+    range: u64,
+    statuses: &Statuses,
+) -> Result<RangeDescriptor, String> {
     let describe = || {
         let lines: Vec<String> =
             statuses.iter().map(|(index, status)| format!("s{}: {status:?}", index + 1)).collect();
         lines.join("\n  ")
     };
     let leader = statuses.iter().find(|(_, status)| status.is_leaseholder);
-    let Some((_, leader)) = leader else {
+    let Some((holder, leader)) = leader else {
         return Err(format!("r{range} has no leaseholder\n  {}", describe()));
     };
     let replicas = &leader.descriptor.replicas;
-    let voters = replicas.iter().all(|replica| replica.r#type() == ReplicaType::Voter);
+    let voters = replicas.iter().filter(|replica| replica.votes()).count();
+    let placed = !leader.descriptor.is_changing() && world.is_placed(&leader.descriptor, *holder);
     let level = statuses.iter().all(|(index, status)| {
         replicas.iter().any(|replica| index_of(StoreId(replica.store_id)) == *index)
             && status.applied_index == leader.last_index
@@ -354,7 +359,7 @@ fn range_converged(range: u64, statuses: &Statuses) -> Result<RangeDescriptor, S
     if leader.estimated {
         return Err(format!("r{range} is not counted yet\n  {}", describe()));
     }
-    if replicas.len() != 3 || statuses.len() != 3 || !voters || !level {
+    if voters != 3 || statuses.len() != replicas.len() || !placed || !level {
         return Err(format!("r{range} has not its replicas\n  {}", describe()));
     }
     Ok((*leader.descriptor).clone())

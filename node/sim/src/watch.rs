@@ -26,6 +26,7 @@ impl World {
         for index in 0..self.nodes.len() {
             self.give(index, Input::Stores(stores.clone()));
         }
+        self.reconfigure();
         self.gossip();
         self.check_replicas()?;
         self.check_records()?;
@@ -112,7 +113,7 @@ impl World {
             StoreInfo {
                 store_id: StoreId(node.store_id().get()),
                 node_id: node.node_id(),
-                locality: Vec::new(),
+                locality: vec![crate::zones::tier(node.index)],
                 status,
                 draining: false,
                 decommissioning: node.decommissioning,

@@ -162,6 +162,8 @@ pub(crate) struct World {
     looked_at: u64,
     /// Why the sweep failed last.
     pub(crate) swept: Result<(), String>,
+    /// The configuration of all ranges, in a run that draws them.
+    pub(crate) zone: Option<crdb_allocator::SpanConfig>,
     pub(crate) hub: Arc<Hub>,
     pub(crate) tasks: Tasks,
     pub(crate) stats: Stats,
@@ -170,7 +172,12 @@ pub(crate) struct World {
 impl World {
     fn new(seed: u64, options: Options) -> Self {
         let mut rng = Rng::new(seed);
-        let plan = Plan::new(&mut rng);
+        let mut plan = Plan::new(&mut rng);
+        let zone = crate::zones::are_drawn(seed).then(crdb_allocator::SpanConfig::default);
+        if zone.is_some() {
+            // A new learner may replace the leaseholder, which then hands its lease over.
+            (plan.stores, plan.steady) = (5, false);
+        }
         let mut keys = Vec::new();
         for at in 0..plan.keys_per_range {
             for prefix in ["\x03zz", "\x04zz", "\x05zz"] {
@@ -179,6 +186,7 @@ impl World {
         }
         Self {
             options,
+            zone,
             now: 0,
             events: BinaryHeap::new(),
             sequence: 0,

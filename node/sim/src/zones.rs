@@ -1,0 +1,73 @@
+//! Zone configurations that change while faults happen, in every eighth run.
+//!
+//! Each store is a zone of its own. A run keeps three voters, so that it survives a lost disk, and
+//! draws non-voters, a place for a voter and a lease preference. Stores hear of a change at
+//! different times, as they do through the catalog.
+
+use std::sync::Arc;
+
+use crdb_allocator::{Conformance, Conjunction, Constraint, SpanConfig, SpanConfigs};
+use crdb_proto::kv::RangeDescriptor;
+use crdb_raftstore::Input;
+
+use crate::node::store_id;
+use crate::world::{Phase, World};
+
+/// Whether the run of `seed` draws zone configurations.
+pub(crate) fn are_drawn(seed: u64) -> bool {
+    seed.is_multiple_of(8)
+}
+
+/// The locality tier of the store `index`.
+pub(crate) fn tier(index: usize) -> (String, String) {
+    ("zone".to_owned(), index.to_string())
+}
+
+impl World {
+    /// Now and then draws another configuration, and tells some stores of the present one.
+    pub(crate) fn reconfigure(&mut self) {
+        let Some(config) = self.zone.clone() else { return };
+        let configs = Arc::new(SpanConfigs::new(config, []));
+        let faulty = self.phase == Phase::Faulty;
+        for index in 0..self.nodes.len() {
+            if !faulty || self.rng.chance(70) {
+                self.give(index, Input::SpanConfigs(Arc::clone(&configs)));
+            }
+        }
+        if faulty && self.rng.chance(15) {
+            let non_voters = self.rng.pick(&[0, 1, 1, 2]).unwrap_or_default();
+            let config = SpanConfig {
+                replicas: 3 + non_voters,
+                non_voters,
+                voter_constraints: self.some_place(Some(1)),
+                lease_preferences: self.some_place(None),
+                ..SpanConfig::default()
+            };
+            self.trace(|| format!("the zone is now {config:?}"));
+            self.zone = Some(config);
+        }
+    }
+
+    /// One place or none.
+    fn some_place(&mut self, replicas: Option<u32>) -> Vec<Conjunction> {
+        if self.rng.chance(30) {
+            return Vec::new();
+        }
+        let (key, value) = tier(self.rng.index(self.nodes.len()));
+        vec![Conjunction {
+            replicas,
+            constraints: vec![Constraint { prohibited: false, key, value }],
+        }]
+    }
+
+    /// Whether a range with its lease on the store `leader` has the non-voters and the places
+    /// that it should have, as far as the stores that are left allow.
+    pub(crate) fn is_placed(&self, range: &RangeDescriptor, leader: usize) -> bool {
+        let Some(config) = &self.zone else { return range.replicas.len() == 3 };
+        let left = self.nodes.iter().filter(|node| !node.lost).count();
+        let found = Conformance::of(range, store_id(leader), &self.stores(), config);
+        let obeys = !found.violates_constraints() && found.lease_preference.is_none();
+        range.replicas.len() == left.min(config.replicas as usize)
+            && (obeys || left < self.nodes.len())
+    }
+}
