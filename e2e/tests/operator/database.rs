@@ -12,14 +12,14 @@ use std::time::Duration;
 use anyhow::Result;
 use crdb_proto::admin::admin_server::{Admin, AdminServer};
 use crdb_proto::admin::{
-    ClusterStatusRequest, ClusterStatusResponse, DecommissionPreflightRequest,
-    DecommissionPreflightResponse, DecommissionProgressRequest, DecommissionProgressResponse,
-    DecommissionRequest, DecommissionResponse, DeleteZoneConfigRequest, DeleteZoneConfigResponse,
-    DrainRequest, DrainResponse, EnqueueRequest, EnqueueResponse, InitRequest, InitResponse,
-    Liveness, Membership, NodeStatus, RangeCounts, RangesRequest, RangesResponse,
-    SetSettingRequest, SetSettingResponse, SetZoneConfigRequest, SetZoneConfigResponse,
-    SettingsRequest, SettingsResponse, UndrainRequest, UndrainResponse, ZoneConfigsRequest,
-    ZoneConfigsResponse,
+    ClusterStatusRequest, ClusterStatusResponse, ConformanceRequest, ConformanceResponse,
+    DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionProgressRequest,
+    DecommissionProgressResponse, DecommissionRequest, DecommissionResponse,
+    DeleteZoneConfigRequest, DeleteZoneConfigResponse, DrainRequest, DrainResponse, EnqueueRequest,
+    EnqueueResponse, InitRequest, InitResponse, Liveness, Membership, NodeStatus, RangeCounts,
+    RangesRequest, RangesResponse, SetSettingRequest, SetSettingResponse, SetZoneConfigRequest,
+    SetZoneConfigResponse, SettingsRequest, SettingsResponse, UndrainRequest, UndrainResponse,
+    ZoneConfigsRequest, ZoneConfigsResponse,
 };
 use crdb_proto::kv::NodeDescriptor;
 use k8s_openapi::jiff::Timestamp;
@@ -383,6 +383,13 @@ impl Admin for Node {
         &self,
         _: Request<SetZoneConfigRequest>,
     ) -> Result<Response<SetZoneConfigResponse>, Status> {
+        Err(Status::unimplemented("this database is not asked for that"))
+    }
+
+    async fn conformance(
+        &self,
+        _: Request<ConformanceRequest>,
+    ) -> Result<Response<ConformanceResponse>, Status> {
         Err(Status::unimplemented("this database is not asked for that"))
     }
 

@@ -13,6 +13,7 @@ mod large;
 mod membership;
 mod pgbench;
 mod placement;
+mod residency;
 mod schema;
 mod service;
 mod transactions;

@@ -252,6 +252,7 @@ async fn programs_read_and_change_zone_configurations() -> Result<()> {
         target: target.clone(),
         config: Some(config),
         replace,
+        ..SetZoneConfigRequest::default()
     };
     admin.set_zone_config(change(config.clone(), false)).await?;
     let row = within(client.query_one("SHOW ZONE CONFIGURATION FROM TABLE \"T\"", &[])).await?;
@@ -274,7 +275,7 @@ async fn programs_read_and_change_zone_configurations() -> Result<()> {
     let two = ZoneConfig { num_replicas: Some(2), ..ZoneConfig::default() };
     let refused = admin.set_zone_config(change(two, false)).await.err().context("it is refused")?;
     ensure!(refused.code() == Code::InvalidArgument, "{refused}");
-    let remove = DeleteZoneConfigRequest { target: target.clone() };
+    let remove = DeleteZoneConfigRequest { target: target.clone(), owner: String::new() };
     ensure!(admin.delete_zone_config(remove.clone()).await?.into_inner().removed, "there was one");
     ensure!(!admin.delete_zone_config(remove).await?.into_inner().removed, "it is gone");
     within(client.batch_execute("DROP TABLE \"T\"")).await?;

@@ -118,6 +118,9 @@ const DESCRIPTORS: &[u8] = b"catalog/descriptor/";
 const DROPPED_SPANS: &[u8] = b"catalog/dropped/";
 const ZONE_CONFIGS: &[u8] = b"catalog/zone/";
 const CLUSTER: &[u8] = b"cluster/";
+const ZONE_CHANGES: &[u8] = b"catalog/zone-change/";
+const RESIDENCY_CHECK: &[u8] = b"residency/check";
+const RESIDENCY_LEDGERS: &[u8] = b"residency/ledger/";
 const EVENTS: &[u8] = b"event/";
 
 /// All system keys.
@@ -262,6 +265,36 @@ pub fn zone_config_span() -> Span {
 pub fn parse_zone_config_key(key: &[u8]) -> Option<u64> {
     let id = key.strip_prefix(&[SYSTEM_PREFIX])?.strip_prefix(ZONE_CONFIGS)?;
     Some(u64::from_be_bytes(id.try_into().ok()?))
+}
+
+/// The record of a change of the zone `id` in a version of the catalog.
+#[must_use]
+pub fn zone_change_key(version: u64, id: u64) -> Key {
+    system(&[ZONE_CHANGES, &version.to_be_bytes(), &id.to_be_bytes()])
+}
+
+/// All such records, in the order of their versions.
+#[must_use]
+pub fn zone_change_span() -> Span {
+    system_prefix_span(ZONE_CHANGES)
+}
+
+/// When the last complete check of residency began.
+#[must_use]
+pub fn residency_check_key() -> Key {
+    system(&[RESIDENCY_CHECK])
+}
+
+/// The residency history of the zone `id`.
+#[must_use]
+pub fn residency_ledger_key(id: u64) -> Key {
+    system(&[RESIDENCY_LEDGERS, &id.to_be_bytes()])
+}
+
+/// All residency histories.
+#[must_use]
+pub fn residency_ledger_span() -> Span {
+    system_prefix_span(RESIDENCY_LEDGERS)
 }
 
 // Tables.

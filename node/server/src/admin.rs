@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use crdb_proto::admin::admin_server::{Admin, AdminServer};
 use crdb_proto::admin::{
-    ClusterStatusRequest, ClusterStatusResponse, DecommissionPreflightRequest,
-    DecommissionPreflightResponse, DecommissionProgressRequest, DecommissionProgressResponse,
-    DecommissionRequest, DecommissionResponse, DeleteZoneConfigRequest, DeleteZoneConfigResponse,
-    DrainRequest, DrainResponse, EnqueueRequest, EnqueueResponse, InitRequest, InitResponse,
-    RangesRequest, RangesResponse, SetSettingRequest, SetSettingResponse, SetZoneConfigRequest,
-    SetZoneConfigResponse, SettingsRequest, SettingsResponse, UndrainRequest, UndrainResponse,
-    ZoneConfigsRequest, ZoneConfigsResponse,
+    ClusterStatusRequest, ClusterStatusResponse, ConformanceRequest, ConformanceResponse,
+    DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionProgressRequest,
+    DecommissionProgressResponse, DecommissionRequest, DecommissionResponse,
+    DeleteZoneConfigRequest, DeleteZoneConfigResponse, DrainRequest, DrainResponse, EnqueueRequest,
+    EnqueueResponse, InitRequest, InitResponse, RangesRequest, RangesResponse, SetSettingRequest,
+    SetSettingResponse, SetZoneConfigRequest, SetZoneConfigResponse, SettingsRequest,
+    SettingsResponse, UndrainRequest, UndrainResponse, ZoneConfigsRequest, ZoneConfigsResponse,
 };
 use futures::future::BoxFuture;
 use tonic::{Request, Response, Status};
@@ -91,6 +91,12 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
         self: Arc<Self>,
         request: SetZoneConfigRequest,
     ) -> BoxFuture<'static, Result<SetZoneConfigResponse, Status>>;
+
+    /// Checks ranges against their zone configurations.
+    fn conformance(
+        self: Arc<Self>,
+        request: ConformanceRequest,
+    ) -> BoxFuture<'static, Result<ConformanceResponse, Status>>;
 
     /// Removes a zone configuration.
     fn delete_zone_config(
@@ -196,6 +202,13 @@ impl<S: AdminSource> Admin for AdminService<S> {
         request: Request<SetZoneConfigRequest>,
     ) -> Result<Response<SetZoneConfigResponse>, Status> {
         Arc::clone(&self.0).set_zone_config(request.into_inner()).await.map(Response::new)
+    }
+
+    async fn conformance(
+        &self,
+        request: Request<ConformanceRequest>,
+    ) -> Result<Response<ConformanceResponse>, Status> {
+        Arc::clone(&self.0).conformance(request.into_inner()).await.map(Response::new)
     }
 
     async fn delete_zone_config(

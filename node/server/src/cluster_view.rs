@@ -9,11 +9,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crdb_allocator::{StoreInfo, StoreStatus};
+use crdb_allocator::{SpanConfigs, StoreInfo, StoreStatus};
 use crdb_keys::hlc::Clock;
-use crdb_keys::{NodeId, StoreId, Timestamp};
+use crdb_keys::{NodeId, Span, StoreId, Timestamp, layout};
 use crdb_liveness::{Health, LivenessRecord, Membership, Removed, health};
 use crdb_proto::admin::{self, ClusterStatusResponse, NodeStatus, RangeCounts};
 use crdb_proto::kv::NodeDescriptor;
@@ -33,6 +34,8 @@ const HEARD_LATELY: Duration = Duration::from_secs(3);
 pub struct ClusterView {
     nodes: RwLock<BTreeMap<NodeId, KnownNode>>,
     settings: Arc<Settings>,
+    /// Whether a zone configuration may leave ranges with fewer replicas than the default.
+    sparse: AtomicBool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -48,7 +51,15 @@ impl ClusterView {
     /// A view without nodes, which follows the cluster settings.
     #[must_use]
     pub fn new(settings: Arc<Settings>) -> Self {
-        Self { nodes: RwLock::default(), settings }
+        Self { nodes: RwLock::default(), settings, sparse: AtomicBool::new(false) }
+    }
+
+    /// Learns what ranges should be like.
+    pub fn learn_configs(&self, configs: &SpanConfigs) {
+        let usual = crdb_allocator::SpanConfig::default().replicas;
+        let all = Span::new(layout::KEY_MIN, layout::KEY_MAX);
+        let sparse = configs.within(&all).any(|config| config.replicas < usual);
+        self.sparse.store(sparse, Ordering::Relaxed);
     }
 
     /// Learns a descriptor; returns whether it was news.
@@ -211,13 +222,16 @@ impl ClusterView {
         let rows: Vec<NodeStatus> =
             nodes.values().filter_map(|node| node.status(now, mono, dead_after)).collect();
         let sum = |count: fn(&NodeStatus) -> u64| rows.iter().map(count).sum::<u64>();
+        // The ranges that a silent node led have other leaders by now.
+        let fresh = nodes.values().filter(|it| it.is_live(now, mono)).filter_map(|it| it.stats);
+        let by_sum = if self.sparse.load(Ordering::Relaxed) { 0 } else { lacking(&rows, total) };
         let ranges = RangeCounts {
             total,
             unavailable: rows.iter().map(|row| row.ranges_unavailable).max().unwrap_or(0),
             // A leader that has not heard of a new node yet misses nothing; the sum does.
-            under_replicated: sum(|row| row.ranges_underreplicated).max(lacking(&rows, total)),
-            over_replicated: 0,
-            constraint_violations: 0,
+            under_replicated: sum(|row| row.ranges_underreplicated).max(by_sum),
+            over_replicated: fresh.clone().map(|stats| stats.ranges_overreplicated).sum(),
+            constraint_violations: fresh.map(|stats| stats.ranges_violating).sum(),
         };
         let version = rows.iter().filter_map(|row| row.descriptor.as_ref());
         let active_version = version.map(|d| d.build_tag.clone()).min().unwrap_or_default();

@@ -107,6 +107,8 @@ crdb_settings::limits! {
         pub departure_stall: Duration = Duration::from_secs(60), min Duration::from_secs(1);
         /// How long events are kept in the log of the cluster.
         pub events_kept: Duration = Duration::from_secs(90 * 86_400), min Duration::from_secs(3_600);
+        /// Pause between two checks of where the copies of confined zones are.
+        pub residency_check: Duration = Duration::from_secs(10), min Duration::from_secs(1);
         /// Attempts to claim a node id before who asks has to ask again.
         pub node_id_attempts: usize = 10, min 2;
         /// Commands of one run of garbage collection on one range, each of which looks at a bounded

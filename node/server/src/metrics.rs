@@ -30,6 +30,12 @@ pub struct Reading {
     pub ranges_unavailable: u64,
     /// Ranges led from here that miss a voter.
     pub ranges_underreplicated: u64,
+    /// Ranges led from here with more replicas than configured.
+    pub ranges_overreplicated: u64,
+    /// Ranges led from here that violate a constraint.
+    pub ranges_violating: u64,
+    /// Looks of the replicate queue at a range.
+    pub queue_looks: u64,
     /// Replicas of this store.
     pub replicas: u64,
     /// Raft leaderships of this store.
@@ -137,6 +143,17 @@ impl Default for Metrics {
             "Number of ranges led from here with fewer live voters than wanted",
             |r| r.ranges_underreplicated,
         );
+        metrics.add(
+            "ranges_overreplicated",
+            "Number of ranges led from here with more replicas than configured",
+            |r| r.ranges_overreplicated,
+        );
+        metrics.add(
+            "ranges_violating_constraints",
+            "Number of ranges led from here that violate a constraint of their zone",
+            |r| r.ranges_violating,
+        );
+        metrics.add("queue_replicate_process", "Number of looks at a range", |r| r.queue_looks);
         metrics.add("replicas", "Number of replicas", |r| r.replicas);
         metrics.add("replicas_leaders", "Number of raft leaders", |r| r.leaders);
         metrics.add("replicas_leaseholders", "Number of lease holders", |r| r.leases);

@@ -26,6 +26,8 @@ pub const UNKNOWN_NODE: &str = "UnknownNode";
 pub const UNKNOWN_RANGE: &str = "UnknownRange";
 /// There is no such database, table or built-in zone.
 pub const UNKNOWN_OBJECT: &str = "UnknownObject";
+/// The zone configuration is managed by somebody else.
+pub const ZONE_NOT_OWNED: &str = "ZoneNotOwned";
 /// The membership of a node cannot change in this way.
 pub const NOT_DECOMMISSIONING: &str = "NotDecommissioning";
 /// Nodes left or came back since the caller looked.

@@ -24,6 +24,7 @@ mod activity;
 mod analyze;
 mod cast;
 pub mod catalog;
+mod conformance;
 mod copy;
 mod datum;
 mod encoding;
@@ -45,6 +46,7 @@ mod types;
 mod vtable;
 
 pub use activity::{CancelFlag, SqlPeers, Target};
+pub use conformance::ConformanceReport;
 pub use datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Row};
 pub use error::{ErrorFields, Result, SqlError, SqlState};
 pub use limits::Limits;

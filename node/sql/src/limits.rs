@@ -118,6 +118,18 @@ crdb_settings::limits! {
 
         /// Ranges asked at once. Those that do not answer take as long as a call may take.
         pub ranges_asked: usize = 64, min 1;
+        /// Events that the residency history of a zone keeps; older ones are dropped and counted.
+        pub residency_events: usize = 64, min 16;
+        /// Spans of a zone that it follows between two checks; further ones are a gap in it.
+        pub residency_marks: usize = 4096, min 64;
+        /// Removed zones whose history is kept, the latest ones.
+        pub residency_removed: usize = 64, min 1;
+        /// Records of the history that one request reads or writes.
+        pub residency_batch: usize = 16, min 1;
+        /// Checks that may lose against concurrent ones before the caller gets 40001.
+        pub residency_tries: usize = 8, min 4;
+        /// Ranges that a violation or an event names.
+        pub ranges_named: usize = 8, min 1;
         /// Ranges scattered at once.
         pub scattered_at_once: usize = 4, min 1;
         /// How long a range is left alone between two looks at how far a replica has moved.

@@ -94,7 +94,7 @@ ALTER RANGE timeseries CONFIGURE ZONE USING num_replicas = 3
 
 ALTER TABLE t CONFIGURE ZONE USING num_replicas = 2
 
-ALTER TABLE t CONFIGURE ZONE USING num_replicas = 4
+ALTER TABLE t CONFIGURE ZONE USING num_replicas = 3, num_voters = 5
 
 ALTER TABLE t CONFIGURE ZONE USING num_replicas = NULL
 
@@ -106,7 +106,7 @@ ALTER TABLE t CONFIGURE ZONE USING range_min_bytes = 0, range_max_bytes = 1000
 
 ALTER TABLE t CONFIGURE ZONE USING constraints = '[+region=mars]'
 
-ALTER TABLE t CONFIGURE ZONE USING constraints = '[+region=eu]', lease_preferences = '[[+region=eu]]'
+ALTER TABLE t CONFIGURE ZONE USING global_reads = true
 
 ALTER INDEX t@t_pkey CONFIGURE ZONE USING num_replicas = 5
 

@@ -26,6 +26,8 @@ mod builtin;
 mod config;
 mod constraint;
 mod record;
+mod report;
+pub mod residency;
 mod rules;
 #[cfg(test)]
 mod tests;
@@ -35,6 +37,7 @@ mod zones;
 pub use builtin::{NamedZone, SYSTEM_DATABASE};
 pub use config::{Field, FieldKind, FieldValue, ZoneConfig};
 pub use record::DecodeError;
+pub use report::{Holdings, Observation, ObservedRange, Zone};
 pub use rules::Rules;
 pub use zones::{Changed, PRIMARY_INDEX_SUBZONE, ZoneChange, ZoneConfigs, ZonePath, split_zone_id};
 

@@ -32,6 +32,9 @@ impl ZoneConfig {
         if self.counts_replicas() {
             self.num_replicas = self.num_replicas.or(applies.num_replicas);
         }
+        if self.lease_preferences.is_some() && self.constraints.is_none() {
+            self.constraints.clone_from(&applies.constraints);
+        }
     }
 
     /// Checks the fields that an object sets itself: some can only be set together.
@@ -65,6 +68,25 @@ impl ZoneConfig {
             self.voter_constraints.iter().flatten().flat_map(|set| &set.constraints);
         rule(!of_voters.any(|constraint| constraint.prohibited), || {
             "voter_constraints cannot contain prohibitive constraints".to_owned()
+        })?;
+        self.check_voter_constraints()
+    }
+
+    /// Voters are replicas too: their constraints have to fit those on all replicas.
+    fn check_voter_constraints(&self) -> Result<(), ZoneError> {
+        let sets = self.voter_constraints.iter().flatten();
+        let asked: i64 = sets.clone().filter_map(|set| set.replicas).map(i64::from).sum();
+        let voters = self.num_voters.unwrap_or(i32::MAX);
+        rule(asked <= voters.into(), || {
+            format!(
+                "the number of replicas specified in voter_constraints ({asked}) cannot be greater \
+                 than the number of voters configured for the zone ({voters})"
+            )
+        })?;
+        let of_all = self.constraints.iter().flatten().filter(|set| set.replicas.is_none());
+        sets.into_iter().try_for_each(|set| {
+            let both = of_all.clone().chain([set]).flat_map(|set| set.constraints.clone());
+            check_compatible(&Conjunction { replicas: None, constraints: both.collect() })
         })
     }
 
@@ -97,22 +119,23 @@ impl ZoneConfig {
 
     /// Checks that stores can obey a whole configuration.
     pub(crate) fn check_supported(&self) -> Result<(), ZoneError> {
+        if self.global_reads == Some(true) {
+            return Err(ZoneError::Unsupported("with global_reads"));
+        }
+        Ok(())
+    }
+
+    /// Whether a whole configuration asks for more than an odd number of voters under constraints,
+    /// which is all that nodes of older cluster versions obey.
+    #[must_use]
+    pub fn needs_placement_version(&self) -> bool {
         let replicas = self.num_replicas.unwrap_or(1);
         let set = |sets: &Option<Vec<Conjunction>>| sets.iter().flatten().next().is_some();
-        let missing = [
-            (
-                self.num_voters.is_some_and(|voters| voters != replicas),
-                "with replicas that do not vote",
-            ),
-            (replicas % 2 == 0, "with an even number of replicas"),
-            (set(&self.voter_constraints), "with voter_constraints"),
-            (set(&self.lease_preferences), "with lease_preferences"),
-            (self.global_reads == Some(true), "with global_reads"),
-        ];
-        match missing.into_iter().find(|(asked, _)| *asked) {
-            Some((_, feature)) => Err(ZoneError::Unsupported(feature)),
-            None => Ok(()),
-        }
+        self.num_voters.is_some_and(|voters| voters != replicas)
+            || replicas % 2 == 0
+            || self.owner.is_some()
+            || set(&self.voter_constraints)
+            || set(&self.lease_preferences)
     }
 
     /// Checks that some node meets each required constraint that was not there `before`.

@@ -82,11 +82,9 @@ const REFUSED: &[&[(&str, &str)]] = &[
     &[("constraints", "[]"), ("lease_preferences", "[[]]")],
     &[("num_replicas", "3"), ("num_replicas", "5")],
     &[("replicas", "3")],
+    &[("num_voters", "1"), ("voter_constraints", "{+region=eu: 2}")],
+    &[("num_voters", "3"), ("voter_constraints", "[+region=eu]"), ("constraints", "[-region=eu]")],
     // What stores cannot obey yet.
-    &[("num_replicas", "4")],
-    &[("num_replicas", "5"), ("num_voters", "3")],
-    &[("num_voters", "3"), ("voter_constraints", "[+region=eu]")],
-    &[("constraints", "[]"), ("lease_preferences", "[[+region=eu]]")],
     &[("constraints", "[+ssd]")],
     &[("global_reads", "true")],
 ];
@@ -133,10 +131,8 @@ fn what_breaks_a_rule_is_refused_by_name() {
         every lease preference must include at least one constraint
         duplicate zone config parameter: "num_replicas"
         unsupported zone config parameter: "replicas"
-        unsupported: with an even number of replicas
-        unsupported: with replicas that do not vote
-        unsupported: with voter_constraints
-        unsupported: with lease_preferences
+        the number of replicas specified in voter_constraints (2) cannot be greater than the number of voters configured for the zone (1)
+        incompatible zone constraints: "-region=eu" and "+region=eu"
         unsupported: with constraints on attributes of nodes
         unsupported: with global_reads
     "#]].assert_eq(&out);

@@ -67,7 +67,9 @@ impl ZonePath {
         self.0.first().copied().unwrap_or(NamedZone::Default.id())
     }
 
-    fn parents(&self) -> &[u64] {
+    /// The ids of the objects that it inherits from.
+    #[must_use]
+    pub fn parents(&self) -> &[u64] {
         self.0.get(1..).unwrap_or_default()
     }
 }
@@ -244,7 +246,9 @@ impl ZoneConfigs {
         SpanConfigs::new(self.compiled(&ZonePath::named(NamedZone::Default)), spans)
     }
 
-    fn compiled(&self, path: &ZonePath) -> SpanConfig {
+    /// What stores go by for the keys of an object.
+    #[must_use]
+    pub fn compiled(&self, path: &ZonePath) -> SpanConfig {
         let asked_for = |id: u64| self.0.get(&id).is_some_and(|own| own.num_replicas.is_some());
         // The number of replicas is that of the first object somebody told one, or that is built in.
         let source = path.0.iter().copied().find(|id| asked_for(*id) || built_in(*id).is_some());

@@ -1,18 +1,19 @@
 //! The admin calls about zone configurations. They lower to the code of ALTER ... CONFIGURE ZONE.
 
 use crdb_proto::admin::{
-    DeleteZoneConfigRequest, DeleteZoneConfigResponse, SetZoneConfigRequest, SetZoneConfigResponse,
-    ZoneConfigReport, ZoneConfigsRequest, ZoneConfigsResponse, ZoneIndex, ZonePartition, ZoneTable,
-    ZoneTarget, zone_target::Target,
+    ConformanceRequest, ConformanceResponse, DeleteZoneConfigRequest, DeleteZoneConfigResponse,
+    SetZoneConfigRequest, SetZoneConfigResponse, ZoneConfigReport, ZoneConfigsRequest,
+    ZoneConfigsResponse, ZoneConformance, ZoneIndex, ZonePartition, ZoneTable, ZoneTarget,
+    zone_target::Target,
 };
 use crdb_sql::SqlError;
-use crdb_sql::catalog::{ZoneName, ZoneReport};
-use crdb_zoneconfig::{ZoneChange, ZoneConfig};
+use crdb_sql::catalog::{ZoneAuthor, ZoneName, ZoneReport};
+use crdb_zoneconfig::{NamedZone, ZoneChange, ZoneConfig, residency};
 use tonic::{Code, Status};
 
 use super::membership::invalid;
 use super::shared::Shared;
-use crate::status_detail::{UNKNOWN_OBJECT, status};
+use crate::status_detail::{UNKNOWN_OBJECT, ZONE_NOT_OWNED, status};
 
 impl Shared {
     /// See `ZoneConfigs` of the admin service.
@@ -39,7 +40,8 @@ impl Shared {
         } else {
             ZoneChange::Set(fields.into_iter().map(|(field, value)| (field, Some(value))).collect())
         };
-        self.member()?.sql.change_zone_config(&name, &change).await.map_err(refused)?;
+        let author = author(&request.owner, request.take_over);
+        self.member()?.sql.change_zone_config(&name, &change, author).await.map_err(refused)?;
         Ok(SetZoneConfigResponse {})
     }
 
@@ -49,8 +51,41 @@ impl Shared {
         request: DeleteZoneConfigRequest,
     ) -> Result<DeleteZoneConfigResponse, Status> {
         let name = name(request.target)?;
-        let change = self.member()?.sql.change_zone_config(&name, &ZoneChange::Discard);
+        // The default zone cannot be removed, but its owner has to be able to let go of it.
+        let resets = !request.owner.is_empty()
+            && name == ZoneName::Range(NamedZone::Default.name().to_owned());
+        let change = if resets { ZoneChange::Default } else { ZoneChange::Discard };
+        let change =
+            self.member()?.sql.change_zone_config(&name, &change, author(&request.owner, false));
         Ok(DeleteZoneConfigResponse { removed: change.await.map_err(refused)? })
+    }
+
+    /// See `Conformance` of the admin service.
+    pub(super) async fn conformance_of(
+        &self,
+        request: ConformanceRequest,
+    ) -> Result<ConformanceResponse, Status> {
+        let names = request.targets.into_iter().map(|target| name(Some(target)));
+        let names: Vec<_> = names.collect::<Result<_, _>>()?;
+        let report = self.member()?.sql.conformance(&names).await.map_err(refused)?;
+        let zones = report.zones.into_iter().map(|(name, mut zone)| {
+            if let Some(residency) = zone.residency.as_mut().filter(|_| !request.with_history) {
+                residency.history.clear();
+            }
+            ZoneConformance { target: name.map(target), ..zone }
+        });
+        Ok(ConformanceResponse {
+            zones: zones.collect(),
+            checked_at_nanos: report.checked_at,
+            method: residency::METHOD.to_owned(),
+        })
+    }
+}
+
+fn author(owner: &str, take_over: bool) -> ZoneAuthor<'_> {
+    match owner {
+        "" => ZoneAuthor::User("admin API"),
+        name => ZoneAuthor::Owner { name, take_over },
     }
 }
 
@@ -69,8 +104,8 @@ fn name(target: Option<ZoneTarget>) -> Result<ZoneName, Status> {
     }
 }
 
-fn report(report: ZoneReport) -> ZoneConfigReport {
-    let target = match report.name {
+fn target(name: ZoneName) -> ZoneTarget {
+    let target = match name {
         ZoneName::Range(name) => Target::Range(name),
         ZoneName::Database(name) => Target::Database(name),
         ZoneName::Table { database, name } => Target::Table(ZoneTable { database, name }),
@@ -81,8 +116,14 @@ fn report(report: ZoneReport) -> ZoneConfigReport {
             Target::Partition(ZonePartition { database, table, name })
         }
     };
+    ZoneTarget { target: Some(target) }
+}
+
+fn report(report: ZoneReport) -> ZoneConfigReport {
     ZoneConfigReport {
-        target: Some(ZoneTarget { target: Some(target) }),
+        target: Some(target(report.name)),
+        owner: report.own.as_ref().and_then(|own| own.owner.clone()).unwrap_or_default(),
+        stored: report.stored,
         own: report.own.as_ref().map(Into::into),
         whole: Some((&report.whole).into()),
     }
@@ -91,6 +132,7 @@ fn report(report: ZoneReport) -> ZoneConfigReport {
 fn refused(error: SqlError) -> Status {
     match error.code.0 {
         "3D000" | "42P01" | "42704" => status(Code::NotFound, UNKNOWN_OBJECT, &error.message, ""),
+        "42501" => status(Code::FailedPrecondition, ZONE_NOT_OWNED, &error.message, ""),
         // Only who asks can mend these: a rule is broken, or stores could not obey it.
         "23514" | "22023" | "0A000" => invalid(&error.message),
         _ => Status::unavailable(error.to_string()),

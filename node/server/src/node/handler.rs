@@ -8,20 +8,20 @@ use crdb_keys::{NodeId, RangeId, StoreId};
 use crdb_kv::{SendError, Sender, contention};
 use crdb_liveness::Removed;
 use crdb_proto::admin::{
-    ClusterStatusResponse, DecommissionPreflightRequest, DecommissionPreflightResponse,
-    DecommissionProgressRequest, DecommissionProgressResponse, DecommissionRequest,
-    DecommissionResponse, DeleteZoneConfigRequest, DeleteZoneConfigResponse, DrainRequest,
-    DrainResponse, EnqueueRequest, EnqueueResponse, InitResponse, RangesRequest, RangesResponse,
-    SetSettingRequest, SetSettingResponse, SetZoneConfigRequest, SetZoneConfigResponse,
-    SettingsRequest, SettingsResponse, UndrainRequest, UndrainResponse, ZoneConfigsRequest,
-    ZoneConfigsResponse,
+    ClusterStatusResponse, ConformanceRequest, ConformanceResponse, DecommissionPreflightRequest,
+    DecommissionPreflightResponse, DecommissionProgressRequest, DecommissionProgressResponse,
+    DecommissionRequest, DecommissionResponse, DeleteZoneConfigRequest, DeleteZoneConfigResponse,
+    DrainRequest, DrainResponse, EnqueueRequest, EnqueueResponse, InitResponse, RangesRequest,
+    RangesResponse, SetSettingRequest, SetSettingResponse, SetZoneConfigRequest,
+    SetZoneConfigResponse, SettingsRequest, SettingsResponse, UndrainRequest, UndrainResponse,
+    ZoneConfigsRequest, ZoneConfigsResponse,
 };
 use crdb_proto::kv::{
     BatchRequest, BatchResponse, Error, NodeDescriptor, Unavailable, error::Kind,
 };
 use crdb_proto::peer::{
-    GossipMessage, JoinRequest, JoinResponse, PromiseRequest, PromiseResponse, RaftBatch,
-    SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
+    GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
+    PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
 };
 use crdb_raftstore::Input;
 use crdb_settings::Version;
@@ -114,6 +114,10 @@ impl PeerHandler for Shared {
         }
         gossip::take_in(self, message);
         Ok(gossip::outgoing(self))
+    }
+
+    fn replicas(&self) -> Result<ListReplicasResponse, Status> {
+        Ok(ListReplicasResponse { ranges: self.member()?.store.spans() })
     }
 
     fn sql_sessions(&self) -> Vec<SqlSession> {
@@ -383,6 +387,13 @@ impl AdminSource for Shared {
         Box::pin(async move { self.change_zone_config(request).await })
     }
 
+    fn conformance(
+        self: Arc<Self>,
+        request: ConformanceRequest,
+    ) -> BoxFuture<'static, Result<ConformanceResponse, Status>> {
+        Box::pin(async move { self.conformance_of(request).await })
+    }
+
     fn delete_zone_config(
         self: Arc<Self>,
         request: DeleteZoneConfigRequest,
@@ -408,6 +419,9 @@ impl HttpSource for Shared {
             ranges: self.range_total(),
             ranges_unavailable: stats.ranges_unavailable,
             ranges_underreplicated: stats.ranges_underreplicated,
+            ranges_overreplicated: stats.ranges_overreplicated,
+            ranges_violating: stats.ranges_violating,
+            queue_looks: counts.queue_looks,
             replicas: stats.replicas,
             leaders: stats.leaders,
             leases: stats.leases,

@@ -29,7 +29,7 @@ use super::store_thread::{Inbox, StoreThread};
 use super::transport::{NodeSite, NodeTransport};
 use super::{
     NodeError, admin_drain, catalog_watch, formation_driver, gc_loop, gossip, liveness_loop,
-    node_ids, split_loop,
+    node_ids, residency_loop, split_loop,
 };
 use crate::clock::{elapsed, mono};
 use crate::cluster_view::LinkBook;
@@ -73,7 +73,7 @@ pub(crate) async fn start(shared: &Arc<Shared>, member: Member) -> Result<StoreT
     let small_bytes = shared.config.limits.raftstore.small_command_bytes_max;
     let inbox = Arc::new(Inbox::new(shared.limits(), small_bytes));
     let site = Arc::new(NodeSite::new(Arc::clone(&inbox), shared.limits()));
-    let peers = NodeSqlPeers::new(shared, identity.clone());
+    let peers = NodeSqlPeers::new(shared, identity.clone(), store.handle());
     let links = links(shared, identity);
     let transport: Arc<dyn Transport> = Arc::new(NodeTransport {
         node: node_id,
@@ -341,6 +341,7 @@ fn start_loops(shared: &Arc<Shared>) {
     shared.spawn_vital("the upkeep of the catalog", liveness_loop::keep_catalog(own()));
     shared.spawn_vital("the collection of garbage", gc_loop::run(own()));
     shared.spawn_vital("the splits of ranges", split_loop::run(own()));
+    shared.spawn_vital("the residency history", residency_loop::run(own()));
     shared.spawn_vital("the descriptor", publish_descriptor(own()));
     shared.spawn_vital("the drain", admin_drain::run(own()));
 }

@@ -4,11 +4,14 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use crdb_allocator::StoreInfo;
 use crdb_keys::{NodeId, Timestamp, hlc::Clock};
 use crdb_proto::admin::NodeStatus;
+use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::peer_client::PeerClient;
 use crdb_proto::peer::{
-    AdoptCatalogRequest, BackendKey, CancelSqlRequest, Hello, ListSqlSessionsRequest, SqlSession,
+    AdoptCatalogRequest, BackendKey, CancelSqlRequest, Hello, ListReplicasRequest,
+    ListSqlSessionsRequest, SqlSession,
 };
 use crdb_sql::{SqlPeers, Target};
 use futures::future::{BoxFuture, join, join_all};
@@ -17,7 +20,7 @@ use tonic::transport::Channel;
 use tracing::debug;
 
 use super::catalog_watch::CatalogWatch;
-use super::shared::Shared;
+use super::shared::{DiskStore, Shared};
 use crate::clock::elapsed;
 use crate::cluster_view::ClusterView;
 use crate::limits::Limits;
@@ -26,6 +29,7 @@ use crate::peer::{Identity, PeerBook as _, hello::hello, one_shot};
 /// Asks other nodes.
 pub(crate) struct NodeSqlPeers {
     own: Identity,
+    store: DiskStore,
     view: Arc<ClusterView>,
     catalog: Arc<CatalogWatch>,
     clock: Clock,
@@ -33,9 +37,9 @@ pub(crate) struct NodeSqlPeers {
 }
 
 impl NodeSqlPeers {
-    pub(crate) fn new(shared: &Shared, own: Identity) -> Self {
+    pub(crate) fn new(shared: &Shared, own: Identity, store: DiskStore) -> Self {
         let (view, catalog) = (Arc::clone(&shared.view), Arc::clone(&shared.catalog));
-        Self { own, view, catalog, clock: shared.clock.clone(), limits: *shared.limits() }
+        Self { own, store, view, catalog, clock: shared.clock.clone(), limits: *shared.limits() }
     }
 
     async fn ask<T, F>(
@@ -108,6 +112,22 @@ impl SqlPeers for NodeSqlPeers {
     fn status(&self) -> Vec<NodeStatus> {
         let (now, mono) = (Timestamp::new(self.clock.wall_nanos(), 0), elapsed());
         self.view.status(now, mono, 0).nodes
+    }
+
+    fn stores(&self) -> Vec<StoreInfo> {
+        self.view.stores(self.clock.now(), elapsed())
+    }
+
+    fn replicas(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<RangeDescriptor>, String>> {
+        Box::pin(async move {
+            if node == self.own.node_id {
+                return Ok(self.store.spans());
+            }
+            let answer = self.ask(node, |mut client, greeting| async move {
+                client.list_replicas(ListReplicasRequest { hello: Some(greeting) }).await
+            });
+            Ok(answer.await?.ranges)
+        })
     }
 
     fn adopt_catalog(&self, version: u64) -> BoxFuture<'_, ()> {

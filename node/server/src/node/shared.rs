@@ -201,6 +201,8 @@ impl Shared {
             capacity_bytes: used.saturating_add(available(&self.dir)),
             ranges_unavailable: counts.unavailable,
             ranges_underreplicated: counts.under_replicated,
+            ranges_overreplicated: counts.over_replicated,
+            ranges_violating: counts.violating,
             leaders: counts.leaders,
             reported_at_nanos: self.clock.wall_nanos(),
             // Asked for before the transactions are looked at: what begins later is above.

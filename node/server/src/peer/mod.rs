@@ -33,8 +33,8 @@ use crdb_keys::{NodeId, RangeId, StoreId};
 use crdb_liveness::Removed;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use crdb_proto::peer::{
-    GossipMessage, JoinRequest, JoinResponse, PromiseRequest, PromiseResponse, RaftBatch,
-    SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
+    GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
+    PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
 };
 use crdb_settings::ActiveVersion;
 use crdb_sql::Target;
@@ -113,6 +113,10 @@ pub trait PeerHandler: Send + Sync + 'static {
 
     /// Takes in what another node knows and answers with what this one does.
     fn gossip(&self, message: GossipMessage) -> Result<GossipMessage, Status>;
+
+    /// The ranges with data here. Fails before the store is open: an empty list says that it holds
+    /// nothing.
+    fn replicas(&self) -> Result<ListReplicasResponse, Status>;
 
     /// The SQL sessions of this node; none before it can serve any.
     fn sql_sessions(&self) -> Vec<SqlSession>;

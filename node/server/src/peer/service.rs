@@ -12,8 +12,9 @@ use crdb_proto::kv::{
 use crdb_proto::peer::peer_server::{Peer, PeerServer};
 use crdb_proto::peer::{
     AdoptCatalogRequest, AdoptCatalogResponse, CancelSqlRequest, CancelSqlResponse, GossipMessage,
-    Hello, JoinRequest, JoinResponse, KvFrame, ListSqlSessionsRequest, ListSqlSessionsResponse,
-    PromiseRequest, PromiseResponse, RaftFrame, RaftFrameAck, SnapshotFrame, SnapshotResult,
+    Hello, JoinRequest, JoinResponse, KvFrame, ListReplicasRequest, ListReplicasResponse,
+    ListSqlSessionsRequest, ListSqlSessionsResponse, PromiseRequest, PromiseResponse, RaftFrame,
+    RaftFrameAck, SnapshotFrame, SnapshotResult,
 };
 use crdb_raftstore::ends_waits;
 use crdb_sql::Target;
@@ -354,6 +355,14 @@ impl Peer for PeerService {
         self.check(request.get_ref().hello.as_ref())?;
         let sessions = self.handler.sql_sessions();
         Ok(Response::new(ListSqlSessionsResponse { sessions }))
+    }
+
+    async fn list_replicas(
+        &self,
+        request: Call<ListReplicasRequest>,
+    ) -> Result<Response<ListReplicasResponse>, Status> {
+        self.check(request.get_ref().hello.as_ref())?;
+        self.handler.replicas().map(Response::new)
     }
 
     async fn adopt_catalog(

@@ -12,8 +12,8 @@ use crdb_proto::kv::{
     PutRequest, Request, ScanRequest, request,
 };
 use crdb_proto::peer::{
-    GossipMessage, JoinRequest, JoinResponse, PromiseRequest, PromiseResponse, RaftBatch,
-    SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
+    GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
+    PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
 };
 use crdb_settings::{ActiveVersion, Version};
 use crdb_sql::Target;
@@ -114,6 +114,10 @@ impl PeerHandler for Notes {
 
     fn gossip(&self, message: GossipMessage) -> Result<GossipMessage, Status> {
         Ok(message)
+    }
+
+    fn replicas(&self) -> Result<ListReplicasResponse, Status> {
+        Ok(ListReplicasResponse::default())
     }
 
     fn sql_sessions(&self) -> Vec<SqlSession> {

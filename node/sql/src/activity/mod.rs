@@ -29,8 +29,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use bytes::Bytes;
+use crdb_allocator::StoreInfo;
 use crdb_keys::NodeId;
 use crdb_proto::admin::NodeStatus;
+use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::{SqlSession, SqlStatement, SqlTransaction};
 use crdb_sqlfront::Parsed;
 use futures::future::BoxFuture;
@@ -67,6 +69,13 @@ pub trait SqlPeers: Send + Sync + 'static {
 
     /// What is known here of all nodes, without asking anybody.
     fn status(&self) -> Vec<NodeStatus>;
+
+    /// The same as the allocator sees it.
+    fn stores(&self) -> Vec<StoreInfo>;
+
+    /// The ranges of which a node, also this one, holds data, in the order of their keys. Fails as
+    /// [`Self::sessions`] does.
+    fn replicas(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<RangeDescriptor>, String>>;
 
     /// Has all nodes, this one too, take on a catalog version now. Ends when their liveness records
     /// say that they have, or after a while without that: it is the records that count.

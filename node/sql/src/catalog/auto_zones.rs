@@ -23,11 +23,16 @@ use crate::error::Result;
 use crate::names::quote_literal;
 use crate::node::SqlNode;
 
+/// Who the history of a zone names for the changes made here.
+const ACTOR: &str = "sql.partition.auto_zones";
+
 /// What decides the zone configurations of new partitions.
 pub(crate) struct Placement {
     topology: Topology,
     /// Whether to set configurations rather than suggest them.
     automatic: bool,
+    /// When the statement began, in nanoseconds since the Unix epoch.
+    began: u64,
 }
 
 impl SqlNode {
@@ -40,7 +45,7 @@ impl SqlNode {
             AutoZones::On => true,
             AutoZones::Off => false,
         };
-        Ok(Placement { topology, automatic })
+        Ok(Placement { topology, automatic, began: self.clock.wall_nanos() })
     }
 }
 
@@ -99,6 +104,7 @@ impl Placement {
                 notices.push(format!("sql.partition.auto_zones applied: {statement}"));
                 notices.extend(self.topology.shortage(&target, &config.over(&inherited)));
                 change.put_zone(path.id(), &config);
+                change.record_zone(snapshot, object, Some(&config), ACTOR, self.began);
                 partition.auto_constraints = wanted;
                 return notices;
             }
@@ -107,6 +113,7 @@ impl Placement {
         }
         if stored.is_some() {
             change.drop_zone(snapshot, path.id());
+            change.record_zone(snapshot, object, None, ACTOR, self.began);
             notices.insert(0, format!("removed the automatic zone configuration of {target}"));
         }
         notices

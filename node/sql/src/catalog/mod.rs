@@ -38,6 +38,7 @@ pub(crate) mod partition;
 mod past;
 mod rekey;
 mod topology;
+mod zone_history;
 mod zone_object;
 mod zones;
 
@@ -58,6 +59,7 @@ pub use desc::{
     VersionRecord,
 };
 pub use partition::Partitioning;
+pub use zone_history::ZoneAuthor;
 pub use zone_object::ZoneName;
 pub(crate) use zone_object::ZoneObject;
 pub use zones::ZoneReport;

@@ -10,7 +10,7 @@ use crdb_zoneconfig::{Changed, Rules, ZoneChange, ZoneConfig, ZoneError};
 use prost::Message as _;
 
 use super::ddl::{Change, Decision};
-use super::{ZoneName, ZoneObject};
+use super::{ZoneAuthor, ZoneName, ZoneObject};
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
@@ -22,6 +22,8 @@ pub struct ZoneReport {
     pub name: ZoneName,
     /// The fields that the object sets itself; none if it has no configuration.
     pub own: Option<ZoneConfig>,
+    /// Whether anybody set them: a built-in zone has some from the start.
+    pub stored: bool,
     /// With all it inherits.
     pub whole: ZoneConfig,
 }
@@ -55,7 +57,8 @@ impl SqlNode {
             let object = name.find(&catalog)?;
             let own = catalog.zones.own(object.path().id());
             let whole = catalog.zones.whole(&object.governing(&catalog).path());
-            Ok(ZoneReport { name, own, whole })
+            let stored = catalog.zones.is_stored(object.path().id());
+            Ok(ZoneReport { name, own, stored, whole })
         };
         names.into_iter().map(report).collect()
     }
@@ -65,9 +68,14 @@ impl SqlNode {
     /// # Errors
     /// There is no such object, the configuration would break a rule, or the catalog cannot be read or
     /// written.
-    pub async fn change_zone_config(&self, name: &ZoneName, change: &ZoneChange) -> Result<bool> {
+    pub async fn change_zone_config(
+        &self,
+        name: &ZoneName,
+        change: &ZoneChange,
+        author: ZoneAuthor<'_>,
+    ) -> Result<bool> {
         let object = name.find(&self.catalog().pin().await?.data())?;
-        self.configure_zone(&object, change).await
+        self.configure_zone(&object, change, author).await
     }
 
     /// Changes the zone configuration of an object. False if there was nothing to discard.
@@ -75,24 +83,41 @@ impl SqlNode {
         &self,
         object: &ZoneObject,
         change: &ZoneChange,
+        author: ZoneAuthor<'_>,
     ) -> Result<bool> {
         let needed = if object.is_subzone() { Version::PLACEMENT } else { Version::ZONE_CONFIGS };
         self.require_version(needed, "zone configurations").await?;
+        let features =
+            "non-voters, even numbers of replicas, lease preferences and owners of zones";
+        let placement = self.require_version(Version::PLACEMENT, features).await;
         let range_max_bytes_min =
             i64::try_from(self.limits.range_max_bytes_min).unwrap_or(i64::MAX);
         let rules = Rules { range_max_bytes_min, localities: self.node_localities().await? };
         let path = object.path();
         let (known, version) = self
             .catalog()
-            .change(self.random_u64(), |snapshot, _| {
+            .change(self.random_u64(), |snapshot, now| {
                 object.check(snapshot)?;
-                let config = match snapshot.zones.change(&path, change, &rules)? {
+                let zones = &snapshot.zones;
+                let stored = zones.stored().find(|(id, _)| *id == path.id()).map(|(_, it)| it);
+                let changed = zones.change(&path, change, &rules)?;
+                let config = match author.mark(&object.shown(snapshot), stored, changed)? {
                     Changed::Nothing(known) => return Ok(Decision::Done(known)),
-                    Changed::Store(config) => Some(config.encode().into()),
+                    Changed::Store(config) => Some(config),
                     Changed::Remove => None,
                 };
                 let mut change = Change::new(snapshot);
-                change.writes.push((layout::zone_config_key(path.id()), config));
+                match &config {
+                    Some(config) => change.put_zone(path.id(), config),
+                    None => change.drop_zone(snapshot, path.id()),
+                }
+                if placement.is_ok() {
+                    change.record_zone(snapshot, object, config.as_ref(), author.name(), now);
+                } else if config.is_some_and(|it| {
+                    it.over(&zones.whole(&path.parent())).needs_placement_version()
+                }) {
+                    placement.clone()?;
+                }
                 Ok(Decision::Publish(change, true))
             })
             .await?;
@@ -103,7 +128,7 @@ impl SqlNode {
     }
 
     /// Fails while a node may not know of `what` came with the version `needed`.
-    pub(super) async fn require_version(&self, needed: Version, what: &str) -> Result<()> {
+    pub(crate) async fn require_version(&self, needed: Version, what: &str) -> Result<()> {
         if self.settings.get(CLUSTER_VERSION) < needed {
             // This node may only not have read it yet.
             self.refresh_settings().await?;

@@ -9,7 +9,7 @@ use crdb_zoneconfig::{
 
 use super::{ExecResult, Notice, Session, SessionInfo};
 use crate::analyze::{OFFLINE, constant, user_table};
-use crate::catalog::{CatalogData, TableDesc, ZoneObject};
+use crate::catalog::{CatalogData, TableDesc, ZoneAuthor, ZoneObject};
 use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError, SqlState};
 use crate::func::system_names::PUBLIC;
@@ -150,7 +150,8 @@ impl Session {
         };
         let node = Arc::clone(&self.info.node);
         let topology = node.topology().await?;
-        let known = node.configure_zone(&object, &change).await?;
+        let known =
+            node.configure_zone(&object, &change, ZoneAuthor::User(&self.info.user)).await?;
         let tag = format!("CONFIGURE ZONE {}", u8::from(known));
         let shortage = node.catalog().latest().and_then(|catalog| {
             let whole = catalog.zones.whole(&object.governing(&catalog).path());

@@ -2,6 +2,7 @@
 //! and `crdb_internal`, which also asks ranges and nodes; the tables of the database `system`.
 
 mod absent;
+mod conformance;
 mod crdb_internal;
 mod information_schema;
 mod nodes;
@@ -68,11 +69,12 @@ pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
         .chain(information_schema::TABLES)
         .chain(absent::OF_INFORMATION_SCHEMA)
         .chain(crdb_internal::TABLES)
+        .chain(conformance::OF_CRDB_INTERNAL)
 }
 
 /// A table of the database `system` by name.
 pub(crate) fn system_table(name: &str) -> Option<&'static VirtualTable> {
-    system::TABLES.iter().find(|table| table.name == name)
+    system::TABLES.iter().chain(conformance::OF_SYSTEM).find(|table| table.name == name)
 }
 
 /// A virtual table by name; without a schema only those of `pg_catalog`.

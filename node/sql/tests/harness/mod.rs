@@ -181,6 +181,15 @@ impl SqlPeers for Peers {
         ids.map(node_status).collect()
     }
 
+    // The gateways share one engine, which is no store of any of them.
+    fn stores(&self) -> Vec<crdb_allocator::StoreInfo> {
+        Vec::new()
+    }
+
+    fn replicas(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<kv::RangeDescriptor>, String>> {
+        self.ask(node, |_| Vec::new()).boxed()
+    }
+
     fn adopt_catalog(&self, _version: u64) -> BoxFuture<'_, ()> {
         turn().boxed()
     }

@@ -1,0 +1,166 @@
+//! Placement by region on real nodes, and what the reports and the history say of it.
+
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use crdb_proto::admin::admin_client::AdminClient;
+use crdb_proto::admin::zone_target::Target;
+use crdb_proto::admin::{
+    ConformanceRequest, DecommissionPreflightRequest, DecommissionVerdict, DeleteZoneConfigRequest,
+    SetZoneConfigRequest, ZoneConfigsRequest, ZoneTarget,
+};
+use crdb_proto::kv::ZoneConfig;
+use tokio_postgres::Client;
+use tonic::Code;
+
+use crate::cluster::{Node, TestCluster, rows, until};
+
+const OF_T: &str = "WHERE target = 'TABLE defaultdb.public.t'";
+
+/// One node in each of the regions eu, east and west, with a table `t` on all of them.
+async fn three_regions(dir: &Path) -> Result<([Node; 3], Client)> {
+    let node = |region| Node::new(dir, region, "start", &[&format!("--locality=region={region}")]);
+    let mut nodes = [node("eu")?, node("east")?, node("west")?];
+    let join = nodes.each_ref().map(Node::address).join(",");
+    for node in &mut nodes {
+        node.push_arg(format!("--join={join}"));
+        node.start()?;
+    }
+    let client = nodes[0].connect().await?;
+    rows(&client, "CREATE TABLE t (id INT PRIMARY KEY)").await?;
+    rows(&client, "INSERT INTO t VALUES (1)").await?;
+    let fewest = "SELECT min(array_length(voting_replicas, 1)) FROM [SHOW CLUSTER RANGES]";
+    becomes(&client, fewest, "3").await?;
+    becomes(&client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await?;
+    Ok((nodes, client))
+}
+
+async fn becomes(client: &Client, sql: &str, wanted: &str) -> Result<()> {
+    let mut last = Ok(Vec::new());
+    let done = until(wanted, async || {
+        last = rows(client, sql).await;
+        Ok(last.as_ref().is_ok_and(|rows| rows.join("; ") == wanted).then_some(()))
+    });
+    done.await.with_context(|| format!("{sql}: {last:?}"))
+}
+
+async fn configure(client: &Client, fields: &str) -> Result<()> {
+    rows(client, &format!("ALTER TABLE t CONFIGURE ZONE USING {fields}")).await?;
+    becomes(client, &format!("SELECT ranges_to_go FROM system.replication_stats {OF_T}"), "0").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_on_a_stopped_node_is_outside_until_the_node_has_deleted_it() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let ([mut eu, mut east, mut west], client) = three_regions(dir.path()).await?;
+    configure(&client, "lease_preferences = '[[+region=eu]]', constraints = '[]'").await?;
+    west.kill();
+    configure(&client, "constraints = '[+region=eu]'").await?;
+    let count = "SELECT array_length(replicas, 1) FROM [SHOW RANGES FROM TABLE t]";
+    becomes(&client, count, "1").await?;
+    let stats = format!(
+        "SELECT under_replicated_ranges, violating_ranges, unsatisfiable FROM system.replication_stats {OF_T}"
+    );
+    becomes(&client, &stats, "1 0 1 of 3 nodes may hold replicas, of which a range needs 3")
+        .await?;
+    let history = format!("FROM crdb_internal.zone_residency_history {OF_T}");
+    let open = format!("SELECT kind, detail LIKE '%region=west%' {history} AND ended IS NULL");
+    becomes(&client, &open, "outside t").await?;
+
+    for node in [&mut eu, &mut east] {
+        node.kill();
+        node.start()?;
+    }
+    let client = east.connect().await?;
+    let verdict =
+        format!("SELECT verdict, inside_since IS NULL FROM crdb_internal.zone_residency {OF_T}");
+    becomes(&client, &verdict, "outside t").await?;
+    west.start()?;
+    becomes(&client, &verdict, "inside f").await?;
+    let changes = format!("SELECT actor {history} AND kind = 'change'");
+    becomes(&client, &changes, "root; root").await?;
+    println!("{}", rows(&client, &format!("SELECT * {history}")).await?.join("\n"));
+    becomes(&client, "SELECT id FROM t", "1").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_leases_and_preflight_follow_the_regions() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let ([eu, east, _west], client) = three_regions(dir.path()).await?;
+    let admin = AdminClient::connect(format!("http://{}", eu.address())).await?;
+    let verdict = async |node: &Node| {
+        let nodes = vec![node.status().await?.answered_by];
+        let request = DecommissionPreflightRequest { nodes, strict: false };
+        anyhow::Ok(admin.clone().decommission_preflight(request).await?.into_inner().verdict())
+    };
+    let shape = "SELECT array_length(voting_replicas, 1), array_length(non_voting_replicas, 1), \
+                 lease_holder_locality FROM [SHOW RANGES FROM TABLE t WITH DETAILS]";
+    configure(&client, "constraints = '[+region=eu]'").await?;
+    becomes(&client, shape, "1 NULL region=eu").await?;
+    ensure!(verdict(&eu).await? == DecommissionVerdict::Refused);
+    configure(&client, "constraints = '[-region=eu]', lease_preferences = '[[+region=west]]'")
+        .await?;
+    becomes(&client, shape, "2 NULL region=west").await?;
+    ensure!(verdict(&east).await? == DecommissionVerdict::Degraded);
+    configure(&client, "constraints = '[]', num_voters = 1, voter_constraints = '[+region=east]'")
+        .await?;
+    becomes(&client, shape, "1 2 region=east").await?;
+
+    // An impossible configuration is reported, and stops nothing.
+    configure(&client, "num_replicas = 3, constraints = '{+region=eu: 2}'").await?;
+    let violated = "SELECT type, config, violating_ranges FROM system.replication_constraint_stats";
+    becomes(&client, violated, "constraint +region=eu:2 1; lease_preference +region=west 1")
+        .await?;
+    until("the violation in status and metrics", async || {
+        let counts = eu.status().await?.ranges.unwrap_or_default();
+        let (_, metrics) = east.http_get("/_status/vars").await?;
+        let counted =
+            metrics.lines().any(|it| it.starts_with("ranges_violating") && it.ends_with(" 1"));
+        Ok((counts.constraint_violations == 1 && counted).then_some(()))
+    })
+    .await?;
+    rows(&client, "INSERT INTO t VALUES (2)").await?;
+    becomes(&client, "SELECT count(*) FROM t", "2").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_owner_keeps_its_zones_through_drift_and_leaves_the_others_alone() -> Result<()> {
+    let mut cluster = TestCluster::start(1).await?;
+    let node = cluster.node(1)?;
+    let client = node.connect().await?;
+    let mut admin = AdminClient::connect(format!("http://{}", node.address())).await?;
+    let target = ZoneTarget { target: Some(Target::Database("defaultdb".to_owned())) };
+    let set = |take_over| SetZoneConfigRequest {
+        target: Some(target.clone()),
+        config: Some(ZoneConfig { gc_ttl_seconds: Some(600), ..ZoneConfig::default() }),
+        replace: true,
+        owner: "robot".to_owned(),
+        take_over,
+    };
+    let delete = |owner: &str| DeleteZoneConfigRequest {
+        target: Some(target.clone()),
+        owner: owner.to_owned(),
+    };
+    rows(&client, "ALTER DATABASE defaultdb CONFIGURE ZONE USING gc.ttlseconds = 600").await?;
+    let not_owned = |status: tonic::Status| status.code() == Code::FailedPrecondition;
+    ensure!(admin.set_zone_config(set(false)).await.is_err_and(not_owned));
+    admin.set_zone_config(set(true)).await?;
+    rows(&client, "ALTER DATABASE defaultdb CONFIGURE ZONE USING DEFAULT").await?;
+    let zones = admin.zone_configs(ZoneConfigsRequest { targets: vec![target.clone()] }).await?;
+    ensure!(zones.get_ref().zones.iter().any(|it| it.stored && it.owner == "robot"), "{zones:?}");
+    // The second call changes nothing, and leaves no trace.
+    admin.set_zone_config(set(false)).await?;
+    admin.set_zone_config(set(false)).await?;
+    let request = ConformanceRequest { targets: vec![target.clone()], with_history: true };
+    let zone = admin.conformance(request).await?.into_inner().zones.pop().context("a zone")?;
+    let history = zone.residency.context("a history")?.history;
+    ensure!(
+        history.iter().map(|it| &it.actor).eq(["root", "robot", "root", "robot"]),
+        "{history:?}"
+    );
+    ensure!(history.last().is_some_and(|last| last.from_nanos == zone.applied_at_nanos));
+    ensure!(admin.delete_zone_config(delete("other")).await.is_err_and(not_owned));
+    ensure!(admin.delete_zone_config(delete("robot")).await?.into_inner().removed);
+    let summary = "SELECT summary FROM crdb_internal.zone_residency WHERE target LIKE '%defaultdb'";
+    becomes(&client, summary, "the zone configuration was removed").await
+}

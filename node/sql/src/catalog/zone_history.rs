@@ -1,0 +1,128 @@
+//! What the catalog adds to the history of zones: who changed one, who owns it, and which keys it
+//! governs.
+
+use std::collections::BTreeMap;
+
+use crdb_keys::{Key, Span, layout};
+use crdb_zoneconfig::residency::ChangeRecord;
+use crdb_zoneconfig::{Changed, NamedZone, Zone, ZoneConfig};
+use prost::Message as _;
+
+use super::ddl::Change;
+use super::{CatalogData, ZoneName, ZoneObject};
+use crate::error::{Result, SqlError, SqlState};
+
+/// Who changes a zone configuration.
+#[derive(Clone, Copy, Debug)]
+pub enum ZoneAuthor<'a> {
+    /// Somebody who may change any, and leaves its owner as it is.
+    User(&'a str),
+    /// A program that manages configurations, and marks them as its own.
+    Owner {
+        /// The mark.
+        name: &'a str,
+        /// Whether it also claims a configuration that somebody else stored.
+        take_over: bool,
+    },
+}
+
+impl<'a> ZoneAuthor<'a> {
+    pub(super) fn name(self) -> &'a str {
+        let (Self::User(name) | Self::Owner { name, .. }) = self;
+        name
+    }
+
+    /// Adds the ownership mark to a change of the `stored` configuration of `target`.
+    pub(super) fn mark(
+        self,
+        target: &str,
+        stored: Option<&ZoneConfig>,
+        changed: Changed,
+    ) -> Result<Changed> {
+        let present = stored.and_then(|stored| stored.owner.as_deref());
+        let owner = match self {
+            Self::User(_) => present,
+            Self::Owner { name, take_over }
+                if take_over || stored.is_none() || present == Some(name) =>
+            {
+                Some(name)
+            }
+            Self::Owner { .. } => {
+                let by = present.unwrap_or("SQL");
+                let message = format!(
+                    "the zone configuration of {target} is managed by {by}: discard it first"
+                );
+                return Err(SqlError::new(SqlState::INSUFFICIENT_PRIVILEGE, message));
+            }
+        };
+        let next = match (changed, stored) {
+            (Changed::Store(next), _) => next,
+            (Changed::Nothing(_), Some(stored)) => stored.clone(),
+            (changed, _) => return Ok(changed),
+        };
+        let next = ZoneConfig { owner: owner.map(str::to_owned), ..next };
+        Ok(if stored == Some(&next) { Changed::Nothing(true) } else { Changed::Store(next) })
+    }
+}
+
+impl Change {
+    /// Records for the history that `actor` gives `object` the configuration `config`, or none, in
+    /// the version that follows `catalog`.
+    pub(super) fn record_zone(
+        &mut self,
+        catalog: &CatalogData,
+        object: &ZoneObject,
+        config: Option<&ZoneConfig>,
+        actor: &str,
+        at: u64,
+    ) {
+        let (version, zone, name) =
+            (catalog.version() + 1, object.path().id(), object.shown(catalog));
+        let statement = match config {
+            Some(config) => config.to_sql(&name).replace("\n\t", " "),
+            None => format!("ALTER {name} CONFIGURE ZONE DISCARD"),
+        };
+        let record = ChangeRecord { version, zone, name, at, actor: actor.to_owned(), statement };
+        self.writes
+            .push((layout::zone_change_key(version, zone), Some(record.encode_to_vec().into())));
+    }
+}
+
+impl CatalogData {
+    /// The id of the nearest zone with a configuration, from the object `name` upwards.
+    pub(crate) fn governing_zone(&self, name: &ZoneName) -> Result<u64> {
+        Ok(name.find(self)?.governing(self).path().id())
+    }
+
+    /// Every object with a configuration of its own. Their spans divide all keys among them.
+    pub(crate) fn zones_in_force(&self) -> Vec<(ZoneName, Zone)> {
+        let mut spans = self.spans_by_zone();
+        let zone = |object: ZoneObject| {
+            let path = object.path();
+            let zone = Zone {
+                id: path.id(),
+                parents: path.parents().to_vec(),
+                name: object.shown(self),
+                config: self.zones.compiled(&path),
+                spans: spans.remove(&path.id()).unwrap_or_default(),
+            };
+            (object.name(self), zone)
+        };
+        ZoneObject::configured(self).into_iter().map(zone).collect()
+    }
+
+    fn spans_by_zone(&self) -> BTreeMap<u64, Vec<Span>> {
+        let default = NamedZone::Default.id();
+        let mut spans: BTreeMap<u64, Vec<Span>> = BTreeMap::new();
+        let mut at: Key = layout::tables_span().start;
+        for (span, path) in self.zone_spans() {
+            if at < span.start {
+                spans.entry(default).or_default().push(Span::new(at.clone(), span.start.clone()));
+            }
+            at = at.max(span.end.clone());
+            spans.entry(path.id()).or_default().push(span);
+        }
+        spans.entry(default).or_default().push(Span::new(at, layout::KEY_MAX));
+        spans
+    }
+}

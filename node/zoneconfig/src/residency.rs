@@ -1,0 +1,463 @@
+//! The residency history of a zone: was a copy of its data ever on a node that it does not allow?
+//!
+//! What it is: one stored [`Ledger`] for each zone, and the pure step that advances it by a
+//! [`Check`]. What it is not: it moves no replica, and it does no I/O.
+//!
+//! ```text
+//! a change of a zone ── same atomic write ─▶ ChangeRecord ─┐
+//! descriptors, from the leaseholders ──────────────────────┼─▶ Ledger::advance ─▶ Residency
+//! what each node says that its store holds ────────────────┘
+//! ```
+//!
+//! Checks are samples, yet they cover the time between them. A range numbers its replicas without
+//! holes, and a split hands the counter on. If every number given out since the last check is still
+//! in the descriptor, no replica came and went unseen, however long ago that check was.
+//!
+//! Invariants:
+//! 1. A copy counts as outside until its node itself says that it is gone.
+//! 2. What a check cannot vouch for becomes a gap with its reason.
+//! 3. An event spans the earliest time it may have begun to the latest it may have ended.
+//! 4. Clocks only label events. Their order is that of the checks, and they are dropped by count,
+//!    so a clock that jumps neither reorders nor expires them.
+
+use std::collections::BTreeSet;
+
+use crdb_allocator::StoreInfo;
+use crdb_keys::{Key, Span};
+use crdb_proto::admin::{Residency, ResidencyEvent, ResidencyVerdict as Verdict};
+
+use crate::{Holdings, Observation, Zone, constraint};
+
+/// How the verdicts are known, for those who read them.
+pub const METHOD: &str = "Each check reads the descriptor of every range from its leaseholder and \
+    asks every node what its store holds. Replicas are numbered, so one that came and went between \
+    two checks shows as a gap. Not covered: whether nodes are where their localities say, deleted \
+    data that a store has not compacted away yet, keys at which ranges begin, rows that pass \
+    through a gateway, and copies made outside the database.";
+
+const CHANGE: &str = "change";
+const OUTSIDE: &str = "outside";
+const GAP: &str = "gap";
+
+/// A change of a zone configuration, stored with it until the ledgers have taken it in.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ChangeRecord {
+    /// The version of the catalog that it made.
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    /// The id of the zone.
+    #[prost(uint64, tag = "2")]
+    pub zone: u64,
+    /// Its name in SQL.
+    #[prost(string, tag = "3")]
+    pub name: String,
+    /// When it was made, in nanoseconds since the Unix epoch.
+    #[prost(uint64, tag = "4")]
+    pub at: u64,
+    /// Who made it.
+    #[prost(string, tag = "5")]
+    pub actor: String,
+    /// The statement that leads to the new configuration.
+    #[prost(string, tag = "6")]
+    pub statement: String,
+}
+
+/// Keys whose replicas with lower ids than `next_replica_id` are accounted for.
+#[derive(Clone, PartialEq, prost::Message)]
+struct Mark {
+    #[prost(bytes = "bytes", tag = "1")]
+    start: Key,
+    #[prost(bytes = "bytes", tag = "2")]
+    end: Key,
+    #[prost(uint64, tag = "3")]
+    next_replica_id: u64,
+}
+
+/// The history of one zone. Times are nanoseconds since the Unix epoch.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Ledger {
+    /// The id of the zone.
+    #[prost(uint64, tag = "1")]
+    pub zone: u64,
+    /// Its name in SQL.
+    #[prost(string, tag = "2")]
+    pub name: String,
+    /// When it, or a zone that it inherits from, was last changed; 0 if that is not recorded.
+    #[prost(uint64, tag = "3")]
+    pub applied_at: u64,
+    /// The version of the catalog in which it was found removed; 0 while it exists.
+    #[prost(uint64, tag = "4")]
+    pub removed_in: u64,
+    /// The version of the last change taken in.
+    #[prost(uint64, tag = "5")]
+    version: u64,
+    /// The constraints that confine its data; empty if every place is allowed.
+    #[prost(string, tag = "6")]
+    rule: String,
+    #[prost(uint64, tag = "7")]
+    recorded_since: u64,
+    /// When a copy was last outside, or may have been.
+    #[prost(uint64, tag = "8")]
+    doubt_until: u64,
+    #[prost(message, repeated, tag = "9")]
+    events: Vec<ResidencyEvent>,
+    /// How many events were dropped.
+    #[prost(uint64, tag = "10")]
+    dropped: u64,
+    /// In the order of their keys.
+    #[prost(message, repeated, tag = "11")]
+    marks: Vec<Mark>,
+    /// Excluded nodes that said they hold nothing, and got no replica since: they may be silent.
+    #[prost(uint32, repeated, tag = "12")]
+    cleared: Vec<u32>,
+    /// Excluded nodes that left the cluster without saying so.
+    #[prost(uint32, repeated, tag = "13")]
+    written_off: Vec<u32>,
+    /// Nodes that were seen with a copy, and have not said since that they hold none.
+    #[prost(uint32, repeated, tag = "14")]
+    holders: Vec<u32>,
+}
+
+/// What one check brings to every ledger.
+#[derive(Clone, Copy, Debug)]
+pub struct Check<'a> {
+    /// What it found.
+    pub seen: &'a Observation,
+    /// The version of the catalog that it goes by.
+    pub version: u64,
+    /// The stored changes up to that version, in order.
+    pub changes: &'a [ChangeRecord],
+    /// When the last complete check began.
+    pub previous: Option<u64>,
+    /// When this one had found everything.
+    pub now: u64,
+    /// By how much the clocks of nodes may differ.
+    pub max_offset: u64,
+    /// Events that a ledger keeps besides those that last.
+    pub events_max: usize,
+    /// Spans whose replica counters a ledger keeps; further ones are a gap.
+    pub marks_max: usize,
+    /// Ranges that an event names.
+    pub named: usize,
+}
+
+fn event(kind: &str, node_id: u32, detail: impl Into<String>) -> ResidencyEvent {
+    ResidencyEvent { kind: kind.to_owned(), node_id, detail: detail.into(), ..<_>::default() }
+}
+
+fn is_same(a: &ResidencyEvent, b: &ResidencyEvent) -> bool {
+    (&a.kind, a.node_id, &a.detail) == (&b.kind, b.node_id, &b.detail)
+}
+
+fn lasts(event: &ResidencyEvent) -> bool {
+    event.until_nanos == 0
+}
+
+/// What a check finds about one zone.
+#[derive(Default)]
+struct Findings {
+    /// True of the time since the last check, and over now.
+    past: Vec<ResidencyEvent>,
+    /// True now.
+    present: Vec<ResidencyEvent>,
+}
+
+impl Ledger {
+    /// Whether the zone excluded any place at the last check.
+    #[must_use]
+    pub fn confines(&self) -> bool {
+        !self.rule.is_empty()
+    }
+
+    /// Takes in a check of `zone`.
+    pub fn advance(&mut self, zone: &Zone, check: &Check<'_>) {
+        self.removed_in = 0;
+        self.name.clone_from(&zone.name);
+        self.step(zone, check);
+    }
+
+    /// Takes in that the zone `id` no longer exists. Its keys, if any, belong to another zone now.
+    pub fn retire(&mut self, id: u64, check: &Check<'_>) {
+        if self.removed_in == 0 {
+            self.removed_in = check.version;
+        }
+        if let Some(change) = check.changes.iter().rfind(|change| change.zone == id) {
+            self.name.clone_from(&change.name);
+        }
+        self.step(&Zone { id, ..Zone::default() }, check);
+    }
+
+    fn step(&mut self, zone: &Zone, check: &Check<'_>) {
+        self.zone = zone.id;
+        let mut found = Findings::default();
+        let from = self.take_changes(zone, check, &mut found);
+        if self.confines() {
+            let back = check.previous.unwrap_or(0).saturating_sub(check.now);
+            if back > check.max_offset {
+                let seconds = back.div_ceil(1_000_000_000);
+                let text =
+                    format!("the clock went back by {seconds} s or more: times overlap here");
+                found.past.push(event(GAP, 0, text));
+            }
+            self.check_ranges(zone, check, &mut found);
+            self.check_nodes(zone, check, &mut found);
+        }
+        self.note_holders(zone, check.seen);
+        self.record(found, from.min(check.now), check);
+        self.trim(check.events_max);
+    }
+
+    /// Records the changes of the zone; returns since when what the check finds may have been so.
+    fn take_changes(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) -> u64 {
+        let config = &zone.config;
+        let rule =
+            if config.confines() { constraint::text(&config.constraints) } else { String::new() };
+        let concerns = |id| id == zone.id || zone.parents.contains(&id);
+        let changes =
+            check.changes.iter().filter(|it| it.version > self.version && concerns(it.zone));
+        let changes: Vec<_> = changes.collect();
+        let previous = check.previous.unwrap_or(check.now);
+        let first = changes.first().map_or(previous, |change| change.at);
+        if self.recorded_since == 0 {
+            self.recorded_since = first;
+        }
+        let mut note = |(from_nanos, until_nanos), actor: &str, detail: &str| {
+            let actor = actor.to_owned();
+            self.events.push(ResidencyEvent {
+                from_nanos,
+                until_nanos,
+                actor,
+                ..event(CHANGE, 0, detail)
+            });
+        };
+        for change in &changes {
+            (self.version, self.applied_at) = (change.version, change.at);
+            if change.zone == zone.id || rule != self.rule {
+                note((change.at, change.at), &change.actor, &change.statement);
+            }
+        }
+        if changes.len() > 1 && !self.rule.is_empty() {
+            found.past.push(event(GAP, 0, "of several changes in a row only the last was checked"));
+        }
+        if rule == self.rule {
+            return previous;
+        }
+        if changes.is_empty() {
+            let shown = if rule.is_empty() { "lifted" } else { &rule };
+            note(
+                (previous.min(check.now), check.now),
+                "unknown",
+                &format!("the constraints are now {shown}"),
+            );
+        }
+        self.rule = rule;
+        self.marks.clear();
+        first
+    }
+
+    /// The lowest replica id of `span` that is not accounted for, if all its keys have a mark.
+    fn mark_of(&self, span: &Span) -> Option<u64> {
+        let first = self.marks.partition_point(|mark| mark.end <= span.start);
+        let (mut at, mut least) = (&span.start, u64::MAX);
+        let mut marks = self.marks.iter().skip(first);
+        while *at < span.end {
+            let mark = marks.next().filter(|mark| mark.start <= *at)?;
+            (at, least) = (&mark.end, least.min(mark.next_replica_id));
+        }
+        Some(least)
+    }
+
+    /// Accounts for every replica that the ranges had since the last check.
+    fn check_ranges(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) {
+        let mut fresh =
+            event(GAP, 0, "copies may have been outside before the first check of these keys");
+        let mut unseen = event(GAP, 0, "a replica came and went between two checks");
+        let mut silent = event(GAP, 0, "ranges do not answer, or have replicas on unknown nodes");
+        let stores = &check.seen.stores;
+        let mut marks: Vec<Mark> = Vec::new();
+        for (range, span) in zone.overlaps(&check.seen.ranges, |range| &range.descriptor) {
+            let (id, replicas) = (range.descriptor.range_id, &range.descriptor.replicas);
+            let next_replica_id = range.descriptor.next_replica_id;
+            let listed = |id| replicas.iter().any(|replica| replica.replica_id == id);
+            match self.mark_of(&span) {
+                None => fresh.range_ids.push(id),
+                Some(mark) if !(mark..next_replica_id).all(listed) => unseen.range_ids.push(id),
+                Some(_) => {}
+            }
+            let known = |node| stores.iter().any(|store| store.node_id.get() == node);
+            if range.status.is_none() || !replicas.iter().all(|it| known(it.node_id)) {
+                silent.range_ids.push(id);
+            }
+            match marks.last_mut() {
+                Some(last) if last.end == span.start && last.next_replica_id == next_replica_id => {
+                    last.end = span.end
+                }
+                _ => marks.push(Mark { start: span.start, end: span.end, next_replica_id }),
+            }
+        }
+        marks.truncate(check.marks_max);
+        self.marks = marks;
+        let happened = |event: &ResidencyEvent| !event.range_ids.is_empty();
+        if happened(&fresh) || happened(&unseen) {
+            self.cleared.clear();
+        }
+        // An unseen replica was inside if there is no node outside.
+        if !stores.iter().all(|store| zone.config.allows(store)) {
+            found.past.extend([fresh, unseen].into_iter().filter(happened));
+        }
+        found.present.extend(Some(silent).filter(happened));
+    }
+
+    /// Looks for copies on every node that the zone excludes.
+    fn check_nodes(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) {
+        let stores = &check.seen.stores;
+        // The node that checks may have just started, and not know all others yet.
+        let unknown = |id| id != 0 && !stores.iter().any(|store| store.node_id.get() == id);
+        found
+            .present
+            .extend(self.events.iter().filter(|it| lasts(it) && unknown(it.node_id)).cloned());
+        let cleared = std::mem::take(&mut self.cleared);
+        for store in stores.iter().filter(|store| !zone.config.allows(store)) {
+            let (id, node) = (store.node_id.get(), describe(store));
+            let holdings = check.seen.holdings.get(&store.node_id).unwrap_or(&Holdings::Silent);
+            let range_ids = copies(zone, check.seen, id, holdings);
+            let outside =
+                ResidencyEvent { range_ids, ..event(OUTSIDE, id, format!("copies on {node}")) };
+
+            match holdings {
+                _ if !outside.range_ids.is_empty() => found.present.push(outside),
+                Holdings::Ranges(_) => self.cleared.push(id),
+                _ if cleared.contains(&id) || zone.spans.is_empty() => self.cleared.push(id),
+                Holdings::Silent if self.holders.contains(&id) => found.present.push(outside),
+                _ if self.written_off.contains(&id) => {}
+                Holdings::Silent => {
+                    let text = format!("{node} does not answer and may hold an old copy");
+                    found.present.push(event(GAP, id, text));
+                }
+                Holdings::Gone => {
+                    self.written_off.push(id);
+                    let text =
+                        format!("{node} left the cluster unchecked: its disk may hold a copy");
+                    found.past.push(event(GAP, id, text));
+                }
+            }
+        }
+    }
+
+    /// Remembers who has copies, allowed or not: a node may be silent by the time it is excluded.
+    fn note_holders(&mut self, zone: &Zone, seen: &Observation) {
+        let mut holders: BTreeSet<u32> = self.holders.iter().copied().collect();
+        for (node, holdings) in &seen.holdings {
+            if !copies(zone, seen, node.get(), holdings).is_empty() {
+                holders.insert(node.get());
+            } else if !matches!(holdings, Holdings::Silent) {
+                holders.remove(&node.get());
+            }
+        }
+        self.holders = holders.into_iter().collect();
+    }
+
+    /// Ends the events that are over, extends those that go on, and adds the new ones.
+    fn record(&mut self, found: Findings, from_nanos: u64, check: &Check<'_>) {
+        for open in self.events.iter_mut().filter(|event| lasts(event)) {
+            if !found.present.iter().any(|event| is_same(event, open)) {
+                // It still lasted at the previous check, whatever the clock says now.
+                open.until_nanos = check.now.max(check.previous.unwrap_or(0)).max(open.from_nanos);
+                self.doubt_until = self.doubt_until.max(open.until_nanos);
+            }
+        }
+        if !found.past.is_empty() {
+            self.doubt_until = self.doubt_until.max(check.now);
+        }
+        let past = found.past.into_iter().map(|event| (event, check.now));
+        for (mut new, until_nanos) in past.chain(found.present.into_iter().map(|it| (it, 0))) {
+            let touches = |old: &ResidencyEvent| {
+                lasts(old) || (from_nanos..=until_nanos).contains(&old.until_nanos)
+            };
+            let old = self.events.iter_mut().rfind(|old| is_same(old, &new) && touches(old));
+            let ids: BTreeSet<u64> =
+                old.iter().flat_map(|old| &old.range_ids).chain(&new.range_ids).copied().collect();
+            new.range_ids = ids.into_iter().take(check.named).collect();
+            match old {
+                Some(old) => (old.range_ids, old.until_nanos) = (new.range_ids, until_nanos),
+                None => self.events.push(ResidencyEvent { from_nanos, until_nanos, ..new }),
+            }
+        }
+    }
+
+    /// Drops the oldest events that are over, down to `most`.
+    fn trim(&mut self, most: usize) {
+        let excess = self.events.iter().filter(|it| !lasts(it)).count().saturating_sub(most);
+        for dropped in self.events.extract_if(.., |event| !lasts(event)).take(excess) {
+            self.dropped += 1;
+            self.recorded_since = self.recorded_since.max(dropped.until_nanos);
+        }
+    }
+
+    /// The verdict as of the last check, with the events behind it.
+    #[must_use]
+    pub fn residency(&self) -> Residency {
+        let open = |kind: &str| {
+            let open = self.events.iter().filter(|event| lasts(event) && event.kind == kind);
+            open.map(|event| event.detail.as_str()).collect::<Vec<_>>().join("; ")
+        };
+        let (outside, gaps, rule) = (open(OUTSIDE), open(GAP), &self.rule);
+        let (verdict, inside_since_nanos, summary) = if self.removed_in != 0 {
+            (Verdict::Unconstrained, 0, "the zone configuration was removed".to_owned())
+        } else if !self.confines() {
+            (Verdict::Unconstrained, 0, "every place is allowed".to_owned())
+        } else if !outside.is_empty() {
+            (Verdict::Outside, 0, format!("outside {rule}: {outside}"))
+        } else if !gaps.is_empty() {
+            (Verdict::ResidencyUnknown, 0, format!("no copy is known outside {rule}, but {gaps}"))
+        } else if self.doubt_until == 0 {
+            (
+                Verdict::AlwaysInside,
+                self.recorded_since,
+                format!("no copy was outside {rule} since the record began"),
+            )
+        } else {
+            let certain = self.events.iter().any(|event| event.kind == OUTSIDE);
+            let were = if certain { "were" } else { "may have been" };
+            let mut text =
+                format!("no member has a copy outside {rule}; earlier there {were} some");
+            for node in &self.written_off {
+                text.push_str(&format!("; the disk of the former n{node} may still hold one"));
+            }
+            (Verdict::Inside, self.doubt_until, text)
+        };
+        let dropped = (self.dropped > 0).then(|| ResidencyEvent {
+            until_nanos: self.recorded_since,
+            ..event(GAP, 0, format!("older events are no longer kept: {}", self.dropped))
+        });
+        Residency {
+            verdict: verdict.into(),
+            summary,
+            recorded_since_nanos: self.recorded_since,
+            inside_since_nanos,
+            history: dropped.into_iter().chain(self.events.iter().cloned()).collect(),
+        }
+    }
+}
+
+/// The ranges of `zone` that have a copy on `node`, by their word or by that of the node.
+fn copies(zone: &Zone, seen: &Observation, node: u32, holdings: &Holdings) -> Vec<u64> {
+    let ranges = zone.overlaps(&seen.ranges, |range| &range.descriptor);
+    let ranges = ranges.iter().map(|(range, _)| &range.descriptor);
+    let listed = ranges.filter(|range| range.replicas.iter().any(|it| it.node_id == node));
+    let held = match holdings {
+        Holdings::Ranges(ranges) => zone.overlaps(ranges, |range| range),
+        Holdings::Silent | Holdings::Gone => Vec::new(),
+    };
+    listed.chain(held.iter().map(|(range, _)| *range)).map(|range| range.range_id).collect()
+}
+
+fn describe(store: &StoreInfo) -> String {
+    let tiers: Vec<_> =
+        store.locality.iter().map(|(key, value)| format!("{key}={value}")).collect();
+    let place = if tiers.is_empty() { "no locality".to_owned() } else { tiers.join(",") };
+    format!("{} ({place})", store.node_id)
+}
+
+#[cfg(test)]
+mod tests;
