@@ -6,6 +6,8 @@ use tonic::{Code, Status};
 
 /// The called belongs to no cluster yet.
 pub const NOT_INITIALIZED: &str = "NotInitialized";
+/// The called belongs to a cluster, and has not opened its store yet.
+pub const STARTING: &str = "Starting";
 /// `Init` on a cluster that exists.
 pub const ALREADY_INITIALIZED: &str = "AlreadyInitialized";
 /// The cluster is being made at this moment; the same call succeeds or fails for good later.

@@ -19,7 +19,7 @@ use crate::address::Address;
 use crate::clock::elapsed;
 use crate::formation::{ASK_TIMEOUT, Action, InitRefusal, PeerAnswer};
 use crate::peer::{one_shot_any, one_shot_each};
-use crate::status_detail::{NOT_INITIALIZED, OTHER_VERSION, detail};
+use crate::status_detail::{NOT_INITIALIZED, OTHER_VERSION, STARTING, detail};
 use crate::store_file::{Bootstrap, Member, StoreIdent};
 
 /// Granularity of the state machine's time.
@@ -203,6 +203,10 @@ impl Driver<'_> {
     fn not_joined(&mut self, peer: &Address, status: &Status, now: Duration) {
         if detail(status).is_some_and(|detail| detail.reason == NOT_INITIALIZED) {
             self.shared.formation.lock().peer_seen(peer, now);
+            return;
+        }
+        // It will admit this node in a moment, which `--background` should wait for.
+        if detail(status).is_some_and(|detail| detail.reason == STARTING) {
             return;
         }
         self.shared.formation.lock().peer_silent(peer);

@@ -42,7 +42,7 @@ use crate::peer::hello::HelloRefusal;
 use crate::peer::{Identity, PeerHandler};
 use crate::status_detail::{
     ALREADY_INITIALIZED, CALLER_IS_ADDRESSEE, INIT_IN_PROGRESS, INVALID_ARGUMENT, OTHER_CLUSTER,
-    OTHER_STORE, OTHER_VERSION, REMOVED, not_initialized, status,
+    OTHER_STORE, OTHER_VERSION, REMOVED, STARTING, not_initialized, status,
 };
 
 /// How long a caller of `init` waits for the outcome.
@@ -191,7 +191,7 @@ impl Shared {
             status(Code::FailedPrecondition, OTHER_VERSION, &error.to_string(), "")
         })?;
         let Some(running) = self.running.get() else {
-            return Err(Status::unavailable("this node is starting"));
+            return Err(status(Code::Unavailable, STARTING, "this node is starting", ""));
         };
         if request.cluster_id.is_empty() {
             let id = node_ids::allocate(
