@@ -14,6 +14,7 @@ use crdb_kv::{SendError, Sender};
 use crdb_proto::kv::{BatchRequest, BatchResponse, LockStrength, request};
 use crdb_sql::catalog::CatalogData;
 use crdb_sql::{Datum, Row, Session, SqlState};
+use crdb_sqlfront::ast::Statement;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use harness::{Cluster, block_on, interleave, run};
@@ -85,6 +86,23 @@ fn an_implicitly_partitioned_table_answers_like_a_plain_one() {
             assert_eq!(found, expected, "seed {seed}: {sql}");
         }
     }
+}
+
+#[test]
+fn copy_refuses_an_id_that_another_partition_has() {
+    let cluster = Cluster::new(1);
+    let mut admin = session(&cluster, &format!("{TABLE} {BY_R}"));
+    let statement = crdb_sqlfront::parse("COPY t (id, r) FROM STDIN").unwrap().remove(0).statement;
+    let Statement::Copy(copy) = statement else { panic!("not a COPY") };
+    let mut load = async |lines: &str| {
+        let flag = admin.cancel_flag();
+        let mut copying = admin.copy_in(&copy).await?;
+        admin.copy_data(&mut copying, lines.as_bytes(), &flag).await?;
+        admin.copy_done(copying, &flag).await?;
+        admin.finish(&flag).await
+    };
+    block_on(load("1\t0\n")).unwrap();
+    assert_eq!(block_on(load("2\t1\n1\t2\n")).unwrap_err().code, SqlState::UNIQUE_VIOLATION);
 }
 
 /// Takes no locks for reads, like a leaseholder that crashes and forgets them at once.
