@@ -67,6 +67,11 @@ const TO_BUILD: &[Package] = &[
     Package { name: "libclang-dev", sign: Sign::Library("libclang") },
     Package { name: "ccache", sign: Sign::Program("ccache") },
 ];
+const FOR_LAB: &[Package] = &[
+    Package { name: "haproxy", sign: Sign::Program("haproxy") },
+    Package { name: "iproute2", sign: Sign::Program("ip") },
+    Package { name: "util-linux", sign: Sign::Program("nsenter") },
+];
 const FOR_KUBERNETES: &[Package] = &[
     Package { name: "docker.io", sign: Sign::Program("dockerd") },
     Package { name: "containerd", sign: Sign::Program("ctr") },
@@ -80,6 +85,11 @@ const LIBRARY_DIRS: &[&str] = &["/usr/lib", "/usr/lib/x86_64-linux-gnu"];
 pub(crate) fn ready_to_build(progress: &Progress) -> Result<()> {
     check_tools(&[RUST, CPP])?;
     install(TO_BUILD.iter(), progress)
+}
+
+/// Installs what the lab needs besides.
+pub(crate) fn ready_for_lab(progress: &Progress) -> Result<()> {
+    install(FOR_LAB.iter(), progress)
 }
 
 /// Checks and installs what a local Kubernetes needs besides.

@@ -45,6 +45,8 @@ enum Part {
     Program(&'static str, &'static str),
     /// Test programs that run the programs of ours, built before, also with a clock to set.
     WithPrograms(&'static str),
+    /// Test programs that run the programs of ours and HAProxy in network namespaces.
+    InNamespaces(&'static str),
     /// Test programs that run a control plane as plain processes.
     WithControlPlane(&'static str),
     /// Test programs, one after the other, that get one Kubernetes cluster, the images in it and the
@@ -90,6 +92,11 @@ const TIERS: &[Tier] = &[
         parts: &[Part::WithPrograms("test --workspace --test process")],
     },
     Tier {
+        name: "lab",
+        deadline: minutes(40),
+        parts: &[Part::InNamespaces("test --workspace --test lab")],
+    },
+    Tier {
         name: "operator",
         deadline: minutes(40),
         parts: &[Part::WithControlPlane("test --workspace --test operator --test manifests")],
@@ -106,7 +113,7 @@ const TIERS: &[Tier] = &[
 
 /// Test targets that other tiers run.
 const NOT_UNIT_TESTS: &[&str] =
-    &["cluster", "kind", "kubernetes", "manifests", "operator", "process", "tidy"];
+    &["cluster", "kind", "kubernetes", "lab", "manifests", "operator", "process", "tidy"];
 
 /// Runs all tiers, or one, and prints the sum.
 pub(crate) fn test(workspace: &Workspace, tier: Option<&str>, filter: Option<&str>) -> Result<()> {
@@ -187,6 +194,12 @@ fn run_part(
             let cargo = workspace.cargo(line).envs(&our_programs(workspace));
             let cargo = cargo.env("CRDB_TEST_CLOCK_BIN", test_clock.display());
             let cargo = cargo.env("PATH", proxies::search_path(workspace)?);
+            run_tests(workspace, cargo, left, filter)
+        }
+        Part::InNamespaces(line) => {
+            machine::ready_for_lab(workspace.progress())?;
+            build_programs(workspace, left)?;
+            let cargo = workspace.cargo(line).envs(&our_programs(workspace));
             run_tests(workspace, cargo, left, filter)
         }
         Part::WithControlPlane(line) => {

@@ -1,0 +1,127 @@
+//! The hosts of the lab: network namespaces on one bridge, without a route to anything else.
+//!
+//! They share a working directory and a process namespace. Its first process ends when the test does,
+//! however that happens, and the kernel then ends every node and HAProxy with it.
+
+use std::fmt::Debug;
+use std::io::{BufRead as _, BufReader};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use tempfile::TempDir;
+use tokio::io::AsyncWriteExt as _;
+use tokio::time::Instant;
+
+/// How long one command, or the wait for one condition, may take.
+const PATIENCE: Duration = Duration::from_secs(120);
+
+pub(crate) struct Hosts {
+    init: Child,
+    dir: TempDir,
+}
+
+/// One of the hosts.
+#[derive(Clone, Copy)]
+pub(crate) struct Host<'a> {
+    hosts: &'a Hosts,
+    name: &'a str,
+}
+
+/// What commands printed.
+#[derive(Debug, Default)]
+pub(crate) struct Output {
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
+}
+
+/// A command in `dir`. Anybody but root needs `user_flags` to get a user namespace.
+fn command(program: &str, user_flags: [&str; 2], dir: &Path) -> Command {
+    let mut command = Command::new(program);
+    let path = format!("{}/bin:/usr/sbin:/usr/bin:/sbin:/bin", dir.display());
+    command.current_dir(dir).env_clear().env("PATH", path).env("HOME", dir);
+    command.stdin(Stdio::piped()).stdout(Stdio::piped());
+    if !rustix::process::geteuid().is_root() {
+        command.args(user_flags);
+    }
+    command
+}
+
+impl Hosts {
+    pub(crate) fn create(names: &[&str]) -> Result<Self> {
+        let dir = tempfile::tempdir()?;
+        let bin = dir.path().join("bin");
+        std::fs::create_dir(&bin)?;
+        std::os::unix::fs::symlink(crdb_workload::process::binary()?, bin.join("cockroach"))?;
+        let init = command("unshare", ["--user", "--map-root-user"], dir.path())
+            .args(["--net", "--mount", "--pid", "--kill-child", "--mount-proc"])
+            .args(["sh", "-c", include_str!("hosts.sh"), "hosts"])
+            .args(names)
+            .spawn()
+            .context("run unshare")?;
+        let mut hosts = Self { init, dir };
+        let mut line = String::new();
+        BufReader::new(hosts.init.stdout.take().context("no stdout")?).read_line(&mut line)?;
+        ensure!(line == "ready\n", "the lab needs haproxy, iproute2 and network namespaces");
+        Ok(hosts)
+    }
+
+    pub(crate) fn host<'a>(&'a self, name: &'a str) -> Host<'a> {
+        Host { hosts: self, name }
+    }
+}
+
+impl Drop for Hosts {
+    fn drop(&mut self) {
+        // This closes stdin first.
+        drop(self.init.wait());
+    }
+}
+
+impl Host<'_> {
+    /// Runs a shell command, which must succeed.
+    pub(crate) async fn run(self, line: &str, input: &str) -> Result<Output> {
+        let (init, dir) = (self.hosts.init.id(), self.hosts.dir.path());
+        let mut enter = command("nsenter", ["--user", "--preserve-credentials"], dir);
+        enter
+            .args([format!("--target={init}"), format!("--pid=/proc/{init}/ns/pid_for_children")])
+            .args(["--mount", "--wd", "ip", "netns", "exec", self.name, "sh", "-c", line])
+            .stderr(Stdio::piped());
+        let mut child = tokio::process::Command::from(enter).spawn()?;
+        child.stdin.take().context("no stdin")?.write_all(input.as_bytes()).await?;
+        let ended = tokio::time::timeout(PATIENCE, child.wait_with_output()).await;
+        let ended = ended.with_context(|| format!("{line} {input} did not end"))??;
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        let (stdout, stderr) = (text(&ended.stdout), text(&ended.stderr));
+        ensure!(ended.status.success(), "{line} {input}: {}\n{stdout}{stderr}", ended.status);
+        Ok(Output { stdout, stderr })
+    }
+
+    /// Types statements into the SQL shell.
+    pub(crate) async fn sql(self, statements: &str) -> Result<Output> {
+        self.run("cockroach sql --insecure", statements).await
+    }
+
+    /// The rows of a query, with tabs between the columns.
+    pub(crate) async fn rows(self, query: &str) -> Result<Vec<String>> {
+        let output = self.sql(&format!("{query};")).await?;
+        Ok(output.stdout.lines().skip(1).map(str::to_owned).collect())
+    }
+}
+
+/// Polls until `look` finds what is `expected`.
+pub(crate) async fn eventually<T: PartialEq<E> + Debug, E: Debug>(
+    expected: E,
+    look: impl AsyncFn() -> Result<T>,
+) -> Result<()> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        let found = look().await;
+        if found.as_ref().is_ok_and(|found| *found == expected) {
+            return Ok(());
+        }
+        ensure!(Instant::now() < deadline, "expected {expected:?}, but still found {found:?}");
+        tokio::time::sleep(Duration::from_millis(300)).await;
+    }
+}

@@ -1,0 +1,206 @@
+//! What each step of the lab promises. Each check returns a sentence that says what it asserted.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Result, bail, ensure};
+
+use crate::hosts::{Host, Hosts, Output, eventually};
+use crate::{LAPTOP, REGIONAL_STEPS, REGIONS};
+
+/// Asks which node serves the connection.
+pub(crate) const WHICH_NODE: &str = "SELECT crdb_internal.node_id() AS node;\n";
+
+const ALL_REPLICAS: &str = "SELECT DISTINCT replicas FROM [SHOW CLUSTER RANGES]";
+const DECOMMISSIONED: &str = "No more data reported on target nodes.";
+/// The values of `customers.region`, which also name the stores. Customer `n` is in `n % 3`.
+const STORES: [&str; 3] = ["us-east", "us-west", "eu-central"];
+
+impl Output {
+    fn count(&self, text: &str, expected: usize) -> Result<()> {
+        let found = self.stdout.matches(text).count() + self.stderr.matches(text).count();
+        ensure!(found == expected, "{text:?} was printed {found} times, not {expected}");
+        Ok(())
+    }
+
+    fn says(&self, text: &str) -> Result<()> {
+        ensure!(self.stdout.contains(text) || self.stderr.contains(text), "{text:?} is missing");
+        Ok(())
+    }
+}
+
+async fn expect_rows(host: Host<'_>, query: &str, expected: &[&str]) -> Result<()> {
+    let found = host.rows(query).await?;
+    ensure!(found == expected, "{query}: expected {expected:?}, found {found:?}");
+    Ok(())
+}
+
+/// Checks the promise of `step`, whose commands printed `output`.
+pub(crate) async fn check(step: &str, hosts: &Hosts, output: &Output) -> Result<&'static str> {
+    match step {
+        _ if REGIONAL_STEPS.contains(&step) => regions(step, hosts.host(REGIONS[0]), output).await,
+        "L13" | "L14" | "L15" | "L16" => balancing(step, hosts, output).await,
+        _ => replication(step, hosts.host(LAPTOP), output).await,
+    }
+}
+
+/// These checks wait for nothing, so that each command follows the last as fast as in a script.
+async fn replication(step: &str, host: Host<'_>, output: &Output) -> Result<&'static str> {
+    Ok(match step {
+        "L1" => {
+            output.count("initial startup completed", 3)?;
+            "three nodes start without init or HTTP ports"
+        }
+        "L2" => {
+            for node in 1..=3 {
+                output.says(&format!("\n{node}\tlocalhost:{}\t", 26256 + node))?;
+            }
+            output.count("\ttrue\n", 3)?;
+            "nodes 1 to 3 are live on ports 26257 to 26259"
+        }
+        "F1" => {
+            output.says("INSERT 0 20")?;
+            "company.employees has 20 rows"
+        }
+        "L3" => {
+            output.says("ranges will run with 2 of 3 replicas")?;
+            output.says(DECOMMISSIONED)?;
+            expect_rows(host, ALL_REPLICAS, &["{1,3}"]).await?;
+            "node 2 leaves with a warning; every range is on {1,3}"
+        }
+        "L4" => {
+            output.says("\n2\tlocalhost:26258\t")?;
+            ensure!(output.stdout.ends_with("\tsplit_enforced_until\n"));
+            "node 2 is still listed; the empty database has no ranges"
+        }
+        "L5" => {
+            output.says("\tfalse\tactive\tfalse\n")?;
+            "node 2 is active again"
+        }
+        "L6" => {
+            output.says("num_replicas = 3")?;
+            "the default is three replicas"
+        }
+        "L7" => {
+            output.says("num_replicas: 5\n")?;
+            let shown = host.sql("SHOW ZONE CONFIGURATION FROM TABLE company.employees;").await?;
+            shown.says("num_replicas = 5")?;
+            "the table asks for five replicas, in YAML and in SQL"
+        }
+        "L8" => {
+            output.says(DECOMMISSIONED)?;
+            output.count("\temployee-", 20)?;
+            expect_rows(host, ALL_REPLICAS, &["{1,2}"]).await?;
+            "node 3 leaves; all 20 rows are read; every range is on {1,2}"
+        }
+        _ => bail!("{step} has no promise"),
+    })
+}
+
+async fn regions(step: &str, host: Host<'_>, output: &Output) -> Result<&'static str> {
+    Ok(match step {
+        "L9" => {
+            for region in REGIONS {
+                output.says(&format!("inferred --locality=region={region}"))?;
+            }
+            let regions = "SELECT region FROM [SHOW REGIONS FROM CLUSTER]";
+            expect_rows(host, regions, &["eu-central-1", "us-east-1", "us-west-1"]).await?;
+            "three hosts form a cluster of three regions"
+        }
+        "F2" => {
+            eventually([[10; 3]; 3], async || stored_customers(host).await).await?;
+            "every store holds 10 customers of each region"
+        }
+        "L10" => {
+            output.says("region was added implicitly")?;
+            output.count("under-replicated", 2)?;
+            rows_are_in_their_regions(host).await?;
+            "US stores hold only US rows, the EU store only EU rows; new rows touch no other's files"
+        }
+        "L11" => {
+            output.count("\t{1,2}\t{region=us-east-1,region=us-west-1}\t", 2)?;
+            output.count("\t{3}\t{region=eu-central-1}\t", 1)?;
+            "the two US ranges are on {1,2}, the EU range is on {3}"
+        }
+        "L12" => {
+            output.says("WARNING")?;
+            output.says(DECOMMISSIONED)?;
+            output.count("\tcustomer-", 30)?;
+            let expected = [[0, 0, 0], [10, 10, 0], [0, 0, 10]];
+            eventually(expected, async || stored_customers(host).await).await?;
+            let last = host.run("! cockroach node decommission 3 --insecure", "").await?;
+            last.says("Cannot decommission nodes")?;
+            "node 1 leaves; all rows are read and stay in their regions; the EU node may not leave"
+        }
+        _ => bail!("{step} has no promise"),
+    })
+}
+
+/// For each store, how many customers of each region it has in any version, under any key.
+async fn stored_customers(host: Host<'_>) -> Result<Vec<[usize; 3]>> {
+    let mut counts = Vec::new();
+    for store in STORES {
+        let keys = host.run(&format!("cockroach debug keys {store} --values"), "").await?.stdout;
+        let ids = keys.lines().filter_map(|line| Some(line.split_once("customer-")?.1.parse()));
+        let ids: BTreeSet<u32> = ids.collect::<Result<_, _>>()?;
+        counts.push([0, 1, 2].map(|region| ids.iter().filter(|id| *id % 3 == region).count()));
+    }
+    Ok(counts)
+}
+
+async fn rows_are_in_their_regions(host: Host<'_>) -> Result<()> {
+    // The versions from before the ALTER would otherwise stay everywhere for four hours.
+    host.run(
+        "cockroach zone set defaultdb.customers@primary --insecure -f -",
+        "gc: {ttlseconds: 1}",
+    )
+    .await?;
+    let expected = [[10, 10, 0], [10, 10, 0], [0, 0, 10]];
+    eventually(expected, async || stored_customers(host).await).await?;
+    let zone =
+        host.run("cockroach zone get defaultdb.customers.eu_customers --insecure", "").await?;
+    zone.says("ttlseconds: 1\n")?;
+    zone.says("+region=eu-central-1")?;
+    host.run("cockroach zone rm defaultdb.customers@customers_pkey --insecure", "").await?;
+
+    // Fresh writes are in the write-ahead log, uncompressed, so this needs no code of the database.
+    let insert =
+        "INSERT INTO customers VALUES (31, 'us-west', 'Hopper'), (32, 'eu-central', 'Noether');";
+    host.sql(insert).await?;
+    for (name, stores) in [("Hopper", "us-east\nus-west\n"), ("Noether", "eu-central\n")] {
+        let search = format!("grep -rl {name} {} | cut -d/ -f1 | uniq", STORES.join(" "));
+        eventually(stores, async || Ok(host.run(&search, "").await?.stdout)).await?;
+    }
+    let twin = "INSERT INTO customers VALUES (32, 'us-east', 'twin');";
+    host.run("! cockroach sql --insecure", twin).await?.says("23505")
+}
+
+async fn balancing(step: &str, hosts: &Hosts, output: &Output) -> Result<&'static str> {
+    Ok(match step {
+        "L13" => {
+            let connect = format!("cockroach sql --insecure --host={LAPTOP}:26257");
+            let mut nodes = BTreeSet::new();
+            for _ in 0..6 {
+                nodes.insert(hosts.host(REGIONS[1]).run(&connect, WHICH_NODE).await?.stdout);
+            }
+            ensure!(nodes.len() == 3, "the connections reached {nodes:?}");
+            "HAProxy shares port 26257, and spreads another host's connections over three nodes"
+        }
+        "L14" => {
+            output.says("node\n1\n")?;
+            "the shell connects by URL, to node 1"
+        }
+        "L15" => {
+            output.count("node already running", 3)?;
+            output.says("region was added implicitly")?;
+            let partitions = "SELECT partition_name FROM [SHOW PARTITIONS FROM TABLE users]";
+            expect_rows(hosts.host(LAPTOP), partitions, &["us_users", "eu_users"]).await?;
+            "starting again is harmless; users has two partitions"
+        }
+        "L16" => {
+            output.says("node 3 is already decommissioning or decommissioned")?;
+            ensure!(output.stdout.ends_with("\nid\tregion\tname\n"));
+            "node 3 has left already; users is readable and empty"
+        }
+        _ => bail!("{step} has no promise"),
+    })
+}

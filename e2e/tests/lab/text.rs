@@ -1,0 +1,54 @@
+//! Reads the steps of the lab from its page.
+
+use anyhow::{Context as _, Result, bail};
+
+const SQL_VERBS: [&str; 5] = ["ALTER", "CREATE", "INSERT", "SELECT", "SHOW"];
+
+/// A section of the page.
+pub(crate) struct Step {
+    /// The first word of the heading: `L1`, or `F1` for a fixture.
+    pub(crate) name: String,
+    pub(crate) actions: Vec<Action>,
+}
+
+/// Something that the reader types.
+pub(crate) enum Action {
+    Shell(String),
+    Sql(String),
+    HaproxyConfig(String),
+}
+
+/// The steps of a page, in order.
+pub(crate) fn steps(page: &str) -> Result<Vec<Step>> {
+    page.split("\n### ").skip(1).map(step).collect()
+}
+
+fn step(section: &str) -> Result<Step> {
+    let name = section.split(' ').next().unwrap_or_default().to_owned();
+    let mut actions = Vec::new();
+    for block in section.split("```").skip(1).step_by(2) {
+        match block.split_once('\n') {
+            Some(("haproxy", text)) => actions.push(Action::HaproxyConfig(text.to_owned())),
+            Some(("sh" | "sql", text)) => actions.extend(commands(text)?),
+            _ => bail!("{name} has a block of an unknown language: {block}"),
+        }
+    }
+    Ok(Step { name, actions })
+}
+
+fn commands(mut text: &str) -> Result<Vec<Action>> {
+    let mut actions = Vec::new();
+    while let Some(line) = text.lines().next() {
+        let is_sql = SQL_VERBS.iter().any(|verb| line.starts_with(verb));
+        let end = match line.ends_with("<<EOF") {
+            true => "\nEOF\n",
+            false if is_sql => ";\n",
+            false => "\n",
+        };
+        let (command, rest) = text.split_once(end).with_context(|| format!("no end: {line}"))?;
+        let command = format!("{command}{end}");
+        actions.push(if is_sql { Action::Sql(command) } else { Action::Shell(command) });
+        text = rest;
+    }
+    Ok(actions)
+}
