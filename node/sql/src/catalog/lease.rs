@@ -111,7 +111,7 @@ impl State {
     /// Has the current snapshot, and all that runs on it, go on under the present liveness record. Not
     /// if the catalog, which was read under it and is `data`, is another one by now, nor if something
     /// that still runs on an older version would go on as well.
-    pub(super) fn resume(&mut self, data: &Arc<CatalogData>) -> bool {
+    pub(super) fn carry_over(&mut self, data: &Arc<CatalogData>) -> bool {
         let Some(current) = &self.current else { return false };
         let lease = &current.lease;
         let mut older = self.older.iter().filter_map(|(_, snapshot)| snapshot.upgrade());

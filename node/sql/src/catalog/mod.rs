@@ -359,7 +359,7 @@ impl Catalog {
         {
             return Ok(false);
         }
-        if newer_lease && state.resume(&data) {
+        if newer_lease && state.carry_over(&data) {
             return Ok(false);
         }
         let old = state.current.replace(Arc::new(Snapshot { data, lease }));
