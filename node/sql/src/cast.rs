@@ -6,7 +6,7 @@ use crate::datum::civil::{Civil, DAY, SECOND};
 use crate::datum::datetime::{
     self, DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY,
 };
-use crate::datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval};
+use crate::datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::{SqlType, TypeSpec};
 
@@ -187,8 +187,7 @@ pub(crate) fn no_cast(from: SqlType, to: SqlType) -> SqlError {
     SqlError::new(SqlState::CANNOT_COERCE, format!("cannot cast type {from} to {to}"))
 }
 
-fn cast_json(value: &serde_json::Value, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
-    use serde_json::Value;
+fn cast_json(value: &Json, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
     let mismatch = |found: &str| {
         SqlError::new(
             SqlState::INVALID_PARAMETER_VALUE,
@@ -196,17 +195,17 @@ fn cast_json(value: &serde_json::Value, to: SqlType, fmt: &FormatSettings) -> Re
         )
     };
     match (value, to) {
-        (Value::Null, _) => Ok(Datum::Null),
-        (Value::Bool(b), SqlType::Bool) => Ok(Datum::Bool(*b)),
-        (Value::Number(n), to) if to.is_number() => {
-            let decimal = Datum::decimal(Decimal::parse(&n.to_string())?);
+        (Json::Null, _) => Ok(Datum::Null),
+        (Json::Bool(b), SqlType::Bool) => Ok(Datum::Bool(*b)),
+        (Json::Number(n), to) if to.is_number() => {
+            let decimal = Datum::decimal(n.clone());
             cast(&decimal, SqlType::Numeric, to, fmt)
         }
-        (Value::Bool(_), _) => Err(mismatch("boolean")),
-        (Value::Number(_), _) => Err(mismatch("numeric")),
-        (Value::String(_), _) => Err(mismatch("string")),
-        (Value::Array(_), _) => Err(mismatch("array")),
-        (Value::Object(_), _) => Err(mismatch("object")),
+        (Json::Bool(_), _) => Err(mismatch("boolean")),
+        (Json::Number(_), _) => Err(mismatch("numeric")),
+        (Json::String(_), _) => Err(mismatch("string")),
+        (Json::Array(_), _) => Err(mismatch("array")),
+        (Json::Object(_), _) => Err(mismatch("object")),
     }
 }
 

@@ -58,6 +58,7 @@ states! {
     ARRAY_SUBSCRIPT = "2202E", "An array subscript is wrong.";
     INVALID_TEXT = "22P02", "Text is not a literal of its type.";
     INVALID_BINARY = "22P03", "Bytes are not a binary value of their type.";
+    UNTRANSLATABLE_CHARACTER = "22P05", "A character cannot be part of a text.";
     INVALID_DATETIME = "22007", "Text is not a date or time.";
     INVALID_BYTE_SEQUENCE = "22021", "Text is not valid UTF-8.";
     NOT_NULL_VIOLATION = "23502", "NULL in a NOT NULL column.";

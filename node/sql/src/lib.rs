@@ -47,7 +47,7 @@ mod vtable;
 
 pub use activity::{CancelFlag, SqlPeers, Target};
 pub use conformance::ConformanceReport;
-pub use datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Row};
+pub use datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json, Row};
 pub use error::{ErrorFields, Result, SqlError, SqlState};
 pub use limits::Limits;
 pub use node::{SqlNode, SqlNodeConfig, Timer};

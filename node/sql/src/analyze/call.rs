@@ -291,8 +291,10 @@ impl Analyzer<'_> {
                 2 => (kind, vec![SqlType::Text; 2], SqlType::Text),
                 _ => return Err(no()),
             },
-            SrfKind::JsonElements => (kind, vec![SqlType::Jsonb], SqlType::Jsonb),
-            SrfKind::JsonElementsText | SrfKind::JsonKeys => {
+            SrfKind::JsonElements | SrfKind::JsonValues => {
+                (kind, vec![SqlType::Jsonb], SqlType::Jsonb)
+            }
+            SrfKind::JsonElementsText | SrfKind::JsonKeys | SrfKind::JsonValuesText => {
                 (kind, vec![SqlType::Jsonb], SqlType::Text)
             }
             _ => return Err(no()),

@@ -93,7 +93,7 @@ fn operator_name(op: &BinaryOp) -> Option<&'static str> {
         BinaryOp::Contains => "@>",
         BinaryOp::ContainedBy => "<@",
         BinaryOp::Overlaps => "&&",
-        BinaryOp::Other(other) if other == "?" => "?",
+        BinaryOp::Other(other) => ["?", "?|", "?&", "#-"].into_iter().find(|it| it == other)?,
         _ => return None,
     })
 }

@@ -143,8 +143,8 @@ impl Analyzer<'_> {
         }
         let mut scope = Scope::default();
         let args = self.exprs(&mut scope, args, Place::Plain("functions in FROM"))?;
-        if name == "unnest" && args.len() > 1 {
-            return self.unnest_several(function, args);
+        if let Some(columns) = output_columns(&name, &args) {
+            return self.side_by_side(function, &name, columns);
         }
         let alias_name = function.alias.as_ref().map_or(name.clone(), |a| a.name.value.clone());
         let (plan, spec) = match srf_kind(&name) {
@@ -169,19 +169,20 @@ impl Analyzer<'_> {
         Ok((plan, scope))
     }
 
-    /// The elements of several arrays side by side.
-    fn unnest_several(
+    /// The rows of several calls side by side, each a column of one function.
+    fn side_by_side(
         &mut self,
         function: &ast::TableFunction,
-        arrays: Vec<Typed>,
+        name: &str,
+        columns: Vec<(&str, SrfKind, Typed)>,
     ) -> Result<(Plan, Scope)> {
         let (mut scope, mut calls) = (Scope::default(), Vec::new());
-        for array in arrays {
+        for (column, kind, argument) in columns {
             let (kind, args, ty) = self
-                .srf_args("unnest", SrfKind::Unnest, vec![array])
+                .srf_args(name, kind, vec![argument])
                 .map_err(|e| e.with_position(function.call.name.pos().0))?;
-            let name = "unnest".to_owned();
-            scope.columns.push(ScopeColumn::new(Some(name.clone()), name, TypeSpec::plain(ty)));
+            let (table, spec) = (Some(name.to_owned()), TypeSpec::plain(ty));
+            scope.columns.push(ScopeColumn::new(table, column.to_owned(), spec));
             calls.push((kind, args));
         }
         let plan = Plan::ProjectSet { input: Box::new(Plan::one_row()), calls };
@@ -510,4 +511,19 @@ fn cross(left: Plan, left_scope: Scope, right: Right) -> (Plan, Scope) {
     let mut scope = left_scope;
     scope.columns.extend(right.scope.columns);
     (plan, scope)
+}
+
+/// The columns of a function that has several, each with the call and argument that yield it.
+fn output_columns(name: &str, args: &[Typed]) -> Option<Vec<(&'static str, SrfKind, Typed)>> {
+    let pairs = |values, object: &Typed| {
+        vec![("key", SrfKind::JsonKeys, object.clone()), ("value", values, object.clone())]
+    };
+    Some(match (name, args) {
+        ("unnest", [_, _, ..]) => {
+            args.iter().map(|array| ("unnest", SrfKind::Unnest, array.clone())).collect()
+        }
+        ("jsonb_each" | "json_each", [object]) => pairs(SrfKind::JsonValues, object),
+        ("jsonb_each_text" | "json_each_text", [object]) => pairs(SrfKind::JsonValuesText, object),
+        _ => return None,
+    })
 }

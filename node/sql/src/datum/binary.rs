@@ -57,7 +57,7 @@ impl Datum {
             Self::Uuid(u) => out.extend_from_slice(u),
             Self::Json(v) => {
                 out.push(1);
-                out.extend_from_slice(json::to_text(v).as_bytes());
+                out.extend_from_slice(v.to_string().as_bytes());
             }
             Self::Oid(v) => out.extend(v.to_be_bytes()),
             Self::Array(a) => {

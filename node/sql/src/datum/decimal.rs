@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::str::FromStr;
 
 use bigdecimal::num_bigint::{BigInt, Sign};
@@ -162,6 +163,12 @@ impl Decimal {
             Self::Finite(d) => d.fractional_digit_count().max(0),
             _ => 0,
         }
+    }
+
+    /// Bytes that the digits take on the heap.
+    pub(crate) fn memory(&self) -> usize {
+        let Self::Finite(d) = self else { return 0 };
+        usize::try_from(d.as_bigint_and_scale().0.bits().div_ceil(64) * 8).unwrap_or(usize::MAX)
     }
 
     /// Sum.
@@ -349,6 +356,15 @@ impl PartialEq for Decimal {
 }
 
 impl Eq for Decimal {}
+
+impl Hash for Decimal {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        match self {
+            Self::Finite(d) => d.normalized().hash(state),
+            other => std::mem::discriminant(other).hash(state),
+        }
+    }
+}
 
 impl PartialOrd for Decimal {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {

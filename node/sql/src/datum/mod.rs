@@ -21,6 +21,7 @@ use jiff::tz::TimeZone;
 pub use decimal::Decimal;
 pub(crate) use decimal::pow10;
 pub use interval::Interval;
+pub use json::Json;
 pub(crate) use text::{format_float, parse_bool, push_hex};
 
 use self::datetime::Reading;
@@ -70,7 +71,7 @@ pub enum Datum {
     /// `uuid`.
     Uuid([u8; 16]),
     /// `jsonb`.
-    Json(Arc<serde_json::Value>),
+    Json(Arc<Json>),
     /// `oid`, `regclass` and `regtype`.
     Oid(u32),
     /// An array.
@@ -146,7 +147,7 @@ impl Datum {
 
     /// A JSON value.
     #[must_use]
-    pub fn json(value: serde_json::Value) -> Self {
+    pub fn json(value: Json) -> Self {
         Self::Json(Arc::new(value))
     }
 
@@ -184,8 +185,8 @@ impl Datum {
             + match self {
                 Self::Text(s) => s.len() + 16,
                 Self::Bytes(b) => b.len() + 16,
-                Self::Decimal(_) => 80,
-                Self::Json(v) => json::memory(v),
+                Self::Decimal(d) => 72 + d.memory(),
+                Self::Json(v) => v.memory(),
                 Self::Array(a) => 40 + a.items.iter().map(Self::memory).sum::<usize>(),
                 _ => 0,
             }
@@ -255,7 +256,7 @@ impl Ord for Datum {
             | (Self::TimestampTz(a), Self::TimestampTz(b)) => a.cmp(b),
             (Self::Interval(a), Self::Interval(b)) => a.cmp(b),
             (Self::Uuid(a), Self::Uuid(b)) => a.cmp(b),
-            (Self::Json(a), Self::Json(b)) => json::compare(a, b),
+            (Self::Json(a), Self::Json(b)) => a.cmp(b),
             (Self::Array(a), Self::Array(b)) => a.items.cmp(&b.items),
             (a, b) => a.rank().cmp(&b.rank()),
         }
@@ -272,17 +273,14 @@ impl Hash for Datum {
             Self::Oid(v) => i64::from(*v).hash(state),
             Self::Float(v) if v.is_nan() => 0u8.hash(state),
             Self::Float(v) => (v + 0.0).to_bits().hash(state),
-            Self::Decimal(d) => match d.as_ref() {
-                Decimal::Finite(d) => d.normalized().hash(state),
-                other => other.to_string().hash(state),
-            },
+            Self::Decimal(d) => d.hash(state),
             Self::Text(v) => v.hash(state),
             Self::Bytes(v) => v.hash(state),
             Self::Date(v) => v.hash(state),
             Self::Time(v) | Self::Timestamp(v) | Self::TimestampTz(v) => v.hash(state),
             Self::Interval(v) => v.comparable().hash(state),
             Self::Uuid(v) => v.hash(state),
-            Self::Json(v) => json::to_text(v).hash(state),
+            Self::Json(v) => v.hash(state),
             Self::Array(v) => v.items.hash(state),
         }
     }

@@ -46,7 +46,7 @@ impl Datum {
             Self::Interval(i) if settings.iso_intervals => i.push_iso(out),
             Self::Interval(i) => push_display(out, i),
             Self::Uuid(u) => push_display(out, &uuid::Uuid::from_bytes(*u).hyphenated()),
-            Self::Json(v) => out.push_str(&json::to_text(v)),
+            Self::Json(v) => out.push_str(&v.to_string()),
             Self::Array(a) => {
                 out.push('{');
                 let mut item_text = String::new();

@@ -174,7 +174,7 @@ pub(super) fn take_datum(input: &mut &[u8]) -> Result<Datum> {
             micros: take_signed(input)?,
         }),
         UUID => Datum::Uuid(take_array(input)?),
-        JSON => Datum::json(json::parse(take_text(input)?)?),
+        JSON => Datum::json(json::parse_stored(take_text(input)?)?),
         OID => Datum::Oid(u32::try_from(take_varint(input)?).map_err(corrupt)?),
         ARRAY => {
             let oid = u32::try_from(take_varint(input)?).map_err(corrupt)?;

@@ -2,10 +2,10 @@
 
 use super::ExecCtx;
 use super::op::{Made, Op};
-use crate::datum::{Datum, Decimal, Row, json};
+use crate::datum::{Datum, Decimal, Json, Row};
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{Expr, SrfKind, like};
-use crate::func::op;
+use crate::func::{json, op};
 use crate::types::SqlType;
 
 /// Appends to each row the rows of the calls. A series of integers alone comes piece by piece,
@@ -161,29 +161,22 @@ async fn call(ctx: &mut ExecCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Ve
         (SrfKind::RegexpSplit, [Datum::Text(text), Datum::Text(pattern)]) => {
             Ok(like::regex(pattern, false)?.split(text).map(Datum::text).collect())
         }
-        (SrfKind::JsonElements, [Datum::Json(value)]) => match value.as_ref() {
-            serde_json::Value::Array(items) => Ok(items.iter().cloned().map(Datum::json).collect()),
-            _ => Err(not_json("an array")),
-        },
-        (SrfKind::JsonElementsText, [Datum::Json(value)]) => match value.as_ref() {
-            serde_json::Value::Array(items) => Ok(items
-                .iter()
-                .map(|item| match item {
-                    serde_json::Value::Null => Datum::Null,
-                    serde_json::Value::String(s) => Datum::text(s.as_str()),
-                    other => Datum::text(json::to_text(other)),
-                })
-                .collect()),
-            _ => Err(not_json("an array")),
-        },
-        (SrfKind::JsonKeys, [Datum::Json(value)]) => match value.as_ref() {
-            serde_json::Value::Object(map) => {
-                Ok(map.keys().map(|k| Datum::text(k.as_str())).collect())
-            }
-            _ => Err(not_json("an object")),
-        },
+        (_, [Datum::Json(value)]) => json_members(kind, value),
         _ => Ok(Vec::new()),
     }
+}
+
+fn json_members(kind: SrfKind, value: &Json) -> Result<Vec<Datum>> {
+    use SrfKind::{JsonElements, JsonElementsText, JsonKeys, JsonValues, JsonValuesText};
+    Ok(match (kind, value) {
+        (JsonElements, Json::Array(items)) => items.iter().cloned().map(Datum::json).collect(),
+        (JsonElementsText, Json::Array(items)) => items.iter().map(json::as_text).collect(),
+        (JsonElements | JsonElementsText, _) => return Err(not_json("an array")),
+        (JsonKeys, Json::Object(map)) => map.keys().map(|key| Datum::text(key.as_str())).collect(),
+        (JsonValues, Json::Object(map)) => map.values().cloned().map(Datum::json).collect(),
+        (JsonValuesText, Json::Object(map)) => map.values().map(json::as_text).collect(),
+        _ => return Err(not_json("an object")),
+    })
 }
 
 fn not_json(wanted: &str) -> SqlError {

@@ -146,6 +146,10 @@ pub(crate) enum SrfKind {
     JsonElementsText,
     /// `jsonb_object_keys`.
     JsonKeys,
+    /// The column `value` of `jsonb_each`.
+    JsonValues,
+    /// The column `value` of `jsonb_each_text`.
+    JsonValuesText,
 }
 
 /// What a subquery in an expression yields.

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use super::json;
 use super::op::int_as_float;
-use crate::datum::{Datum, Decimal, Interval, Row};
+use crate::datum::{Datum, Decimal, Interval, Json, Row};
 use crate::error::Result;
 use crate::expr::EvalCtx;
 use crate::types::SqlType as S;
@@ -279,15 +279,10 @@ impl Accumulator {
                 Datum::array(elem, self.items)
             }
             AggKind::JsonAgg if self.items.is_empty() => Datum::Null,
-            AggKind::JsonAgg => Datum::json(
-                self.items
-                    .into_iter()
-                    .map(|d| match d {
-                        Datum::Json(v) => v.as_ref().clone(),
-                        _ => serde_json::Value::Null,
-                    })
-                    .collect(),
-            ),
+            AggKind::JsonAgg => {
+                let items = self.items.iter().map(|item| json::value_of(item).clone());
+                Datum::json(Json::Array(items.collect()).checked()?)
+            }
             _ if self.count == 0 => Datum::Null,
             AggKind::Sum => match self.arg {
                 S::Int2 | S::Int4 => Datum::Int(

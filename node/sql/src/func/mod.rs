@@ -1,7 +1,7 @@
 //! The function library: what functions exist, for which types, and what they compute.
 
 pub(crate) mod agg;
-mod json;
+pub(crate) mod json;
 mod math;
 pub(crate) mod op;
 pub(crate) mod procs;

@@ -2,8 +2,6 @@
 
 use std::sync::Arc;
 
-use serde_json::Value;
-
 use super::{json, math, time};
 use crate::cast::{check_int, int_overflow, int_to_float, round_float4};
 use crate::datum::civil::DAY;
@@ -13,7 +11,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{BinaryFn, EvalCtx, like};
 use crate::types::{Category, SqlType as S};
 
-type Op = fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>;
+pub(super) type Op = fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>;
 
 fn mismatch() -> SqlError {
     SqlError::internal("an operator got operands of other types than it was resolved for")
@@ -353,12 +351,6 @@ fn concat(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
                 _ => Err(mismatch()),
             })
         }
-        (S::Jsonb, S::Jsonb | S::Unknown) | (S::Unknown, S::Jsonb) => {
-            (S::Jsonb, S::Jsonb, S::Jsonb, |_, l, r| match (l, r) {
-                (Datum::Json(a), Datum::Json(b)) => Ok(Datum::json(json_concat(a, b))),
-                _ => Err(mismatch()),
-            })
-        }
         // Text beside anything: the other side as text.
         (l, r) if l.is_string() || r.is_string() || (l == S::Unknown && r == S::Unknown) => {
             (S::Text, S::Text, S::Text, text)
@@ -367,100 +359,6 @@ fn concat(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         _ => return None,
     };
     Some(BinaryFn { name, left, right, result, f })
-}
-
-fn json_concat(a: &Value, b: &Value) -> Value {
-    let items = |v: &Value| match v {
-        Value::Array(items) => items.clone(),
-        other => vec![other.clone()],
-    };
-    match (a, b) {
-        (Value::Object(a), Value::Object(b)) => {
-            let mut map = a.clone();
-            map.extend(b.iter().map(|(k, v)| (k.clone(), v.clone())));
-            Value::Object(map)
-        }
-        (a, b) => Value::Array(items(a).into_iter().chain(items(b)).collect()),
-    }
-}
-
-fn json_path<'a>(value: &'a Value, path: &Datum) -> Option<&'a Value> {
-    let Datum::Array(path) = path else { return None };
-    path.items.iter().try_fold(value, |v, step| {
-        let step = step.as_str()?;
-        match v {
-            Value::Object(map) => map.get(step),
-            Value::Array(items) => items.get(step.parse::<usize>().ok()?),
-            _ => None,
-        }
-    })
-}
-
-fn json_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
-    if l != S::Jsonb && !(name == "<@" && r == S::Jsonb) {
-        return None;
-    }
-    let key = if r.is_int() { S::Int8 } else { S::Text };
-    let path = S::Array(&S::Text);
-    let (right, result, f): (S, S, Op) = match name {
-        "->" => (key, S::Jsonb, |_, l, r| match l {
-            Datum::Json(v) => Ok(json::get(v, r).map_or(Datum::Null, Datum::json)),
-            _ => Err(mismatch()),
-        }),
-        "->>" => (key, S::Text, |_, l, r| match l {
-            Datum::Json(v) => Ok(json::get(v, r).map_or(Datum::Null, json::as_text)),
-            _ => Err(mismatch()),
-        }),
-        "#>" => (path, S::Jsonb, |_, l, r| match l {
-            Datum::Json(v) => Ok(json_path(v, r).map_or(Datum::Null, |v| Datum::json(v.clone()))),
-            _ => Err(mismatch()),
-        }),
-        "#>>" => (path, S::Text, |_, l, r| match l {
-            Datum::Json(v) => Ok(json_path(v, r).map_or(Datum::Null, |v| json::as_text(v.clone()))),
-            _ => Err(mismatch()),
-        }),
-        "@>" => (S::Jsonb, S::Bool, |_, l, r| match (l, r) {
-            (Datum::Json(a), Datum::Json(b)) => Ok(Datum::Bool(json::contains(a, b))),
-            _ => Err(mismatch()),
-        }),
-        "<@" => (S::Jsonb, S::Bool, |_, l, r| match (l, r) {
-            (Datum::Json(a), Datum::Json(b)) => Ok(Datum::Bool(json::contains(b, a))),
-            _ => Err(mismatch()),
-        }),
-        "?" => (S::Text, S::Bool, |_, l, r| match (l, r) {
-            (Datum::Json(v), Datum::Text(key)) => Ok(Datum::Bool(match v.as_ref() {
-                Value::Object(map) => map.contains_key(key.as_ref()),
-                Value::Array(items) => items.iter().any(|i| i.as_str() == Some(key)),
-                _ => false,
-            })),
-            _ => Err(mismatch()),
-        }),
-        "-" => (key, S::Jsonb, |_, l, r| match (l, r) {
-            (Datum::Json(v), r) => Ok(Datum::json(json_remove(v, r))),
-            _ => Err(mismatch()),
-        }),
-        _ => return None,
-    };
-    Some(BinaryFn { name, left: S::Jsonb, right, result, f })
-}
-
-fn json_remove(value: &Value, key: &Datum) -> Value {
-    let mut value = value.clone();
-    match (&mut value, key) {
-        (Value::Object(map), Datum::Text(key)) => {
-            map.remove(key.as_ref());
-        }
-        (Value::Array(items), Datum::Text(key)) => {
-            items.retain(|i| i.as_str() != Some(key));
-        }
-        (Value::Array(items), Datum::Int(at)) => {
-            if let Some(at) = usize::try_from(*at).ok().filter(|at| *at < items.len()) {
-                items.remove(at);
-            }
-        }
-        _ => {}
-    }
-    value
 }
 
 fn array_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
@@ -512,6 +410,9 @@ fn shift(name: &'static str, l: S) -> Option<BinaryFn> {
 
 /// The operator `name` for operands of two types; none when there is none.
 pub(crate) fn binary(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
+    if let Some(op) = json::operators::find(name, l, r) {
+        return Some(op);
+    }
     if name == "||" {
         return concat(name, l, r);
     }
@@ -519,7 +420,7 @@ pub(crate) fn binary(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         let textual = |ty: S| ty.is_string() || ty == S::Unknown;
         return if textual(l) && textual(r) { regex_op(name) } else { None };
     }
-    if let Some(op) = json_op(name, l, r).or_else(|| array_op(name, l, r)) {
+    if let Some(op) = array_op(name, l, r) {
         return Some(op);
     }
     let number = |ty: S| ty.is_number();

@@ -244,7 +244,7 @@ fn operators_take_any_value() {
     let ctx = EvalCtx { info: &info, params: &[], outer: &[], slots: &[] };
     let names = [
         "+", "-", "*", "/", "//", "%", "^", "||", "&", "|", "#", "<<", ">>", "~", "!~*", "->",
-        "->>", "#>", "#>>", "@>", "<@", "&&", "?",
+        "->>", "#>", "#>>", "@>", "<@", "&&", "?", "?|", "?&", "#-",
     ];
     let arrays = [S::Int8, S::Text].iter().filter_map(|t| t.array_of());
     let types: Vec<S> = S::scalars().iter().copied().chain(arrays).collect();

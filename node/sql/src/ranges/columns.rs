@@ -9,7 +9,7 @@ use crdb_proto::kv::ReplicaType;
 use super::RangeInfo;
 use super::keys::{self, Bounds, Form};
 use crate::catalog::TableDesc;
-use crate::datum::{Datum, Decimal};
+use crate::datum::{Datum, Decimal, Json};
 use crate::func::system_names::PUBLIC;
 use crate::types::SqlType as S;
 
@@ -237,19 +237,19 @@ impl Line<'_> {
             }
             _ => {
                 let stats = status.stats.unwrap_or_default();
-                Datum::json(serde_json::json!({
-                    "approximate_disk_bytes": status.approximate_bytes,
-                    "key_count": stats.key_count,
-                    "key_bytes": stats.key_bytes,
-                    "val_count": stats.val_count,
-                    "val_bytes": stats.val_bytes,
-                    "sys_count": 0,
-                    "sys_bytes": 0,
-                    "live_count": stats.live_count,
-                    "live_bytes": stats.live_bytes,
-                    "intent_count": stats.intent_count,
-                    "intent_bytes": stats.intent_bytes,
-                }))
+                Datum::json(Json::counters(&[
+                    ("approximate_disk_bytes", status.approximate_bytes.into()),
+                    ("key_count", stats.key_count.into()),
+                    ("key_bytes", stats.key_bytes.into()),
+                    ("val_count", stats.val_count.into()),
+                    ("val_bytes", stats.val_bytes.into()),
+                    ("sys_count", 0),
+                    ("sys_bytes", 0),
+                    ("live_count", stats.live_count.into()),
+                    ("live_bytes", stats.live_bytes.into()),
+                    ("intent_count", stats.intent_count.into()),
+                    ("intent_bytes", stats.intent_bytes.into()),
+                ]))
             }
         }
     }

@@ -9,7 +9,7 @@ use super::keys::Form;
 use super::{RangeInfo, load, localities};
 use crate::analyze::user_table;
 use crate::catalog::CatalogData;
-use crate::datum::{Datum, Row};
+use crate::datum::{Datum, Json, Row};
 use crate::error::{Result, SqlError, SqlState};
 use crate::session::{Column, SessionInfo};
 use crate::types::SqlType;
@@ -246,14 +246,14 @@ fn zone_config(catalog: &CatalogData, zones: &[(Span, ZonePath)], key: &Key) -> 
         None => catalog.zones.whole(&ZonePath::named(NamedZone::Default)),
     };
     let fields = config.fields().into_iter().map(|(field, value)| {
-        let value: serde_json::Value = match value {
-            FieldValue::Int(value) => value.into(),
-            FieldValue::Bool(value) => value.into(),
-            FieldValue::Text(value) => value.into(),
+        let value = match value {
+            FieldValue::Int(value) => Json::Number(value.into()),
+            FieldValue::Bool(value) => Json::Bool(value),
+            FieldValue::Text(value) => Json::String(value),
         };
-        (field.name(), value)
+        (field.name().to_owned(), value)
     });
-    Datum::json(fields.collect())
+    Datum::json(Json::Object(fields.collect()))
 }
 
 /// The row of SHOW RANGE ... FOR ROW: the range of a key of a table.

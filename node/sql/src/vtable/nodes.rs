@@ -3,7 +3,7 @@
 use crdb_proto::admin::{Liveness, Membership, NodeStatus};
 use crdb_proto::kv::NodeDescriptor;
 
-use crate::datum::{Datum, Row};
+use crate::datum::{Datum, Json, Row};
 use crate::error::Result;
 use crate::session::SessionInfo;
 use crate::types::SqlType as S;
@@ -83,7 +83,7 @@ fn time(nanos: u64) -> Datum {
 
 /// No node has attributes.
 fn attributes() -> Datum {
-    Datum::json(serde_json::json!([]))
+    Datum::json(Json::Array(Vec::new()))
 }
 
 fn locality(descriptor: &NodeDescriptor) -> Datum {
@@ -162,18 +162,18 @@ pub(super) fn kv_node_status(info: &SessionInfo) -> Result<Vec<Row>> {
 pub(super) fn kv_store_status(info: &SessionInfo) -> Result<Vec<Row>> {
     let row = |(descriptor, node): (NodeDescriptor, NodeStatus)| {
         let sums = node.sums.unwrap_or_default();
-        let metrics = serde_json::json!({
-            "replicas": node.replicas,
-            "replicas.leaders": node.leaders,
-            "replicas.leaseholders": node.leases,
-            "ranges.unavailable": node.ranges_unavailable,
-            "ranges.underreplicated": node.ranges_underreplicated,
-            "livebytes": sums.live_bytes,
-            "keybytes": sums.key_bytes,
-            "valbytes": sums.val_bytes,
-            "intentbytes": sums.intent_bytes,
-            "sysbytes": node.log_bytes,
-        });
+        let metrics = Json::counters(&[
+            ("replicas", node.replicas.into()),
+            ("replicas.leaders", node.leaders.into()),
+            ("replicas.leaseholders", node.leases.into()),
+            ("ranges.unavailable", node.ranges_unavailable.into()),
+            ("ranges.underreplicated", node.ranges_underreplicated.into()),
+            ("livebytes", sums.live_bytes.into()),
+            ("keybytes", sums.key_bytes.into()),
+            ("valbytes", sums.val_bytes.into()),
+            ("intentbytes", sums.intent_bytes.into()),
+            ("sysbytes", node.log_bytes.into()),
+        ]);
         vec![
             Datum::Int(descriptor.node_id.into()),
             // A node has one store, which is called as it is.

@@ -1,0 +1,151 @@
+//! Reads JSON text (RFC 8259) without losing a digit of its numbers.
+//!
+//! `serde_json` reads the strings. It cannot read the rest: it keeps exact numbers only under a
+//! feature that would change how every other crate of the build decodes numbers.
+
+use std::collections::BTreeMap;
+
+use super::{Json, MAX_DEPTH, too_deep};
+use crate::datum::Decimal;
+use crate::error::{Result, SqlError, SqlState};
+
+/// Most zeros that the exponents of one input may stand for, beyond the length of the input. Eight
+/// bytes such as `1e131000` would otherwise take 131 kB, as often as the client repeats them.
+const MAX_ZEROS: usize = 1 << 20;
+
+/// Reads a client's text. The last of equal keys wins.
+pub(crate) fn parse(text: &str) -> Result<Json> {
+    Parser { rest: text, allows_nul: false, zeros_left: MAX_ZEROS + text.len() }.document()
+}
+
+/// Reads a stored text, which may be older than the rules for input.
+pub(crate) fn parse_stored(text: &str) -> Result<Json> {
+    Parser { rest: text, allows_nul: true, zeros_left: usize::MAX }.document()
+}
+
+struct Parser<'a> {
+    rest: &'a str,
+    allows_nul: bool,
+    zeros_left: usize,
+}
+
+impl Parser<'_> {
+    fn document(mut self) -> Result<Json> {
+        let value = self.value(0)?;
+        self.skip_blanks();
+        if self.rest.is_empty() { Ok(value) } else { Err(self.expected("the end of the input")) }
+    }
+
+    fn value(&mut self, depth: usize) -> Result<Json> {
+        self.skip_blanks();
+        match self.rest.bytes().next() {
+            Some(b'[' | b'{') if depth == MAX_DEPTH => Err(too_deep()),
+            Some(b'"') => self.string().map(Json::String),
+            Some(b'-' | b'0'..=b'9') => self.number().map(Json::Number),
+            _ if self.eat("[") => crate::stack::deep(|| self.array(depth + 1)),
+            _ if self.eat("{") => crate::stack::deep(|| self.object(depth + 1)),
+            _ if self.eat("null") => Ok(Json::Null),
+            _ if self.eat("true") => Ok(Json::Bool(true)),
+            _ if self.eat("false") => Ok(Json::Bool(false)),
+            _ => Err(self.expected("a JSON value")),
+        }
+    }
+
+    fn array(&mut self, depth: usize) -> Result<Json> {
+        let mut items = Vec::new();
+        while !self.eat("]") {
+            if !items.is_empty() && !self.eat(",") {
+                return Err(self.expected("\",\" or \"]\""));
+            }
+            items.push(self.value(depth)?);
+        }
+        Ok(Json::Array(items))
+    }
+
+    fn object(&mut self, depth: usize) -> Result<Json> {
+        let mut map = BTreeMap::new();
+        while !self.eat("}") {
+            if !map.is_empty() && !self.eat(",") {
+                return Err(self.expected("\",\" or \"}\""));
+            }
+            let key = self.string()?;
+            if !self.eat(":") {
+                return Err(self.expected("\":\""));
+            }
+            map.insert(key, self.value(depth)?);
+        }
+        Ok(Json::Object(map))
+    }
+
+    fn string(&mut self) -> Result<String> {
+        let mut strings = serde_json::Deserializer::from_str(self.rest).into_iter::<String>();
+        let Some(Ok(text)) = strings.next() else { return Err(self.expected("a string")) };
+        if !self.allows_nul && text.contains('\0') {
+            let message = "unsupported Unicode escape sequence";
+            return Err(SqlError::new(SqlState::UNTRANSLATABLE_CHARACTER, message)
+                .with_detail("\\u0000 cannot be converted to text."));
+        }
+        self.rest = self.rest.split_at(strings.byte_offset()).1;
+        Ok(text)
+    }
+
+    fn number(&mut self) -> Result<Decimal> {
+        let end = self.rest.find(|c: char| !c.is_ascii_digit() && !"+-.eE".contains(c));
+        let (token, rest) = self.rest.split_at(end.unwrap_or(self.rest.len()));
+        let unsigned = token.strip_prefix('-').unwrap_or(token);
+        let (mantissa, exponent) = unsigned.split_once(['e', 'E']).unwrap_or((unsigned, "0"));
+        let exponent = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
+        let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
+        let padded = whole.len() > 1 && whole.starts_with('0');
+        if padded || ![whole, fraction, exponent].into_iter().all(is_digits) {
+            return Err(self.expected("a number"));
+        }
+        let number = Decimal::parse(token)?;
+        let left = exponent.parse().ok().and_then(|zeros| self.zeros_left.checked_sub(zeros));
+        self.zeros_left = left.ok_or_else(|| {
+            SqlError::new(SqlState::PROGRAM_LIMIT, "the exponents of a JSON value are too large")
+        })?;
+        self.rest = rest;
+        Ok(number)
+    }
+
+    fn skip_blanks(&mut self) {
+        self.rest = self.rest.trim_start_matches([' ', '\t', '\n', '\r']);
+    }
+
+    fn eat(&mut self, token: &str) -> bool {
+        self.skip_blanks();
+        self.rest.strip_prefix(token).map(|rest| self.rest = rest).is_some()
+    }
+
+    fn expected(&self, what: &str) -> SqlError {
+        let detail = match self.rest {
+            "" => "The input string ended unexpectedly.".to_owned(),
+            rest => format!("Expected {what}, but found \"{rest:.20}\"."),
+        };
+        SqlError::new(SqlState::INVALID_TEXT, "invalid input syntax for type json")
+            .with_detail(detail)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(3000))]
+        #[test]
+        fn the_same_texts_are_json_as_for_serde(
+            text in r#"(\[|\]|\{|\}|,|:| |-|\.|0|1|e1 |"a"|"\\n"|"|null|\{"k":){0,7}"#
+        ) {
+            let ours = parse(&text);
+            prop_assert_eq!(ours.is_ok(), text.parse::<serde_json::Value>().is_ok());
+            if let Ok(value) = ours {
+                prop_assert_eq!(parse_stored(&value.to_string()), Ok(value));
+            }
+        }
+    }
+}

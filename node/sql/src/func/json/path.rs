@@ -1,0 +1,85 @@
+//! Paths into JSON values. Each step is the key of an object or the index of an array.
+
+use super::invalid;
+use crate::datum::{Datum, Json};
+use crate::error::{Result, SqlError, SqlState};
+
+/// Where `index` points in an array of `len` items; a negative one counts from the end.
+pub(super) fn position(len: usize, index: i64) -> Option<usize> {
+    let distance = usize::try_from(index.unsigned_abs()).ok()?;
+    if index < 0 { len.checked_sub(distance) } else { (distance < len).then_some(distance) }
+}
+
+/// The value at the end of a path.
+pub(super) fn follow<'a>(value: &'a Json, steps: &[Datum]) -> Option<&'a Json> {
+    steps.iter().try_fold(value, |value, step| match value {
+        Json::Object(map) => map.get(step.as_str()?),
+        Json::Array(items) => items.get(position(items.len(), step.as_str()?.parse().ok()?)?),
+        _ => None,
+    })
+}
+
+/// What happens at the end of a path.
+#[derive(Clone, Copy)]
+pub(super) enum Edit<'a> {
+    Remove,
+    /// With `create`, the last step need not exist.
+    Set {
+        value: &'a Json,
+        create: bool,
+    },
+}
+
+/// A copy of `value` with an edit. A path that leads nowhere changes nothing.
+pub(super) fn edit(value: &Json, steps: &[Datum], edit: Edit<'_>) -> Result<Datum> {
+    if value.is_scalar() {
+        return Err(invalid(match edit {
+            Edit::Remove => "cannot delete path in scalar",
+            Edit::Set { .. } => "cannot set path in scalar",
+        }));
+    }
+    let mut edited = value.clone();
+    let mut here = Some(&mut edited);
+    for (number, step) in (1..).zip(steps) {
+        let Some(container) = here else { break };
+        let wrong = |state, what: &str| {
+            SqlError::new(state, format!("path element at position {number} is {what}"))
+        };
+        let step = step.as_str().ok_or_else(|| wrong(SqlState::NULL_NOT_ALLOWED, "null"))?;
+        let index = || {
+            let what = format!("not an integer: \"{step}\"");
+            step.parse::<i64>().map_err(|_| wrong(SqlState::INVALID_TEXT, &what))
+        };
+        let last = number == steps.len();
+        here = None;
+        match container {
+            Json::Array(items) if last => edit_item(items, index()?, edit),
+            Json::Array(items) => {
+                here = position(items.len(), index()?).and_then(|at| items.get_mut(at));
+            }
+            Json::Object(map) if last => {
+                let existed = map.remove(step).is_some();
+                if let Edit::Set { value, create } = edit
+                    && (existed || create)
+                {
+                    map.insert(step.to_owned(), value.clone());
+                }
+            }
+            Json::Object(map) => here = map.get_mut(step),
+            _ => {}
+        }
+    }
+    edited.checked().map(Datum::json)
+}
+
+/// Edits an item. One that is created goes to the end of the array that the index lies beyond.
+pub(super) fn edit_item(items: &mut Vec<Json>, index: i64, edit: Edit<'_>) {
+    match (position(items.len(), index), edit) {
+        (Some(at), Edit::Remove) => drop(items.remove(at)),
+        (Some(at), Edit::Set { value, .. }) => drop(items.splice(at..=at, [value.clone()])),
+        (None, Edit::Set { value, create: true }) => {
+            items.insert(if index < 0 { 0 } else { items.len() }, value.clone());
+        }
+        (None, _) => {}
+    }
+}
