@@ -29,7 +29,7 @@ const MIN_SIGNIFICANT_DIGITS: i64 = 20;
 const MAX_SCALE: i64 = 16_383;
 const MAX_DIGITS: u64 = 147_455;
 
-fn overflow() -> SqlError {
+pub(crate) fn overflow() -> SqlError {
     SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "value overflows numeric format")
 }
 
@@ -240,6 +240,12 @@ impl Decimal {
         }
     }
 
+    /// The whole part of the quotient. Cutting a rounded quotient would turn 0.99..9 into 1.
+    pub(crate) fn div_truncated(&self, other: &Self) -> Result<Self> {
+        let (Self::Finite(_), Self::Finite(_)) = (self, other) else { return self.div(other) };
+        Ok(self.sub(&self.rem(other)?)?.div(other)?.round(0))
+    }
+
     /// Remainder, with the sign of the dividend.
     pub fn rem(&self, other: &Self) -> Result<Self> {
         if other.sign() == 0 && !matches!(self, Self::NaN) {
@@ -263,6 +269,7 @@ impl Decimal {
     pub fn with_mode(&self, scale: i64, mode: RoundingMode) -> Self {
         match self {
             Self::Finite(d) => {
+                let scale = scale.clamp(-MAX_DIGITS.cast_signed(), MAX_SCALE);
                 let rounded = d.with_scale_round(scale, mode);
                 Self::Finite(if scale < 0 { rounded.with_scale(0) } else { rounded })
             }

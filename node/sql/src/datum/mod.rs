@@ -19,7 +19,7 @@ use std::sync::Arc;
 use jiff::tz::TimeZone;
 
 pub use decimal::Decimal;
-pub(crate) use decimal::pow10;
+pub(crate) use decimal::{overflow as numeric_overflow, pow10};
 pub use interval::Interval;
 pub use json::Json;
 pub(crate) use text::{format_float, parse_bool, push_hex};

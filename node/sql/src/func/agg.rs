@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use super::json;
 use super::op::int_as_float;
+use crate::cast::int_to_float;
 use crate::datum::{Datum, Decimal, Interval, Json, Row};
 use crate::error::Result;
 use crate::expr::EvalCtx;
@@ -126,7 +127,7 @@ pub(crate) struct Accumulator {
     count: i64,
     int_sum: i128,
     float_sum: f64,
-    square_sum: f64,
+    squared_deviations: f64,
     decimal: Option<Decimal>,
     decimal_squares: Option<Decimal>,
     interval: Interval,
@@ -145,7 +146,7 @@ impl Accumulator {
             count: 0,
             int_sum: 0,
             float_sum: 0.0,
-            square_sum: 0.0,
+            squared_deviations: 0.0,
             decimal: None,
             decimal_squares: None,
             interval: Interval::default(),
@@ -253,8 +254,12 @@ impl Accumulator {
             Datum::Decimal(v) => v.as_ref().clone(),
             other => {
                 let x = int_as_float(other);
+                // The update of Youngs and Cramer (1971). A plain sum of squares cancels when the
+                // values lie close together.
+                let n = int_to_float(self.count);
                 self.float_sum += x;
-                self.square_sum += x * x;
+                let deviation = x * n - self.float_sum;
+                self.squared_deviations += deviation * deviation / (n * (n - 1.0)).max(1.0);
                 return Ok(());
             }
         };
@@ -324,20 +329,25 @@ impl Accumulator {
         match (self.decimal, self.decimal_squares) {
             (Some(sum), Some(squares)) => {
                 let n = Decimal::from(self.count);
-                let spread = squares.sub(&sum.mul(&sum)?.div(&n)?)?.div(&Decimal::from(divisor))?;
+                // One division, so the result is rounded once.
+                let numerator = squares.mul(&n)?.sub(&sum.mul(&sum)?)?;
+                if numerator == Decimal::zero() {
+                    return Ok(Datum::decimal(Decimal::zero()));
+                }
+                let spread = numerator.div(&n.mul(&Decimal::from(divisor))?)?;
+                let scale = spread.scale();
                 if !root {
                     return Ok(Datum::decimal(spread));
                 }
                 Ok(Datum::decimal(match spread {
-                    Decimal::Finite(d) => Decimal::Finite(d.sqrt().unwrap_or_default()).round(16),
+                    Decimal::Finite(d) => {
+                        Decimal::Finite(d.sqrt().unwrap_or_default()).round(scale)
+                    }
                     other => other,
                 }))
             }
             _ => {
-                let n = int_as_float(&Datum::Int(self.count));
-                let divisor = int_as_float(&Datum::Int(divisor));
-                let spread =
-                    ((self.square_sum - self.float_sum * self.float_sum / n) / divisor).max(0.0);
+                let spread = self.squared_deviations / int_to_float(divisor);
                 Ok(Datum::Float(if root { spread.sqrt() } else { spread }))
             }
         }

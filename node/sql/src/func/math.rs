@@ -1,9 +1,11 @@
 //! Numbers.
 
+use std::cmp::Ordering;
+
 use bigdecimal::RoundingMode;
 
 use super::t::{FLOAT, INT, NUM};
-use super::{Arg, Builtin, Ret, decimal_at, float_at, int_at};
+use super::{Arg, Builtin, Ret, decimal_at, float_at, int_at, transcendental};
 use crate::cast::int_overflow;
 use crate::datum::{Datum, Decimal};
 use crate::error::{Result, SqlError, SqlState};
@@ -17,39 +19,44 @@ fn dec(value: Decimal) -> Result<Datum> {
     Ok(Datum::decimal(value))
 }
 
-fn finite(value: f64, from: f64) -> Result<Datum> {
+fn finite(value: f64, from: f64) -> Result<f64> {
     if value.is_infinite() && from.is_finite() {
         return Err(SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "value out of range: overflow"));
     }
-    float(value)
+    Ok(value)
+}
+
+/// Refuses the argument of a logarithm by how it compares with zero.
+pub(super) fn check_logarithm(sign: Ordering) -> Result<()> {
+    let message = match sign {
+        Ordering::Greater => return Ok(()),
+        Ordering::Equal => "cannot take logarithm of zero",
+        Ordering::Less => "cannot take logarithm of a negative number",
+    };
+    Err(SqlError::new(SqlState::LOG_ARGUMENT, message))
 }
 
 fn logarithm(x: f64, f: fn(f64) -> f64) -> Result<Datum> {
-    if x == 0.0 {
-        return Err(SqlError::new(SqlState::LOG_ARGUMENT, "cannot take logarithm of zero"));
-    }
-    if x < 0.0 {
-        return Err(SqlError::new(
-            SqlState::LOG_ARGUMENT,
-            "cannot take logarithm of a negative number",
-        ));
-    }
+    x.partial_cmp(&0.0).map_or(Ok(()), check_logarithm)?;
     float(f(x))
 }
 
-pub(super) fn power(x: f64, y: f64) -> Result<Datum> {
-    if x == 0.0 && y < 0.0 {
-        return Err(SqlError::new(
-            SqlState::POWER_ARGUMENT,
-            "zero raised to a negative power is undefined",
-        ));
-    }
-    if x < 0.0 && y.fract() != 0.0 && y.is_finite() {
-        return Err(SqlError::new(
-            SqlState::POWER_ARGUMENT,
-            "a negative number raised to a non-integer power yields a complex result",
-        ));
-    }
+fn decimal_log10(x: &Decimal) -> Result<Datum> {
+    dec(transcendental::log(&Decimal::from(10i64), x)?)
+}
+
+/// Refuses the two kinds of power that have no real result.
+pub(super) fn check_power(inverts_zero: bool, root_of_negative: bool) -> Result<()> {
+    let message = match (inverts_zero, root_of_negative) {
+        (true, _) => "zero raised to a negative power is undefined",
+        (_, true) => "a negative number raised to a non-integer power yields a complex result",
+        _ => return Ok(()),
+    };
+    Err(SqlError::new(SqlState::POWER_ARGUMENT, message))
+}
+
+pub(super) fn power(x: f64, y: f64) -> Result<f64> {
+    check_power(x == 0.0 && y < 0.0, x < 0.0 && y.fract() != 0.0 && y.is_finite())?;
     finite(x.powf(y), x + y)
 }
 
@@ -61,26 +68,6 @@ pub(super) fn sqrt(x: f64) -> Result<Datum> {
         ));
     }
     float(x.sqrt())
-}
-
-/// A power of decimals: exact for whole exponents, else through floats.
-pub(super) fn decimal_power(x: &Decimal, y: &Decimal) -> Result<Datum> {
-    let whole = match y {
-        Decimal::Finite(d) if d.is_integer() => y.to_i64().filter(|n| (0..=1000).contains(n)),
-        _ => None,
-    };
-    let Some(n) = whole else {
-        let Datum::Float(result) = power(x.to_f64(), y.to_f64())? else {
-            return Err(SqlError::internal("a power is not a number"));
-        };
-        return dec(Decimal::from_f64(result)?);
-    };
-    let mut result = Decimal::from(1i64);
-    for _ in 0..n {
-        result = result.mul(x)?;
-    }
-    // PostgreSQL shows at least 16 digits after the point.
-    dec(if result.scale() < 16 { result.round(16) } else { result })
 }
 
 /// A square root of a decimal with 15 digits after the point at least.
@@ -163,30 +150,46 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("floor", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).floor())),
     Builtin::new("round", &[NUM], S::Numeric, |_, a| dec(decimal_at(a, 0).round(0))),
     Builtin::new("round", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).round_ties_even())),
-    Builtin::new("round", &[NUM, INT], S::Numeric, |_, a| {
-        dec(decimal_at(a, 0).round(int_at(a, 1).clamp(-2000, 2000)))
-    }),
+    Builtin::new(
+        "round",
+        &[NUM, INT],
+        S::Numeric,
+        |_, a| dec(decimal_at(a, 0).round(int_at(a, 1))),
+    ),
     Builtin::new("trunc", &[NUM], S::Numeric, |_, a| {
         dec(decimal_at(a, 0).with_mode(0, RoundingMode::Down))
     }),
     Builtin::new("trunc", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).trunc())),
     Builtin::new("trunc", &[NUM, INT], S::Numeric, |_, a| {
-        dec(decimal_at(a, 0).with_mode(int_at(a, 1).clamp(-2000, 2000), RoundingMode::Down))
+        dec(decimal_at(a, 0).with_mode(int_at(a, 1), RoundingMode::Down))
     }),
     Builtin::new("sqrt", &[FLOAT], S::Float8, |_, a| sqrt(float_at(a, 0))),
     Builtin::new("sqrt", &[NUM], S::Numeric, |_, a| decimal_sqrt(&decimal_at(a, 0))),
     Builtin::new("cbrt", &[FLOAT], S::Float8, |_, a| float(float_at(a, 0).cbrt())),
-    Builtin::new("exp", &[FLOAT], S::Float8, |_, a| finite(float_at(a, 0).exp(), float_at(a, 0))),
+    Builtin::new("exp", &[FLOAT], S::Float8, |_, a| {
+        float(finite(float_at(a, 0).exp(), float_at(a, 0))?)
+    }),
     Builtin::new("ln", &[FLOAT], S::Float8, |_, a| logarithm(float_at(a, 0), f64::ln)),
     Builtin::new("log", &[FLOAT], S::Float8, |_, a| logarithm(float_at(a, 0), f64::log10)),
     Builtin::new("log10", &[FLOAT], S::Float8, |_, a| logarithm(float_at(a, 0), f64::log10)),
-    Builtin::new("power", &[FLOAT, FLOAT], S::Float8, |_, a| power(float_at(a, 0), float_at(a, 1))),
-    Builtin::new("power", &[NUM, NUM], S::Numeric, |_, a| {
-        decimal_power(&decimal_at(a, 0), &decimal_at(a, 1))
+    Builtin::new("exp", &[NUM], S::Numeric, |_, a| dec(transcendental::exp(&decimal_at(a, 0))?)),
+    Builtin::new("ln", &[NUM], S::Numeric, |_, a| dec(transcendental::ln(&decimal_at(a, 0))?)),
+    Builtin::new("log", &[NUM], S::Numeric, |_, a| decimal_log10(&decimal_at(a, 0))),
+    Builtin::new("log10", &[NUM], S::Numeric, |_, a| decimal_log10(&decimal_at(a, 0))),
+    Builtin::new("log", &[NUM, NUM], S::Numeric, |_, a| {
+        dec(transcendental::log(&decimal_at(a, 0), &decimal_at(a, 1))?)
     }),
-    Builtin::new("pow", &[FLOAT, FLOAT], S::Float8, |_, a| power(float_at(a, 0), float_at(a, 1))),
+    Builtin::new("power", &[FLOAT, FLOAT], S::Float8, |_, a| {
+        float(power(float_at(a, 0), float_at(a, 1))?)
+    }),
+    Builtin::new("power", &[NUM, NUM], S::Numeric, |_, a| {
+        dec(transcendental::power(&decimal_at(a, 0), &decimal_at(a, 1))?)
+    }),
+    Builtin::new("pow", &[FLOAT, FLOAT], S::Float8, |_, a| {
+        float(power(float_at(a, 0), float_at(a, 1))?)
+    }),
     Builtin::new("pow", &[NUM, NUM], S::Numeric, |_, a| {
-        decimal_power(&decimal_at(a, 0), &decimal_at(a, 1))
+        dec(transcendental::power(&decimal_at(a, 0), &decimal_at(a, 1))?)
     }),
     Builtin::new("mod", &[INT, INT], S::Int8, |_, a| {
         if int_at(a, 1) == 0 {
@@ -198,7 +201,7 @@ pub(super) const TABLE: &[Builtin] = &[
         dec(decimal_at(a, 0).rem(&decimal_at(a, 1))?)
     }),
     Builtin::new("div", &[NUM, NUM], S::Numeric, |_, a| {
-        dec(decimal_at(a, 0).div(&decimal_at(a, 1))?.with_mode(0, RoundingMode::Down))
+        dec(decimal_at(a, 0).div_truncated(&decimal_at(a, 1))?)
     }),
     Builtin::new("gcd", &[INT, INT], S::Int8, |_, a| {
         Ok(Datum::Int(gcd(int_at(a, 0), int_at(a, 1))?))

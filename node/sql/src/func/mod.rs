@@ -13,6 +13,7 @@ pub(crate) mod system_names;
 mod tests;
 mod time;
 mod to_char;
+mod transcendental;
 
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{json, math, time};
+use super::{json, math, time, transcendental};
 use crate::cast::{check_int, int_overflow, int_to_float, round_float4};
 use crate::datum::civil::DAY;
 use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY};
@@ -132,14 +132,9 @@ fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
         ("-", S::Numeric) => |_, l, r| dec_op(l, r, Decimal::sub),
         ("*", S::Numeric) => |_, l, r| dec_op(l, r, Decimal::mul),
         ("/", S::Numeric) => |_, l, r| dec_op(l, r, Decimal::div),
-        ("//", S::Numeric) => |_, l, r| {
-            dec_op(l, r, |a, b| Ok(a.div(b)?.with_mode(0, bigdecimal::RoundingMode::Down)))
-        },
+        ("//", S::Numeric) => |_, l, r| dec_op(l, r, Decimal::div_truncated),
         ("%", S::Numeric) => |_, l, r| dec_op(l, r, Decimal::rem),
-        ("^", S::Numeric) => |_, l, r| match (l, r) {
-            (Datum::Decimal(a), Datum::Decimal(b)) => math::decimal_power(a, b),
-            _ => Err(mismatch()),
-        },
+        ("^", S::Numeric) => |_, l, r| dec_op(l, r, transcendental::power),
         ("+", S::Float8) => |_, l, r| float_op(l, r, |a, b| a + b),
         ("-", S::Float8) => |_, l, r| float_op(l, r, |a, b| a - b),
         ("*", S::Float8) => |_, l, r| float_op(l, r, |a, b| a * b),
@@ -156,7 +151,7 @@ fn arithmetic(name: &'static str, ty: S) -> Option<BinaryFn> {
             float_op(l, r, |a, b| a % b)
         },
         ("^", S::Float8) => |_, l, r| match (l, r) {
-            (Datum::Float(a), Datum::Float(b)) => math::power(*a, *b),
+            (Datum::Float(a), Datum::Float(b)) => math::power(*a, *b).map(Datum::Float),
             _ => Err(mismatch()),
         },
         ("+", S::Float4) => |_, l, r| float_op(l, r, |a, b| round_float4(a + b)),

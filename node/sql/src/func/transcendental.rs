@@ -1,0 +1,201 @@
+//! Logarithms, exponentials and powers of NUMERICs, right to their last digit.
+//!
+//! Floats only estimate the size of a result. The size decides the scale, as in PostgreSQL 16: at
+//! least 16 significant digits, at least the scale of the arguments, at most 1,000. The digits come
+//! from power series over integers that carry guard digits.
+
+use std::f64::consts::{LN_10, LOG10_E};
+
+use bigdecimal::num_bigint::BigInt;
+use bigdecimal::{BigDecimal, One as _, Signed as _, ToPrimitive as _, Zero as _};
+
+use super::math;
+use crate::cast::int_to_float;
+use crate::datum::{Decimal, numeric_overflow, pow10};
+use crate::error::Result;
+
+const SIGNIFICANT_DIGITS: i64 = 16;
+const MAX_RESULT_SCALE: i64 = 1000;
+/// Digits beyond those of the result, which take up the rounding errors of a series.
+const GUARD_DIGITS: i64 = 24;
+/// Beyond e^6000 a result overflows, as in PostgreSQL. This bounds the time of a series.
+const MAX_WEIGHT: f64 = 6000.0 * LOG10_E;
+/// Most digits of a power that is computed exactly.
+const MAX_EXACT_DIGITS: f64 = 131_072.0;
+
+/// The natural logarithm.
+pub(super) fn ln(x: &Decimal) -> Result<Decimal> {
+    let Some(positive) = positive(x)? else { return Ok(x.clone()) };
+    let scale = result_scale(ln_weight(positive), &[x]);
+    Ok(Decimal::Finite(ln_at(positive, scale)).round(scale))
+}
+
+/// The logarithm of `x` to a base.
+pub(super) fn log(base: &Decimal, x: &Decimal) -> Result<Decimal> {
+    let (Some(b), Some(a)) = (positive(base)?, positive(x)?) else { return ln(x)?.div(&ln(base)?) };
+    // A base near 1 has a tiny logarithm, and the division magnifies every error by it.
+    let lost = ln_weight(b).min(0.0).abs();
+    if lost > int_to_float(MAX_RESULT_SCALE) {
+        return Err(numeric_overflow());
+    }
+    let scale = result_scale(ln_weight(a) - ln_weight(b), &[base, x]);
+    let [a, b] = [a, b].map(|it| Decimal::Finite(ln_at(it, scale + 2 * whole(lost))));
+    Ok(a.div(&b)?.round(scale))
+}
+
+/// e to the power of `x`.
+pub(super) fn exp(x: &Decimal) -> Result<Decimal> {
+    let Decimal::Finite(finite) = x else { return Decimal::from_f64(x.to_f64().exp()) };
+    let weight = x.to_f64() * LOG10_E;
+    exponential(weight, result_scale(weight, &[x]), |_| finite.clone())
+}
+
+/// `x` to the power of `y`.
+pub(super) fn power(x: &Decimal, y: &Decimal) -> Result<Decimal> {
+    let (Decimal::Finite(base), Decimal::Finite(exponent)) = (x, y) else {
+        return Decimal::from_f64(math::power(x.to_f64(), y.to_f64())?);
+    };
+    let zero_inverted = base.is_zero() && exponent.is_negative();
+    math::check_power(zero_inverted, base.is_negative() && !exponent.is_integer())?;
+    if base.is_zero() || exponent.is_zero() {
+        return Ok(Decimal::from(i64::from(exponent.is_zero())).round(result_scale(0.0, &[x, y])));
+    }
+    let size = base.abs();
+    let weight = power_weight(&size, exponent);
+    let scale = result_scale(weight, &[x, y]);
+    let result = match exact_power(&size, exponent, scale) {
+        Some(exact) => Decimal::Finite(exact).round(scale),
+        None => exponential(weight, scale, |digits| {
+            ln_at(&size, digits + whole(log10(exponent)).max(0)) * exponent
+        })?,
+    };
+    let odd = base.is_negative() && to_fixed(exponent, 0).bit(0);
+    Ok(if odd { result.neg() } else { result })
+}
+
+/// A power with a whole exponent, if it is short enough. A series could round a tie the wrong way.
+fn exact_power(base: &BigDecimal, exponent: &BigDecimal, scale: i64) -> Option<BigDecimal> {
+    let n = exponent.to_i32().filter(|_| exponent.is_integer())?.unsigned_abs();
+    let (digits, point) = base.as_bigint_and_exponent();
+    let length = int_to_float(point) + log10(base).max(0.0);
+    if length * f64::from(n) >= MAX_EXACT_DIGITS {
+        return None;
+    }
+    let (digits, point) = (digits.pow(n), point * i64::from(n));
+    Some(if exponent.is_negative() {
+        BigDecimal::new(pow10(point + scale + 1) / digits, scale + 1)
+    } else {
+        BigDecimal::new(digits, point)
+    })
+}
+
+/// The argument of a logarithm; none for NaN and infinity.
+fn positive(x: &Decimal) -> Result<Option<&BigDecimal>> {
+    if *x != Decimal::NaN {
+        math::check_logarithm(x.cmp(&Decimal::zero()))?;
+    }
+    Ok(if let Decimal::Finite(finite) = x { Some(finite) } else { None })
+}
+
+/// The scale of a result of about 10^`weight`.
+fn result_scale(weight: f64, arguments: &[&Decimal]) -> i64 {
+    let needed = SIGNIFICANT_DIGITS.saturating_sub(whole(weight));
+    arguments.iter().map(|it| it.scale()).fold(needed, i64::max).clamp(0, MAX_RESULT_SCALE)
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "an estimate, which may saturate")]
+fn whole(estimate: f64) -> i64 {
+    estimate as i64
+}
+
+/// About log10 |x|, also where a float cannot hold x.
+fn log10(x: &BigDecimal) -> f64 {
+    let (digits, scale) = x.with_prec(16).into_bigint_and_exponent();
+    digits.abs().to_f64().map_or(0.0, f64::log10) - int_to_float(scale)
+}
+
+/// The weight of ln x, as a whole number.
+fn ln_weight(x: &BigDecimal) -> f64 {
+    let distance = x - BigDecimal::one();
+    if distance.is_zero() {
+        0.0
+    } else if log10(&distance) <= -1.0 {
+        log10(&distance).floor()
+    } else {
+        (log10(x) * LN_10).abs().log10().trunc()
+    }
+}
+
+/// About log10 of base^exponent.
+fn power_weight(base: &BigDecimal, exponent: &BigDecimal) -> f64 {
+    let float = |it: BigDecimal| Decimal::Finite(it.with_prec(17)).to_f64();
+    let distance = base - BigDecimal::one();
+    // So near to 1 a float loses the logarithm, which is as good as the distance there.
+    if log10(&distance) < -8.0 {
+        float(distance * exponent) * LOG10_E
+    } else {
+        log10(base) * float(exponent.clone())
+    }
+}
+
+fn to_fixed(x: &BigDecimal, scale: i64) -> BigInt {
+    x.with_scale(scale).into_bigint_and_exponent().0
+}
+
+/// ln x with guard digits beyond `scale`, by ln(m 10^k) = ln m + k ln 10.
+fn ln_at(x: &BigDecimal, scale: i64) -> BigDecimal {
+    let scale = scale + GUARD_DIGITS;
+    let (one, k) = (pow10(scale), whole(log10(x)));
+    let mut sum = ln_fixed(to_fixed(x, scale - k), &one);
+    if k != 0 {
+        sum += ln_fixed(&one * 10u32, &one) * k;
+    }
+    BigDecimal::new(sum, scale)
+}
+
+/// ln x = 2 (z + z^3/3 + z^5/5 + ...) with z = (x - 1) / (x + 1), in units of 1 / `one`.
+fn ln_fixed(mut x: BigInt, one: &BigInt) -> BigInt {
+    // Each square root halves the logarithm, and makes the series converge faster.
+    let mut doublings = 1u32;
+    while (&x - one).abs() * 1000u32 > *one {
+        x = (x * one).sqrt();
+        doublings += 1;
+    }
+    let mut term = (&x - one) * one / (x + one);
+    let square = &term * &term / one;
+    let (mut sum, mut divisor) = (BigInt::zero(), 1u32);
+    while !term.is_zero() {
+        sum += &term / divisor;
+        term = term * &square / one;
+        divisor += 2;
+    }
+    sum << doublings
+}
+
+/// e^x rounded to `scale`, given its weight; `argument` gives x to a number of places.
+fn exponential(
+    weight: f64,
+    scale: i64,
+    argument: impl FnOnce(i64) -> BigDecimal,
+) -> Result<Decimal> {
+    // Halved so often, the largest argument is below 0.01.
+    const HALVINGS: u32 = 20;
+    if weight >= MAX_WEIGHT {
+        return Err(numeric_overflow());
+    }
+    if weight <= -MAX_WEIGHT {
+        return Ok(Decimal::zero().round(scale));
+    }
+    let places = scale + whole(weight).max(0) + GUARD_DIGITS;
+    let (one, x) = (pow10(places), to_fixed(&argument(places), places) >> HALVINGS);
+    let (mut sum, mut term, mut n) = (BigInt::zero(), one.clone(), 0u32);
+    while !term.is_zero() {
+        sum += &term;
+        n += 1;
+        term = term * &x / &one / n;
+    }
+    for _ in 0..HALVINGS {
+        sum = &sum * &sum / &one;
+    }
+    Ok(Decimal::Finite(BigDecimal::new(sum, places)).round(scale))
+}
