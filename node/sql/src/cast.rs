@@ -163,7 +163,6 @@ pub(crate) fn cast(
             if from == T::Bpchar { Datum::text(s.trim_end_matches(' ')) } else { value.clone() }
         }
         (Datum::Text(_), T::Bpchar) => value.clone(),
-        (Datum::Text(s), T::Bytea) if from != T::Unknown => Datum::Bytes(Arc::from(s.as_bytes())),
         (Datum::Text(s), _) => Datum::decode_text(to, s, fmt)?,
         (
             Datum::Json(v),
@@ -269,6 +268,10 @@ fn cast_time(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) ->
 pub(crate) fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datum> {
     if spec.typmod < 0 || value.is_null() {
         return Ok(value);
+    }
+    if let (Some(element), Datum::Array(array)) = (spec.element(), &value) {
+        let items = array.items.iter().map(|item| apply_typmod(item.clone(), element, explicit));
+        return Ok(Datum::array(array.elem, items.collect::<Result<_>>()?));
     }
     if let (Some((precision, scale)), Datum::Decimal(d)) = (spec.precision_scale(), &value) {
         return Ok(Datum::decimal(d.fit(precision, scale)?));

@@ -51,4 +51,4 @@ macro_rules! scripts {
     };
 }
 
-scripts! { numerics jsonb splits cluster_settings ddl dml expressions queries subqueries lateral primary_key errors clients evaluation sets times catalog settings types psql sqlstates zones partitions partition_keys partition_zones zone_errors }
+scripts! { texts numerics jsonb splits cluster_settings ddl dml expressions queries subqueries lateral primary_key errors clients evaluation sets times catalog settings types psql sqlstates zones partitions partition_keys partition_zones zone_errors }

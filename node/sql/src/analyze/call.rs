@@ -288,7 +288,7 @@ impl Analyzer<'_> {
                 _ => return Err(no()),
             },
             SrfKind::RegexpSplit => match types.len() {
-                2 => (kind, vec![SqlType::Text; 2], SqlType::Text),
+                count @ (2 | 3) => (kind, vec![SqlType::Text; count], SqlType::Text),
                 _ => return Err(no()),
             },
             SrfKind::JsonElements | SrfKind::JsonValues => {

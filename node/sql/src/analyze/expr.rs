@@ -13,15 +13,15 @@ use crate::func::{Arg, Builtin, op, str_at};
 use crate::types::{SqlType, TypeSpec};
 
 static LIKE: Builtin = Builtin::new("like", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |_, a| {
-    Ok(Datum::Bool(like::like(str_at(a, 0), str_at(a, 1), str_at(a, 2).chars().next(), false)?))
+    Ok(Datum::Bool(like::like(str_at(a, 0), str_at(a, 1), like::escape(str_at(a, 2))?, false)?))
 });
 static ILIKE: Builtin =
     Builtin::new("ilike", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |_, a| {
-        Ok(Datum::Bool(like::like(str_at(a, 0), str_at(a, 1), str_at(a, 2).chars().next(), true)?))
+        Ok(Datum::Bool(like::like(str_at(a, 0), str_at(a, 1), like::escape(str_at(a, 2))?, true)?))
     });
 static SIMILAR: Builtin =
     Builtin::new("similar_to", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |_, a| {
-        Ok(Datum::Bool(like::similar(str_at(a, 0), str_at(a, 1), str_at(a, 2).chars().next())?))
+        Ok(Datum::Bool(like::similar(str_at(a, 0), str_at(a, 1), like::escape(str_at(a, 2))?)?))
     });
 static BIT_NOT: Builtin =
     Builtin::new("~", &[Arg::T(SqlType::Int8)], SqlType::Int8, |_, a| match a.first() {
@@ -397,6 +397,9 @@ impl Analyzer<'_> {
         let (lt, rt) = (l.ty(), r.ty());
         let missing = || no_operator(op.as_str(), lt, rt, pos);
         let name = operator_name(op).ok_or_else(missing)?;
+        if let Some(function) = op::array_concat(lt, rt).filter(|_| name == "||") {
+            return self.call_function(function, vec![l, r]);
+        }
         let found = op::binary(name, lt, rt).ok_or_else(missing)?;
         self.apply_binary(found, l, r)
     }

@@ -72,7 +72,7 @@ pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
     }
     match name.array_depth {
         0 => Ok(spec),
-        1 => spec.ty.array_of().map(TypeSpec::plain).ok_or_else(unknown),
+        1 => spec.ty.array_of().map(|ty| TypeSpec { ty, ..spec }).ok_or_else(unknown),
         _ => Err(SqlError::unsupported("multi-dimensional arrays").with_position(name.pos.0)),
     }
 }

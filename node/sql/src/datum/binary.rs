@@ -61,11 +61,13 @@ impl Datum {
             }
             Self::Oid(v) => out.extend(v.to_be_bytes()),
             Self::Array(a) => {
+                // An array that a function began from NULL only guesses the type of its elements.
+                let elem = if let SqlType::Array(elem) = ty { *elem } else { a.elem };
                 let dims = i32::from(!a.items.is_empty());
                 let nulls = i32::from(a.items.iter().any(Self::is_null));
                 out.extend(dims.to_be_bytes());
                 out.extend(nulls.to_be_bytes());
-                out.extend(a.elem.oid().to_be_bytes());
+                out.extend(elem.oid().to_be_bytes());
                 if dims == 0 {
                     return;
                 }
@@ -77,7 +79,7 @@ impl Datum {
                         continue;
                     }
                     let mut body = Vec::new();
-                    item.encode_binary(a.elem, &mut body);
+                    item.encode_binary(elem, &mut body);
                     out.extend(i32::try_from(body.len()).unwrap_or(i32::MAX).to_be_bytes());
                     out.extend(body);
                 }

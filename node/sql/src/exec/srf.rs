@@ -4,8 +4,8 @@ use super::ExecCtx;
 use super::op::{Made, Op};
 use crate::datum::{Datum, Decimal, Json, Row};
 use crate::error::{Result, SqlError, SqlState};
-use crate::expr::{Expr, SrfKind, like};
-use crate::func::{json, op};
+use crate::expr::{Expr, SrfKind};
+use crate::func::{json, op, regexp_split};
 use crate::types::SqlType;
 
 /// Appends to each row the rows of the calls. A series of integers alone comes piece by piece,
@@ -158,9 +158,7 @@ async fn call(ctx: &mut ExecCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Ve
         (SrfKind::Subscripts, [Datum::Array(array), Datum::Int(1)]) => {
             Ok((1..=array.items.len()).map(|i| Datum::Int(i64::try_from(i).unwrap_or(0))).collect())
         }
-        (SrfKind::RegexpSplit, [Datum::Text(text), Datum::Text(pattern)]) => {
-            Ok(like::regex(pattern, false)?.split(text).map(Datum::text).collect())
-        }
+        (SrfKind::RegexpSplit, _) => regexp_split(args),
         (_, [Datum::Json(value)]) => json_members(kind, value),
         _ => Ok(Vec::new()),
     }

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use regex::{Regex, RegexBuilder};
 
+use super::posix::{self, Flags};
 use crate::error::{Result, SqlError, SqlState};
 
 /// Compiled patterns of a kind that a thread keeps, and kinds.
@@ -14,7 +15,7 @@ const CACHE: usize = 64;
 /// What a pattern means, beside its text.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Kind {
-    Regex { insensitive: bool },
+    Regex(Flags),
     Like { escape: Option<char>, insensitive: bool },
     Similar { escape: Option<char> },
 }
@@ -50,13 +51,17 @@ fn compile(source: &str, insensitive: bool) -> Result<Regex> {
         .size_limit(1 << 20)
         .build()
         .map_err(|error| {
-            SqlError::new(SqlState::INVALID_REGEX, format!("invalid regular expression: {error}"))
+            // The lines before the last one draw the translated pattern, which no user wrote.
+            let error = error.to_string();
+            let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
+            SqlError::new(SqlState::INVALID_REGEX, format!("invalid regular expression: {cause}"))
         })
 }
 
-/// Whether `text ~ pattern`.
-pub(crate) fn regex(pattern: &str, insensitive: bool) -> Result<Rc<Regex>> {
-    cached(Kind::Regex { insensitive }, pattern, || compile(pattern, insensitive))
+/// A compiled regular expression.
+pub(crate) fn regex(pattern: &str, flags: Flags) -> Result<Rc<Regex>> {
+    let build = || compile(&posix::translate(pattern, flags)?, flags.insensitive);
+    cached(Kind::Regex(flags), pattern, build)
 }
 
 /// Whether `text` matches a pattern that is `%` and text that stands for itself.
@@ -73,6 +78,16 @@ fn matches_parts(text: &str, pattern: &str) -> bool {
         }
     }
     true
+}
+
+/// The character that an ESCAPE clause names; none if it is empty.
+pub(crate) fn escape(text: &str) -> Result<Option<char>> {
+    let mut chars = text.chars();
+    match (chars.next(), chars.next()) {
+        (escape, None) => Ok(escape),
+        _ => Err(SqlError::new(SqlState::INVALID_ESCAPE, "invalid escape string")
+            .with_hint("Escape string must be empty or one character.")),
+    }
 }
 
 /// Whether `text LIKE pattern`.
@@ -134,7 +149,10 @@ pub(crate) fn similar(text: &str, pattern: &str, escape: Option<char>) -> Result
                 }
                 '%' => source.push_str(".*"),
                 '_' => source.push('.'),
-                '|' | '*' | '+' | '?' | '{' | '}' | '(' | ')' | '[' | ']' | '-' => source.push(c),
+                '[' => {
+                    chars = posix::bracket(chars.as_str(), Flags::default(), &mut source).chars()
+                }
+                '|' | '*' | '+' | '?' | '{' | '}' | '(' | ')' => source.push(c),
                 c => source.push_str(&regex::escape(c.encode_utf8(&mut [0; 4]))),
             }
         }

@@ -6,6 +6,7 @@
 
 mod eval;
 pub(crate) mod like;
+pub(crate) mod posix;
 mod walk;
 
 use std::sync::Arc;

@@ -19,6 +19,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
 pub(crate) use resolve::resolve;
+pub(crate) use string::regexp_split;
 pub(crate) use system::{
     CRDB_VERSION, POSTGRES_VERSION, relation_name, relation_oid, version_text,
 };

@@ -8,6 +8,7 @@ use crate::datum::civil::DAY;
 use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY};
 use crate::datum::{Datum, Decimal, Interval};
 use crate::error::{Result, SqlError, SqlState};
+use crate::expr::posix::Flags;
 use crate::expr::{BinaryFn, EvalCtx, like};
 use crate::types::{Category, SqlType as S};
 
@@ -302,9 +303,20 @@ fn temporal(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
 fn matches(l: &Datum, r: &Datum, insensitive: bool, negated: bool) -> Result<Datum> {
     match (l, r) {
         (Datum::Text(text), Datum::Text(pattern)) => {
-            Ok(Datum::Bool(like::regex(pattern, insensitive)?.is_match(text) != negated))
+            let flags = Flags { insensitive, ..Flags::default() };
+            Ok(Datum::Bool(like::regex(pattern, flags)?.is_match(text) != negated))
         }
         _ => Err(mismatch()),
+    }
+}
+
+/// The function that `||` stands for beside an array. Unlike an operator it accepts NULL.
+pub(crate) fn array_concat(l: S, r: S) -> Option<&'static str> {
+    match (l, r) {
+        (S::Array(_), S::Array(_) | S::Unknown) | (S::Unknown, S::Array(_)) => Some("array_cat"),
+        (S::Array(_), _) => Some("array_append"),
+        (_, S::Array(_)) => Some("array_prepend"),
+        _ => None,
     }
 }
 
@@ -314,30 +326,6 @@ fn concat(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         _ => Err(mismatch()),
     };
     let (left, right, result, f): (S, S, S, Op) = match (l, r) {
-        (S::Array(a), S::Array(b)) if a == b => (l, r, l, |_, l, r| match (l, r) {
-            (Datum::Array(a), Datum::Array(b)) => {
-                Ok(Datum::array(a.elem, a.items.iter().chain(&b.items).cloned().collect()))
-            }
-            _ => Err(mismatch()),
-        }),
-        (S::Array(_), S::Unknown) => return concat(name, l, l),
-        (S::Unknown, S::Array(_)) => return concat(name, r, r),
-        (S::Array(elem), _) => (l, *elem, l, |_, l, r| match l {
-            Datum::Array(a) => {
-                let mut items = a.items.clone();
-                items.push(r.clone());
-                Ok(Datum::array(a.elem, items))
-            }
-            _ => Err(mismatch()),
-        }),
-        (_, S::Array(elem)) => (*elem, r, r, |_, l, r| match r {
-            Datum::Array(a) => {
-                let mut items = vec![l.clone()];
-                items.extend(a.items.iter().cloned());
-                Ok(Datum::array(a.elem, items))
-            }
-            _ => Err(mismatch()),
-        }),
         (S::Bytea, S::Bytea | S::Unknown) | (S::Unknown, S::Bytea) => {
             (S::Bytea, S::Bytea, S::Bytea, |_, l, r| match (l, r) {
                 (Datum::Bytes(a), Datum::Bytes(b)) => {
@@ -364,12 +352,17 @@ fn array_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         _ => return None,
     };
     let f: Op = match name {
-        "@>" => |_, l, r| array_test(l, r, |a, b| b.iter().all(|x| a.contains(x))),
-        "<@" => |_, l, r| array_test(l, r, |a, b| a.iter().all(|x| b.contains(x))),
-        "&&" => |_, l, r| array_test(l, r, |a, b| a.iter().any(|x| b.contains(x))),
+        "@>" => |_, l, r| array_test(l, r, |a, b| b.iter().all(|x| holds(a, x))),
+        "<@" => |_, l, r| array_test(l, r, |a, b| a.iter().all(|x| holds(b, x))),
+        "&&" => |_, l, r| array_test(l, r, |a, b| a.iter().any(|x| holds(b, x))),
         _ => return None,
     };
     Some(BinaryFn { name, left: ty, right: ty, result: S::Bool, f })
+}
+
+/// NULL equals nothing, so no array holds it.
+fn holds(items: &[Datum], item: &Datum) -> bool {
+    !item.is_null() && items.contains(item)
 }
 
 fn array_test(l: &Datum, r: &Datum, f: fn(&[Datum], &[Datum]) -> bool) -> Result<Datum> {

@@ -1,5 +1,6 @@
 //! Strings and bytes.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use sha2::{Digest, Sha256};
@@ -8,6 +9,7 @@ use super::t::{BYTES, INT, TEXT};
 use super::{Arg, Builtin, Ret, array_at, bytes_at, int_at, length, str_at};
 use crate::datum::{Datum, FormatSettings};
 use crate::error::{Result, SqlError, SqlState};
+use crate::expr::posix::Flags;
 use crate::expr::{EvalCtx, like};
 use crate::types::SqlType as S;
 
@@ -112,13 +114,24 @@ fn translate(args: &[Datum]) -> Result<Datum> {
     text(mapped.collect::<String>())
 }
 
-fn regexp_flags(flags: &str) -> (bool, bool) {
-    (flags.contains('i'), flags.contains('g'))
+/// The pieces of a text between the matches of a pattern, which optional flags follow.
+pub(crate) fn regexp_split(args: &[Datum]) -> Result<Vec<Datum>> {
+    let regex = like::regex(str_at(args, 1), Flags::parse(str_at(args, 2))?)?;
+    let (source, mut from, mut pieces) = (str_at(args, 0), 0, Vec::new());
+    for found in regex.find_iter(source) {
+        // An empty match at either end, or right after another match, separates nothing.
+        if found.end() > from && found.start() < source.len() {
+            pieces.extend(source.get(from..found.start()).map(Datum::text));
+            from = found.end();
+        }
+    }
+    pieces.extend(source.get(from..).map(Datum::text));
+    Ok(pieces)
 }
 
 fn regexp_replace(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let (insensitive, all) = regexp_flags(if args.len() > 3 { str_at(args, 3) } else { "" });
-    let regex = like::regex(str_at(args, 1), insensitive)?;
+    let all = str_at(args, 3).contains('g');
+    let regex = like::regex(str_at(args, 1), Flags::parse(&str_at(args, 3).replace('g', ""))?)?;
     // `\1` and `\&` become what the library expects; its own `$` is a plain character here.
     let mut replacement = String::new();
     let mut chars = str_at(args, 2).chars();
@@ -127,13 +140,14 @@ fn regexp_replace(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
             '$' => replacement.push_str("$$"),
             '\\' => match chars.next() {
                 Some('&') => replacement.push_str("${0}"),
-                Some(d) if d.is_ascii_digit() => {
+                Some(d @ '1'..='9') => {
                     replacement.push_str("${");
                     replacement.push(d);
                     replacement.push('}');
                 }
-                Some(other) => replacement.push(other),
-                None => replacement.push('\\'),
+                Some('\\') | None => replacement.push('\\'),
+                Some('$') => replacement.push_str("\\$$"),
+                Some(other) => replacement.extend(['\\', other]),
             },
             c => replacement.push(c),
         }
@@ -153,8 +167,7 @@ fn regexp_replace(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 }
 
 fn regexp_match(args: &[Datum]) -> Result<Datum> {
-    let (insensitive, _) = regexp_flags(if args.len() > 2 { str_at(args, 2) } else { "" });
-    let regex = like::regex(str_at(args, 1), insensitive)?;
+    let regex = like::regex(str_at(args, 1), Flags::parse(str_at(args, 2))?)?;
     Ok(match regex.captures(str_at(args, 0)) {
         None => Datum::Null,
         Some(captures) => {
@@ -172,46 +185,73 @@ fn hex(bytes: &[u8]) -> String {
     out
 }
 
+/// `format`, whose specifiers are `%[position$][-][width]type`.
 fn format_fn(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
-    let Some(Datum::Text(template)) = args.first() else { return Ok(Datum::Null) };
-    let mut out = String::new();
-    let mut rest = args.iter().skip(1);
-    let mut chars = template.chars();
-    while let Some(c) = chars.next() {
-        if c != '%' {
-            out.push(c);
-            continue;
-        }
-        let kind = chars.next();
-        if kind == Some('%') {
+    let invalid = |message| SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message);
+    let unknown = || invalid("unrecognized format() type specifier");
+    let Some(mut rest) = args.first().and_then(Datum::as_str) else { return Ok(Datum::Null) };
+    let (mut out, mut position) = (String::new(), 0);
+    while let Some((plain, specifier)) = rest.split_once('%') {
+        out.push_str(plain);
+        let end = specifier.find(|c: char| !c.is_ascii_digit() && !"$-".contains(c));
+        let (options, tail) = specifier.split_at(end.ok_or_else(unknown)?);
+        let (kind, tail) = tail.split_at_checked(1).ok_or_else(unknown)?;
+        rest = tail;
+        if (options, kind) == ("", "%") {
             out.push('%');
             continue;
         }
-        let value = rest.next().ok_or_else(|| {
-            SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "too few arguments for format()")
-        })?;
-        let shown = if value.is_null() { String::new() } else { any_text(ctx, value) };
-        match kind {
-            Some('s') => out.push_str(&shown),
-            Some('I') => out.push_str(&crate::names::quote_ident(&shown)),
-            Some('L') if value.is_null() => out.push_str("NULL"),
-            Some('L') => out.push_str(&crate::names::quote_literal(&shown)),
-            _ => {
-                return Err(SqlError::new(
-                    SqlState::INVALID_PARAMETER_VALUE,
-                    "unrecognized format() type specifier",
-                ));
-            }
+        let (named, width) = options.split_once('$').unwrap_or(("", options));
+        position = match named {
+            "" => position + 1,
+            named => named.parse::<NonZeroUsize>().map_err(|_| unknown())?.get(),
+        };
+        let value = args.get(position).ok_or_else(|| invalid("too few arguments for format()"))?;
+        let shown = format_value(ctx, kind, value)?.ok_or_else(unknown)?;
+        let wanted: usize = match width.trim_start_matches('-') {
+            "" => 0,
+            digits => digits.parse().map_err(|_| unknown())?,
+        };
+        check_length(ctx, wanted.max(shown.len()).saturating_add(out.len()))?;
+        let blanks = " ".repeat(wanted.saturating_sub(shown.chars().count()));
+        out.extend(if width.starts_with('-') { [shown, blanks] } else { [blanks, shown] });
+    }
+    text(out + rest)
+}
+
+/// None if `kind` is no type of `format`.
+fn format_value(ctx: &EvalCtx<'_>, kind: &str, value: &Datum) -> Result<Option<String>> {
+    Ok(Some(match (kind, value) {
+        ("s", _) => concat_text(ctx, value),
+        ("I", Datum::Null) => {
+            let message = "null values cannot be formatted as an SQL identifier";
+            return Err(SqlError::new(SqlState::NULL_NOT_ALLOWED, message));
+        }
+        ("I", _) => crate::names::quote_ident(&any_text(ctx, value)),
+        ("L", Datum::Null) => "NULL".to_owned(),
+        ("L", _) => crate::names::quote_literal(&any_text(ctx, value)),
+        ("*", _) => return Err(SqlError::unsupported("widths from the arguments of format()")),
+        _ => return Ok(None),
+    }))
+}
+
+fn escaped(bytes: &[u8]) -> String {
+    let mut out = String::with_capacity(bytes.len());
+    for byte in bytes {
+        match byte {
+            b'\\' => out.push_str("\\\\"),
+            1..0x80 => out.push(char::from(*byte)),
+            _ => out.push_str(&format!("\\{byte:03o}")),
         }
     }
-    text(out)
+    out
 }
 
 fn encode_fn(args: &[Datum]) -> Result<Datum> {
     let bytes = bytes_at(args, 0);
     match str_at(args, 1) {
         "hex" => text(hex(bytes)),
-        "escape" => text(String::from_utf8_lossy(bytes).into_owned()),
+        "escape" => text(escaped(bytes)),
         other => Err(SqlError::unsupported(format!("encoding \"{other}\""))
             .with_hint("Use \"hex\" or \"escape\".")),
     }
@@ -254,19 +294,22 @@ fn array_to_string(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     text(shown.join(separator))
 }
 
-fn string_to_array(args: &[Datum]) -> Result<Datum> {
-    let (source, separator) = (str_at(args, 0), str_at(args, 1));
-    let items: Vec<Datum> = if source.is_empty() {
-        Vec::new()
-    } else if separator.is_empty() {
-        vec![Datum::text(source)]
-    } else {
-        source.split(separator).map(Datum::text).collect()
+/// A NULL separator splits into characters; a third argument is the text that stands for NULL.
+fn string_to_array(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let [source, separator, null] = [0, 1, 2].map(|i| args.get(i).and_then(Datum::as_str));
+    let item = |piece: &str| if Some(piece) == null { Datum::Null } else { Datum::text(piece) };
+    let items = match (source, separator) {
+        (None, _) => return Ok(Datum::Null),
+        (Some(""), _) => Vec::new(),
+        (Some(source), None) => source.split_inclusive(|_| true).map(item).collect(),
+        (Some(source), Some("")) => vec![item(source)],
+        (Some(source), Some(separator)) => source.split(separator).map(item).collect(),
     };
     Ok(Datum::array(S::Text, items))
 }
 
 const ANY: Arg = Arg::Any;
+const TEXTS: S = S::Array(&S::Text);
 
 pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("length", &[TEXT], S::Int8, |_, a| Ok(length(str_at(a, 0).chars().count()))),
@@ -291,10 +334,10 @@ pub(super) const TABLE: &[Builtin] = &[
         substring(str_at(a, 0), int_at(a, 1), Some(int_at(a, 2)))
     }),
     Builtin::new("substring", &[TEXT, TEXT], S::Text, |_, a| {
-        let regex = like::regex(str_at(a, 1), false)?;
+        let regex = like::regex(str_at(a, 1), Flags::default())?;
         Ok(match regex.captures(str_at(a, 0)) {
             Some(c) => {
-                c.get(1).or_else(|| c.get(0)).map_or(Datum::Null, |m| Datum::text(m.as_str()))
+                c.get(usize::from(c.len() > 1)).map_or(Datum::Null, |m| Datum::text(m.as_str()))
             }
             None => Datum::Null,
         })
@@ -415,8 +458,14 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("decode", &[TEXT, TEXT], S::Bytea, |_, a| decode_fn(a)),
     Builtin::new("array_to_string", &[Arg::Arr, TEXT], S::Text, array_to_string).lenient(),
     Builtin::new("array_to_string", &[Arg::Arr, TEXT, TEXT], S::Text, array_to_string).lenient(),
-    Builtin::new("string_to_array", &[TEXT, TEXT], S::Text, |_, a| string_to_array(a))
-        .returns(Ret::T(S::Array(&S::Text))),
+    Builtin::new("string_to_array", &[TEXT, TEXT], TEXTS, string_to_array).lenient(),
+    Builtin::new("string_to_array", &[TEXT, TEXT, TEXT], TEXTS, string_to_array).lenient(),
+    Builtin::new("regexp_split_to_array", &[TEXT, TEXT], TEXTS, |_, a| {
+        Ok(Datum::array(S::Text, regexp_split(a)?))
+    }),
+    Builtin::new("regexp_split_to_array", &[TEXT, TEXT, TEXT], TEXTS, |_, a| {
+        Ok(Datum::array(S::Text, regexp_split(a)?))
+    }),
 ];
 
 fn overlay(args: &[Datum], count: i64) -> Result<Datum> {

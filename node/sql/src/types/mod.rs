@@ -361,6 +361,12 @@ impl TypeSpec {
             .then(|| (((self.typmod - 4) >> 16) & 0xffff, (self.typmod - 4) & 0xffff))
     }
 
+    /// The elements of an array, to which its modifier applies; none without a modifier.
+    pub(crate) fn element(self) -> Option<Self> {
+        let SqlType::Array(ty) = self.ty else { return None };
+        (self.typmod >= 0).then_some(Self { ty: *ty, ..self })
+    }
+
     fn with_modifier(self, base: String) -> String {
         if let Some(chars) = self.max_chars() {
             format!("{base}({chars})")
@@ -378,6 +384,9 @@ impl TypeSpec {
     /// The name SHOW CREATE TABLE prints.
     #[must_use]
     pub fn crdb_name(self) -> String {
+        if let Some(element) = self.element() {
+            return element.crdb_name() + "[]";
+        }
         // A text type with a length is printed as STRING(n).
         self.with_modifier(self.ty.crdb_name())
     }
@@ -385,6 +394,9 @@ impl TypeSpec {
     /// The name `format_type` prints.
     #[must_use]
     pub fn format_name(self) -> String {
+        if let Some(element) = self.element() {
+            return element.format_name() + "[]";
+        }
         if let Some((precision, scale)) = self.precision_scale() {
             return format!("numeric({precision},{scale})");
         }

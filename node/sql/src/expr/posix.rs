@@ -1,0 +1,119 @@
+//! PostgreSQL's regular expressions in the syntax of the `regex` crate.
+//!
+//! That crate matches in linear time, so no pattern can hold a thread for long. The price is that
+//! look-around and back references are refused.
+
+use crate::error::{Result, SqlError, SqlState};
+
+/// The crate's own classes of these names know only ASCII.
+const CLASSES: [(&str, &str); 6] = [
+    (":alpha:]", r"\p{L}"),
+    (":alnum:]", r"\p{L}0-9"),
+    (":upper:]", r"\p{Lu}"),
+    (":lower:]", r"\p{Ll}"),
+    (":space:]", r"\s"),
+    (":word:]", r"\w"),
+];
+
+/// What the letters of a `flags` argument say about a pattern.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Flags {
+    pub(crate) insensitive: bool,
+    /// Neither `.` nor `[^...]` matches a line break.
+    pub(crate) within_lines: bool,
+    /// `^` and `$` also match at line breaks.
+    pub(crate) line_anchors: bool,
+    /// Blanks and comments in the pattern do not count.
+    pub(crate) expanded: bool,
+    /// The pattern is plain text.
+    pub(crate) literal: bool,
+}
+
+impl Flags {
+    /// Reads the letters; a later one overrides an earlier one.
+    pub(crate) fn parse(letters: &str) -> Result<Flags> {
+        let mut flags = Flags::default();
+        for letter in letters.chars() {
+            match letter {
+                'i' | 'c' => flags.insensitive = letter == 'i',
+                'x' | 't' => flags.expanded = letter == 'x',
+                'q' => flags.literal = true,
+                'm' | 'n' | 'p' | 'w' | 's' => {
+                    flags.within_lines = "mnp".contains(letter);
+                    flags.line_anchors = "mnw".contains(letter);
+                }
+                _ => {
+                    let message = format!("invalid regular expression option: \"{letter}\"");
+                    return Err(SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message));
+                }
+            }
+        }
+        Ok(flags)
+    }
+}
+
+/// Rewrites what the two syntaxes spell differently.
+pub(super) fn translate(pattern: &str, flags: Flags) -> Result<String> {
+    if flags.literal {
+        return Ok(regex::escape(pattern));
+    }
+    let modes =
+        [(flags.within_lines, "(?-s)"), (flags.line_anchors, "(?m)"), (flags.expanded, "(?x)")];
+    let mut out: String = modes.into_iter().filter_map(|(on, mode)| on.then_some(mode)).collect();
+    let mut chars = pattern.chars();
+    while let Some(c) = chars.next() {
+        match c {
+            '\\' => match chars.next() {
+                Some('m') => out.push_str(r"\b{start}"),
+                Some('M') => out.push_str(r"\b{end}"),
+                Some('y') => out.push_str(r"\b"),
+                Some('Y') => out.push_str(r"\B"),
+                Some('Z') => out.push_str(r"\z"),
+                Some(sign @ ('<' | '>')) => out.push(sign),
+                Some('1'..='9') => {
+                    return Err(SqlError::unsupported("back references in regular expressions"));
+                }
+                other => out.extend(['\\'].into_iter().chain(other)),
+            },
+            '(' if ["?=", "?!", "?<=", "?<!"].iter().any(|it| chars.as_str().starts_with(it)) => {
+                return Err(SqlError::unsupported("look-around in regular expressions"));
+            }
+            '[' => chars = bracket(chars.as_str(), flags, &mut out).chars(),
+            c => out.push(c),
+        }
+    }
+    Ok(out)
+}
+
+/// Translates the bracket expression that `text` continues, and returns what follows it.
+pub(super) fn bracket<'a>(text: &'a str, flags: Flags, out: &mut String) -> &'a str {
+    let negated = text.strip_prefix('^');
+    let one_line = negated.is_some() && flags.within_lines;
+    // The outer class lets the line break be subtracted, whatever the inner one ends with.
+    out.push_str(if negated.is_some() { "[[^" } else { "[[" });
+    let mut chars = negated.unwrap_or(text).chars();
+    let mut first = true;
+    while let Some(c) = chars.next() {
+        match c {
+            ']' if !first => {
+                out.push_str(if one_line { r"]--\n]" } else { "]]" });
+                break;
+            }
+            '\\' => out.extend(['\\'].into_iter().chain(chars.next())),
+            '[' if chars.as_str().starts_with(':') => {
+                let rest = chars.as_str();
+                let (name, rest) = rest.split_at(rest.find(']').map_or(0, |at| at + 1));
+                match CLASSES.iter().find(|(known, _)| *known == name) {
+                    Some((_, class)) => out.push_str(class),
+                    None => out.extend(["[", name]),
+                }
+                chars = rest.chars();
+            }
+            // Plain characters here, but nested classes, set operations or comments to the crate.
+            '[' | ']' | '&' | '~' | '#' | ' ' => out.extend(['\\', c]),
+            c => out.push(c),
+        }
+        first = false;
+    }
+    chars.as_str()
+}
