@@ -54,9 +54,10 @@ seccompProfile:
 
 {{- /* What the operator does in a namespace that it works in, verb by verb. */}}
 {{- define "crdb-operator.rules" -}}
+# The only patch sets the finalizer of a cluster whose volumes are deleted with it.
 - apiGroups: [crdb.dev]
   resources: [crdbclusters]
-  verbs: [get, list, watch]
+  verbs: [get, list, watch, patch]
 - apiGroups: [crdb.dev]
   resources: [crdbclusters/status]
   verbs: [patch]
@@ -102,8 +103,8 @@ seccompProfile:
 - apiGroups: [""]
   resources: [pods/eviction]
   verbs: [create]
-# Volume claims are marked with the store on them. Those of nodes that left are deleted only where
-# spec.deletionPolicy.whenDecommissioned is Delete.
+# Volume claims are marked with the store on them. They are deleted only where spec.deletionPolicy
+# says Delete.
 - apiGroups: [""]
   resources: [persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]

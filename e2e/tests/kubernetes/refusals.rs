@@ -33,8 +33,8 @@ fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
             ("/spec/tls", json!({}), "spec.tls.mode: Required value"),
             (
                 "/spec/deletionPolicy",
-                json!({"whenDeleted": "Delete"}),
-                "only deletionPolicy.whenDeleted Retain is accepted",
+                json!({"whenDeleted": "Archive"}),
+                "spec.deletionPolicy.whenDeleted: Unsupported value",
             ),
             (
                 "/spec/loadBalancer/service",

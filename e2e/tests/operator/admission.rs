@@ -41,8 +41,8 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
         (with("tls", json!({"mode": "CertManager"})), "only tls.mode Disabled is accepted"),
         (with("tls", json!({})), "spec.tls.mode: Required value"),
         (
-            with("deletionPolicy", json!({"whenDeleted": "Delete"})),
-            "only deletionPolicy.whenDeleted Retain is accepted",
+            with("deletionPolicy", json!({"whenDeleted": "Archive"})),
+            "spec.deletionPolicy.whenDeleted: Unsupported value",
         ),
         (with("loadBalancer", json!({"envoy": {}})), "envoy belongs to type Envoy"),
         (

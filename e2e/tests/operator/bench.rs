@@ -265,6 +265,19 @@ impl Bench {
     }
 }
 
+/// Looks again and again until the look succeeds; the last reason why not is the error.
+pub(crate) async fn eventually<T>(look: impl AsyncFn() -> Result<T>) -> Result<T> {
+    let deadline = Instant::now() + PATIENCE;
+    loop {
+        match look().await {
+            Err(_) if Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
 /// Whether a cluster is Available, all its nodes are ready and nothing is under way.
 pub(crate) fn is_settled(status: &CrdbClusterStatus) -> bool {
     let holds = |type_| conditions::is_true(&status.conditions, type_);

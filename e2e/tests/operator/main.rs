@@ -13,6 +13,7 @@ mod bench;
 mod control_plane;
 mod crash;
 mod database;
+mod deletion;
 mod departure;
 mod drift;
 mod idle;

@@ -67,6 +67,9 @@ pub const ANNOTATION_DISPOSAL: &str = "crdb.dev/disposal";
 /// Value of [`ANNOTATION_DISPOSAL`].
 pub const DISPOSAL_DELETE: &str = "Delete";
 
+/// Finalizer of a cluster whose volumes are deleted with it.
+pub const FINALIZER_VOLUMES: &str = "crdb.dev/delete-volumes";
+
 /// Prefix of every key of ours, reserved in what users add.
 pub const RESERVED_PREFIX: &str = "crdb.dev/";
 

@@ -36,6 +36,7 @@ mod pulse;
 mod restart;
 mod slots;
 mod status;
+mod teardown;
 mod trouble;
 mod validate;
 
@@ -142,12 +143,17 @@ async fn pass(ctx: &Context, namespace: &str, name: &str) -> Result<Action, Erro
         ctx.forget(namespace, name);
         return Ok(Action::await_change());
     };
-    if cluster.metadata.deletion_timestamp.is_some() {
+    let deleted = cluster.metadata.deletion_timestamp.is_some();
+    if deleted && !teardown::has_finalizer(&cluster) {
         // Everything of the cluster is garbage collected; volumes stay.
         ctx.forget(namespace, name);
         return Ok(Action::await_change());
     }
-    let result = Box::pin(work(ctx, &api, namespace, &mut cluster)).await;
+    let result = if deleted {
+        Box::pin(teardown::tear_down(ctx, &api, namespace, &cluster)).await
+    } else {
+        Box::pin(work(ctx, &api, namespace, &mut cluster)).await
+    };
     if let Err(error @ Error::Kube(_)) = &result
         && ctx.fails_again(namespace, name)
     {
@@ -166,6 +172,7 @@ async fn work(
     namespace: &str,
     cluster: &mut CrdbCluster,
 ) -> Result<Action, Error> {
+    teardown::follow_policy(api, cluster).await?;
     let (name, uid) = (cluster.name_any(), cluster.uid().unwrap_or_default());
     let subject = Subject { name: &name, namespace, uid: &uid };
     let key = format!("{namespace}/{name}");
@@ -314,19 +321,26 @@ async fn act(
         publish(ctx, cluster, &before, &recorded).await;
     } else {
         // Recorded by an earlier pass: the spec may have changed since this one began all the same.
-        let stored = api.get_metadata_opt(&cluster.name_any()).await?;
-        if stored.and_then(|stored| stored.resource_version()) != cluster.resource_version() {
-            return Err(Error::Conflict);
-        }
+        check_unchanged(api, cluster).await?;
     }
     ctx.fault.hit(FaultPoint::Recorded);
     // The record alone does not stop a process that resumes a step after a long pause.
-    if !ctx.claim.holds().await? {
-        return Err(Error::NotLeading);
-    }
+    check_leading(ctx).await?;
     let done = hands.execute(&plan.step).await;
     ctx.fault.hit(FaultPoint::Executed);
     Ok(done.and(renewed).err().map(Error::Step))
+}
+
+/// Fails if the stored object is no longer the one that this pass read.
+async fn check_unchanged(api: &Api<CrdbCluster>, cluster: &CrdbCluster) -> Result<(), Error> {
+    let stored = api.get_metadata_opt(&cluster.name_any()).await?;
+    let version = stored.and_then(|stored| stored.resource_version());
+    if version == cluster.resource_version() { Ok(()) } else { Err(Error::Conflict) }
+}
+
+/// Reads the Lease, and fails if another process holds it.
+async fn check_leading(ctx: &Context) -> Result<(), Error> {
+    if ctx.claim.holds().await? { Ok(()) } else { Err(Error::NotLeading) }
 }
 
 /// Writes a status if it is worth it, and tells what changed.

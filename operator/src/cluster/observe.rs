@@ -91,12 +91,8 @@ pub(crate) async fn observe(
         observed.slots.insert(slot, SlotView { uid, revision, restart, claim, created, pod });
     }
     observed.ending = pods.into_keys().collect();
-    for claim in list::<PersistentVolumeClaim>(client, subject).await? {
-        if let Some(slot) = slot_of(&claim.metadata, subject)
-            && claim.name_any() == slot.volume_claim()
-        {
-            observed.volumes.insert(slot, volume_view(&claim));
-        }
+    for (slot, claim) in claims(client, subject).await? {
+        observed.volumes.insert(slot, volume_view(&claim));
     }
     // The claim of a slot is the one of its name, whether it has kept its labels or not.
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), subject.namespace);
@@ -130,7 +126,17 @@ where
     Ok(api.list(&params).await?.items)
 }
 
-fn is_owned(metadata: &ObjectMeta, subject: &Subject<'_>) -> bool {
+/// The volume claims that have both the labels and the name of one of the cluster's slots.
+pub(super) async fn claims(
+    client: &Client,
+    subject: &Subject<'_>,
+) -> Result<Vec<(SlotName, PersistentVolumeClaim)>, kube::Error> {
+    let all = list::<PersistentVolumeClaim>(client, subject).await?.into_iter();
+    let labelled = all.filter_map(|claim| Some((slot_of(&claim.metadata, subject)?, claim)));
+    Ok(labelled.filter(|(slot, claim)| claim.name_any() == slot.volume_claim()).collect())
+}
+
+pub(super) fn is_owned(metadata: &ObjectMeta, subject: &Subject<'_>) -> bool {
     let owners = metadata.owner_references.as_deref().unwrap_or_default();
     owners.iter().any(|owner| owner.controller == Some(true) && owner.uid == subject.uid)
 }

@@ -7,7 +7,7 @@ use crdb_api::keys::RESERVED_PREFIX;
 use crdb_api::v1alpha1::{
     CLUSTER_NAME_MAX, CrdbCluster, CrdbClusterSpec, ExternalTrafficPolicy, FREE_FLAGS,
     LoadBalancer, LoadBalancerType, POOL_NAME_MAX, Pool, Profile, ServiceType, SqlService, TlsMode,
-    VolumePolicy, is_reserved_flag,
+    is_reserved_flag,
 };
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
@@ -51,9 +51,6 @@ pub(crate) fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
     }
     if spec.tls.mode != TlsMode::Disabled {
         faults.push("spec.tls.mode: only Disabled is accepted until secure mode exists".to_owned());
-    }
-    if spec.deletion_policy.when_deleted != VolumePolicy::Retain {
-        faults.push("spec.deletionPolicy.whenDeleted: only Retain is accepted".to_owned());
     }
     check_balancer(&spec.load_balancer, &mut faults);
     check_flags(spec, &mut faults);

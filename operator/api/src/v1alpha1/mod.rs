@@ -383,12 +383,9 @@ pub enum Reconcile {
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct DeletionPolicy {
-    /// When this object is deleted. Only Retain is accepted for now.
+    /// When this object is deleted. With Delete the object stays until the operator has deleted the
+    /// volumes of all its nodes, also of those that left earlier.
     #[serde(default)]
-    #[x_kube(validation = (
-        "self == 'Retain'",
-        "only deletionPolicy.whenDeleted Retain is accepted: deleting the volumes of a cluster comes with a later version of the operator"
-    ))]
     pub when_deleted: VolumePolicy,
     /// When a node has left the cluster for good. Delete concerns nodes that leave while it is set;
     /// volumes that were kept before stay.

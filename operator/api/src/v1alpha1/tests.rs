@@ -100,13 +100,6 @@ fn only_tls_disabled() {
 }
 
 #[test]
-fn volumes_of_a_deleted_cluster_are_kept() {
-    let both = json!({"whenDeleted": "Retain", "whenDecommissioned": "Delete"});
-    create("/spec/deletionPolicy", both).unwrap();
-    refused(create("/spec/deletionPolicy/whenDeleted", json!("Delete")), "whenDeleted Retain");
-}
-
-#[test]
 fn pools_name_regions_of_the_topology() {
     create("/spec/pools/0/region", json!("r1")).unwrap();
     refused(create("/spec/pools/0/region", json!("r2")), "every pool's region");
