@@ -73,4 +73,78 @@ metadata:
 spec:
   policyName: {{ $name }}-protect-volumes
   validationActions: [Deny]
+---
+# Deleting a namespace would stop the pods of a protected cluster and then hang. The API server
+# evaluates this policy once for each cluster in the namespace.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-protect-namespaces
+  labels:
+    {{- include "crdb-operator.labels" . | nindent 4 }}
+spec:
+  # Without the CRD there is no cluster to protect, and namespaces must stay deletable.
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: crdb.dev/v1alpha1
+    kind: CrdbCluster
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: ["*"]
+        resources: [namespaces]
+        operations: [DELETE]
+  validations:
+    - expression: >-
+        !params.spec.?deletionProtection.orValue(true) ||
+        params.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
+      messageExpression: >-
+        'the namespace holds the protected cluster ' + params.metadata.name +
+        ': set its spec.deletionProtection to false before deleting the namespace'
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}-protect-namespaces
+  labels:
+    {{- include "crdb-operator.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}-protect-namespaces
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Deny]
+---
+# Deleting the CRD deletes every cluster without asking the policies above.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}-protect-crd
+  labels:
+    {{- include "crdb-operator.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [apiextensions.k8s.io]
+        apiVersions: ["*"]
+        resources: [customresourcedefinitions]
+        resourceNames: [crdbclusters.crdb.dev]
+        operations: [DELETE]
+  validations:
+    - expression: oldObject.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
+      message: >-
+        deleting this definition stops every database cluster: label it crdb.dev/release=true first
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}-protect-crd
+  labels:
+    {{- include "crdb-operator.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}-protect-crd
+  validationActions: [Deny]
 {{- end }}

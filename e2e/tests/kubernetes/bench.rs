@@ -255,7 +255,9 @@ pub(crate) fn remove_namespace(name: &str, wait: bool) -> Result<()> {
     }
     release("persistentvolumeclaims")?;
     let delete = kubectl(&format!("delete namespace {name} --wait={wait}"))?;
-    delete.seconds(PATIENCE.as_secs()).run()
+    let delete = delete.arg("--ignore-not-found").seconds(PATIENCE.as_secs());
+    // The admission policy reads the labels from a cache.
+    eventually("the namespace is deleted", || delete.run())
 }
 
 /// A namespace of one test.

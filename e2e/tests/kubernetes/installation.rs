@@ -51,7 +51,7 @@ pub(crate) fn made() -> Result<()> {
             step("install the operator before the definitions", operator_first)?;
             step("uninstall both charts", || {
                 uninstall()?;
-                kubectl("delete crd")?.arg(crate::bench::DEFINITION).run()
+                delete_definition()
             })?;
             step("install the definitions before the operator", definitions_first)
         });
@@ -99,7 +99,13 @@ fn from_nothing() -> Result<()> {
         );
     }
     uninstall()?;
-    kubectl("delete crd --ignore-not-found")?.arg(crate::bench::DEFINITION).run()
+    delete_definition()
+}
+
+/// The API server enforces the policy of an uninstalled chart for another moment.
+fn delete_definition() -> Result<()> {
+    let delete = kubectl("delete crd --ignore-not-found")?.arg(crate::bench::DEFINITION);
+    eventually("the definition is deleted", || delete.run())
 }
 
 /// The operator waits for the definitions: it neither ends nor says that it is ready.

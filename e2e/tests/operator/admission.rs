@@ -1,13 +1,14 @@
 //! What the real API server refuses: the rules of the definition and of the admission policies.
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{CrdbCluster, FREE_FLAGS, is_reserved_flag};
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::api::{DeleteParams, Patch, PatchParams};
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::api::{Api, DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::bench::{Bench, spec};
+use crate::bench::{Bench, eventually, spec};
 
 fn refused<T: std::fmt::Debug>(result: Result<T, kube::Error>, text: &str) {
     match result {
@@ -136,7 +137,18 @@ async fn deletion_is_protected() -> Result<()> {
     let claims = bench.api::<PersistentVolumeClaim>();
     let claim = "data-c-a-1-0";
     refused(claims.delete(claim, &DeleteParams::default()).await, "may hold data of cluster c");
+    let dry_run = DeleteParams::default().dry_run();
+    let definitions = Api::<CustomResourceDefinition>::all(bench.client.clone());
+    refused(definitions.delete("crdbclusters.crdb.dev", &dry_run).await, "stops every database");
+    // The API server reads the clusters of a namespace from a cache.
+    let namespaces = Api::<Namespace>::all(bench.client.clone());
+    let refusal = eventually(async || {
+        let outcome = namespaces.delete(&bench.namespace, &dry_run).await;
+        outcome.err().context("the namespace can be deleted")
+    });
+    refused(Err::<(), _>(refusal.await?), "holds the protected cluster c");
     bench.change("c", json!({"spec": {"deletionProtection": false}})).await?;
+    eventually(async || Ok(namespaces.delete(&bench.namespace, &dry_run).await?)).await?;
     clusters.delete("c", &DeleteParams::default()).await?;
     Ok(())
 }
