@@ -9,8 +9,8 @@
 //! Pure. What the database refuses changes nothing here either: its words are reported.
 //!
 //! Invariants:
-//! 1. one node leaves at a time: another one begins when nobody moves replicas. Who is blocked, stalled
-//!    or waits for somebody's word holds up nobody;
+//! 1. at most `maxParallel` nodes move replicas at a time, all in one zone. A node that is blocked,
+//!    stalled or waits to be finalized holds up no other;
 //! 2. a slot is removed only when its volume is marked as that of a node that left, so that no later
 //!    pass takes it for a member's;
 //! 3. a volume is deleted only if the policy said so when its node left, and says so now.
@@ -37,20 +37,20 @@ pub(super) fn plan_departures(
 ) {
     let mut departures = std::mem::take(&mut plan.departures);
     let leaving = departures.iter().filter(|it| it.holds_slot).map(|it| it.slot.clone()).collect();
-    let mut busy = departures.iter().find(|it| moves(observed, it)).map(Departure::name);
-    if let Some(slot) = plan.gone.first() {
-        busy = busy.or_else(|| Some(slot.to_string()));
-    }
+    let mut moving: Vec<Departure> =
+        departures.iter().filter(|it| moves(observed, it)).cloned().collect();
     let mut steps = Vec::new();
     for slot in &plan.gone {
         steps.extend(removal_of_gone(observed, slot));
     }
     for departure in &mut departures {
+        let busy = ahead_of(desired, &moving, departure).map(Departure::name);
+        let busy = busy.or_else(|| plan.gone.first().map(ToString::to_string));
         let pass = Pass { status, observed, plan, leaving: &leaving, busy: busy.as_deref() };
         let (state, message, step) = pass.next(departure);
         (departure.state, departure.message) = (state, message);
         if matches!(step, Some(Step::StartDecommission { .. })) {
-            busy = Some(departure.name());
+            moving.push(departure.clone());
         }
         steps.extend(step);
     }
@@ -73,6 +73,22 @@ pub(super) fn plan_departures(
         let first = steps.iter().position(|step| matches!(step, Step::Recommission { .. }));
         plan.step = steps.into_iter().nth(first.unwrap_or(0)).unwrap_or_default();
     }
+}
+
+/// The moving node that `next` has to wait for.
+fn ahead_of<'a>(
+    desired: &Desired,
+    moving: &'a [Departure],
+    next: &Departure,
+) -> Option<&'a Departure> {
+    let limit = desired.spec.decommission_policy.max_parallel;
+    if u32::try_from(moving.len()).unwrap_or(u32::MAX) >= limit {
+        return moving.first();
+    }
+    let zone = |it: &Departure| desired.pool(&it.slot.pool).and_then(|pool| pool.zone.as_ref());
+    moving.iter().find(|other| {
+        other.slot.pool != next.slot.pool && (zone(next).is_none() || zone(other) != zone(next))
+    })
 }
 
 /// Whether replicas of the node are on the move, or about to be.

@@ -286,6 +286,8 @@ async fn ask_departures(ctx: &Context, desired: &Desired, draft: &Plan, observed
     }
     let (judged, leaving) = (&questions.judged, &questions.leaving);
     observe::ask_departures(admin, namespace, observed, judged, leaving).await;
+    let patience = i64::from(desired.spec.decommission_policy.stalled_after_seconds);
+    observed.ignore_stalls_after(now().0.as_second() - patience);
 }
 
 /// Marks volumes, takes pods out of the Services whose nodes are silent, records the step and does it. A

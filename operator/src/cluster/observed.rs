@@ -75,6 +75,14 @@ impl Observed {
         }
     }
 
+    /// Treats a node as moving if its last replica left after `second` (since the Unix epoch). The
+    /// database reports a stall after one minute; a cluster's policy may be more patient.
+    pub(crate) fn ignore_stalls_after(&mut self, second: i64) {
+        for progress in self.progress.values_mut() {
+            progress.stalled_since.take_if(|since| *since > second);
+        }
+    }
+
     /// The cluster as the node sees it that speaks for all.
     pub(crate) fn view(&self) -> Option<&ClusterView> {
         self.speaker().map(|(_, view)| view)
@@ -375,6 +383,15 @@ mod tests {
     use crdb_api::names::RPC_PORT;
 
     use super::*;
+
+    #[test]
+    fn a_stall_counts_only_once_it_is_old_enough() {
+        let stalled = |since| Progress { stalled_since: Some(since), ..Progress::default() };
+        let progress = [(1, stalled(100)), (2, stalled(101))].into();
+        let mut observed = Observed { progress, ..Observed::default() };
+        observed.ignore_stalls_after(100);
+        assert_eq!(observed.progress, [(1, stalled(100)), (2, Progress::default())].into());
+    }
 
     #[test]
     fn who_left_is_known_before_any_record_was_read() {

@@ -5,7 +5,7 @@
 //! listed    = standing ones whose node spec.decommission names: they leave
 //! lost      = standing ones whose node was given up (see `loss`): they leave, and are replaced
 //! wanted    = pools[].nodes, less one for each listed node that is not replaced
-//! surplus   = more others than wanted: those that are on their way out, not ready, newest leave; as many
+//! surplus   = more others than wanted: those on their way out leave, then by victimOrder; as many
 //!             as are away, and may come back, stay until that is known
 //! missing   = fewer others than wanted: new slots, with numbers that were never used
 //! ```
@@ -23,6 +23,7 @@ use std::collections::BTreeSet;
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
     CrdbClusterStatus, DecommissionState, Liveness, Membership, NodeDecommission, OperationType,
+    VictimRule,
 };
 
 use super::build;
@@ -324,14 +325,22 @@ fn leaves_first(
     desired: &Desired,
     observed: &Observed,
     slot: &SlotName,
-) -> (bool, bool, bool, Reverse<u32>) {
+) -> (bool, bool, Vec<i64>, Reverse<u32>) {
     let member = observed.member(slot);
     let leaves = member.is_some_and(|node| node.membership == Membership::Decommissioning);
     let pod = observed.slots.get(slot).and_then(|view| view.pod.as_ref());
     // The machine of a node that is silent may have called its pod ready, and nobody contradicted yet.
     let silent = member.is_some_and(|node| node.liveness != Liveness::Live);
     let ready = pod.is_some_and(|pod| pod.ready) && !silent;
-    (!leaves, is_away(desired, observed, slot), ready, Reverse(slot.number))
+    let ranks =
+        desired.spec.decommission_policy.victim_order.iter().filter_map(|rule| match rule {
+            // Listed nodes were set aside before the surplus was counted.
+            VictimRule::Listed => None,
+            VictimRule::NotReady => Some(i64::from(ready)),
+            VictimRule::Newest => Some(-i64::from(slot.number)),
+            VictimRule::Oldest => Some(i64::from(slot.number)),
+        });
+    (!leaves, is_away(desired, observed, slot), ranks.collect(), Reverse(slot.number))
 }
 
 /// Adds the lost nodes whose slots others have.

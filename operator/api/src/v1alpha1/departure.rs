@@ -58,6 +58,47 @@ pub enum Finalization {
     Manual,
 }
 
+/// How nodes leave, and which ones leave when a pool shrinks.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase", default)]
+pub struct DecommissionPolicy {
+    /// How many nodes of one zone may move their replicas at the same time. Nodes of different
+    /// zones always take turns. A pool without a zone counts as a zone of its own.
+    #[schemars(range(min = 1, max = 16))]
+    pub max_parallel: u32,
+    /// A node from which no replica has moved for this long is reported as Stalled, and no longer
+    /// holds up the next node.
+    #[schemars(range(min = 60, max = 86400))]
+    pub stalled_after_seconds: u32,
+    /// Which nodes leave when a pool has too many. The first rule that tells two nodes apart
+    /// decides; if none does, the newer node leaves.
+    #[schemars(length(max = 4))]
+    pub victim_order: Vec<VictimRule>,
+}
+
+impl Default for DecommissionPolicy {
+    fn default() -> DecommissionPolicy {
+        DecommissionPolicy {
+            max_parallel: 1,
+            stalled_after_seconds: 60,
+            victim_order: vec![VictimRule::Listed, VictimRule::NotReady, VictimRule::Newest],
+        }
+    }
+}
+
+/// A reason to choose one node before another when a pool shrinks.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+pub enum VictimRule {
+    /// It stands in spec.decommission. Such a node leaves whatever the order says.
+    Listed,
+    /// It does not serve.
+    NotReady,
+    /// Its slot has the higher number.
+    Newest,
+    /// Its slot has the lower number.
+    Oldest,
+}
+
 /// A node that is to serve nobody for a while.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]

@@ -18,7 +18,8 @@ use serde::{Deserialize, Serialize};
 
 pub use balancer::{LoadBalancer, LoadBalancerStatus, LoadBalancerType, ProxySpec, ZoneEndpoint};
 pub use departure::{
-    AutoReplace, DepartureSource, Finalization, NodeDecommission, NodeLoss, NodeMaintenance,
+    AutoReplace, DecommissionPolicy, DepartureSource, Finalization, NodeDecommission, NodeLoss,
+    NodeMaintenance, VictimRule,
 };
 pub use nodes::{
     DataVolume, ExtraArgs, FREE_FLAGS, HostAntiAffinity, NodeDefaults, PodTemplate, Pool,
@@ -170,6 +171,9 @@ pub struct CrdbClusterSpec {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["nodeID".into()]))]
     pub decommission: Vec<NodeDecommission>,
+    /// How nodes leave, and which ones leave when a pool shrinks.
+    #[serde(default)]
+    pub decommission_policy: DecommissionPolicy,
     /// Nodes that give their leases and clients away, and stay where they are with their data. They serve
     /// again when their entries are taken out, or shortly after the operator is gone. `kubectl crdb drain`
     /// writes them.
