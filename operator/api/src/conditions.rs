@@ -28,9 +28,11 @@ pub const STORAGE_READY: &str = "StorageReady";
 pub const CERTIFICATES_VALID: &str = "CertificatesValid";
 /// The SQL Service has an address and leads to ready nodes through the declared type.
 pub const LOAD_BALANCER_READY: &str = "LoadBalancerReady";
+/// The disruption budget lets a pod be evicted, as `kubectl drain` does.
+pub const EVICTION_ALLOWED: &str = "EvictionAllowed";
 
 /// Every condition that is reported.
-pub const ALL: [&str; 11] = [
+pub const ALL: [&str; 12] = [
     READY,
     AVAILABLE,
     PROGRESSING,
@@ -42,6 +44,7 @@ pub const ALL: [&str; 11] = [
     STORAGE_READY,
     CERTIFICATES_VALID,
     LOAD_BALANCER_READY,
+    EVICTION_ALLOWED,
 ];
 
 /// Value of a condition.

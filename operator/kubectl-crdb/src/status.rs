@@ -20,6 +20,9 @@ use crate::{cluster, nodes};
 /// Conditions that are as they should be when they are False.
 const NEGATIVE: &[&str] = &["Degraded", "Progressing", "Decommissioning"];
 
+/// The operator writes a status about every five minutes.
+const STALE_AFTER_SECONDS: i64 = 12 * 60;
+
 /// Runs `status`.
 pub(crate) async fn run(common: &Common, args: &StatusArgs) -> Result<ExitCode, Failure> {
     if let (Some(name), Some(other)) = (&args.name, &common.cluster)
@@ -70,6 +73,9 @@ fn summary(
         );
     };
     let mut text = head(cluster, status, palette);
+    if let Some(warning) = staleness(status, now) {
+        text.push_str(&format!("\n{}\n", palette.paint(Tone::Bad, &warning)));
+    }
     text.push_str("\nConditions:\n");
     text.push_str(&conditions(status, palette, now));
     if !status.node_rows.is_empty() {
@@ -84,6 +90,13 @@ fn summary(
         text.push_str(&format!("  - {step}\n"));
     }
     text
+}
+
+/// A warning if the operator has missed two of its periodic reports.
+fn staleness(status: &CrdbClusterStatus, now: Timestamp) -> Option<String> {
+    let age = now.as_second() - status.observed_time.as_ref()?.0.as_second();
+    (age > STALE_AFTER_SECONDS)
+        .then(|| format!("This status is {} old: check that the operator runs.", style::age(age)))
 }
 
 fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> String {
@@ -169,6 +182,7 @@ fn tone(condition: &Condition) -> Tone {
         // Chosen, or on its way: to be known, but nothing to act upon.
         ("Progressing", "True", _)
         | ("Decommissioning", "False", "StaleIntent")
+        | ("EvictionAllowed", "False", _)
         | ("CertificatesValid", "False", "Disabled")
         | ("Ready", "False", "Initializing" | "Paused" | "PoweredOff")
         | ("Initialized", "False", "WaitingForFirstNode")
@@ -301,6 +315,14 @@ status:
     fn show(yaml: &str) -> String {
         let now = "2026-01-01T00:02:05Z".parse().unwrap();
         summary(&cluster::tests::from_yaml(yaml), Palette(false), now, false, false)
+    }
+
+    #[test]
+    fn a_status_that_nobody_refreshes_is_called_old() {
+        let status = serde_yaml::from_str("observedTime: '1970-01-01T00:00:00Z'").unwrap();
+        let after = |seconds| staleness(&status, Timestamp::from_second(seconds).unwrap());
+        assert_eq!(after(400), None);
+        assert_eq!(after(900).unwrap(), "This status is 15m old: check that the operator runs.");
     }
 
     #[test]

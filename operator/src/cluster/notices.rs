@@ -122,6 +122,7 @@ fn notice(condition: &Condition, first: bool) -> Option<Notice> {
             let failing = condition.reason == "ProxyFailing";
             (failing, failing || condition.reason == "Switching")
         }
+        conditions::EVICTION_ALLOWED => (true, condition.reason == "EvictionBlocked"),
         conditions::CERTIFICATES_VALID => (true, first),
         conditions::STORAGE_READY => {
             (matches!(condition.reason.as_str(), "Ephemeral" | "Terminating"), true)

@@ -101,6 +101,12 @@ impl Plan {
         self.departures.iter().any(|it| it.holds_slot && it.slot == *slot && it.is_wanted())
     }
 
+    /// Whether the cluster has a disruption budget. A single node has none, because it could never
+    /// be evicted.
+    pub(crate) fn has_budget(&self) -> bool {
+        self.initialized && self.members > 1
+    }
+
     /// Whether a slot is given up before its node joined.
     fn never_joins(&self, slot: &SlotName) -> bool {
         self.departures.iter().any(|it| it.slot == *slot && it.node_id.is_none())

@@ -16,6 +16,10 @@ pub struct CrdbClusterStatus {
     /// Generation of the spec that this status speaks of.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
+    /// When the operator wrote this status. It does so about every five minutes even if nothing
+    /// changes, so a much older status is no longer looked after.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub observed_time: Option<Time>,
     /// Id of the cluster, chosen once before the first node is initialized.
     #[serde(default, rename = "clusterID", skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,

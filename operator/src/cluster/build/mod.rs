@@ -104,7 +104,7 @@ pub(crate) fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity)
     if desired.spec.network_policy.enabled {
         apply.push(Object::NetworkPolicy(Box::new(network::policy(desired, operator))));
     }
-    if plan.initialized && plan.members > 1 {
+    if plan.has_budget() {
         apply.push(Object::PodDisruptionBudget(Box::new(budget(desired, plan.members))));
     }
     apply.extend(balancer::objects(desired, plan, operator));

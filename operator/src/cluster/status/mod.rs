@@ -6,6 +6,7 @@
 
 mod balancer;
 mod degraded;
+mod eviction;
 mod operation;
 mod rows;
 
@@ -61,6 +62,7 @@ pub(crate) fn invalid(
     let mut status = cluster.status.clone().unwrap_or_default();
     let generation = cluster.metadata.generation;
     status.observed_generation = generation;
+    status.observed_time = Some(now.clone());
     let initialized = plan::is_initialized(&status, observed);
     let message = faults.join("; ");
     let mut verdicts = vec![
@@ -109,6 +111,7 @@ pub(crate) fn status(
     pass.count_leases_once(&mut rows);
     let mut status = CrdbClusterStatus {
         observed_generation: desired.generation,
+        observed_time: Some(now.clone()),
         cluster_id: before.cluster_id.clone().or_else(|| plan.cluster_id.clone()),
         version: Some(pass.version()),
         nodes: Some(pass.counts()),
@@ -129,7 +132,7 @@ pub(crate) fn status(
         status.operation.clone_from(&before.operation);
         rows::keep_departures(&mut status.node_rows, &before.node_rows);
     }
-    for (type_, state, reason, message) in pass.conditions(&status) {
+    for (type_, state, reason, message) in pass.conditions(&status, now) {
         let new = condition(type_, state, reason, message, desired.generation, now);
         set_condition(&mut status.conditions, new);
     }
@@ -144,8 +147,8 @@ pub(crate) fn worth_writing(
     new: &CrdbClusterStatus,
     since_last_write: Duration,
 ) -> bool {
-    if old == new {
-        return false;
+    if *old == (CrdbClusterStatus { observed_time: old.observed_time.clone(), ..new.clone() }) {
+        return old != new && since_last_write >= VOLATILE_REFRESH;
     }
     if steady(old) != steady(new) {
         return true;
@@ -157,6 +160,7 @@ pub(crate) fn worth_writing(
 /// A status without its volatile numbers.
 fn steady(status: &CrdbClusterStatus) -> CrdbClusterStatus {
     let mut status = status.clone();
+    status.observed_time = None;
     for row in &mut status.node_rows {
         row.ranges = 0;
         row.leases = 0;
@@ -286,7 +290,7 @@ impl Pass<'_> {
         }
     }
 
-    fn conditions(&self, status: &CrdbClusterStatus) -> Vec<Verdict> {
+    fn conditions(&self, status: &CrdbClusterStatus, now: &Time) -> Vec<Verdict> {
         let ready = status.nodes.as_ref().map_or(0, |nodes| nodes.ready);
         let wanted = status.nodes.as_ref().map_or(0, |nodes| nodes.desired);
         let degraded = self.degraded();
@@ -299,6 +303,7 @@ impl Pass<'_> {
             self.fully_replicated(),
             self.constraints_satisfied(),
             self.decommissioning(),
+            self.eviction_allowed(&status.node_rows, now),
             self.storage_ready(),
             self.certificates(),
             self.load_balancer(ready),

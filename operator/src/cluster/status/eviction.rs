@@ -1,0 +1,52 @@
+//! Says what a `kubectl drain` waits for.
+//!
+//! The API server refuses evictions without telling the operator, whose namespaced role cannot see
+//! a cordon either. So the condition tells what any eviction would wait for at this moment.
+
+use crdb_api::conditions::{self, EVICTION_ALLOWED, State};
+use crdb_api::v1alpha1::{DecommissionState, Membership, NodeRow};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{Pass, Verdict, ready_pods};
+
+/// Every restart spends the budget for a moment. Only a longer wait deserves an event.
+const BLOCKED_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_secs(30);
+
+impl Pass<'_> {
+    pub(super) fn eviction_allowed(&self, rows: &[NodeRow], now: &Time) -> Verdict {
+        if self.plan.halt.is_some() {
+            return (EVICTION_ALLOWED, State::Unknown, "Unknown", String::new());
+        }
+        if !self.plan.has_budget() {
+            return (EVICTION_ALLOWED, State::True, "NoBudget", String::new());
+        }
+        if usize::try_from(ready_pods(self.observed)).is_ok_and(|n| n >= self.plan.members) {
+            return (EVICTION_ALLOWED, State::True, "BudgetAvailable", String::new());
+        }
+        let before = conditions::find(&self.before.conditions, EVICTION_ALLOWED);
+        let blocked = before.is_some_and(|before| {
+            before.status == State::False.as_str()
+                && now.0.duration_since(before.last_transition_time.0) >= BLOCKED_AFTER
+        });
+        let members = rows.iter().filter(|row| row.membership != Some(Membership::Decommissioned));
+        let awaited: Vec<String> = members.filter(|row| !row.ready).map(awaited).collect();
+        let text = format!("evictions (kubectl drain) wait until {}", awaited.join(" and "));
+        let reason = if blocked { "EvictionBlocked" } else { "BudgetSpent" };
+        (EVICTION_ALLOWED, State::False, reason, text)
+    }
+}
+
+/// What has to happen to a node before it stops spending the budget.
+fn awaited(row: &NodeRow) -> String {
+    let event = match row.decommission.as_ref().map(|found| found.state) {
+        Some(DecommissionState::AwaitingFinalize) => {
+            "has left (kubectl crdb finalize-decommission)"
+        }
+        Some(_) => "has left",
+        None if row.maintenance => "serves again (kubectl crdb undrain)",
+        // Another node has its slot, so it never returns.
+        None if !row.pod.starts_with(&row.name) => "has left (kubectl crdb decommission)",
+        None => "is ready",
+    };
+    format!("{} {event}", row.name)
+}
