@@ -6,6 +6,7 @@
 //! answers must say that it is the node that was meant.
 
 mod settings;
+pub(crate) mod zones;
 
 use std::collections::BTreeMap;
 use std::future::Future;

@@ -17,6 +17,7 @@ pub mod conditions;
 pub mod keys;
 pub mod names;
 pub mod v1alpha1;
+pub mod zones;
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,

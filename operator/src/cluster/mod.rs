@@ -6,7 +6,7 @@
 //!
 //! ```text
 //! observe (I/O) -> validate -> plan -> build -> apply (I/O) -> record, execute one step (I/O)
-//!     -> status (one write, only when it changed)
+//!     -> zone configurations (I/O) -> status (one write, only when it changed)
 //! ```
 //!
 //! Invariants:
@@ -30,6 +30,7 @@ mod maintenance;
 mod notices;
 mod observe;
 pub(crate) mod observed;
+mod placement;
 mod plan;
 mod pod_template;
 mod pulse;
@@ -198,7 +199,8 @@ async fn work(
     let mut plan = plan::plan(&desired, &stored, &observed, &fresh_id);
     let mut failed = None;
     let mut applied = Applied::default();
-    if plan.halt.is_none() && desired.spec.reconcile == Reconcile::Enabled {
+    let acts = plan.halt.is_none() && desired.spec.reconcile == Reconcile::Enabled;
+    if acts {
         let objects = build::build(&desired, &plan, &ctx.operator);
         applied = bring_about(ctx, &key, touches, &desired, &observed, objects).await?;
         ctx.fault.hit(FaultPoint::Applied);
@@ -216,8 +218,12 @@ async fn work(
     {
         applied.failed = Some(error.to_string());
     }
+    observed.zone_configs = placement::reconcile(ctx, &desired, &observed, acts).await;
     let before = cluster.status.clone().unwrap_or_default();
     let new = status::status(&desired, &before, &observed, &plan, &applied, &now());
+    if let Some(sooner) = placement::recheck_after(&new.zone_configs) {
+        plan.recheck_after = plan.recheck_after.min(sooner);
+    }
     write_status(ctx, api, cluster, new).await?;
     ctx.fault.hit(FaultPoint::StatusWritten);
     match failed {

@@ -5,7 +5,8 @@
 
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{
-    CrdbClusterStatus, Liveness, Membership, NodeRow, Operation, OperationType,
+    CrdbClusterStatus, Liveness, Membership, NodeRow, Operation, OperationType, ZoneState,
+    ZoneStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -60,6 +61,7 @@ pub(crate) fn notices(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<N
         notices.push(Notice { warning: false, reason, action: operation.type_.as_str(), note });
     }
     notices.extend(new.node_rows.iter().filter_map(|row| death(old, new, row)));
+    notices.extend(new.zone_configs.iter().filter_map(|row| zone_change(old, row)));
     let was_ready = conditions::is_true(&old.conditions, conditions::READY);
     for condition in &new.conditions {
         let before = conditions::find(&old.conditions, &condition.type_);
@@ -98,6 +100,21 @@ fn death(old: &CrdbClusterStatus, new: &CrdbClusterStatus, row: &NodeRow) -> Opt
     })
 }
 
+/// That a declared zone configuration was written, also to repair drift, or is left alone.
+fn zone_change(old: &CrdbClusterStatus, row: &ZoneStatus) -> Option<Notice> {
+    let before = old.zone_configs.iter().find(|before| before.target == row.target);
+    let entered = before.is_none_or(|before| before.state != row.state);
+    let rewritten =
+        before.is_some_and(|it| it.applied_time.is_some() && it.applied_time < row.applied_time);
+    let (warning, reason, text) = match row.state {
+        ZoneState::Applied if entered || rewritten => (false, "ZoneConfigApplied", "as declared"),
+        ZoneState::UserManaged if entered => (true, "ZoneConfigUserManaged", row.message.as_str()),
+        _ => return None,
+    };
+    let note = format!("{}: {text}", row.target);
+    Some(Notice { warning, reason: reason.to_owned(), action: "ConfigureZone", note })
+}
+
 fn node(operation: &Operation) -> String {
     let id = operation.node_id.map(|id| format!("n{id} ")).unwrap_or_default();
     format!("{id}({})", operation.slot)
@@ -122,6 +139,7 @@ fn notice(condition: &Condition, first: bool) -> Option<Notice> {
             let failing = condition.reason == "ProxyFailing";
             (failing, failing || condition.reason == "Switching")
         }
+        conditions::CONSTRAINTS_SATISFIED => (true, condition.reason == "Unsatisfiable"),
         conditions::EVICTION_ALLOWED => (true, condition.reason == "EvictionBlocked"),
         conditions::CERTIFICATES_VALID => (true, first),
         conditions::STORAGE_READY => {

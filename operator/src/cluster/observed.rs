@@ -8,7 +8,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crdb_api::names::SlotName;
-use crdb_api::v1alpha1::{Liveness, Membership, RemovalStatus};
+use crdb_api::v1alpha1::{Liveness, Membership, RemovalStatus, ZoneStatus};
 
 use super::balancer::BalancerView;
 
@@ -50,6 +50,8 @@ pub(crate) struct Observed {
     pub(crate) external_address: Option<String>,
     /// The proxies, and what else the load balancer depends on.
     pub(crate) balancer: BalancerView,
+    /// State of the zone configurations; none if the database could not tell.
+    pub(crate) zone_configs: Option<Vec<ZoneStatus>>,
     /// Whether nodes could leave, by node id.
     pub(crate) removals: BTreeMap<u32, Removal>,
     /// How far nodes are on their way out, by node id.

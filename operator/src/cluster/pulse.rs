@@ -41,6 +41,7 @@ struct Heard {
     nodes: Vec<(u32, Liveness, Membership, bool)>,
     available: bool,
     replicated: bool,
+    conforming: bool,
 }
 
 impl Heard {
@@ -51,6 +52,7 @@ impl Heard {
             nodes: nodes.map(|n| (n.node_id, n.liveness, n.membership, n.draining)).collect(),
             available: ranges.unavailable == 0,
             replicated: ranges.under_replicated == 0,
+            conforming: ranges.constraint_violations == 0,
         }
     }
 }

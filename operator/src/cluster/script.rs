@@ -5,7 +5,7 @@
 //! `answer`, `volume`, `marked` (volumes get the marks that are planned), `written` (StatefulSets ask
 //! for the declared restart), `external`, `ranges`, `liveness`, `membership`, `draining`, `verdict` (whether a node
 //! could leave), `progress` (of one that leaves), `conflict`, `reject` (a refused write), `fail` (a step
-//! that fails), `wait` (seconds pass).
+//! that fails), `zones` (what the database tells of zone configurations), `wait` (seconds pass).
 //!
 //! Commands that print: `plan` the plan; `pass` the events of a whole pass on the scene, `broken` of one
 //! that the API server ends; `status`, `conditions`, `rows`, `numbers` and `running` the status or a part
@@ -94,6 +94,7 @@ impl goldenscript::Runner for Scene {
             ("verdict", [node, verdict]) => self.verdict(node, verdict, &keys)?,
             ("progress", [node]) => self.progress(node, &keys)?,
             ("lb", words) => return self.balancer(words, &keys),
+            ("zones", [rows]) => self.observed.zone_configs = serde_yaml::from_str(rows)?,
             ("wait", [seconds]) => self.seconds += seconds.parse::<i64>()?,
             ("marked", []) => self.mark()?,
             ("written", []) => {

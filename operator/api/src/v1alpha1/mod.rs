@@ -9,6 +9,7 @@
 mod balancer;
 mod departure;
 mod nodes;
+mod replication;
 mod service;
 mod status;
 
@@ -24,6 +25,10 @@ pub use departure::{
 pub use nodes::{
     DataVolume, ExtraArgs, FREE_FLAGS, HostAntiAffinity, NodeDefaults, PodTemplate, Pool,
     RESERVED_FLAGS, Storage, is_reserved_flag,
+};
+pub use replication::{
+    ConstraintSet, Database, Partition, Replication, ZONE_ROWS_MAX, ZoneConfig, ZoneSettings,
+    ZoneState, ZoneStatus,
 };
 pub use service::{ExternalTrafficPolicy, NetworkPolicySpec, ServiceType, SqlService};
 pub use status::{
@@ -181,6 +186,15 @@ pub struct CrdbClusterSpec {
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["nodeID".into()]))]
     pub maintenance: Vec<NodeMaintenance>,
+    /// How many replicas data has, and where. The operator undoes what SQL changes in these
+    /// configurations, and leaves all others alone.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replication: Option<Replication>,
+    /// Regions of databases and partitions, a short form of replication.zoneConfigs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
+    pub databases: Vec<Database>,
     /// What happens when a node is lost.
     #[serde(default)]
     pub node_loss: NodeLoss,
@@ -332,7 +346,8 @@ pub enum TlsMode {
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Topology {
-    /// Regions, the preferred one first.
+    /// Regions. Where spec.replication declares the default without lease preferences, leases
+    /// prefer the regions in this order.
     #[schemars(length(min = 1, max = 16))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub regions: Vec<Region>,

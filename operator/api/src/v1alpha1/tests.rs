@@ -100,6 +100,14 @@ fn only_tls_disabled() {
 }
 
 #[test]
+fn zone_replicas_exclude_default_constraints() {
+    let mut replication = json!({"zoneReplicas": {"r1-a": 2}, "default": {"numReplicas": 3}});
+    create("/spec/replication", replication.clone()).unwrap();
+    replication["default"]["constraints"] = json!([]);
+    refused(create("/spec/replication", replication), "set only one of them");
+}
+
+#[test]
 fn pools_name_regions_of_the_topology() {
     create("/spec/pools/0/region", json!("r1")).unwrap();
     refused(create("/spec/pools/0/region", json!("r2")), "every pool's region");

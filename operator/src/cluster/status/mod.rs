@@ -8,6 +8,7 @@ mod balancer;
 mod degraded;
 mod eviction;
 mod operation;
+mod replication;
 mod rows;
 
 use std::collections::BTreeSet;
@@ -120,6 +121,7 @@ pub(crate) fn status(
         load_balancer: Some(pass.balancer_status()),
         operation: pass.operation(now),
         pools: pass.pools(&rows),
+        zone_configs: pass.zone_configs(),
         conditions: before.conditions.clone(),
         node_rows: rows,
     };
@@ -300,8 +302,8 @@ impl Pass<'_> {
             self.progressing(ready, wanted),
             degraded,
             self.initialized(),
-            self.fully_replicated(),
-            self.constraints_satisfied(),
+            replication::fully_replicated(status),
+            replication::constraints_satisfied(status),
             self.decommissioning(),
             self.eviction_allowed(&status.node_rows, now),
             self.storage_ready(),
@@ -432,36 +434,6 @@ impl Pass<'_> {
         }
         let text = self.plan.waiting.clone().unwrap_or_default();
         (conditions::INITIALIZED, State::False, "WaitingForFirstNode", text)
-    }
-
-    fn fully_replicated(&self) -> Verdict {
-        let (state, reason, text) = match self.ranges() {
-            None => (State::Unknown, "Unknown", "no node reported counts of ranges".to_owned()),
-            Some(ranges) if ranges.under_replicated + ranges.unavailable > 0 => (
-                State::False,
-                "UnderReplicated",
-                format!("{} of {} ranges lack replicas", ranges.under_replicated, ranges.total),
-            ),
-            Some(ranges) => (
-                State::True,
-                "AllReplicated",
-                format!("{} ranges have all their replicas", ranges.total),
-            ),
-        };
-        (conditions::FULLY_REPLICATED, state, reason, text)
-    }
-
-    fn constraints_satisfied(&self) -> Verdict {
-        let (state, reason, text) = match self.ranges() {
-            None => (State::Unknown, "Unknown", "no node reported counts of ranges".to_owned()),
-            Some(ranges) if ranges.constraint_violations > 0 => (
-                State::False,
-                "Violating",
-                "replicas are in places that zone configurations do not allow".to_owned(),
-            ),
-            Some(_) => (State::True, "Satisfied", String::new()),
-        };
-        (conditions::CONSTRAINTS_SATISFIED, state, reason, text)
     }
 
     fn storage_ready(&self) -> Verdict {

@@ -1,0 +1,190 @@
+//! Where the replicas of data are declared to be, and how far the database has followed.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::KubeSchema;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Most rows of `status.zoneConfigs`.
+pub const ZONE_ROWS_MAX: usize = 256;
+
+/// Zone configurations that the operator keeps in the database.
+#[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = (
+    "!has(self.zoneReplicas) || !has(self.default) || !has(self.default.constraints)",
+    "zoneReplicas stands for default.constraints: set only one of them"
+))]
+pub struct Replication {
+    /// The configuration of RANGE default, which all user data inherits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default: Option<ZoneSettings>,
+    /// Replicas of each range by zone, such as {us-east-1a: 2, us-east-1b: 2, us-east-1c: 1}. Their
+    /// sum is the number of replicas, unless default.numReplicas asks for more.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(extend("maxProperties" = 32))]
+    pub zone_replicas: BTreeMap<String, u8>,
+    /// Configurations of single objects. Removing an entry makes its object inherit again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128))]
+    #[x_kube(merge_strategy = ListMerge::Map(vec!["target".into()]))]
+    pub zone_configs: Vec<ZoneConfig>,
+}
+
+/// The zone configuration of one object.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ZoneConfig {
+    /// The object, as in SQL: RANGE meta, DATABASE shop, TABLE shop.users, INDEX
+    /// shop.users@users_pkey, or PARTITION eu OF TABLE shop.users.
+    #[schemars(length(min = 1, max = 512))]
+    pub target: String,
+    /// What the object sets itself.
+    #[serde(flatten)]
+    pub settings: ZoneSettings,
+}
+
+/// Fields of a zone configuration. An absent field is inherited.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ZoneSettings {
+    /// Replicas of each range.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub num_replicas: Option<i32>,
+    /// How many of the replicas vote; all of them when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub num_voters: Option<i32>,
+    /// Where replicas may be: one entry for all replicas, or entries that each count some.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub constraints: Option<Vec<ConstraintSet>>,
+    /// Where the voting replicas must be.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub voter_constraints: Option<Vec<ConstraintSet>>,
+    /// Where the lease should be, the best place first. Each place is a list of constraints.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lease_preferences: Option<Vec<Vec<String>>>,
+    /// How long overwritten versions are kept.
+    #[serde(default, rename = "gcTTLSeconds", skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub gc_ttl_seconds: Option<i32>,
+    /// Least size of a range; set it together with rangeMaxBytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range_min_bytes: Option<i64>,
+    /// Size at which a range is split.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub range_max_bytes: Option<i64>,
+    /// Replaces a configuration that somebody set by SQL. Without this, such a one is left alone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub take_over: bool,
+}
+
+/// Constraints that a replica's node has to meet together.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ConstraintSet {
+    /// Tiers that the node must have (+region=eu) or must not have (-zone=eu-1a).
+    pub all: Vec<String>,
+    /// How many replicas this concerns; every one when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub replicas: Option<u32>,
+}
+
+/// The regions of a database and of its partitions.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+pub struct Database {
+    /// Exact name of the database. The operator waits until it exists; it neither creates nor drops
+    /// it.
+    #[schemars(length(min = 1, max = 128))]
+    pub name: String,
+    /// The only regions that may hold its data. Leases prefer the first one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16))]
+    pub regions: Vec<String>,
+    /// Partitions that have regions of their own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 128))]
+    pub partitions: Vec<Partition>,
+}
+
+/// The regions of a partition.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]
+pub struct Partition {
+    /// Exact name of the table.
+    #[schemars(length(min = 1, max = 128))]
+    pub table: String,
+    /// Exact name of the partition.
+    #[schemars(length(min = 1, max = 128))]
+    pub name: String,
+    /// The only regions that may hold its rows. Leases prefer the first one.
+    #[schemars(length(min = 1, max = 16))]
+    pub regions: Vec<String>,
+}
+
+/// State of a zone configuration that is declared, or that somebody set by SQL.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ZoneStatus {
+    /// The object, as in SQL.
+    pub target: String,
+    /// Whether the database has the declared configuration.
+    pub state: ZoneState,
+    /// Why it does not.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
+    /// The fields that the object has in the database, by their names in the spec.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub live: BTreeMap<String, String>,
+    /// When this configuration, or one that it inherits from, changed last.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub applied_time: Option<Time>,
+    /// Ranges that still have to split or to move replicas; absent until that is measured.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ranges_to_go: Option<u64>,
+    /// Ranges that lack replicas.
+    #[serde(default)]
+    pub under_replicated: u64,
+    /// The constraints that ranges violate now.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub violations: Vec<String>,
+    /// Why the nodes of the cluster cannot satisfy the configuration.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub unsatisfiable: String,
+}
+
+/// Whether the database has a declared zone configuration.
+#[derive(
+    Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord,
+)]
+pub enum ZoneState {
+    /// The declaration breaks a rule; the previous configuration stays.
+    Rejected,
+    /// Somebody set the configuration by SQL first, so the operator leaves it alone.
+    UserManaged,
+    /// The operator has not written it yet.
+    #[default]
+    Pending,
+    /// The object does not exist yet.
+    TargetMissing,
+    /// The database has it.
+    Applied,
+    /// The spec does not name this object.
+    Undeclared,
+}
+
+impl ZoneState {
+    /// The text that the API uses.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            ZoneState::Rejected => "Rejected",
+            ZoneState::UserManaged => "UserManaged",
+            ZoneState::Pending => "Pending",
+            ZoneState::TargetMissing => "TargetMissing",
+            ZoneState::Applied => "Applied",
+            ZoneState::Undeclared => "Undeclared",
+        }
+    }
+}

@@ -1,0 +1,285 @@
+//! Lowers the three ways to declare placement to one zone configuration for each object.
+//!
+//! ```text
+//! replication.default + zoneReplicas + topology.regions -> RANGE default
+//! replication.zoneConfigs[]                             -> their targets
+//! databases[], databases[].partitions[]                 -> DATABASE, PARTITION
+//! ```
+//!
+//! The operator writes the result, and the plugin compares it with the status. Only the form is
+//! checked here; the database judges the values.
+//!
+//! Invariant: a faulty declaration costs only its own object, never the others.
+
+mod target;
+
+use std::collections::BTreeMap;
+
+pub use target::{TableName, ZoneTarget};
+
+use crate::v1alpha1::{ConstraintSet, CrdbClusterSpec, Replication, ZoneSettings};
+
+/// The zone configurations that a spec declares.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Declared {
+    /// The fields of each object, or what is wrong with its declaration.
+    pub zones: BTreeMap<ZoneTarget, Result<ZoneSettings, String>>,
+    /// Targets that cannot be read, each with the reason.
+    pub unreadable: BTreeMap<String, String>,
+}
+
+impl Declared {
+    /// Lowers a spec.
+    pub fn of(spec: &CrdbClusterSpec) -> Declared {
+        let mut declared = Declared::default();
+        if let Some(replication) = &spec.replication {
+            if replication.default.is_some() || !replication.zone_replicas.is_empty() {
+                declared.add(ZoneTarget::default_range(), default_settings(spec, replication));
+            }
+            for config in &replication.zone_configs {
+                match config.target.parse() {
+                    Ok(target) => declared.add(target, Ok(config.settings.clone())),
+                    Err(why) => drop(declared.unreadable.insert(config.target.clone(), why)),
+                }
+            }
+        }
+        for database in &spec.databases {
+            let name = &database.name;
+            if !database.regions.is_empty() {
+                declared.add(ZoneTarget::Database(name.clone()), confined(spec, &database.regions));
+            }
+            for partition in &database.partitions {
+                let table = TableName { database: name.clone(), table: partition.table.clone() };
+                let target = ZoneTarget::Partition(table, partition.name.clone());
+                declared.add(target, confined(spec, &partition.regions));
+            }
+        }
+        declared
+    }
+
+    fn add(&mut self, target: ZoneTarget, settings: Result<ZoneSettings, String>) {
+        let twice = |known: &mut _| *known = Err("the spec declares it twice".to_owned());
+        self.zones.entry(target).and_modify(twice).or_insert(settings.and_then(well_formed));
+    }
+}
+
+fn default_settings(
+    spec: &CrdbClusterSpec,
+    replication: &Replication,
+) -> Result<ZoneSettings, String> {
+    let mut settings = replication.default.clone().unwrap_or_default();
+    let by_zone = &replication.zone_replicas;
+    if !by_zone.is_empty() {
+        if settings.constraints.is_some() {
+            return Err("set only one of zoneReplicas and default.constraints".to_owned());
+        }
+        let sets = by_zone.iter().filter(|(_, replicas)| **replicas > 0).map(|(zone, replicas)| {
+            let all = vec![format!("+zone={zone}")];
+            ConstraintSet { all, replicas: Some(u32::from(*replicas)) }
+        });
+        settings.constraints = Some(sets.collect());
+        settings.num_replicas.get_or_insert(by_zone.values().copied().map(i32::from).sum());
+    }
+    let preferences = lease_order(spec, regions(spec));
+    if preferences.len() > 1 {
+        settings.lease_preferences.get_or_insert(preferences);
+    }
+    Ok(settings)
+}
+
+/// The settings that keep data within some regions.
+fn confined(spec: &CrdbClusterSpec, allowed: &[String]) -> Result<ZoneSettings, String> {
+    if let Some(unknown) = allowed.iter().find(|name| regions(spec).all(|known| known != *name)) {
+        return Err(format!("region `{unknown}` is not in spec.topology.regions"));
+    }
+    let all: Vec<String> = if let [only] = allowed {
+        vec![format!("+region={only}")]
+    } else if let Some(pool) = spec.pools.iter().find(|it| it.region.is_none() && it.nodes > 0) {
+        return Err(format!("pool `{}` has no region, so it cannot be excluded", pool.name));
+    } else {
+        // Constraints have no OR, so the other regions are prohibited.
+        let others = regions(spec).filter(|region| !allowed.contains(region));
+        others.map(|region| format!("-region={region}")).collect()
+    };
+    let set = (!all.is_empty()).then_some(ConstraintSet { all, replicas: None });
+    Ok(ZoneSettings {
+        constraints: Some(set.into_iter().collect()),
+        lease_preferences: Some(lease_order(spec, allowed.iter())),
+        ..ZoneSettings::default()
+    })
+}
+
+fn regions(spec: &CrdbClusterSpec) -> impl Iterator<Item = &String> {
+    spec.topology.iter().flat_map(|topology| &topology.regions).map(|region| &region.name)
+}
+
+/// Lease preferences for the regions that have nodes; the database refuses the others.
+fn lease_order<'a>(
+    spec: &CrdbClusterSpec,
+    regions: impl Iterator<Item = &'a String>,
+) -> Vec<Vec<String>> {
+    let populated = regions.filter(|region| {
+        spec.pools.iter().any(|pool| pool.nodes > 0 && pool.region.as_ref() == Some(*region))
+    });
+    populated.map(|region| vec![format!("+region={region}")]).collect()
+}
+
+fn well_formed(settings: ZoneSettings) -> Result<ZoneSettings, String> {
+    let lists = || [&settings.constraints, &settings.voter_constraints].into_iter().flatten();
+    if lists().any(|sets| sets.len() > 1 && sets.iter().any(|set| set.replicas.is_none())) {
+        return Err("an entry without `replicas` must be the only one of its list".to_owned());
+    }
+    let places = lists().flatten().map(|set| &set.all);
+    for place in places.chain(settings.lease_preferences.iter().flatten()) {
+        if place.is_empty() {
+            return Err("every entry needs at least one constraint".to_owned());
+        }
+        place.iter().try_for_each(|text| Constraint::parse(text).map(drop))?;
+    }
+    Ok(settings)
+}
+
+/// The parts of `+key=value` or `-key=value`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Constraint<'a> {
+    /// Whether the sign is a minus.
+    pub prohibited: bool,
+    /// The locality tier.
+    pub key: &'a str,
+    /// Its value.
+    pub value: &'a str,
+}
+
+impl Constraint<'_> {
+    /// Takes a constraint apart.
+    ///
+    /// # Errors
+    /// The text has another form.
+    pub fn parse(text: &str) -> Result<Constraint<'_>, String> {
+        let is_word = |word: &str| !word.is_empty() && !word.contains(['=', ',', ' ']);
+        match text.strip_prefix(['+', '-']).and_then(|rest| rest.split_once('=')) {
+            Some((key, value)) if is_word(key) && is_word(value) => {
+                Ok(Constraint { prohibited: text.starts_with('-'), key, value })
+            }
+            _ => Err(format!("constraint `{text}` must have the form +key=value or -key=value")),
+        }
+    }
+}
+
+impl ZoneSettings {
+    /// The fields that are set, as text. The order of constraint entries makes no difference.
+    pub fn fields(&self) -> BTreeMap<String, String> {
+        let preferences = self.lease_preferences.as_ref().map(|places| {
+            let places: Vec<String> = places.iter().map(|place| list(place)).collect();
+            list(&places)
+        });
+        let fields = [
+            ("numReplicas", self.num_replicas.map(|number| number.to_string())),
+            ("numVoters", self.num_voters.map(|number| number.to_string())),
+            ("constraints", self.constraints.as_deref().map(sets_text)),
+            ("voterConstraints", self.voter_constraints.as_deref().map(sets_text)),
+            ("leasePreferences", preferences),
+            ("gcTTLSeconds", self.gc_ttl_seconds.map(|seconds| seconds.to_string())),
+            ("rangeMinBytes", self.range_min_bytes.map(|bytes| bytes.to_string())),
+            ("rangeMaxBytes", self.range_max_bytes.map(|bytes| bytes.to_string())),
+        ];
+        fields.into_iter().filter_map(|(name, text)| Some((name.to_owned(), text?))).collect()
+    }
+
+    /// The fields in which `live` differs, each as `name: live -> declared`. The other fields of a
+    /// built-in zone do not count, because such a zone always has values for them.
+    pub fn differences(&self, target: &ZoneTarget, live: &BTreeMap<String, String>) -> Vec<String> {
+        let declared = self.fields();
+        let extra = live.keys().filter(|name| !declared.contains_key(*name));
+        let names = declared.keys().chain(extra.filter(|_| !target.is_built_in()));
+        let changed = names.filter(|name| live.get(*name) != declared.get(*name));
+        let lines = changed.map(|name| {
+            let [from, to] =
+                [live, &declared].map(|side| side.get(name).map_or("(inherited)", String::as_str));
+            format!("{name}: {from} -> {to}")
+        });
+        lines.collect()
+    }
+}
+
+fn sets_text(sets: &[ConstraintSet]) -> String {
+    let text = |set: &ConstraintSet| match set.replicas {
+        Some(replicas) => format!("{}: {replicas}", set.all.join(",")),
+        None => set.all.join(", "),
+    };
+    let mut texts: Vec<String> = sets.iter().map(text).collect();
+    texts.sort();
+    list(&texts)
+}
+
+fn list(items: &[String]) -> String {
+    format!("[{}]", items.join(", "))
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+
+    fn lowered(more: &str) -> String {
+        let spec = format!(
+            "{{version: v0.1.0, tls: {{mode: Disabled}}, {more},
+              topology: {{regions: [{{name: us}}, {{name: eu}}, {{name: asia}}]}},
+              pools: [{{name: a, region: us, nodes: 3}}, {{name: b, region: eu, nodes: 3}}]}}"
+        );
+        let declared = Declared::of(&serde_yaml::from_str(&spec).unwrap());
+        let zones = declared.zones.iter().map(|(target, settings)| match settings {
+            Ok(settings) => {
+                let fields = settings.differences(target, &BTreeMap::new());
+                format!("{target}\n  {}\n", fields.join("\n  "))
+            }
+            Err(why) => format!("{target}: {why}\n"),
+        });
+        zones
+            .chain(declared.unreadable.keys().map(|text| format!("{text}: unreadable\n")))
+            .collect()
+    }
+
+    #[test]
+    fn short_forms_become_constraints_and_lease_preferences() {
+        expect![[r#"
+            RANGE default
+              constraints: (inherited) -> [+zone=a: 2, +zone=b: 2, +zone=c: 1]
+              leasePreferences: (inherited) -> [[+region=us], [+region=eu]]
+              numReplicas: (inherited) -> 5
+            DATABASE shop
+              constraints: (inherited) -> [-region=asia]
+              leasePreferences: (inherited) -> [[+region=eu], [+region=us]]
+            PARTITION eu OF TABLE shop.public.users
+              constraints: (inherited) -> [+region=eu]
+              leasePreferences: (inherited) -> [[+region=eu]]
+        "#]]
+        .assert_eq(&lowered(
+            "replication: {zoneReplicas: {a: 2, b: 2, c: 1, d: 0}},
+             databases: [{name: shop, regions: [eu, us],
+                          partitions: [{table: users, name: eu, regions: [eu]}]}]",
+        ));
+    }
+
+    #[test]
+    fn a_fault_costs_only_its_own_object() {
+        expect![[r#"
+            RANGE meta
+              numReplicas: (inherited) -> 7
+            DATABASE lost: region `mars` is not in spec.topology.regions
+            DATABASE mixed: an entry without `replicas` must be the only one of its list
+            DATABASE sign: constraint `region=eu` must have the form +key=value or -key=value
+            DATABASE twice: the spec declares it twice
+            users: unreadable
+        "#]].assert_eq(&lowered(
+            "replication: {zoneConfigs: [
+                {target: users},
+                {target: RANGE meta, numReplicas: 7},
+                {target: DATABASE twice},
+                {target: DATABASE sign, constraints: [{all: [region=eu]}]},
+                {target: DATABASE mixed, constraints: [{all: [+a=b]}, {all: [+a=c], replicas: 1}]}]},
+             databases: [{name: twice, regions: [eu]}, {name: lost, regions: [mars]}]",
+        ));
+    }
+}

@@ -1,0 +1,232 @@
+//! The admin calls about zone configurations, in the terms of the Kubernetes API.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crdb_api::keys;
+use crdb_api::v1alpha1::{ConstraintSet, ZoneSettings, ZoneState, ZoneStatus};
+use crdb_api::zones::{Constraint, TableName, ZoneTarget};
+use crdb_proto::admin::admin_client::AdminClient;
+use crdb_proto::admin::zone_target::Target as Object;
+use crdb_proto::{admin, kv};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use tonic::transport::Channel;
+use tonic::{Code, Status};
+
+use super::{CallError, MESSAGES_MAX, NodeAdmin, Target, in_words, refused, status};
+
+/// How long one call may take. The report on conformance asks every range.
+const CALL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A zone configuration that somebody has stored in the database.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Stored {
+    pub(crate) settings: ZoneSettings,
+    /// Whether it carries the operator's ownership marker.
+    pub(crate) ours: bool,
+}
+
+/// Why the database did not take a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    /// Pending if the database gave no verdict.
+    pub(crate) state: ZoneState,
+    pub(crate) message: String,
+}
+
+impl From<Status> for Refusal {
+    fn from(status: Status) -> Refusal {
+        let state = match status.code() {
+            Code::NotFound => ZoneState::TargetMissing,
+            Code::InvalidArgument => ZoneState::Rejected,
+            Code::FailedPrecondition => ZoneState::UserManaged,
+            _ => ZoneState::Pending,
+        };
+        Refusal { state, message: status.message().to_owned() }
+    }
+}
+
+/// One connection to a node whose identity was checked.
+pub(crate) struct ZoneAdmin {
+    client: AdminClient<Channel>,
+    address: String,
+}
+
+impl ZoneAdmin {
+    pub(crate) async fn connect(node: &Target) -> Result<ZoneAdmin, CallError> {
+        let mut client = NodeAdmin::connect("ZoneConfigs", &node.address, CALL_TIMEOUT).await?;
+        status(&mut client, node).await?;
+        Ok(ZoneAdmin { client, address: node.address.clone() })
+    }
+
+    /// Every stored configuration. Built-in zones that have their initial values are left out.
+    pub(crate) async fn stored(&mut self) -> Result<BTreeMap<ZoneTarget, Stored>, CallError> {
+        let answer = self.client.zone_configs(admin::ZoneConfigsRequest::default()).await;
+        let answer = answer.map_err(|status| refused("ZoneConfigs", &self.address, &status))?;
+        let zones = answer.into_inner().zones.into_iter().filter(|zone| zone.stored);
+        let zones = zones.filter_map(|zone| {
+            let (settings, ours) = (decode_settings(zone.own?), zone.owner == keys::MANAGER);
+            Some((decode_target(zone.target?)?, Stored { settings, ours }))
+        });
+        Ok(zones.collect())
+    }
+
+    /// Replaces a configuration and marks it as ours. The database checks the owner atomically.
+    pub(crate) async fn set(
+        &mut self,
+        target: &ZoneTarget,
+        settings: &ZoneSettings,
+    ) -> Result<(), Refusal> {
+        let request = admin::SetZoneConfigRequest {
+            target: Some(encode_target(target.clone())),
+            config: Some(encode_settings(settings).map_err(Status::invalid_argument)?),
+            replace: true,
+            owner: keys::MANAGER.to_owned(),
+            take_over: settings.take_over,
+        };
+        self.client.set_zone_config(request).await?;
+        Ok(())
+    }
+
+    /// Removes a configuration, if it is ours.
+    pub(crate) async fn discard(&mut self, target: &ZoneTarget) -> Result<(), Refusal> {
+        let (target, owner) = (Some(encode_target(target.clone())), keys::MANAGER.to_owned());
+        self.client.delete_zone_config(admin::DeleteZoneConfigRequest { target, owner }).await?;
+        Ok(())
+    }
+
+    /// Fills in how far the ranges of each row have followed their configuration.
+    pub(crate) async fn measure(&mut self, rows: &mut [ZoneStatus]) -> Result<(), CallError> {
+        let answer = self.client.conformance(admin::ConformanceRequest::default()).await;
+        let answer = answer.map_err(|status| refused("Conformance", &self.address, &status))?;
+        let reports = answer.into_inner().zones.into_iter();
+        let mut reports: BTreeMap<String, _> = reports
+            .filter_map(|mut zone| Some((decode_target(zone.target.take()?)?.to_string(), zone)))
+            .collect();
+        for row in rows {
+            if let Some(report) = reports.remove(&row.target) {
+                fill(row, report);
+            }
+        }
+        Ok(())
+    }
+}
+
+fn fill(row: &mut ZoneStatus, report: admin::ZoneConformance) {
+    let second = i64::try_from(report.applied_at_nanos / 1_000_000_000).ok().filter(|at| *at > 0);
+    row.applied_time = second.and_then(|at| jiff::Timestamp::from_second(at).ok()).map(Time);
+    row.ranges_to_go = Some(report.ranges_to_go);
+    row.under_replicated = report.ranges.unwrap_or_default().under_replicated;
+    let violations = report.violations.iter().filter(|it| it.kind.ends_with("constraint"));
+    let violations = violations.map(|it| in_words(&it.constraint, it.ranges, &it.range_ids));
+    row.violations = violations.take(MESSAGES_MAX).collect();
+    row.unsatisfiable = report.unsatisfiable;
+}
+
+fn encode_target(target: ZoneTarget) -> admin::ZoneTarget {
+    let object = match target {
+        ZoneTarget::Range(name) => Object::Range(name),
+        ZoneTarget::Database(name) => Object::Database(name),
+        ZoneTarget::Table(TableName { database, table }) => {
+            Object::Table(admin::ZoneTable { database, name: table })
+        }
+        ZoneTarget::Index(TableName { database, table }, name) => {
+            Object::Index(admin::ZoneIndex { database, table, name })
+        }
+        ZoneTarget::Partition(TableName { database, table }, name) => {
+            Object::Partition(admin::ZonePartition { database, table, name })
+        }
+    };
+    admin::ZoneTarget { target: Some(object) }
+}
+
+/// None for a kind of object that only a newer database has.
+fn decode_target(target: admin::ZoneTarget) -> Option<ZoneTarget> {
+    let table = |database, table| TableName { database, table };
+    Some(match target.target? {
+        Object::Range(name) => ZoneTarget::Range(name),
+        Object::Database(name) => ZoneTarget::Database(name),
+        Object::Table(it) => ZoneTarget::Table(table(it.database, it.name)),
+        Object::Index(it) => ZoneTarget::Index(table(it.database, it.table), it.name),
+        Object::Partition(it) => ZoneTarget::Partition(table(it.database, it.table), it.name),
+    })
+}
+
+fn encode_settings(settings: &ZoneSettings) -> Result<kv::ZoneConfig, String> {
+    let preferences: Option<Vec<ConstraintSet>> =
+        settings.lease_preferences.clone().map(|places| {
+            places.into_iter().map(|all| ConstraintSet { all, replicas: None }).collect()
+        });
+    let sets = |sets: &Option<Vec<ConstraintSet>>| sets.as_deref().map(encode_sets).transpose();
+    Ok(kv::ZoneConfig {
+        range_min_bytes: settings.range_min_bytes,
+        range_max_bytes: settings.range_max_bytes,
+        gc_ttl_seconds: settings.gc_ttl_seconds,
+        num_replicas: settings.num_replicas,
+        num_voters: settings.num_voters,
+        constraints: sets(&settings.constraints)?,
+        voter_constraints: sets(&settings.voter_constraints)?,
+        lease_preferences: sets(&preferences)?,
+        ..kv::ZoneConfig::default()
+    })
+}
+
+fn encode_sets(sets: &[ConstraintSet]) -> Result<kv::ConstraintSets, String> {
+    let mut encoded = kv::ConstraintSets::default();
+    for set in sets {
+        let mut constraints = Vec::new();
+        for text in &set.all {
+            let Constraint { prohibited, key, value } = Constraint::parse(text)?;
+            constraints.push(kv::Constraint { prohibited, key: key.into(), value: value.into() });
+        }
+        encoded.sets.push(kv::ConstraintSet { replicas: set.replicas, constraints });
+    }
+    Ok(encoded)
+}
+
+fn decode_settings(config: kv::ZoneConfig) -> ZoneSettings {
+    let preferences = config.lease_preferences.map(decode_sets);
+    ZoneSettings {
+        num_replicas: config.num_replicas,
+        num_voters: config.num_voters,
+        constraints: config.constraints.map(decode_sets),
+        voter_constraints: config.voter_constraints.map(decode_sets),
+        lease_preferences: preferences.map(|sets| sets.into_iter().map(|set| set.all).collect()),
+        gc_ttl_seconds: config.gc_ttl_seconds,
+        range_min_bytes: config.range_min_bytes,
+        range_max_bytes: config.range_max_bytes,
+        take_over: false,
+    }
+}
+
+fn decode_sets(sets: kv::ConstraintSets) -> Vec<ConstraintSet> {
+    let text = |it: &kv::Constraint| {
+        format!("{}{}={}", if it.prohibited { '-' } else { '+' }, it.key, it.value)
+    };
+    let sets = sets.sets.into_iter().map(|set| ConstraintSet {
+        all: set.constraints.iter().map(text).collect(),
+        replicas: set.replicas,
+    });
+    sets.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A field that came back changed would look like drift in every pass.
+    #[test]
+    fn what_is_written_reads_back_unchanged() {
+        let text = "{numReplicas: 5, numVoters: 3, gcTTLSeconds: 9, rangeMinBytes: 1,
+                     rangeMaxBytes: 2, constraints: [{all: [-region=us, +disk=ssd]}],
+                     voterConstraints: [{all: [+zone=a], replicas: 2}],
+                     leasePreferences: [[+zone=a], [+zone=b]]}";
+        let settings: ZoneSettings = serde_yaml::from_str(text).unwrap();
+        assert_eq!(decode_settings(encode_settings(&settings).unwrap()), settings);
+        let texts =
+            ["RANGE a", "DATABASE a", "TABLE a.b", "INDEX a.b@c", "PARTITION c OF TABLE a.b"];
+        for target in texts.map(|text| text.parse::<ZoneTarget>().unwrap()) {
+            assert_eq!(decode_target(encode_target(target.clone())), Some(target));
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! The conditions about the number and the place of replicas, with the zones at fault.
+
+use crdb_api::conditions::{CONSTRAINTS_SATISFIED, FULLY_REPLICATED, State};
+use crdb_api::v1alpha1::{CrdbClusterStatus, ZoneState, ZoneStatus};
+
+use super::{Pass, Verdict};
+use crate::cluster::placement;
+
+const NO_COUNTS: &str = "no node reported counts of ranges";
+
+impl Pass<'_> {
+    /// While the database cannot tell, the last rows stay, unless they speak of another spec.
+    pub(super) fn zone_configs(&self) -> Vec<ZoneStatus> {
+        match &self.observed.zone_configs {
+            Some(rows) => rows.clone(),
+            None if self.before.observed_generation == self.desired.generation => {
+                self.before.zone_configs.clone()
+            }
+            None => placement::unasked(self.desired),
+        }
+    }
+}
+
+pub(super) fn fully_replicated(status: &CrdbClusterStatus) -> Verdict {
+    let Some(ranges) = &status.ranges else {
+        return (FULLY_REPLICATED, State::Unknown, "Unknown", NO_COUNTS.to_owned());
+    };
+    if ranges.under_replicated + ranges.unavailable == 0 {
+        let text = format!("{} ranges have all their replicas", ranges.total);
+        return (FULLY_REPLICATED, State::True, "AllReplicated", text);
+    }
+    let mut text = format!("{} of {} ranges lack replicas", ranges.under_replicated, ranges.total);
+    let lacking =
+        |row: &ZoneStatus| (row.under_replicated > 0).then(|| row.under_replicated.to_string());
+    text.extend(list(status, lacking).map(|zones| format!(" ({zones})")));
+    (FULLY_REPLICATED, State::False, "UnderReplicated", text)
+}
+
+pub(super) fn constraints_satisfied(status: &CrdbClusterStatus) -> Verdict {
+    let verdict = |state, reason, text| (CONSTRAINTS_SATISFIED, state, reason, text);
+    if let Some(text) = list(status, impossibility) {
+        return verdict(State::False, "Unsatisfiable", text);
+    }
+    let Some(ranges) = &status.ranges else {
+        return verdict(State::Unknown, "Unknown", NO_COUNTS.to_owned());
+    };
+    if let Some(text) = list(status, violations) {
+        return verdict(State::False, "Violating", text);
+    }
+    if ranges.constraint_violations > 0 {
+        let text = "replicas are in places that zone configurations do not allow";
+        return verdict(State::False, "Violating", text.to_owned());
+    }
+    if let Some(text) = list(status, uncertainty) {
+        return verdict(State::Unknown, "Unknown", text);
+    }
+    let remarks = list(status, |row| (!row.message.is_empty()).then(|| row.message.clone()));
+    verdict(State::True, "Satisfied", remarks.unwrap_or_default())
+}
+
+fn impossibility(row: &ZoneStatus) -> Option<String> {
+    if row.state == ZoneState::Rejected {
+        return Some(row.message.clone());
+    }
+    (!row.unsatisfiable.is_empty()).then(|| row.unsatisfiable.clone())
+}
+
+fn violations(row: &ZoneStatus) -> Option<String> {
+    (!row.violations.is_empty()).then(|| row.violations.join(", "))
+}
+
+fn uncertainty(row: &ZoneStatus) -> Option<String> {
+    match (row.state, row.ranges_to_go) {
+        (ZoneState::Pending, _) if row.message.is_empty() => Some("not written yet".to_owned()),
+        (ZoneState::Pending, _) => Some(row.message.clone()),
+        (ZoneState::Applied, None) => Some("not measured yet".to_owned()),
+        _ => None,
+    }
+}
+
+/// `target: finding` for each zone that has one; none if no zone does.
+fn list(
+    status: &CrdbClusterStatus,
+    finding: impl Fn(&ZoneStatus) -> Option<String>,
+) -> Option<String> {
+    let rows = status.zone_configs.iter();
+    let found: Vec<String> =
+        rows.filter_map(|row| Some(format!("{}: {}", row.target, finding(row)?))).collect();
+    (!found.is_empty()).then(|| found.join("; "))
+}
