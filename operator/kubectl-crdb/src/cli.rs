@@ -5,8 +5,11 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use crdb_shell::ShellArgs;
 
-use crate::output::Output;
+use crate::events::EventsArgs;
+use crate::output::{Listing, Output};
+use crate::ranges::RangesArgs;
 use crate::style::Color;
+use crate::zones::ZonesCommand;
 
 /// Look at database clusters on Kubernetes, open SQL shells on them, add and remove nodes.
 #[derive(Debug, Clone, Parser)]
@@ -49,6 +52,31 @@ pub(crate) enum Command {
         kubectl crdb nodes -c prod -o wide\n  \
         kubectl crdb nodes --zone us-east-1a -o name   the pods of a zone")]
     Nodes(NodesArgs),
+    /// List the ranges with their replicas, and what they wait for
+    #[command(after_help = "Examples:\n  \
+        kubectl crdb ranges --under-replicated\n  \
+        kubectl crdb ranges --node node-2 -o json\n  \
+        kubectl crdb sql -e 'SHOW RANGES FROM TABLE shop.users'   those of one table")]
+    Ranges(RangesArgs),
+    /// List the regions with their zones, nodes and databases
+    #[command(after_help = "Examples:\n  \
+        kubectl crdb regions")]
+    Regions(Listing),
+    /// Show, declare and verify where data lives
+    #[command(
+        subcommand,
+        after_help = "Examples:\n  \
+        kubectl crdb zones show\n  \
+        kubectl crdb zones set 'DATABASE shop' --num-replicas 5\n  \
+        kubectl crdb zones set 'PARTITION eu OF TABLE shop.users' --constraints '[+region=eu]'\n  \
+        kubectl crdb zones diff\n  \
+        kubectl crdb zones conformance --target 'TABLE shop.users' --history"
+    )]
+    Zones(ZonesCommand),
+    /// List what happened to a cluster, its pods and its volumes
+    #[command(after_help = "Examples:\n  \
+        kubectl crdb events --warnings")]
+    Events(EventsArgs),
     /// Have nodes leave a cluster: their data moves to the others, then their pods go
     #[command(after_help = "A node is named by its id (2, n2, node-2), its pod or its slot.\n\n\
         Exit status: 0 done, 1 failed, 2 wrong usage, 3 refused, 4 not done in time.\n\n\
@@ -59,6 +87,11 @@ pub(crate) enum Command {
         kubectl crdb decommission node-2 --node-is-dead    it is lost and never returns\n  \
         kubectl crdb decommission node-2 --dry-run         only whether it could leave")]
     Decommission(DecommissionArgs),
+    /// Add a new node for each of these, then have them leave
+    #[command(mut_arg("replace", |flag| flag.hide(true)), after_help = "Examples:\n  \
+        kubectl crdb replace node-2\n  \
+        kubectl crdb replace node-2 --node-is-dead   it is lost and never returns")]
+    Replace(DecommissionArgs),
     /// Have nodes stay that are on their way out
     #[command(after_help = "Examples:\n  \
         kubectl crdb recommission node-2")]
@@ -213,7 +246,7 @@ pub(crate) struct DecommissionArgs {
     #[arg(long)]
     pub(crate) hold: bool,
     /// The node is lost and never returns
-    #[arg(long)]
+    #[arg(long, visible_alias = "volume-lost")]
     pub(crate) node_is_dead: bool,
     /// Why, for those who read the object
     #[arg(long)]

@@ -77,6 +77,7 @@ fn wanted(typed: &[String], current: &str) -> Option<Named> {
         Some(Named::Cluster)
     } else if command(&[
         "decommission",
+        "replace",
         "recommission",
         "finalize-decommission",
         "drain",

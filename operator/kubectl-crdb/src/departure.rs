@@ -59,7 +59,7 @@ pub(crate) async fn decommission(
     report(&found, &ids, changing)
 }
 
-fn id_of(row: &NodeRow) -> Result<u32, Failure> {
+pub(crate) fn id_of(row: &NodeRow) -> Result<u32, Failure> {
     row.node_id.ok_or_else(|| {
         Failure::refused(format!("{} has not joined the cluster", row.name))
             .hint("'kubectl crdb scale' takes back a node that was not made yet")

@@ -15,25 +15,30 @@ mod cluster;
 mod completion;
 mod departure;
 mod edit;
+mod events;
 mod failure;
 mod maintenance;
 mod nodes;
 mod output;
 mod progress;
+mod ranges;
+mod regions;
 mod restart;
 mod scale;
 mod sql;
 mod status;
 mod style;
+mod tunnel;
 mod version;
 mod why;
+mod zones;
 
 use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::Parser as _;
 
-use crate::cli::{Cli, Command};
+use crate::cli::{Cli, Command, DecommissionArgs};
 use crate::failure::Failure;
 
 fn main() -> ExitCode {
@@ -63,7 +68,15 @@ async fn run(arguments: Vec<String>) -> Result<ExitCode, Failure> {
     match &cli.command {
         Command::Status(args) => Box::pin(status::run(&cli.common, args)).await,
         Command::Nodes(args) => Box::pin(nodes::run(&cli.common, args)).await,
+        Command::Ranges(args) => Box::pin(ranges::run(&cli.common, args)).await,
+        Command::Regions(listing) => Box::pin(regions::run(&cli.common, listing)).await,
+        Command::Zones(command) => Box::pin(zones::run(&cli.common, command)).await,
+        Command::Events(args) => Box::pin(events::run(&cli.common, args)).await,
         Command::Decommission(args) => Box::pin(departure::decommission(&cli.common, args)).await,
+        Command::Replace(args) => {
+            let args = DecommissionArgs { replace: true, ..args.clone() };
+            Box::pin(departure::decommission(&cli.common, &args)).await
+        }
         Command::Recommission(args) => Box::pin(departure::recommission(&cli.common, args)).await,
         Command::FinalizeDecommission(args) => {
             Box::pin(departure::finalize(&cli.common, args)).await

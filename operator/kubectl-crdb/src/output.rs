@@ -30,6 +30,39 @@ pub(crate) enum Output {
     Name,
 }
 
+/// Flags of commands that print one list.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct Listing {
+    /// How to print
+    #[arg(short = 'o', long, value_enum, default_value_t)]
+    pub(crate) output: Output,
+    /// Leave out the headers of tables
+    #[arg(long)]
+    pub(crate) no_headers: bool,
+}
+
+impl Listing {
+    /// The items as a table or as a document. The first cell of an item is its name.
+    pub(crate) fn render<T: Serialize>(
+        &self,
+        items: &[T],
+        header: &[&str],
+        cells: impl Fn(&T) -> Vec<String>,
+    ) -> Result<String, Failure> {
+        let rows: Vec<Vec<String>> = items.iter().map(cells).collect();
+        match self.output {
+            Output::Json => json(&items),
+            Output::Yaml => yaml(&items),
+            Output::Name => {
+                Ok(rows.iter().filter_map(|row| Some(format!("{}\n", row.first()?))).collect())
+            }
+            Output::Table | Output::Wide => {
+                Ok(crate::style::table((!self.no_headers).then_some(header), &rows))
+            }
+        }
+    }
+}
+
 /// The object without what only machines keep in it, as kubectl prints it.
 pub(crate) fn shown(cluster: &CrdbCluster) -> CrdbCluster {
     let mut cluster = cluster.clone();

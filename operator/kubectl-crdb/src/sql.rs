@@ -11,25 +11,15 @@ use std::sync::Arc;
 
 use crdb_api::names;
 use crdb_shell::{ShellArgs, ShellExit, Target};
-use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::{Pod, Service};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
 
 use crate::cli::{Common, SqlArgs};
 use crate::cluster;
-use crate::failure::{Failure, told};
-
-/// Where connections are forwarded to.
-struct Backend {
-    pods: Api<Pod>,
-    /// Ready pods, in the order in which they are tried.
-    names: Vec<String>,
-    port: u16,
-}
+use crate::failure::Failure;
+use crate::tunnel::{Backend, forward, listen};
 
 /// Runs `sql`.
 pub(crate) async fn run(common: &Common, args: &SqlArgs) -> Result<ExitCode, Failure> {
@@ -64,12 +54,7 @@ pub(crate) async fn run(common: &Common, args: &SqlArgs) -> Result<ExitCode, Fai
 }
 
 async fn shell(backend: Backend, cluster: &str, args: &SqlArgs) -> Result<ExitCode, Failure> {
-    let listener = TcpListener::bind(("127.0.0.1", 0))
-        .await
-        .map_err(|error| Failure::new(format!("cannot listen on loopback: {error}")))?;
-    let address = listener
-        .local_addr()
-        .map_err(|error| Failure::new(format!("cannot listen on loopback: {error}")))?;
+    let (listener, address) = listen().await?;
     let target = Target {
         host: address.ip().to_string(),
         port: address.port(),
@@ -98,53 +83,6 @@ fn exit_code(exit: ShellExit) -> ExitCode {
 /// The forwarded address says nothing to the user; the name of the cluster does.
 fn name_cluster_in_prompt(shell: &mut ShellArgs, cluster: &str) {
     shell.set.insert(0, format!("prompt1='%n@{}/%/%x> '", cluster.replace('%', "%%")));
-}
-
-/// Accepts connections and carries each to a pod, until the listener breaks.
-async fn forward(listener: TcpListener, backend: Arc<Backend>) -> Failure {
-    let mut connections = JoinSet::new();
-    loop {
-        tokio::select! {
-            accepted = listener.accept() => match accepted {
-                Ok((stream, _)) => {
-                    let backend = Arc::clone(&backend);
-                    connections.spawn(async move { carry(stream, &backend).await });
-                }
-                Err(error) => return Failure::new(format!("cannot accept connections: {error}")),
-            },
-            Some(_) = connections.join_next() => {}
-        }
-    }
-}
-
-/// Carries one connection to the first pod that takes it.
-async fn carry(mut local: TcpStream, backend: &Backend) {
-    for pod in &backend.names {
-        let mut forwarder = match backend.pods.portforward(pod, &[backend.port]).await {
-            Ok(forwarder) => forwarder,
-            Err(error) => {
-                warn(pod, &told(&error));
-                continue;
-            }
-        };
-        let Some(mut remote) = forwarder.take_stream(backend.port) else { continue };
-        let failed = forwarder.take_error(backend.port);
-        // Either side ending ends the connection; the shell tells its user what that means.
-        drop(tokio::io::copy_bidirectional(&mut local, &mut remote).await);
-        drop(remote);
-        if let Some(message) = failed.and_then(|failed| failed.now_or_never()).flatten() {
-            warn(pod, &message);
-        }
-        forwarder.abort();
-        return;
-    }
-}
-
-fn warn(pod: &str, cause: &str) {
-    use std::io::Write as _;
-    let text = format!("warning: cannot forward to pod {pod}: {}\n", cause.trim());
-    // Without a stderr there is nobody to tell.
-    drop(std::io::stderr().write_all(text.as_bytes()));
 }
 
 fn selector(service: &Service) -> String {

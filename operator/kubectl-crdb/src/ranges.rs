@@ -1,0 +1,141 @@
+//! `kubectl crdb ranges`: where each range has its replicas, and what it waits for.
+
+use std::process::ExitCode;
+
+use crdb_api::CrdbCluster;
+use crdb_proto::admin::{RangeReport, RangesRequest};
+use serde::Serialize;
+
+use crate::cli::Common;
+use crate::failure::Failure;
+use crate::output::Listing;
+use crate::{cluster, departure, nodes, tunnel};
+
+/// Flags of `ranges`.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct RangesArgs {
+    /// Show only ranges with a replica on this node
+    #[arg(long)]
+    node: Option<String>,
+    /// Show only ranges that lack replicas
+    #[arg(long)]
+    under_replicated: bool,
+    /// Show only ranges that do not answer
+    #[arg(long)]
+    unavailable: bool,
+    #[command(flatten)]
+    listing: Listing,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Row {
+    #[serde(rename = "rangeID")]
+    range_id: u64,
+    start_key: String,
+    end_key: String,
+    /// Node ids.
+    replicas: Vec<u32>,
+    /// The zone of each replica.
+    zones: Vec<String>,
+    leaseholder: Option<u32>,
+    bytes: u64,
+    state: &'static str,
+    waits_for: String,
+}
+
+/// Runs `ranges`.
+pub(crate) async fn run(common: &Common, args: &RangesArgs) -> Result<ExitCode, Failure> {
+    let found = cluster::find(common, None).await?;
+    let mut request = RangesRequest { lacking: args.under_replicated, ..RangesRequest::default() };
+    if let Some(name) = &args.node {
+        request.node = departure::id_of(nodes::named(&found.cluster, name)?)?;
+    }
+    let answer = tunnel::ask(&found, async |mut admin| admin.ranges(request).await).await?;
+    crate::print(&text(&found.cluster, answer.ranges, args)?)
+}
+
+fn text(
+    cluster: &CrdbCluster,
+    reports: Vec<RangeReport>,
+    args: &RangesArgs,
+) -> Result<String, Failure> {
+    let reports = reports.into_iter().filter(|report| !(args.unavailable && report.answers));
+    let rows: Vec<Row> = reports.map(|report| row(cluster, report)).collect();
+    let header = ["RANGE", "START", "REPLICAS", "ZONES", "LEASE", "STATE", "WAITS-FOR"];
+    args.listing.render(&rows, &header, |row| {
+        let replicas: Vec<String> = row.replicas.iter().map(|node| format!("n{node}")).collect();
+        vec![
+            format!("r{}", row.range_id),
+            row.start_key.clone(),
+            replicas.join(","),
+            row.zones.join(","),
+            row.leaseholder.map_or_else(|| "-".to_owned(), |node| format!("n{node}")),
+            row.state.to_owned(),
+            row.waits_for.clone(),
+        ]
+    })
+}
+
+fn row(cluster: &CrdbCluster, report: RangeReport) -> Row {
+    let descriptor = report.descriptor.unwrap_or_default();
+    let mut replicas: Vec<u32> = descriptor.replicas.iter().map(|it| it.node_id).collect();
+    replicas.sort_unstable();
+    let zone = |node: &u32| {
+        let mut rows = cluster.status.iter().flat_map(|status| &status.node_rows);
+        let zone = rows.find(|row| row.node_id == Some(*node)).and_then(|row| row.zone.clone());
+        zone.unwrap_or_else(|| "-".to_owned())
+    };
+    let state = match report.answers {
+        false => "Unavailable",
+        true if report.live_voters < report.voters_wanted => "UnderReplicated",
+        true => "Replicated",
+    };
+    Row {
+        range_id: descriptor.range_id,
+        start_key: report.start_key,
+        end_key: report.end_key,
+        zones: replicas.iter().map(zone).collect(),
+        replicas,
+        leaseholder: report.answers.then_some(report.leaseholder),
+        bytes: report.bytes,
+        state,
+        waits_for: report.waits_for,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
+    use expect_test::expect;
+
+    use super::*;
+    use crate::cluster::tests::from_yaml;
+    use crate::status::tests::HEALTHY;
+
+    #[test]
+    fn ranges_are_shown_with_the_zones_of_their_replicas() {
+        let report = |range_id, live_voters| {
+            let replica = |node_id| ReplicaDescriptor { node_id, ..Default::default() };
+            let replicas = vec![replica(2), replica(1), replica(9)];
+            RangeReport {
+                descriptor: Some(RangeDescriptor { range_id, replicas, ..Default::default() }),
+                start_key: format!("/Table/{range_id}"),
+                answers: live_voters > 1,
+                leaseholder: 2,
+                voters_wanted: 3,
+                live_voters,
+                ..RangeReport::default()
+            }
+        };
+        let reports = vec![report(5, 3), report(6, 2), report(7, 0)];
+        let shown = text(&from_yaml(HEALTHY), reports, &RangesArgs::default());
+        expect![[r#"
+            RANGE  START     REPLICAS  ZONES    LEASE  STATE            WAITS-FOR
+            r5     /Table/5  n1,n2,n9  z1,z2,-  n2     Replicated
+            r6     /Table/6  n1,n2,n9  z1,z2,-  n2     UnderReplicated
+            r7     /Table/7  n1,n2,n9  z1,z2,-  -      Unavailable
+        "#]]
+        .assert_eq(&shown.unwrap());
+    }
+}

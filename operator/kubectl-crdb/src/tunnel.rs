@@ -1,0 +1,118 @@
+//! Forwards a local port to a pod through the API server, for SQL and for the admin API.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crdb_api::names::RPC_PORT;
+use crdb_api::v1alpha1::Membership;
+use crdb_proto::admin::admin_client::AdminClient;
+use futures::FutureExt as _;
+use k8s_openapi::api::core::v1::Pod;
+use kube::Api;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tonic::transport::Channel;
+
+use crate::cluster::Found;
+use crate::failure::{Failure, causes, told};
+
+/// How long an admin call may take; the node asks every range for its answer.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// The largest answer of an admin call, enough for some 100,000 ranges.
+const ADMIN_ANSWER_BYTES: usize = 64 << 20;
+
+/// Where connections are forwarded to.
+pub(crate) struct Backend {
+    pub(crate) pods: Api<Pod>,
+    /// Ready pods, in the order in which they are tried.
+    pub(crate) names: Vec<String>,
+    pub(crate) port: u16,
+}
+
+/// Makes one call of the admin API, at a ready node if there is one.
+pub(crate) async fn ask<T>(
+    found: &Found,
+    call: impl AsyncFnOnce(AdminClient<Channel>) -> Result<tonic::Response<T>, tonic::Status>,
+) -> Result<T, Failure> {
+    let rows = found.cluster.status.iter().flat_map(|status| &status.node_rows);
+    let mut rows: Vec<_> = rows.filter(|row| row.membership == Some(Membership::Active)).collect();
+    rows.sort_by_key(|row| !row.ready);
+    let backend = Backend {
+        pods: Api::namespaced(found.client.clone(), &found.namespace),
+        names: rows.iter().map(|row| row.pod.clone()).collect(),
+        port: RPC_PORT,
+    };
+    let failed = |why: &str| {
+        Failure::new(format!("cannot ask the database: {why}"))
+            .hint("'kubectl crdb status' shows whether its nodes run")
+    };
+    let (listener, address) = listen().await?;
+    let asked = async {
+        let client = AdminClient::connect(format!("http://{address}")).await;
+        let client = client.map_err(|error| failed(&causes(&error)))?;
+        let answer = call(client.max_decoding_message_size(ADMIN_ANSWER_BYTES)).await;
+        answer.map(tonic::Response::into_inner).map_err(|status| failed(status.message()))
+    };
+    tokio::select! {
+        answer = tokio::time::timeout(ADMIN_TIMEOUT, asked) => {
+            answer.unwrap_or_else(|_| Err(failed("no node answers in time")))
+        }
+        error = forward(listener, Arc::new(backend)) => Err(error),
+    }
+}
+
+/// Listens on loopback, at a port that the system chooses.
+pub(crate) async fn listen() -> Result<(TcpListener, SocketAddr), Failure> {
+    let failed = |error| Failure::new(format!("cannot listen on loopback: {error}"));
+    let listener = TcpListener::bind(("127.0.0.1", 0)).await.map_err(failed)?;
+    let address = listener.local_addr().map_err(failed)?;
+    Ok((listener, address))
+}
+
+/// Accepts connections and carries each to a pod, until the listener breaks.
+pub(crate) async fn forward(listener: TcpListener, backend: Arc<Backend>) -> Failure {
+    let mut connections = JoinSet::new();
+    loop {
+        tokio::select! {
+            accepted = listener.accept() => match accepted {
+                Ok((stream, _)) => {
+                    let backend = Arc::clone(&backend);
+                    connections.spawn(async move { carry(stream, &backend).await });
+                }
+                Err(error) => return Failure::new(format!("cannot accept connections: {error}")),
+            },
+            Some(_) = connections.join_next() => {}
+        }
+    }
+}
+
+/// Carries one connection to the first pod that takes it.
+async fn carry(mut local: TcpStream, backend: &Backend) {
+    for pod in &backend.names {
+        let mut forwarder = match backend.pods.portforward(pod, &[backend.port]).await {
+            Ok(forwarder) => forwarder,
+            Err(error) => {
+                warn(pod, &told(&error));
+                continue;
+            }
+        };
+        let Some(mut remote) = forwarder.take_stream(backend.port) else { continue };
+        let failed = forwarder.take_error(backend.port);
+        // Either side ending ends the connection; the shell tells its user what that means.
+        drop(tokio::io::copy_bidirectional(&mut local, &mut remote).await);
+        drop(remote);
+        if let Some(message) = failed.and_then(|failed| failed.now_or_never()).flatten() {
+            warn(pod, &message);
+        }
+        forwarder.abort();
+        return;
+    }
+}
+
+fn warn(pod: &str, cause: &str) {
+    use std::io::Write as _;
+    let text = format!("warning: cannot forward to pod {pod}: {}\n", cause.trim());
+    // Without a stderr there is nobody to tell.
+    drop(std::io::stderr().write_all(text.as_bytes()));
+}

@@ -1,0 +1,168 @@
+//! `kubectl crdb zones`: declared and live zone configurations.
+//!
+//! `show` and `diff` read the cluster's status, `set` and `unset` patch its spec, and `conformance`
+//! asks the database over a forwarded port.
+
+mod conformance;
+mod set;
+
+use std::process::ExitCode;
+
+use crdb_api::CrdbCluster;
+use crdb_api::v1alpha1::{ZoneState, ZoneStatus};
+use crdb_api::zones::{Declared, ZoneTarget};
+
+use crate::cli::{Changing, Common};
+use crate::cluster;
+use crate::failure::Failure;
+use crate::output::Listing;
+
+/// What to do about zone configurations.
+#[derive(Debug, Clone, clap::Subcommand)]
+pub(crate) enum ZonesCommand {
+    /// List the configurations that the database has, and how far ranges have followed them
+    Show(Selection),
+    /// Declare fields of an object's configuration; the other fields stay
+    Set(Box<set::SetArgs>),
+    /// Remove the declaration of an object, so that it inherits again
+    Unset {
+        /// The object, such as "TABLE shop.users"
+        target: ZoneTarget,
+        #[command(flatten)]
+        changing: Changing,
+    },
+    /// Compare the database with the spec; the exit status is 1 if they differ
+    Diff,
+    /// Ask whether data is where it should be, and whether a copy was ever elsewhere; the exit
+    /// status is 1 unless all is known to be well now
+    Conformance {
+        /// Also list every change, every copy outside, and every gap in the record
+        #[arg(long)]
+        history: bool,
+        #[command(flatten)]
+        selection: Selection,
+    },
+}
+
+/// Which zones to print, and how.
+#[derive(Debug, Clone, Default, clap::Args)]
+pub(crate) struct Selection {
+    /// Only this object and those within it, such as "DATABASE shop"
+    #[arg(long)]
+    target: Option<ZoneTarget>,
+    #[command(flatten)]
+    listing: Listing,
+}
+
+impl Selection {
+    fn includes(&self, name: &str) -> bool {
+        let target = self.target.as_ref();
+        target.is_none_or(|target| name.parse().is_ok_and(|other| target.contains(&other)))
+    }
+}
+
+/// Runs `zones`.
+pub(crate) async fn run(common: &Common, command: &ZonesCommand) -> Result<ExitCode, Failure> {
+    let mut found = cluster::find(common, None).await?;
+    match command {
+        ZonesCommand::Show(selection) => crate::print(&show(&found.cluster, selection)?),
+        ZonesCommand::Set(args) => Box::pin(set::set(&mut found, args)).await,
+        ZonesCommand::Unset { target, changing } => {
+            Box::pin(set::unset(&mut found, target, changing)).await
+        }
+        ZonesCommand::Diff => {
+            let text = diff(&found.cluster);
+            crate::print(&text).map(|_| ExitCode::from(u8::from(!text.is_empty())))
+        }
+        ZonesCommand::Conformance { history, selection } => {
+            Box::pin(conformance::run(&found, selection, *history)).await
+        }
+    }
+}
+
+fn rows(cluster: &CrdbCluster) -> impl Iterator<Item = &ZoneStatus> {
+    cluster.status.iter().flat_map(|status| &status.zone_configs)
+}
+
+fn show(cluster: &CrdbCluster, selection: &Selection) -> Result<String, Failure> {
+    let rows: Vec<_> = rows(cluster).filter(|row| selection.includes(&row.target)).collect();
+    let header = ["TARGET", "STATE", "TO-GO", "CONFIGURATION", "MESSAGE"];
+    selection.listing.render(&rows, &header, |row| {
+        let live: Vec<_> = row.live.iter().map(|(name, value)| format!("{name}={value}")).collect();
+        vec![
+            row.target.clone(),
+            row.state.as_str().to_owned(),
+            row.ranges_to_go.map_or_else(|| "-".to_owned(), |ranges| ranges.to_string()),
+            live.join(" "),
+            remark(row).to_owned(),
+        ]
+    })
+}
+
+/// What keeps a configuration from taking effect; empty if nothing does.
+fn remark(row: &ZoneStatus) -> &str {
+    if row.message.is_empty() { &row.unsatisfiable } else { &row.message }
+}
+
+/// Each object whose live fields are not the declared ones, as `field: live -> declared`.
+fn diff(cluster: &CrdbCluster) -> String {
+    let declared = Declared::of(&cluster.spec);
+    let mut findings = std::collections::BTreeMap::<String, Vec<String>>::new();
+    for (target, settings) in &declared.zones {
+        let name = target.to_string();
+        let row = rows(cluster).find(|row| row.target == name);
+        let live = row.map(|row| row.live.clone()).unwrap_or_default();
+        let lines = settings.iter().flat_map(|settings| settings.differences(target, &live));
+        findings.insert(name, lines.collect());
+    }
+    for row in rows(cluster).filter(|it| it.state < ZoneState::Applied && !it.message.is_empty()) {
+        let line = format!("{}: {}", row.state.as_str(), row.message);
+        findings.entry(row.target.clone()).or_default().push(line);
+    }
+    findings.retain(|_, lines| !lines.is_empty());
+    findings.iter().map(|(name, lines)| format!("{name}\n  {}\n", lines.join("\n  "))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use expect_test::expect;
+
+    use super::*;
+    use crate::cluster::tests::named;
+
+    fn cluster() -> CrdbCluster {
+        let mut cluster = named("prod");
+        let replication = "zoneConfigs: [{target: DATABASE shop, numReplicas: 5},
+                                         {target: TABLE shop.users, gcTTLSeconds: 60}]";
+        cluster.spec.replication = serde_yaml::from_str(replication).unwrap();
+        let status = "zoneConfigs: [
+            {target: DATABASE shop, state: Applied, live: {numReplicas: '5'}, rangesToGo: 2},
+            {target: TABLE shop.public.users, state: UserManaged, message: set by SQL,
+             live: {numReplicas: '3'}},
+            {target: DATABASE other, state: Undeclared, live: {numReplicas: '7'}}]";
+        cluster.status = serde_yaml::from_str(status).unwrap();
+        cluster
+    }
+
+    #[test]
+    fn a_database_selects_its_tables() {
+        let selection = Selection { target: "DATABASE shop".parse().ok(), ..Selection::default() };
+        expect![[r#"
+            TARGET                   STATE        TO-GO  CONFIGURATION  MESSAGE
+            DATABASE shop            Applied      2      numReplicas=5
+            TABLE shop.public.users  UserManaged  -      numReplicas=3  set by SQL
+        "#]]
+        .assert_eq(&show(&cluster(), &selection).unwrap());
+    }
+
+    #[test]
+    fn only_differences_are_listed() {
+        expect![[r#"
+            TABLE shop.public.users
+              gcTTLSeconds: (inherited) -> 60
+              numReplicas: 3 -> (inherited)
+              UserManaged: set by SQL
+        "#]]
+        .assert_eq(&diff(&cluster()));
+    }
+}

@@ -1,0 +1,232 @@
+//! `kubectl crdb zones set` and `unset`: edit `spec.replication`, and watch the ranges follow.
+
+use std::collections::BTreeMap;
+use std::process::ExitCode;
+
+use crdb_api::CrdbCluster;
+use crdb_api::v1alpha1::{ConstraintSet, Replication, ZoneConfig, ZoneSettings, ZoneState};
+use crdb_api::zones::{Declared, ZoneTarget};
+use serde_json::json;
+
+use super::{remark, rows};
+use crate::cli::Changing;
+use crate::cluster::Found;
+use crate::edit::{confirm, patch};
+use crate::failure::Failure;
+use crate::output::{self, Output};
+use crate::progress::{self, Seen};
+
+/// Flags of `zones set`.
+#[derive(Debug, Clone, clap::Args)]
+pub(crate) struct SetArgs {
+    /// The object, such as "RANGE default" or "PARTITION eu OF TABLE shop.users"
+    target: ZoneTarget,
+    #[command(flatten)]
+    fields: Fields,
+    #[command(flatten)]
+    changing: Changing,
+}
+
+// Behind an alias clap takes a list for one value, not for a flag that may be repeated.
+type ConstraintSets = Vec<ConstraintSet>;
+type LeasePreferences = Vec<Vec<String>>;
+
+#[derive(Debug, Clone, Default, clap::Args)]
+#[group(required = true, multiple = true)]
+struct Fields {
+    /// Replicas of each range
+    #[arg(long)]
+    num_replicas: Option<i32>,
+    /// How many of the replicas vote
+    #[arg(long)]
+    num_voters: Option<i32>,
+    /// Where replicas may be, written as in CONFIGURE ZONE
+    #[arg(long, value_parser = constraint_sets)]
+    constraints: Option<ConstraintSets>,
+    /// Where the voting replicas must be, written as in CONFIGURE ZONE
+    #[arg(long, value_parser = constraint_sets)]
+    voter_constraints: Option<ConstraintSets>,
+    /// Where the lease should be, written as in CONFIGURE ZONE
+    #[arg(long, value_parser = lease_preferences)]
+    lease_preferences: Option<LeasePreferences>,
+    /// How long overwritten versions are kept
+    #[arg(long)]
+    gc_ttl_seconds: Option<i32>,
+    /// Replace a configuration that somebody set by SQL
+    #[arg(long)]
+    take_over: bool,
+}
+
+impl Fields {
+    fn over(self, old: ZoneSettings) -> ZoneSettings {
+        ZoneSettings {
+            num_replicas: self.num_replicas.or(old.num_replicas),
+            num_voters: self.num_voters.or(old.num_voters),
+            constraints: self.constraints.or(old.constraints),
+            voter_constraints: self.voter_constraints.or(old.voter_constraints),
+            lease_preferences: self.lease_preferences.or(old.lease_preferences),
+            gc_ttl_seconds: self.gc_ttl_seconds.or(old.gc_ttl_seconds),
+            take_over: self.take_over || old.take_over,
+            ..old
+        }
+    }
+}
+
+fn constraint_sets(text: &str) -> Result<ConstraintSets, &'static str> {
+    if let Ok(all) = serde_yaml::from_str::<Vec<String>>(text) {
+        let set = (!all.is_empty()).then_some(ConstraintSet { all, replicas: None });
+        return Ok(set.into_iter().collect());
+    }
+    let counted: BTreeMap<String, u32> = serde_yaml::from_str(text)
+        .map_err(|_| "write '[+region=eu]' for all replicas, or '{+region=eu: 2}' for some")?;
+    let sets = counted.into_iter().map(|(all, replicas)| ConstraintSet {
+        all: all.split(',').map(|one| one.trim().to_owned()).collect(),
+        replicas: Some(replicas),
+    });
+    Ok(sets.collect())
+}
+
+fn lease_preferences(text: &str) -> Result<LeasePreferences, &'static str> {
+    serde_yaml::from_str(text).map_err(|_| "write '[[+region=eu], [+region=us]]'")
+}
+
+/// Runs `zones set`.
+pub(super) async fn set(found: &mut Found, args: &SetArgs) -> Result<ExitCode, Failure> {
+    let (target, changing) = (&args.target, &args.changing);
+    confirm(&format!("Configure {target}, and move its replicas as needed?"), changing)?;
+    change(found, target, Some(&args.fields), changing).await
+}
+
+/// Runs `zones unset`.
+pub(super) async fn unset(
+    found: &mut Found,
+    target: &ZoneTarget,
+    changing: &Changing,
+) -> Result<ExitCode, Failure> {
+    confirm(&format!("Lift the configuration of {target}, constraints included?"), changing)?;
+    change(found, target, None, changing).await
+}
+
+async fn change(
+    found: &mut Found,
+    target: &ZoneTarget,
+    fields: Option<&Fields>,
+    changing: &Changing,
+) -> Result<ExitCode, Failure> {
+    let operations = |cluster: &CrdbCluster| {
+        let replication = edited(cluster, target, fields.cloned())?;
+        Ok(vec![json!({"op": "add", "path": "/spec/replication", "value": replication})])
+    };
+    patch(found, changing, "replication", operations).await?;
+    if changing.dry_run {
+        return crate::print("nothing is changed: --dry-run\n");
+    }
+    let (name, generation) = (target.to_string(), found.cluster.metadata.generation);
+    if changing.wait {
+        progress::watch(found, changing, |cluster| followed(cluster, &name, generation)).await?;
+    }
+    let row = rows(&found.cluster).find(|row| row.target == name);
+    match changing.output {
+        Output::Json => crate::print(&output::json(&row)?),
+        Output::Yaml => crate::print(&output::yaml(&row)?),
+        Output::Table | Output::Wide | Output::Name => Ok(ExitCode::SUCCESS),
+    }
+}
+
+/// `spec.replication` with the fields set, or without the target if there are none.
+fn edited(
+    cluster: &CrdbCluster,
+    target: &ZoneTarget,
+    fields: Option<Fields>,
+) -> Result<Replication, Failure> {
+    let mut spec = cluster.spec.clone();
+    let mut replication = spec.replication.take().unwrap_or_default();
+    if Declared::of(&spec).zones.contains_key(target) {
+        let text = format!("spec.databases declares {target}");
+        return Err(Failure::refused(text).hint("change it there"));
+    }
+    let is_target = |config: &ZoneConfig| config.target.parse().as_ref() == Ok(target);
+    let is_default = *target == ZoneTarget::default_range();
+    match (fields, replication.zone_configs.iter_mut().find(|config| is_target(config))) {
+        (Some(fields), Some(config)) => config.settings = fields.over(config.settings.clone()),
+        (Some(fields), None) if is_default => {
+            replication.default = Some(fields.over(replication.default.unwrap_or_default()));
+        }
+        (Some(fields), None) => {
+            let settings = fields.over(ZoneSettings::default());
+            replication.zone_configs.push(ZoneConfig { target: target.to_string(), settings });
+        }
+        (None, Some(_)) => replication.zone_configs.retain(|config| !is_target(config)),
+        (None, None) if is_default => {
+            replication.default = None;
+            replication.zone_replicas.clear();
+        }
+        (None, None) => return Err(Failure::refused(format!("{target} is not declared"))),
+    }
+    spec.replication = Some(replication.clone());
+    match Declared::of(&spec).zones.remove(target) {
+        Some(Err(why)) => Err(Failure::refused(format!("{target}: {why}"))),
+        _ => Ok(replication),
+    }
+}
+
+fn followed(cluster: &CrdbCluster, name: &str, generation: Option<i64>) -> Seen {
+    if cluster.status.as_ref().is_none_or(|status| status.observed_generation < generation) {
+        return Seen { lines: Vec::new(), end: None };
+    }
+    let Some(row) = rows(cluster).find(|row| row.target == name) else {
+        return Seen { lines: vec![format!("{name}  nothing is left to do")], end: Some(Ok(())) };
+    };
+    let detail = match row.ranges_to_go {
+        Some(ranges) if remark(row).is_empty() => format!("{ranges} ranges to go"),
+        _ => remark(row).to_owned(),
+    };
+    let end = match row.state {
+        ZoneState::Pending => None,
+        ZoneState::Undeclared => Some(Ok(())),
+        ZoneState::Applied if remark(row).is_empty() => {
+            (row.ranges_to_go == Some(0)).then_some(Ok(()))
+        }
+        _ => Some(Err(Failure::new(format!("{name}: {detail}"))
+            .hint("the declaration stays in the spec until you set or unset it"))),
+    };
+    Seen { lines: vec![format!("{name}  {}  {detail}", row.state.as_str())], end }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::tests::from_yaml;
+
+    fn edit(target: &str, constraints: Option<&str>) -> Result<Replication, String> {
+        let cluster = from_yaml(include_str!("../../../../deploy/samples/regions.yaml"));
+        let fields = constraints
+            .map(|text| Fields { constraints: constraint_sets(text).ok(), ..Fields::default() });
+        edited(&cluster, &target.parse()?, fields).map_err(|failure| failure.to_string())
+    }
+
+    #[test]
+    fn another_spelling_edits_the_same_entry_and_keeps_its_other_fields() {
+        let edited = edit("table shop.public.sessions", Some("{'+a=b,+c=d': 2}")).unwrap();
+        let expected = json!([{
+            "target": "TABLE shop.sessions",
+            "gcTTLSeconds": 600,
+            "constraints": [{"all": ["+a=b", "+c=d"], "replicas": 2}],
+        }]);
+        assert_eq!(json!(edited.zone_configs), expected);
+        assert_eq!(edit("TABLE shop.sessions", None).unwrap().zone_configs, []);
+    }
+
+    #[test]
+    fn what_the_operator_would_reject_is_not_written() {
+        for (target, constraints, why) in [
+            ("DATABASE shop", Some("[region=eu]"), "must have the form"),
+            ("RANGE default", Some("[]"), "only one of zoneReplicas"),
+            ("PARTITION eu OF TABLE shop.users", None, "spec.databases declares"),
+            ("DATABASE shop", None, "is not declared"),
+        ] {
+            let refusal = edit(target, constraints).unwrap_err();
+            assert!(refusal.contains(why), "{refusal}");
+        }
+    }
+}
