@@ -16,7 +16,7 @@ use kube::api::{Api, ListParams, ObjectMeta, PostParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 use crate::installation;
@@ -197,6 +197,32 @@ pub(crate) fn settled(namespace: &str, name: &str) -> Result<CrdbClusterStatus> 
             && conditions::find(&status.conditions, conditions::PROGRESSING)
                 .is_some_and(|condition| condition.reason == "Idle")
     })
+}
+
+/// Whether every range has all its replicas.
+pub(crate) fn is_replicated(status: &CrdbClusterStatus) -> bool {
+    conditions::is_true(&status.conditions, conditions::FULLY_REPLICATED)
+}
+
+/// The manifest of a cluster `prod` that runs the images of these tests and can be reached from
+/// outside, with these fields in its spec.
+pub(crate) fn dev_cluster(fields: Value) -> Result<Value> {
+    let environment = environment()?;
+    let (repository, version) = installation::image(&environment.node_image)?;
+    let mut spec = json!({
+        "version": version,
+        "image": {"repository": repository},
+        "profile": "Dev",
+        "tls": {"mode": "Disabled"},
+        "loadBalancer": {"service": {"type": "NodePort"}},
+    });
+    k8s_openapi::DeepMerge::merge_from(&mut spec, fields);
+    Ok(json!({
+        "apiVersion": "crdb.dev/v1alpha1",
+        "kind": "CrdbCluster",
+        "metadata": {"name": "prod"},
+        "spec": spec,
+    }))
 }
 
 /// A manifest in the given namespace, applied as users do it.

@@ -1,41 +1,25 @@
 //! A node leaves a cluster that is in use.
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_api::conditions;
-use crdb_api::v1alpha1::{CrdbClusterStatus, Membership};
+use crdb_api::v1alpha1::Membership;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use crate::bench::{
-    Namespace, apply, environment, explained, get, list, note, plugin, settled, step, until,
+    Namespace, apply, dev_cluster, explained, get, is_replicated, list, note, plugin, settled,
+    step, until,
 };
-use crate::installation::{self, image};
+use crate::installation;
 use crate::sql::Writer;
 use crate::zones;
 
 fn four_nodes() -> Result<Value> {
-    let environment = environment()?;
-    let (repository, version) = image(&environment.node_image)?;
-    Ok(json!({
-        "apiVersion": "crdb.dev/v1alpha1",
-        "kind": "CrdbCluster",
-        "metadata": {"name": "prod"},
-        "spec": {
-            "version": version,
-            "image": {"repository": repository},
-            "profile": "Dev",
-            "tls": {"mode": "Disabled"},
-            "nodeDefaults": {"storage": {"data": {"size": "1Gi"}}},
-            "loadBalancer": {"service": {"type": "NodePort"}},
-            "pools": [{"name": "a", "nodes": 4}],
-        },
+    dev_cluster(json!({
+        "nodeDefaults": {"storage": {"data": {"size": "1Gi"}}},
+        "pools": [{"name": "a", "nodes": 4}],
     }))
-}
-
-fn is_replicated(status: &CrdbClusterStatus) -> bool {
-    conditions::is_true(&status.conditions, conditions::FULLY_REPLICATED)
 }
 
 /// A node rests and serves again, then all of them are restarted, one after the other.

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use crdb_api::conditions;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Membership};
 use crdb_kind::Cmd;
 use crdb_kind::progress::now;
@@ -14,10 +13,10 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use crate::bench::{
-    Namespace, apply, environment, eventually, explained, get, kubectl, list, note, settled, step,
-    until,
+    Namespace, apply, dev_cluster, eventually, explained, get, is_replicated, kubectl, list, note,
+    settled, step, until,
 };
-use crate::installation::{self, image, the_pod};
+use crate::installation::{self, the_pod};
 use crate::sql::Writer;
 use crate::zones;
 
@@ -26,22 +25,10 @@ use crate::zones;
 const LED_ASTRAY: Duration = Duration::from_secs(20);
 
 fn three_nodes() -> Result<Value> {
-    let environment = environment()?;
-    let (repository, version) = image(&environment.node_image)?;
-    Ok(json!({
-        "apiVersion": "crdb.dev/v1alpha1",
-        "kind": "CrdbCluster",
-        "metadata": {"name": "prod"},
-        "spec": {
-            "version": version,
-            "image": {"repository": repository},
-            "profile": "Dev",
-            "tls": {"mode": "Disabled"},
-            "nodeDefaults": {"storage": {"data": {"size": "1Gi"}}, "hostAntiAffinity": "Required"},
-            "nodeLoss": {"autoReplace": "Always", "graceSeconds": 30},
-            "loadBalancer": {"service": {"type": "NodePort"}},
-            "pools": [{"name": "a", "nodes": 3}],
-        },
+    dev_cluster(json!({
+        "nodeDefaults": {"storage": {"data": {"size": "1Gi"}}, "hostAntiAffinity": "Required"},
+        "nodeLoss": {"autoReplace": "Always", "graceSeconds": 30},
+        "pools": [{"name": "a", "nodes": 3}],
     }))
 }
 
@@ -64,10 +51,6 @@ impl Drop for Machine {
         // Other tests need it; one that runs is left as it is.
         self.start().ok();
     }
-}
-
-fn is_replicated(status: &CrdbClusterStatus) -> bool {
-    conditions::is_true(&status.conditions, conditions::FULLY_REPLICATED)
 }
 
 /// Whether connections to the SQL Service are led to a pod.

@@ -1,47 +1,31 @@
 //! A cluster that is in use shrinks and grows: nodes, pools and zones.
 
 use anyhow::{Result, ensure};
-use crdb_api::conditions;
-use crdb_api::v1alpha1::CrdbClusterStatus;
 use serde_json::{Value, json};
 
-use crate::bench::{Namespace, apply, environment, explained, note, plugin, settled, step, until};
-use crate::installation::{self, image};
+use crate::bench::{
+    Namespace, apply, dev_cluster, explained, is_replicated, note, plugin, settled, step, until,
+};
+use crate::installation;
 use crate::sql::Writer;
 use crate::zones;
 
 /// A cluster with these pools, each named as its zone and of so many nodes.
 pub(crate) fn declared(pools: &[(&str, u32)]) -> Result<Value> {
-    let environment = environment()?;
-    let (repository, version) = image(&environment.node_image)?;
     let zone = |name: &str| format!("r1-{name}");
     let zones: Vec<String> = pools.iter().map(|(name, _)| zone(name)).collect();
     let pools: Vec<Value> = pools
         .iter()
         .map(|(name, nodes)| json!({"name": name, "region": "r1", "zone": zone(name), "nodes": nodes}))
         .collect();
-    Ok(json!({
-        "apiVersion": "crdb.dev/v1alpha1",
-        "kind": "CrdbCluster",
-        "metadata": {"name": "prod"},
-        "spec": {
-            "version": version,
-            "image": {"repository": repository},
-            "profile": "Dev",
-            "tls": {"mode": "Disabled"},
-            "topology": {"regions": [{"name": "r1", "zones": zones}]},
-            "nodeDefaults": {
-                "hostAntiAffinity": "Preferred",
-                "storage": {"data": {"size": "1Gi"}},
-            },
-            "loadBalancer": {"service": {"type": "NodePort"}},
-            "pools": pools,
+    dev_cluster(json!({
+        "topology": {"regions": [{"name": "r1", "zones": zones}]},
+        "nodeDefaults": {
+            "hostAntiAffinity": "Preferred",
+            "storage": {"data": {"size": "1Gi"}},
         },
+        "pools": pools,
     }))
-}
-
-fn is_replicated(status: &CrdbClusterStatus) -> bool {
-    conditions::is_true(&status.conditions, conditions::FULLY_REPLICATED)
 }
 
 /// The cluster is as declared, with so many nodes, and its client was served all the time.
