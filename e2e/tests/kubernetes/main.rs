@@ -26,6 +26,7 @@ mod install;
 mod installation;
 mod loss;
 mod network;
+mod placement;
 mod refusals;
 mod scaling;
 mod sql;

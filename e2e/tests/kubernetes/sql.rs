@@ -3,7 +3,7 @@
 //! The Service is of type NodePort, so that connections take the way that those of any client take:
 //! kube-proxy of some machine leads each to one of the ready nodes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use tokio::task::JoinHandle;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
-use crate::bench::{eventually, runtime};
+use crate::bench::{eventually, note, runtime};
 
 /// Longest wait for one answer.
 const ANSWER: Duration = Duration::from_secs(10);
@@ -104,6 +104,8 @@ struct Written {
     /// The longest time between two acknowledged rows.
     gap: Duration,
     last_error: Option<String>,
+    /// Statements that did not succeed, by SQLSTATE.
+    failures: BTreeMap<String, u64>,
 }
 
 impl Writer {
@@ -151,7 +153,15 @@ impl Writer {
         let known = |id: &&i64| !written.acknowledged.contains(id) && !written.unknown.contains(id);
         let invented: Vec<_> = seen.iter().filter(known).take(10).collect();
         ensure!(invented.is_empty(), "nobody wrote {invented:?}");
+        note(&format!("{} rows; failed statements: {:?}", seen.len(), written.failures));
         Ok(written.gap)
+    }
+}
+
+fn kind(error: &anyhow::Error) -> &str {
+    match error.downcast_ref::<tokio_postgres::Error>() {
+        Some(error) => error.code().map_or("connection closed", |state| state.code()),
+        None => "no answer",
     }
 }
 
@@ -186,6 +196,7 @@ async fn write(
                 Err(error) => {
                     // The number is not used again.
                     written.unknown.insert(id);
+                    *written.failures.entry(kind(&error).to_owned()).or_default() += 1;
                     written.last_error = Some(format!("{error:#}"));
                     break;
                 }
