@@ -24,3 +24,4 @@ mod loss;
 mod membership;
 mod points;
 mod process;
+mod reapply;

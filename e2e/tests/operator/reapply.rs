@@ -1,0 +1,58 @@
+//! An old manifest that is applied again undoes no decommission, whichever tool applies it.
+
+use std::path::PathBuf;
+
+use anyhow::{Context as _, Result, ensure};
+use crdb_api::v1alpha1::CrdbCluster;
+use serde_json::json;
+
+use crate::bench::{Bench, spec};
+use crate::control_plane;
+
+#[tokio::test]
+async fn two_decommissions_survive_helm_and_kubectl_apply() -> Result<()> {
+    let mut bench = Bench::new("reapplied").await?;
+    bench.run(&[])?;
+    let chart = tempfile::tempdir()?;
+    let manifest = json!({
+        "apiVersion": "crdb.dev/v1alpha1",
+        "kind": "CrdbCluster",
+        "metadata": {"name": "prod"},
+        "spec": spec(&[("a", 5)]),
+    });
+    std::fs::create_dir(chart.path().join("templates"))?;
+    std::fs::write(chart.path().join("templates/db.yaml"), serde_yaml::to_string(&manifest)?)?;
+    std::fs::write(chart.path().join("Chart.yaml"), "{apiVersion: v2, name: db, version: 1.0.0}")?;
+
+    let helm = PathBuf::from(std::env::var_os("CRDB_E2E_HELM").context("CRDB_E2E_HELM is unset")?);
+    let kubeconfig = control_plane::running().await?.kubeconfig("admin");
+    let cache = tempfile::tempdir()?;
+    let run = async |tool: &str, line: &str| {
+        let mut command = tokio::process::Command::new(helm.with_file_name(tool));
+        command.args(line.split(' ')).args(["--namespace", &bench.namespace]);
+        command.env("KUBECONFIG", &kubeconfig).env("KUBECACHEDIR", cache.path());
+        let output = command.current_dir(chart.path()).output().await?;
+        ensure!(output.status.success(), "{tool} {line}: {output:?}");
+        Ok(())
+    };
+    run("helm", "install db .").await?;
+    bench.settled("prod").await?;
+    for node in ["node-2", "node-4"] {
+        let (code, text) = bench.plugin(&["decommission", node, "-y"]).await?;
+        assert_eq!(code, Some(0), "{text}");
+    }
+    let clusters = bench.api::<CrdbCluster>();
+    let intended = clusters.get("prod").await?.spec;
+    assert_eq!(intended.decommission.len(), 2);
+    for (tool, line) in [
+        ("helm", "upgrade db . --server-side=true"),
+        // As helm 3 does it.
+        ("helm", "upgrade db . --server-side=false"),
+        ("kubectl", "apply --filename=templates"),
+        ("kubectl", "apply --filename=templates --server-side"),
+    ] {
+        run(tool, line).await?;
+        assert_eq!(clusters.get("prod").await?.spec, intended, "after {tool} {line}");
+    }
+    Ok(())
+}
