@@ -187,14 +187,16 @@ mod tests {
 
     #[test]
     fn whoever_is_on_the_way_out_is_kept() {
-        let rows = json!([
-            {"name": "a", "membership": "Decommissioned"},
-            {"name": "b"},
-            {"name": "c"},
-            {"name": "d", "decommission": {"state": "MovingReplicas"}},
-        ]);
+        let row = |name: &str| NodeRow { name: name.to_owned(), ..NodeRow::default() };
+        let moving = serde_json::from_value(json!({"state": "MovingReplicas"})).unwrap();
+        let rows = [
+            NodeRow { membership: Some(Membership::Decommissioned), ..row("a") },
+            row("b"),
+            row("c"),
+            NodeRow { decommission: Some(moving), ..row("d") },
+        ];
         let left = |most| {
-            let mut rows: Vec<NodeRow> = serde_json::from_value(rows.clone()).unwrap();
+            let mut rows = rows.to_vec();
             cut(&mut rows, most);
             rows.iter().map(|row| row.name.as_str()).collect::<String>()
         };
