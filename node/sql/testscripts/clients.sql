@@ -128,7 +128,7 @@ SELECT spcname FROM pg_tablespace
 
 SELECT usename, usesuper FROM pg_user
 
-SELECT usename, application_name, state, left(query, 3) FROM pg_stat_activity
+SELECT usename, application_name, state, starts_with('SEL', rtrim(left(query, 3), '…')) FROM pg_stat_activity
 
 SELECT column_name, data_type, numeric_precision, numeric_precision_radix, numeric_scale, datetime_precision, is_identity, is_generated, is_updatable FROM information_schema.columns WHERE table_name = 'things' ORDER BY ordinal_position
 
