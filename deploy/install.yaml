@@ -66,6 +66,63 @@ spec:
           spec:
             description: Desired state of a database cluster.
             properties:
+              databases:
+                description: Regions of databases and partitions, a short form of
+                  replication.zoneConfigs.
+                items:
+                  description: The regions of a database and of its partitions.
+                  properties:
+                    name:
+                      description: Exact name of the database. The operator waits
+                        until it exists; it neither creates nor drops it.
+                      maxLength: 128
+                      minLength: 1
+                      type: string
+                    partitions:
+                      description: Partitions that have regions of their own.
+                      items:
+                        description: The regions of a partition.
+                        properties:
+                          name:
+                            description: Exact name of the partition.
+                            maxLength: 128
+                            minLength: 1
+                            type: string
+                          regions:
+                            description: The only regions that may hold its rows.
+                              Leases prefer the first one.
+                            items:
+                              type: string
+                            maxItems: 16
+                            minItems: 1
+                            type: array
+                          table:
+                            description: Exact name of the table.
+                            maxLength: 128
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        - regions
+                        - table
+                        type: object
+                      maxItems: 128
+                      type: array
+                    regions:
+                      description: The only regions that may hold its data. Leases
+                        prefer the first one.
+                      items:
+                        type: string
+                      maxItems: 16
+                      type: array
+                  required:
+                  - name
+                  type: object
+                maxItems: 32
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
               decommission:
                 description: Nodes that leave the cluster, each a place of its pool
                   that stays empty, or is filled anew with replace. Taking an entry
@@ -129,6 +186,53 @@ spec:
                 x-kubernetes-list-map-keys:
                 - nodeID
                 x-kubernetes-list-type: map
+              decommissionPolicy:
+                default:
+                  maxParallel: 1
+                  stalledAfterSeconds: 60
+                  victimOrder:
+                  - Listed
+                  - NotReady
+                  - Newest
+                description: How nodes leave, and which ones leave when a pool shrinks.
+                properties:
+                  maxParallel:
+                    default: 1
+                    description: How many nodes of one zone may move their replicas
+                      at the same time. Nodes of different zones always take turns.
+                      A pool without a zone counts as a zone of its own.
+                    format: uint32
+                    maximum: 16
+                    minimum: 1
+                    type: integer
+                  stalledAfterSeconds:
+                    default: 60
+                    description: A node from which no replica has moved for this long
+                      is reported as Stalled, and no longer holds up the next node.
+                    format: uint32
+                    maximum: 86400
+                    minimum: 60
+                    type: integer
+                  victimOrder:
+                    default:
+                    - Listed
+                    - NotReady
+                    - Newest
+                    description: Which nodes leave when a pool has too many. The first
+                      rule that tells two nodes apart decides; if none does, the newer
+                      node leaves.
+                    items:
+                      description: A reason to choose one node before another when
+                        a pool shrinks.
+                      enum:
+                      - Listed
+                      - NotReady
+                      - Newest
+                      - Oldest
+                      type: string
+                    maxItems: 4
+                    type: array
+                type: object
               deletionPolicy:
                 default:
                   whenDecommissioned: Retain
@@ -146,17 +250,13 @@ spec:
                     type: string
                   whenDeleted:
                     default: Retain
-                    description: When this object is deleted. Only Retain is accepted
-                      for now.
+                    description: When this object is deleted. With Delete the object
+                      stays until the operator has deleted the volumes of all its
+                      nodes, also of those that left earlier.
                     enum:
                     - Retain
                     - Delete
                     type: string
-                    x-kubernetes-validations:
-                    - message: 'only deletionPolicy.whenDeleted Retain is accepted:
-                        deleting the volumes of a cluster comes with a later version
-                        of the operator'
-                      rule: self == 'Retain'
                 type: object
               deletionProtection:
                 default: true
@@ -764,6 +864,238 @@ spec:
                 - Enabled
                 - Paused
                 type: string
+              replication:
+                description: How many replicas data has, and where. The operator undoes
+                  what SQL changes in these configurations, and leaves all others
+                  alone.
+                nullable: true
+                properties:
+                  default:
+                    description: The configuration of RANGE default, which all user
+                      data inherits.
+                    nullable: true
+                    properties:
+                      constraints:
+                        description: 'Where replicas may be: one entry for all replicas,
+                          or entries that each count some.'
+                        items:
+                          description: Constraints that a replica's node has to meet
+                            together.
+                          properties:
+                            all:
+                              description: Tiers that the node must have (+region=eu)
+                                or must not have (-zone=eu-1a).
+                              items:
+                                type: string
+                              type: array
+                            replicas:
+                              description: How many replicas this concerns; every
+                                one when absent.
+                              format: uint32
+                              minimum: 1
+                              nullable: true
+                              type: integer
+                          required:
+                          - all
+                          type: object
+                        nullable: true
+                        type: array
+                      gcTTLSeconds:
+                        description: How long overwritten versions are kept.
+                        format: int32
+                        minimum: 1
+                        nullable: true
+                        type: integer
+                      leasePreferences:
+                        description: Where the lease should be, the best place first.
+                          Each place is a list of constraints.
+                        items:
+                          items:
+                            type: string
+                          type: array
+                        nullable: true
+                        type: array
+                      numReplicas:
+                        description: Replicas of each range.
+                        format: int32
+                        minimum: 1
+                        nullable: true
+                        type: integer
+                      numVoters:
+                        description: How many of the replicas vote; all of them when
+                          absent.
+                        format: int32
+                        minimum: 1
+                        nullable: true
+                        type: integer
+                      rangeMaxBytes:
+                        description: Size at which a range is split.
+                        format: int64
+                        nullable: true
+                        type: integer
+                      rangeMinBytes:
+                        description: Least size of a range; set it together with rangeMaxBytes.
+                        format: int64
+                        nullable: true
+                        type: integer
+                      takeOver:
+                        description: Replaces a configuration that somebody set by
+                          SQL. Without this, such a one is left alone.
+                        type: boolean
+                      voterConstraints:
+                        description: Where the voting replicas must be.
+                        items:
+                          description: Constraints that a replica's node has to meet
+                            together.
+                          properties:
+                            all:
+                              description: Tiers that the node must have (+region=eu)
+                                or must not have (-zone=eu-1a).
+                              items:
+                                type: string
+                              type: array
+                            replicas:
+                              description: How many replicas this concerns; every
+                                one when absent.
+                              format: uint32
+                              minimum: 1
+                              nullable: true
+                              type: integer
+                          required:
+                          - all
+                          type: object
+                        nullable: true
+                        type: array
+                    type: object
+                  zoneConfigs:
+                    description: Configurations of single objects. Removing an entry
+                      makes its object inherit again.
+                    items:
+                      description: The zone configuration of one object.
+                      properties:
+                        constraints:
+                          description: 'Where replicas may be: one entry for all replicas,
+                            or entries that each count some.'
+                          items:
+                            description: Constraints that a replica's node has to
+                              meet together.
+                            properties:
+                              all:
+                                description: Tiers that the node must have (+region=eu)
+                                  or must not have (-zone=eu-1a).
+                                items:
+                                  type: string
+                                type: array
+                              replicas:
+                                description: How many replicas this concerns; every
+                                  one when absent.
+                                format: uint32
+                                minimum: 1
+                                nullable: true
+                                type: integer
+                            required:
+                            - all
+                            type: object
+                          nullable: true
+                          type: array
+                        gcTTLSeconds:
+                          description: How long overwritten versions are kept.
+                          format: int32
+                          minimum: 1
+                          nullable: true
+                          type: integer
+                        leasePreferences:
+                          description: Where the lease should be, the best place first.
+                            Each place is a list of constraints.
+                          items:
+                            items:
+                              type: string
+                            type: array
+                          nullable: true
+                          type: array
+                        numReplicas:
+                          description: Replicas of each range.
+                          format: int32
+                          minimum: 1
+                          nullable: true
+                          type: integer
+                        numVoters:
+                          description: How many of the replicas vote; all of them
+                            when absent.
+                          format: int32
+                          minimum: 1
+                          nullable: true
+                          type: integer
+                        rangeMaxBytes:
+                          description: Size at which a range is split.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        rangeMinBytes:
+                          description: Least size of a range; set it together with
+                            rangeMaxBytes.
+                          format: int64
+                          nullable: true
+                          type: integer
+                        takeOver:
+                          description: Replaces a configuration that somebody set
+                            by SQL. Without this, such a one is left alone.
+                          type: boolean
+                        target:
+                          description: 'The object, as in SQL: RANGE meta, DATABASE
+                            shop, TABLE shop.users, INDEX shop.users@users_pkey, or
+                            PARTITION eu OF TABLE shop.users.'
+                          maxLength: 512
+                          minLength: 1
+                          type: string
+                        voterConstraints:
+                          description: Where the voting replicas must be.
+                          items:
+                            description: Constraints that a replica's node has to
+                              meet together.
+                            properties:
+                              all:
+                                description: Tiers that the node must have (+region=eu)
+                                  or must not have (-zone=eu-1a).
+                                items:
+                                  type: string
+                                type: array
+                              replicas:
+                                description: How many replicas this concerns; every
+                                  one when absent.
+                                format: uint32
+                                minimum: 1
+                                nullable: true
+                                type: integer
+                            required:
+                            - all
+                            type: object
+                          nullable: true
+                          type: array
+                      required:
+                      - target
+                      type: object
+                    maxItems: 128
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - target
+                    x-kubernetes-list-type: map
+                  zoneReplicas:
+                    additionalProperties:
+                      format: uint8
+                      maximum: 255
+                      minimum: 0
+                      type: integer
+                    description: 'Replicas of each range by zone, such as {us-east-1a:
+                      2, us-east-1b: 2, us-east-1c: 1}. Their sum is the number of
+                      replicas, unless default.numReplicas asks for more.'
+                    maxProperties: 32
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: 'zoneReplicas stands for default.constraints: set only
+                    one of them'
+                  rule: '!has(self.zoneReplicas) || !has(self.default) || !has(self.default.constraints)'
               tls:
                 description: How connections are protected. Required, and without
                   a default.
@@ -790,7 +1122,9 @@ spec:
                 nullable: true
                 properties:
                   regions:
-                    description: Regions, the preferred one first.
+                    description: Regions. Where spec.replication declares the default
+                      without lease preferences, leases prefer the regions in this
+                      order.
                     items:
                       description: A region and its zones.
                       properties:
@@ -1234,6 +1568,13 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              observedTime:
+                description: When the operator wrote this status. It does so about
+                  every five minutes even if nothing changes, so a much older status
+                  is no longer looked after.
+                format: date-time
+                nullable: true
+                type: string
               operation:
                 description: The one disruptive step under way, written before it
                   is done.
@@ -1370,6 +1711,69 @@ spec:
                 required:
                 - target
                 type: object
+              zoneConfigs:
+                description: State of each zone configuration, those that need attention
+                  first; at most 256 of them.
+                items:
+                  description: State of a zone configuration that is declared, or
+                    that somebody set by SQL.
+                  properties:
+                    appliedTime:
+                      description: When this configuration, or one that it inherits
+                        from, changed last.
+                      format: date-time
+                      nullable: true
+                      type: string
+                    live:
+                      additionalProperties:
+                        type: string
+                      description: The fields that the object has in the database,
+                        by their names in the spec.
+                      type: object
+                    message:
+                      description: Why it does not.
+                      type: string
+                    rangesToGo:
+                      description: Ranges that still have to split or to move replicas;
+                        absent until that is measured.
+                      format: uint64
+                      minimum: 0
+                      nullable: true
+                      type: integer
+                    state:
+                      description: Whether the database has the declared configuration.
+                      enum:
+                      - Rejected
+                      - UserManaged
+                      - Pending
+                      - TargetMissing
+                      - Applied
+                      - Undeclared
+                      type: string
+                    target:
+                      description: The object, as in SQL.
+                      type: string
+                    underReplicated:
+                      default: 0
+                      description: Ranges that lack replicas.
+                      format: uint64
+                      minimum: 0
+                      type: integer
+                    unsatisfiable:
+                      description: Why the nodes of the cluster cannot satisfy the
+                        configuration.
+                      type: string
+                    violations:
+                      description: The constraints that ranges violate now.
+                      items:
+                        type: string
+                      type: array
+                  required:
+                  - state
+                  - target
+                  type: object
+                maxItems: 256
+                type: array
             type: object
         required:
         - spec
@@ -1432,9 +1836,10 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: crdb
 rules:
+  # The only patch sets the finalizer of a cluster whose volumes are deleted with it.
   - apiGroups: [crdb.dev]
     resources: [crdbclusters]
-    verbs: [get, list, watch]
+    verbs: [get, list, watch, patch]
   - apiGroups: [crdb.dev]
     resources: [crdbclusters/status]
     verbs: [patch]
@@ -1480,8 +1885,8 @@ rules:
   - apiGroups: [""]
     resources: [pods/eviction]
     verbs: [create]
-  # Volume claims are marked with the store on them. Those of nodes that left are deleted only where
-  # spec.deletionPolicy.whenDecommissioned is Delete.
+  # Volume claims are marked with the store on them. They are deleted only where spec.deletionPolicy
+  # says Delete.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, list, watch, patch, delete]
@@ -1711,6 +2116,69 @@ spec:
       reason: Forbidden
 ---
 # Source: crdb-operator/templates/admission.yaml
+# Deleting a namespace would stop the pods of a protected cluster and then hang. The API server
+# evaluates this policy once for each cluster in the namespace.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: crdb-operator-protect-namespaces
+  labels:
+    helm.sh/chart: crdb-operator-0.1.0
+    app.kubernetes.io/name: crdb-operator
+    app.kubernetes.io/instance: crdb-operator
+    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: crdb
+spec:
+  # Without the CRD there is no cluster to protect, and namespaces must stay deletable.
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: crdb.dev/v1alpha1
+    kind: CrdbCluster
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: ["*"]
+        resources: [namespaces]
+        operations: [DELETE]
+  validations:
+    - expression: >-
+        !params.spec.?deletionProtection.orValue(true) ||
+        params.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
+      messageExpression: >-
+        'the namespace holds the protected cluster ' + params.metadata.name +
+        ': set its spec.deletionProtection to false before deleting the namespace'
+      reason: Forbidden
+---
+# Source: crdb-operator/templates/admission.yaml
+# Deleting the CRD deletes every cluster without asking the policies above.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: crdb-operator-protect-crd
+  labels:
+    helm.sh/chart: crdb-operator-0.1.0
+    app.kubernetes.io/name: crdb-operator
+    app.kubernetes.io/instance: crdb-operator
+    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: crdb
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [apiextensions.k8s.io]
+        apiVersions: ["*"]
+        resources: [customresourcedefinitions]
+        resourceNames: [crdbclusters.crdb.dev]
+        operations: [DELETE]
+  validations:
+    - expression: oldObject.metadata.?labels[?'crdb.dev/release'].orValue('') == 'true'
+      message: >-
+        deleting this definition stops every database cluster: label it crdb.dev/release=true first
+      reason: Forbidden
+---
+# Source: crdb-operator/templates/admission.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
@@ -1740,4 +2208,39 @@ metadata:
     app.kubernetes.io/part-of: crdb
 spec:
   policyName: crdb-operator-protect-volumes
+  validationActions: [Deny]
+---
+# Source: crdb-operator/templates/admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: crdb-operator-protect-namespaces
+  labels:
+    helm.sh/chart: crdb-operator-0.1.0
+    app.kubernetes.io/name: crdb-operator
+    app.kubernetes.io/instance: crdb-operator
+    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: crdb
+spec:
+  policyName: crdb-operator-protect-namespaces
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Deny]
+---
+# Source: crdb-operator/templates/admission.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: crdb-operator-protect-crd
+  labels:
+    helm.sh/chart: crdb-operator-0.1.0
+    app.kubernetes.io/name: crdb-operator
+    app.kubernetes.io/instance: crdb-operator
+    app.kubernetes.io/version: "v0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: crdb
+spec:
+  policyName: crdb-operator-protect-crd
   validationActions: [Deny]
