@@ -130,7 +130,7 @@ pub const FREE_FLAGS: [&str; 4] = ["cache", "max-sql-memory", "max-offset", "log
 
 /// Flags of `crdb start` that belong to the operator, without the dashes; those that begin with
 /// `advertise-` too.
-pub const RESERVED_FLAGS: [&str; 17] = [
+pub const RESERVED_FLAGS: [&str; 18] = [
     "insecure",
     "host",
     "port",
@@ -145,6 +145,7 @@ pub const RESERVED_FLAGS: [&str; 17] = [
     "listening-url-file",
     "store",
     "no-auto-init",
+    "no-infer-locality",
     "certs-dir",
     "background",
     "pid-file",
