@@ -53,6 +53,23 @@ const PASS_LIMIT: Duration = Duration::from_secs(180);
 /// Failures in a row that may be over by themselves; the next one is told in the status.
 const FAILURES_BEFORE_TOLD: u32 = 2;
 
+/// What the database said about nodes that nobody wants to leave.
+#[derive(Clone)]
+pub(crate) struct Verdicts {
+    pub(super) at: Instant,
+    /// The nodes that it was asked about.
+    pub(super) nodes: Vec<u32>,
+    pub(super) found: BTreeMap<u32, Removal>,
+}
+
+impl Verdicts {
+    /// Whether they still answer the question about `nodes`. A node that joins, leaves or returns
+    /// changes the verdict of every other one.
+    pub(super) fn hold_for(&self, nodes: &[u32]) -> bool {
+        self.at.elapsed() < REMOVALS_HOLD && self.nodes == nodes
+    }
+}
+
 /// What every pass shares.
 pub(crate) struct Context {
     pub(crate) client: Client,
@@ -67,8 +84,8 @@ pub(crate) struct Context {
     pub(crate) failures: Table<u32>,
     /// When each cluster's status was written last, or first seen; by namespace and name.
     pub(crate) writes: Table<Instant>,
-    /// Whether the nodes of each cluster could leave, and when that was asked; by namespace and name.
-    pub(crate) removals: Table<(Instant, BTreeMap<u32, Removal>)>,
+    /// Whether the nodes of each cluster could leave; by namespace and name.
+    pub(crate) removals: Table<Verdicts>,
     /// Since when ranges of each cluster are said to lack a quorum.
     pub(crate) unavailable: Table<Instant>,
     /// What the last pass over each cluster saw.
@@ -102,16 +119,6 @@ impl Context {
     /// Time since a cluster's status was written; counted from the first look at it.
     pub(super) fn since_last_write(&self, key: &str) -> Duration {
         self.writes.get_or_insert(key, Instant::now()).elapsed()
-    }
-
-    /// Whether nodes could leave, if that was asked a short time ago.
-    pub(super) fn recent_removals(&self, key: &str) -> Option<BTreeMap<u32, Removal>> {
-        let (asked, found) = self.removals.get(key)?;
-        (asked.elapsed() < REMOVALS_HOLD).then_some(found)
-    }
-
-    pub(super) fn note_removals(&self, key: &str, found: &BTreeMap<u32, Removal>) {
-        self.removals.insert(key, (Instant::now(), found.clone()));
     }
 
     /// For how long ranges of a cluster have been said to lack a quorum.
@@ -308,4 +315,16 @@ fn backoff(failures: u32, longest: Duration, name: &str) -> Duration {
     let wait = BACKOFF_MIN.saturating_mul(1 << failures.min(10)).min(longest);
     let spread = name.bytes().fold(0_u32, |sum, byte| sum.wrapping_mul(31) + u32::from(byte)) % 20;
     wait.saturating_mul(100 + spread) / 100
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn verdicts_end_when_a_node_returns() {
+        let verdicts = Verdicts { at: Instant::now(), nodes: vec![1, 3], found: BTreeMap::new() };
+        assert!(verdicts.hold_for(&[1, 3]));
+        assert!(!verdicts.hold_for(&[1, 2, 3]));
+    }
 }

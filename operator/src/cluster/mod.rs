@@ -63,6 +63,7 @@ pub(crate) use build::OperatorIdentity;
 pub(crate) use controller::{Context, Table, run};
 
 use crate::fault::FaultPoint;
+use controller::Verdicts;
 use observe::Subject;
 use observed::Observed;
 use plan::{Plan, Step};
@@ -282,13 +283,13 @@ async fn ask_departures(ctx: &Context, desired: &Desired, draft: &Plan, observed
     let (admin, namespace) = (&ctx.admin, &desired.namespace);
     let questions = observe::Questions::of(draft, observed);
     let key = format!("{namespace}/{}", desired.name);
-    if let Some(known) = ctx.recent_removals(&key) {
-        let still = known.into_iter().filter(|(node, _)| questions.reported.contains(node));
-        observed.removals.extend(still);
+    let nodes = questions.reported;
+    if let Some(known) = ctx.removals.get(&key).filter(|known| known.hold_for(&nodes)) {
+        observed.removals.extend(known.found);
     } else {
-        let reported = &questions.reported;
-        observe::ask_departures(admin, namespace, observed, reported, &[]).await;
-        ctx.note_removals(&key, &observed.removals);
+        observe::ask_departures(admin, namespace, observed, &nodes, &[]).await;
+        let found = observed.removals.clone();
+        ctx.removals.insert(&key, Verdicts { at: Instant::now(), nodes, found });
     }
     let (judged, leaving) = (&questions.judged, &questions.leaving);
     observe::ask_departures(admin, namespace, observed, judged, leaving).await;
