@@ -38,7 +38,7 @@ fn statement<'c>(
         let mut session = cluster.session(gateway);
         match run(&mut session, sql).await {
             Ok(_) => {}
-            Err(error) if error.code == SqlState::UNDEFINED_TABLE => {}
+            Err(error) if error.code == SqlState::UNDEFINED_TABLE && sql.contains("gone") => {}
             Err(error) => panic!("{sql}: {error:?}"),
         }
     }
@@ -67,6 +67,8 @@ fn a_zone_configuration_goes_with_its_table_and_no_other_change_takes_it() {
             ],
         );
         assert_eq!(stored(&cluster), 1, "seed {seed}");
+        // No peer service tells gateway 0 of a last change by gateway 1. A schema change reads it.
+        block_on(run(&mut session, "DROP TABLE IF EXISTS gone")).unwrap();
         let sql = "SELECT raw_config_yaml FROM crdb_internal.zones WHERE table_name = 'kept'";
         let rows = block_on(run(&mut session, sql)).unwrap().rows;
         let both = Datum::text("gc:\n  ttlseconds: 7\nnum_replicas: 5\n");
