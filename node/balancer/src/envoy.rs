@@ -212,8 +212,12 @@ fn cluster(discovery: Discovery, connections_max: u32, proxy_protocol: bool) -> 
             "max_ejection_time": "3s",
             "max_ejection_percent": 100,
         }),
-        // By default Envoy uses unhealthy nodes too once half of all are unhealthy.
-        common_lb_config: json!({"healthy_panic_threshold": {"value": 0}}),
+        common_lb_config: json!({
+            // By default Envoy uses unhealthy nodes too once half of all are unhealthy.
+            "healthy_panic_threshold": {"value": 0},
+            // By default an ejection reaches the workers up to a second late, after the last retry.
+            "update_merge_window": "0s",
+        }),
         circuit_breakers: json!({"thresholds": [{
             "max_connections": connections_max,
             "max_pending_requests": connections_max,

@@ -30,6 +30,7 @@ static_resources:
     common_lb_config:
       healthy_panic_threshold:
         value: 0
+      update_merge_window: 0s
     connect_timeout: 1s
     eds_cluster_config:
       eds_config:

@@ -14,6 +14,7 @@ static_resources:
     common_lb_config:
       healthy_panic_threshold:
         value: 0
+      update_merge_window: 0s
     connect_timeout: 1s
     dns_lookup_family: V4_PREFERRED
     health_checks:
