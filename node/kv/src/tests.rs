@@ -307,7 +307,8 @@ async fn a_silent_write_is_ambiguous_once_another_node_serves_the_range() {
 async fn a_heartbeat_of_a_transaction_does_not_wait_for_who_is_silent() {
     let beat = request::Kind::HeartbeatTxn(HeartbeatTxnRequest::default());
     let mut batch = put("b");
-    batch.header = Some(BatchHeader { txn: Some(TxnMeta::default()), ..BatchHeader::default() });
+    let txn = TxnMeta { anchor: "b".into(), ..TxnMeta::default() };
+    batch.header = Some(BatchHeader { txn: Some(txn), ..BatchHeader::default() });
     batch.requests = vec![Request { kind: Some(beat) }];
     let (script, sender) = cluster([Behaviour::Learns(4), Behaviour::Serves, Behaviour::Refuses]);
     let error = sender.send(batch).await.unwrap_err();
