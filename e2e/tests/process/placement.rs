@@ -23,7 +23,10 @@ async fn replicas_go_where_they_are_sent_and_spread_when_they_are_scattered() ->
     let client = cluster.node(1)?.connect().await?;
     let setup = "CREATE TABLE t (k INT PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 200)";
     client.batch_execute(setup).await?;
-    rows(&client, "ALTER TABLE t SPLIT AT SELECT generate_series(10, 190, 10)").await?;
+    // Each split waits for an election, and may wait for a move: each gets a deadline of its own.
+    for key in (10..200).step_by(10) {
+        rows(&client, &format!("ALTER TABLE t SPLIT AT VALUES ({key})")).await?;
+    }
 
     let first = "SELECT range_id, replicas FROM [SHOW RANGES FROM TABLE t] ORDER BY 1 LIMIT 1";
     let found = rows(&client, first).await?;
