@@ -54,6 +54,8 @@ crdb_settings::limits! {
         /// Bytes of a batch of messages to another store, beyond which the next begins; one message
         /// is taken whatever its size.
         pub batch_bytes_max: usize = 1 << 20, min 1;
+        /// Heartbeats, acknowledgements and closed timestamps in such a batch, about 40 bytes each.
+        pub batch_signals_max: usize = 8_192, min 64;
         /// Bytes of entries that are sent past what is larger, unless the replica still lacks that.
         pub prompt_bytes_max: usize = 16 << 10, min 0;
         /// Bytes of committed entries of one range applied in one step; one is taken whatever its

@@ -5,6 +5,11 @@
 //! A lease acknowledgement names the batch it answers, so a late, doubled or reordered one can
 //! never count for more than it proves.
 //!
+//! Heartbeats, their answers, lease acknowledgements and closed timestamps are *signals*: every range
+//! sends them in the same tick. They have a bound of their own, by number. If they were cut as finely
+//! as entries may be, one tick would overflow the queue of a link, and the queue would drop the
+//! signals of the same ranges every time.
+//!
 //! There are two lanes: large entries have batches of their own, so that heartbeats, votes and
 //! acknowledgements never stand behind megabytes of them. A busy store would look like one that is gone.
 //! So what is prompt may overtake bulk that was sent before, which is safe:
@@ -29,7 +34,7 @@ use prost::Message as _;
 
 use crate::{config::nanos, lease::SentAt, limits::Limits};
 
-/// About the bytes of what has the same size each time.
+/// About the bytes of a message's envelope.
 const FIXED_BYTES: usize = 40;
 
 /// Which way a message takes.
@@ -54,27 +59,44 @@ struct Peer {
 struct Batches {
     /// Batches that are full.
     full: Vec<RaftBatch>,
-    /// The one that is being filled, and about its bytes.
+    /// The one that is being filled, about the bytes of its messages, and the number of its signals.
     batch: RaftBatch,
     bytes: usize,
+    signals: usize,
 }
 
 impl Batches {
     /// The batch that takes something of about `bytes` bytes.
     fn with_room(&mut self, bytes: usize, bytes_max: usize) -> &mut RaftBatch {
         if self.bytes > 0 && self.bytes + bytes > bytes_max {
-            self.full.push(std::mem::take(&mut self.batch));
-            self.bytes = 0;
+            self.close();
         }
         self.bytes += bytes;
         &mut self.batch
     }
 
+    /// The batch that takes one more signal.
+    fn with_room_for_signal(&mut self, signals_max: usize) -> &mut RaftBatch {
+        if self.signals >= signals_max {
+            self.close();
+        }
+        self.signals += 1;
+        &mut self.batch
+    }
+
+    fn close(&mut self) {
+        let open = self.take_open();
+        self.full.extend(open);
+    }
+
+    fn take_open(&mut self) -> Option<RaftBatch> {
+        let held = std::mem::take(&mut self.bytes) + std::mem::take(&mut self.signals);
+        (held > 0).then(|| std::mem::take(&mut self.batch))
+    }
+
     /// All of them, in the order in which they were filled.
     fn take(&mut self) -> impl Iterator<Item = RaftBatch> + use<> {
-        let last = std::mem::take(&mut self.batch);
-        let last = Some(last).filter(|_| std::mem::take(&mut self.bytes) > 0);
-        std::mem::take(&mut self.full).into_iter().chain(last)
+        std::mem::take(&mut self.full).into_iter().chain(self.take_open())
     }
 }
 
@@ -83,6 +105,7 @@ impl Batches {
 pub(crate) struct Outbox {
     incarnation: u64,
     bytes_max: usize,
+    signals_max: usize,
     /// How long a batch may be acknowledged.
     ring_nanos: u64,
     peers: BTreeMap<StoreId, Peer>,
@@ -91,13 +114,13 @@ pub(crate) struct Outbox {
 impl Outbox {
     pub(crate) fn new(incarnation: u64, limits: &Limits) -> Self {
         let ring_nanos = nanos(limits.acknowledge_within);
-        let bytes_max = limits.batch_bytes_max;
-        Self { incarnation, bytes_max, ring_nanos, peers: BTreeMap::new() }
+        let (bytes_max, signals_max) = (limits.batch_bytes_max, limits.batch_signals_max);
+        Self { incarnation, bytes_max, signals_max, ring_nanos, peers: BTreeMap::new() }
     }
 
-    /// The prompt batch that takes something of about `bytes` bytes.
-    fn batch(&mut self, to: StoreId, bytes: usize) -> &mut RaftBatch {
-        self.peers.entry(to).or_default().prompt.with_room(bytes, self.bytes_max)
+    /// The prompt batch that takes one more signal.
+    fn signal(&mut self, to: StoreId) -> &mut RaftBatch {
+        self.peers.entry(to).or_default().prompt.with_room_for_signal(self.signals_max)
     }
 
     pub(crate) fn message(&mut self, to: StoreId, lane: Lane, message: RaftMessage) {
@@ -112,29 +135,29 @@ impl Outbox {
     }
 
     pub(crate) fn heartbeat(&mut self, to: StoreId, heartbeat: RangeHeartbeat) {
-        self.batch(to, FIXED_BYTES).heartbeats.push(heartbeat);
+        self.signal(to).heartbeats.push(heartbeat);
     }
 
     pub(crate) fn heartbeat_response(&mut self, to: StoreId, response: RangeHeartbeat) {
-        self.batch(to, FIXED_BYTES).heartbeat_responses.push(response);
+        self.signal(to).heartbeat_responses.push(response);
     }
 
     pub(crate) fn lease_ack(&mut self, to: StoreId, ack: LeaseAck) {
-        self.batch(to, FIXED_BYTES).lease_acks.push(ack);
+        self.signal(to).lease_acks.push(ack);
     }
 
     pub(crate) fn closed(&mut self, to: StoreId, closed: ClosedTimestamp) {
-        self.batch(to, FIXED_BYTES).closed.push(closed);
+        self.signal(to).closed.push(closed);
     }
 
     pub(crate) fn probe(&mut self, to: StoreId, range: RangeId, replica_id: u64) {
         let probe = ReplicaProbe { range_id: range.get(), replica_id };
-        self.batch(to, FIXED_BYTES).probes.push(probe);
+        self.signal(to).probes.push(probe);
     }
 
     pub(crate) fn gone(&mut self, to: StoreId, gone: ReplicaGone) {
-        let bytes = gone.encoded_len();
-        self.batch(to, bytes).gone.push(gone);
+        let prompt = &mut self.peers.entry(to).or_default().prompt;
+        prompt.with_room(gone.encoded_len(), self.bytes_max).gone.push(gone);
     }
 
     /// Takes what was collected, as batches sent at `sent`: to each store what is prompt, then the rest.
@@ -181,7 +204,7 @@ mod tests {
 
     #[test]
     fn batches_are_cut_at_their_size_and_each_can_be_acknowledged() {
-        let limits = Limits { batch_bytes_max: 1_000, ..Limits::default() };
+        let limits = Limits { batch_bytes_max: 1_000, batch_signals_max: 23, ..Limits::default() };
         let (mut outbox, to) = (Outbox::new(7, &limits), StoreId(2));
         let sent = SentAt { mono: crate::Mono(5), timestamp: crdb_keys::Timestamp::new(9, 0) };
         assert!(outbox.flush(sent).is_empty());
@@ -211,6 +234,18 @@ mod tests {
         assert!(batches.iter().all(|(_, batch)| batch.incarnation == 7));
         assert!((1..=5).all(|sequence| outbox.sent(to, sequence).is_some()));
         assert!(outbox.flush(sent).is_empty());
+    }
+
+    #[test]
+    fn the_signals_of_a_tick_stay_together_however_finely_entries_are_cut() {
+        let limits = Limits { batch_bytes_max: 1, ..Limits::default() };
+        let (mut outbox, to) = (Outbox::new(7, &limits), StoreId(2));
+        for _ in 0..50 {
+            outbox.heartbeat(to, RangeHeartbeat::default());
+            outbox.closed(to, ClosedTimestamp::default());
+        }
+        let sent = SentAt { mono: crate::Mono(5), timestamp: crdb_keys::Timestamp::new(9, 0) };
+        assert_eq!(outbox.flush(sent).len(), 1);
     }
 
     #[test]
