@@ -6,7 +6,7 @@ use crdb_keys::{NodeId, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
 use crate::{
-    Relocation, SpanConfig, StoreInfo, StoreStatus, balance::Settled, diversity,
+    Relocation, SpanConfig, StoreInfo, StoreStatus, Weight, balance::Settled, diversity,
     non_voters::NonVoters,
 };
 
@@ -21,6 +21,8 @@ pub struct Progress {
     pub may_balance: bool,
     /// A move that somebody asked for.
     pub relocation: Option<Relocation>,
+    /// The load and the bytes of the range.
+    pub weight: Weight,
 }
 
 /// One step towards the replicas a range should have.

@@ -12,7 +12,7 @@ use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 
 use crate::{
     Action, Obstacle, Progress, Relocation, SpanConfig, StoreInfo, StoreStatus, diversity,
-    span_config::Misfit, store::holders,
+    span_config::Misfit, store::holders, weight::Scale,
 };
 
 /// A move pays when a store has more replicas, or leases, than another by this share of the mean.
@@ -77,13 +77,17 @@ impl<'a> Settled<'a> {
         // The learner counts in what its store holds already, so the bar is lower than at the start. But
         // there is one: the learner may also be what the last move left behind.
         let slack = self.replica_slack() / 2;
+        let (scale, bytes) = (Scale::of_bytes(self.stores), self.progress.weight.bytes);
+        let lightens = |old| scale.relieves(old, new, bytes, bytes.saturating_mul(3) / 2);
         let loser = self.voters.iter().copied().filter(|old| {
             let (with, without) = (self.worth_with(old, new), self.worth(&self.voters));
             let relief = old.replicas.saturating_sub(new.replicas);
-            with > without || (with == without && relief > slack && self.voters.len() > 1)
+            let levels = lightens(old) || (relief > slack && !scale.overloads(new, bytes, 1));
+            with > without || (with == without && levels && self.voters.len() > 1)
         });
-        let loser = loser
-            .max_by_key(|old| (self.worth_with(old, new), old.replicas, Reverse(old.store_id)));
+        let loser = loser.max_by_key(|old| {
+            (self.worth_with(old, new), lightens(old), old.replicas, Reverse(old.store_id))
+        });
         let Some(old) = loser else { return Action::RemoveLearner(new.store_id) };
         if !self.progress.caught_up.contains(&new.store_id) {
             return Action::Wait(Obstacle::NotCaughtUp);
@@ -108,7 +112,7 @@ impl<'a> Settled<'a> {
         if now == Misfit::default() {
             return Action::None;
         }
-        self.move_replica(|worth, _| worth.fit > Reverse(now)).unwrap_or(Action::None)
+        self.move_replica(|worth, _, _| worth.fit > Reverse(now)).unwrap_or(Action::None)
     }
 
     /// Gives the lease to a voter that the lease preferences rank higher, if one is up.
@@ -137,23 +141,30 @@ impl<'a> Settled<'a> {
             return Action::None;
         }
         let (now, slack) = (self.worth(&self.voters), self.replica_slack());
-        let pays = |worth, relief| worth > now || (worth == now && relief > slack);
+        let (scale, bytes) = (Scale::of_bytes(self.stores), self.progress.weight.bytes);
+        let pays = |worth, old: &StoreInfo, new: &StoreInfo| {
+            // The bars are higher than in `finish`, by the bytes that the learner will add.
+            let lightens = scale.relieves(old, new, bytes, bytes.saturating_mul(3));
+            let fewer = old.replicas.saturating_sub(new.replicas) > slack;
+            let levels = (lightens || fewer) && !scale.overloads(new, bytes, 2);
+            worth > now || (worth == now && levels)
+        };
         self.move_replica(pays).or_else(|| self.move_lease()).unwrap_or(Action::None)
     }
 
-    /// Begins the best move that `pays`, given the worth after it and by how much it levels.
-    fn move_replica(&self, pays: impl Fn(Worth, u64) -> bool) -> Option<Action> {
+    /// Begins the best move that `pays`, given the worth after it, the old store and the new one.
+    fn move_replica(&self, pays: impl Fn(Worth, &StoreInfo, &StoreInfo) -> bool) -> Option<Action> {
         let taken = |store: &StoreInfo| self.voters.iter().any(|it| it.node_id == store.node_id);
         let free = self.stores.iter().filter(|store| {
             store.is_candidate() && self.config.allows_voter(store) && !taken(store)
         });
         let moves = free.flat_map(|new| self.voters.iter().map(move |old| (*old, new)));
         let best = moves
-            .map(|(old, new)| {
+            .filter_map(|(old, new)| {
                 let relief = old.replicas.saturating_sub(new.replicas);
-                (self.worth_with(old, new), relief, Reverse(new.store_id))
+                let worth = self.worth_with(old, new);
+                pays(worth, old, new).then_some((worth, relief, Reverse(new.store_id)))
             })
-            .filter(|(worth, relief, _)| pays(*worth, *relief))
             .max()?;
         let (_, _, Reverse(store)) = best;
         Some(Action::AddLearner(store))
@@ -163,15 +174,21 @@ impl<'a> Settled<'a> {
         slack(self.stores.iter().map(|store| store.replicas))
     }
 
-    /// The lease goes where there are fewer.
+    /// The lease goes where there is less load, or else where there are fewer.
     fn move_lease(&self) -> Option<Action> {
         let slack = slack(self.stores.iter().map(|store| store.leases));
         let own = self.voters.iter().find(|it| it.store_id == self.progress.leaseholder)?;
         let as_good = |voter| self.config.lease_rank(voter) <= self.config.lease_rank(own);
         let others = self.voters.iter().filter(|voter| self.may_lead(voter) && as_good(voter));
-        let least = others.min_by_key(|voter| (voter.leases, voter.store_id))?;
-        let pays = own.leases > LEASES_FEW && own.leases > least.leases.saturating_add(slack);
-        pays.then_some(Action::TransferLease(least.store_id))
+        let (scale, load) = (Scale::of_load(self.stores), self.progress.weight.load);
+        let coolest = others.clone().min_by_key(|voter| (voter.weight.load, voter.store_id));
+        let by_load =
+            coolest.filter(|to| scale.relieves(own, to, load, load.saturating_mul(3) / 2));
+        let with_room = others.filter(|voter| !scale.overloads(voter, load, 1));
+        let least = with_room.min_by_key(|voter| (voter.leases, voter.store_id));
+        let by_count = least.filter(|to| own.leases > to.leases.saturating_add(slack));
+        let to = by_load.or(by_count).filter(|_| own.leases > LEASES_FEW)?;
+        Some(Action::TransferLease(to.store_id))
     }
 
     fn may_lead(&self, voter: &StoreInfo) -> bool {
@@ -207,7 +224,8 @@ pub fn haste(action: &Action, stores: &[StoreInfo]) -> u32 {
         Action::TransferLease(_) => store.leases,
         _ => store.replicas,
     };
-    let loads: Vec<u64> = stores.iter().map(load).collect();
+    // A store that left holds nothing, and would make the others seem far from level for ever.
+    let loads: Vec<u64> = stores.iter().filter(|store| !store.is_bad()).map(load).collect();
     let most = loads.iter().max().copied().unwrap_or_default();
     let apart = most - loads.iter().min().copied().unwrap_or_default();
     u32::try_from(apart / slack(loads.iter().copied())).unwrap_or(u32::MAX).max(1)

@@ -5,6 +5,8 @@ use std::fmt;
 use crdb_keys::{NodeId, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 
+use crate::Weight;
+
 /// Whether a store can keep and take replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum StoreStatus {
@@ -49,9 +51,29 @@ pub struct StoreInfo {
     pub used_bytes: u64,
     /// Bytes it can use; 0 if that is not known.
     pub capacity_bytes: u64,
+    /// The load of its leases and the bytes of its replicas.
+    pub weight: Weight,
 }
 
 impl StoreInfo {
+    /// The live, empty store of a node that has no locality.
+    #[must_use]
+    pub fn empty(node_id: NodeId) -> Self {
+        Self {
+            store_id: StoreId(node_id.get()),
+            node_id,
+            locality: Vec::new(),
+            status: StoreStatus::Live,
+            draining: false,
+            decommissioning: false,
+            replicas: 0,
+            leases: 0,
+            used_bytes: 0,
+            capacity_bytes: 0,
+            weight: Weight::default(),
+        }
+    }
+
     /// Whether a new replica may be placed here.
     #[must_use]
     pub fn is_candidate(&self) -> bool {

@@ -127,6 +127,8 @@ pub(crate) struct ReplicaHandle {
     pub(crate) certainty: Certainty,
     /// What is closed, and what was collected.
     pub(crate) history: History,
+    /// Batches that began to be evaluated under a lease of this replica.
+    pub(crate) served: AtomicU64,
     /// Sequence of the lease that `locks` and `reads` are about.
     lease_begun: AtomicU64,
     /// A bug planted on purpose: a new lease counts nothing as read before.
@@ -153,6 +155,7 @@ impl ReplicaHandle {
             writes: Arc::default(),
             certainty: Certainty::default(),
             history: History::default(),
+            served: AtomicU64::new(0),
             lease_begun: AtomicU64::new(0),
             forgets_reads: config.has(PlantedBug::LeaseForgetsReads),
             lease_waiters: Mutex::default(),
@@ -290,6 +293,8 @@ pub struct RangeStatus {
     pub unavailable: bool,
     /// Voters that responded lately, at the leader.
     pub live_voters: usize,
+    /// Batches a second, at the leader.
+    pub load: u64,
     /// What the range holds.
     pub stats: MvccStats,
     /// It is only about right, until the range has been counted.
@@ -320,6 +325,8 @@ pub struct StoreCounts {
     pub leaders: u64,
     /// Ranges whose lease is here, or on its way from here to another store.
     pub leases: u64,
+    /// Batches a second that these leases serve.
+    pub load: u64,
     /// Ranges led from here that miss a voter.
     pub under_replicated: u64,
     /// Ranges led from here with more replicas than configured.
@@ -340,6 +347,8 @@ pub struct StoreCounts {
     pub log_syncs: u64,
     /// How often the replicate queue looked at a range since the store was opened.
     pub queue_looks: u64,
+    /// Learners that the replicate queue added since the store was opened.
+    pub replicas_added: u64,
 }
 
 /// What the store did since it was opened, for people who count.
@@ -348,6 +357,7 @@ pub(crate) struct Done {
     pub(crate) proposals: AtomicU64,
     pub(crate) log_syncs: AtomicU64,
     pub(crate) queue_looks: AtomicU64,
+    pub(crate) replicas_added: AtomicU64,
 }
 
 #[derive(Default)]
@@ -455,6 +465,7 @@ impl<E: Engine> StoreHandle<E> {
             proposals: done(&self.shared.done.proposals),
             log_syncs: done(&self.shared.done.log_syncs),
             queue_looks: done(&self.shared.done.queue_looks),
+            replicas_added: done(&self.shared.done.replicas_added),
             ..StoreCounts::default()
         };
         for replica in self.shared.ranges.read().by_id.values() {
@@ -466,6 +477,7 @@ impl<E: Engine> StoreHandle<E> {
             counts.over_replicated += u64::from(status.over_replicated);
             counts.violating += u64::from(status.violates_constraints);
             counts.unavailable += u64::from(status.unavailable);
+            counts.load += status.load;
             counts.stats += status.stats;
             counts.log_bytes += status.log_bytes;
             counts.log_bytes_longest = counts.log_bytes_longest.max(status.log_bytes);

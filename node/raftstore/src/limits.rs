@@ -77,6 +77,8 @@ crdb_settings::limits! {
         /// after the first go by what the stores say of themselves since. The further they are apart, the
         /// shorter it is.
         pub balance_pause: Duration = Duration::from_secs(2), min Duration::from_millis(100);
+        /// The time between two samples of the load of a range.
+        pub load_sample: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// How long a leader remembers that somebody wants a replica elsewhere.
         pub relocation_wait: Duration = Duration::from_secs(30), min Duration::from_secs(1);
         /// Ticks without a leader after which a replica asks whether it was removed, and between

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crdb_allocator::{SpanConfigs, StoreInfo, StoreStatus};
+use crdb_allocator::{SpanConfigs, StoreInfo, StoreStatus, Weight};
 use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, Span, StoreId, Timestamp, layout};
 use crdb_liveness::{Health, LivenessRecord, Membership, Removed, health};
@@ -194,6 +194,7 @@ impl ClusterView {
             let tier = |tier: &crdb_proto::kv::Tier| (tier.key.clone(), tier.value.clone());
             let record = node.record.as_ref();
             let stats = node.stats.unwrap_or_default();
+            let bytes = stats.sums.map_or(0, |sums| sums.key_bytes.saturating_add(sums.val_bytes));
             Some(StoreInfo {
                 store_id: StoreId(id.get()),
                 node_id: *id,
@@ -209,6 +210,7 @@ impl ClusterView {
                 leases: stats.leases,
                 used_bytes: stats.used_bytes,
                 capacity_bytes: stats.capacity_bytes,
+                weight: Weight { load: stats.load, bytes },
             })
         };
         nodes.iter().filter_map(info).collect()

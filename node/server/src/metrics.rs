@@ -36,6 +36,10 @@ pub struct Reading {
     pub ranges_violating: u64,
     /// Looks of the replicate queue at a range.
     pub queue_looks: u64,
+    /// Learners that the replicate queue added.
+    pub replicas_added: u64,
+    /// Batches a second that the leases here serve.
+    pub load: u64,
     /// Replicas of this store.
     pub replicas: u64,
     /// Raft leaderships of this store.
@@ -154,6 +158,8 @@ impl Default for Metrics {
             |r| r.ranges_violating,
         );
         metrics.add("queue_replicate_process", "Number of looks at a range", |r| r.queue_looks);
+        metrics.add("queue_replicate_addreplica", "Number of replicas added", |r| r.replicas_added);
+        metrics.add("rebalancing_queriespersecond", "Batches a second of the leases", |r| r.load);
         metrics.add("replicas", "Number of replicas", |r| r.replicas);
         metrics.add("replicas_leaders", "Number of raft leaders", |r| r.leaders);
         metrics.add("replicas_leaseholders", "Number of lease holders", |r| r.leases);

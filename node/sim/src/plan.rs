@@ -289,6 +289,7 @@ fn short_logs() -> Limits {
         snapshot_chunk_bytes: 200,
         // Often enough for a run of seconds.
         queue_scan: Duration::from_secs(1),
+        load_sample: Duration::from_millis(200),
         balance_pause: Duration::from_millis(300),
         ..Limits::default()
     }

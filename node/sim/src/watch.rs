@@ -1,7 +1,6 @@
 //! What is done now and then: gossip, checks, and the step from one part of a run to the next.
 
 use crdb_allocator::{StoreInfo, StoreStatus};
-use crdb_keys::StoreId;
 use crdb_raftstore::Input;
 
 use crate::{
@@ -111,16 +110,12 @@ impl World {
             };
             let counts = node.handle.as_ref().map(|handle| handle.counts()).unwrap_or_default();
             StoreInfo {
-                store_id: StoreId(node.store_id().get()),
-                node_id: node.node_id(),
                 locality: vec![crate::zones::tier(node.index)],
                 status,
-                draining: false,
                 decommissioning: node.decommissioning,
                 replicas: counts.replicas,
                 leases: counts.leases,
-                used_bytes: 0,
-                capacity_bytes: 0,
+                ..StoreInfo::empty(node.node_id())
             }
         };
         self.nodes.iter().map(info).collect()

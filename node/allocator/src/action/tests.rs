@@ -42,7 +42,8 @@ impl World {
         args: &mut goldenscript::ArgumentConsumer<'_>,
     ) -> Result<(), Box<dyn Error>> {
         let leaseholder = parse_store(args.take_key("lease").unwrap_or("s1"))?;
-        self.progress = Progress { leaseholder, ..Progress::default() };
+        self.progress =
+            Progress { leaseholder, weight: parse_weight(args)?, ..Progress::default() };
         let mut others = Vec::new();
         for (key, kind) in [
             ("learner", ReplicaType::Learner),
@@ -183,6 +184,28 @@ fn parse_config(
     Ok(config)
 }
 
+fn parse_store_info(
+    args: &mut goldenscript::ArgumentConsumer<'_>,
+) -> Result<StoreInfo, Box<dyn Error>> {
+    let id = parse_store(args.next_pos().ok_or("which store?")?)?;
+    let tiers = args.take_key("locality").unwrap_or_default().split(',');
+    let tiers = tiers.filter_map(|tier| tier.split_once(':'));
+    Ok(StoreInfo {
+        locality: tiers.map(|(key, value)| (key.to_owned(), value.to_owned())).collect(),
+        replicas: args.take_key("replicas").map_or(Ok(0), str::parse)?,
+        leases: args.take_key("leases").map_or(Ok(0), str::parse)?,
+        used_bytes: args.take_key("used").map_or(Ok(0), str::parse)?,
+        capacity_bytes: 1000,
+        weight: parse_weight(args)?,
+        ..StoreInfo::empty(NodeId(id.get()))
+    })
+}
+
+fn parse_weight(args: &mut goldenscript::ArgumentConsumer<'_>) -> Result<Weight, Box<dyn Error>> {
+    let mut number = |key| args.take_key(key).map_or(Ok(0), str::parse::<u64>);
+    Ok(Weight { load: number("load")?, bytes: number("mib")? << 20 })
+}
+
 fn parse_store(text: &str) -> Result<StoreId, Box<dyn Error>> {
     Ok(StoreId(text.strip_prefix('s').ok_or("stores are written s1")?.parse()?))
 }
@@ -199,31 +222,7 @@ impl goldenscript::Runner for World {
         let mut args = command.consume_args();
         match command.name.as_str() {
             // store s1 locality=region:eu,zone:a replicas=3
-            "store" => {
-                let id = parse_store(args.next_pos().ok_or("which store?")?)?;
-                let locality = args
-                    .take_key("locality")
-                    .unwrap_or_default()
-                    .split(',')
-                    .filter_map(|tier| tier.split_once(':'))
-                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                    .collect();
-                let replicas = args.take_key("replicas").map_or(Ok(0), str::parse)?;
-                let leases = args.take_key("leases").map_or(Ok(0), str::parse)?;
-                let used_bytes = args.take_key("used").map_or(Ok(0), str::parse)?;
-                self.stores.push(StoreInfo {
-                    store_id: id,
-                    node_id: NodeId(id.get()),
-                    locality,
-                    status: StoreStatus::Live,
-                    draining: false,
-                    decommissioning: false,
-                    replicas,
-                    leases,
-                    used_bytes,
-                    capacity_bytes: 1000,
-                });
-            }
+            "store" => self.stores.push(parse_store_info(&mut args)?),
             // range s1 s2 s3 learner=s4 incoming=s5 outgoing=s6 lease=s1
             "range" => self.set_range(&mut args)?,
             "status" => {
@@ -310,16 +309,10 @@ fn satisfiable_configs() -> Vec<SpanConfig> {
 #[test]
 fn every_configuration_is_reached_from_others_without_a_replica_outside() {
     let store = |id: u32| StoreInfo {
-        store_id: StoreId(id),
-        node_id: NodeId(id),
         locality: vec![("zone".into(), (id % 3).to_string())],
-        status: StoreStatus::Live,
-        draining: false,
-        decommissioning: false,
         replicas: u64::from(id * 7 % 10),
         leases: u64::from(id * 3 % 10),
-        used_bytes: 0,
-        capacity_bytes: 0,
+        ..StoreInfo::empty(NodeId(id))
     };
     let mut world = World { stores: (1..=9).map(store).collect(), ..World::default() };
     world.apply(&Action::AddLearner(StoreId(1)));

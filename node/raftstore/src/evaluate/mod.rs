@@ -68,7 +68,10 @@ mod wants;
 
 pub use self::wants::ends_waits;
 
-use std::{sync::Arc, task::Waker};
+use std::{
+    sync::{Arc, atomic::Ordering},
+    task::Waker,
+};
 
 use crdb_concurrency::{LockGuard, LockWait};
 use crdb_keys::{Key, RangeId, Span, Timestamp};
@@ -319,6 +322,7 @@ impl<E: Engine> Evaluation<E> {
         if self.serving(&replica).is_none() {
             return self.no_lease(&replica, now, waker);
         }
+        replica.served.fetch_add(1, Ordering::Relaxed);
         let latch = match admin::of(&self.request) {
             Some(request) => Some(admin::latch(request, &replica.latches)),
             None if gc::collects(&self.request) => {

@@ -32,6 +32,7 @@ mod close;
 mod count;
 mod ingest;
 mod lead;
+mod load;
 mod propose;
 mod queue;
 mod ready;

@@ -22,13 +22,15 @@
 
 use std::sync::atomic::Ordering;
 
-use crdb_allocator::{Action, Conformance, Obstacle, Priority, Progress, Relocation, SpanConfigs};
+use crdb_allocator::{
+    Action, Conformance, Obstacle, Priority, Progress, Relocation, SpanConfigs, Weight,
+};
 use crdb_keys::{NodeId, Span, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 use crdb_storage::Engine;
 use raft::ProgressState;
 
-use super::{Ctx, Replica};
+use super::{Ctx, Replica, load::LoadMeter};
 use crate::{
     config::{Mono, PlantedBug},
     io::{Look, ProposalResult, ReplicaChange},
@@ -51,6 +53,7 @@ pub(super) struct Upkeep {
     pub(super) conformance: Conformance,
     /// The placement and the generation of the range for which that holds.
     assessed: Option<(u64, u64)>,
+    pub(super) meter: LoadMeter,
 }
 
 impl Upkeep {
@@ -149,7 +152,10 @@ impl<E: Engine> Replica<E> {
         let change = match action {
             Action::None | Action::Wait(_) => return,
             Action::TransferLease(target) => return self.transfer_lease(ctx, Some(target)),
-            Action::AddLearner(store) => ReplicaChange::AddLearner(store),
+            Action::AddLearner(store) => {
+                ctx.handle.shared.done.replicas_added.fetch_add(1, Ordering::Relaxed);
+                ReplicaChange::AddLearner(store)
+            }
             Action::Promote { promote, demote } => ReplicaChange::Promote { promote, demote },
             Action::LeaveJoint => ReplicaChange::LeaveJoint,
             Action::RemoveLearner(store) => ReplicaChange::RemoveLearner(store),
@@ -176,10 +182,16 @@ impl<E: Engine> Replica<E> {
         }
         let caught_up = self.caught_up_stores(ctx);
         let leaseholder = self.store_id;
-        let mut progress = Progress { leaseholder, caught_up, may_balance: false, relocation };
+        let load = self.upkeep.meter.load();
+        let bytes = self.applied.stats.unwrap_or_default().sums.version_bytes();
+        let weight = Weight { load: load.unwrap_or_default(), bytes };
+        let mut progress =
+            Progress { leaseholder, caught_up, may_balance: false, relocation, weight };
         let action = crdb_allocator::next_action(descriptor, &progress, ctx.stores, config);
         let limits = &ctx.config.limits;
-        let quiet = ctx.moving < limits.balance_moves_max && ctx.now >= *ctx.balance_at;
+        // A lease that came here for its load must not leave again before that is measured.
+        let due = load.is_some() && ctx.now >= *ctx.balance_at;
+        let quiet = due && ctx.moving < limits.balance_moves_max;
         match action {
             Action::AddLearner(_) if !self.is_moving() => {
                 let own = crdb_allocator::priority(descriptor, ctx.stores, config);

@@ -1,5 +1,7 @@
 //! What time does to a replica.
 
+use std::sync::atomic::Ordering;
+
 use crdb_keys::StoreId;
 use crdb_storage::{Engine, MvccStats};
 use raft::{Progress, StateRole};
@@ -15,6 +17,8 @@ impl<E: Engine> Replica<E> {
             self.after_raft(ctx);
             self.tick_leader(ctx);
             self.propose_waiting(ctx);
+            let served = self.handle.served.load(Ordering::Relaxed);
+            self.upkeep.meter.sample(ctx.now, served, ctx.config.limits.load_sample);
             let due = count.is_multiple_of(ctx.config.limits.queue_ticks);
             if self.is_leader() && (due || self.is_log_long(ctx)) {
                 self.maybe_truncate(ctx);
@@ -181,6 +185,7 @@ impl<E: Engine> Replica<E> {
             waits: if is_leader { self.upkeep.waits() } else { None },
             unavailable: if is_leader { !is_leaseholder } else { raft.leader_id == 0 },
             live_voters: live,
+            load: self.upkeep.meter.load().filter(|_| is_leader).unwrap_or_default(),
             stats: stats.sums,
             estimated: !stats.exact,
         });

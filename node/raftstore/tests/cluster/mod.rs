@@ -230,16 +230,9 @@ impl Cluster {
             .members
             .iter()
             .map(|id| StoreInfo {
-                store_id: StoreId(*id),
-                node_id: NodeId(*id),
-                locality: Vec::new(),
                 status: if self.dead.contains(id) { StoreStatus::Dead } else { StoreStatus::Live },
                 draining: self.draining.contains(id),
-                decommissioning: false,
-                replicas: 0,
-                leases: 0,
-                used_bytes: 0,
-                capacity_bytes: 0,
+                ..StoreInfo::empty(NodeId(*id))
             })
             .collect();
         for node in self.nodes.values_mut().filter(|node| node.store.is_some()) {

@@ -119,7 +119,6 @@ mod tests {
     use crdb_allocator::{
         Conjunction, Constraint, SpanConfig, SpanConfigs, StoreInfo, StoreStatus,
     };
-    use crdb_keys::StoreId;
     use crdb_proto::kv::{RangeDescriptor, RangeStatusResponse, ReplicaDescriptor, ReplicaType};
 
     use super::*;
@@ -133,20 +132,14 @@ mod tests {
             let region = mark.trim_matches(['?', '!', '-']);
             let id = digits.parse().unwrap();
             StoreInfo {
-                store_id: StoreId(id),
-                node_id: NodeId(id),
                 locality: vec![("region".to_owned(), region.to_owned())],
                 status: match mark {
                     "?" => StoreStatus::Suspect,
                     "!" => StoreStatus::Dead,
                     _ => StoreStatus::Live,
                 },
-                draining: false,
                 decommissioning: mark == "-",
-                replicas: 0,
-                leases: 0,
-                used_bytes: 0,
-                capacity_bytes: 0,
+                ..StoreInfo::empty(NodeId(id))
             }
         };
         text.split(' ').map(store).collect()

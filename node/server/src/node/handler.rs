@@ -422,6 +422,8 @@ impl HttpSource for Shared {
             ranges_overreplicated: stats.ranges_overreplicated,
             ranges_violating: stats.ranges_violating,
             queue_looks: counts.queue_looks,
+            replicas_added: counts.replicas_added,
+            load: counts.load,
             replicas: stats.replicas,
             leaders: stats.leaders,
             leases: stats.leases,

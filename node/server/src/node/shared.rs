@@ -196,6 +196,7 @@ impl Shared {
             node_id: self.node_id().get(),
             replicas: counts.replicas,
             leases: counts.leases,
+            load: counts.load,
             used_bytes: used,
             // Where others fill the disk as well, less is left for the store.
             capacity_bytes: used.saturating_add(available(&self.dir)),

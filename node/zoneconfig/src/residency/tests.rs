@@ -2,8 +2,7 @@
 
 use std::{error::Error, fmt::Write as _, path::Path};
 
-use crdb_allocator::StoreStatus;
-use crdb_keys::{NodeId, StoreId};
+use crdb_keys::NodeId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 use prost::Message as _;
 use test_each_file::test_each_path;
@@ -39,16 +38,8 @@ impl World {
     fn add_node(&mut self, region: &str) {
         let id = u32::try_from(self.seen.stores.len()).unwrap() + 1;
         self.seen.stores.push(StoreInfo {
-            store_id: StoreId(id),
-            node_id: NodeId(id),
             locality: vec![("region".to_owned(), region.to_owned())],
-            status: StoreStatus::Live,
-            draining: false,
-            decommissioning: false,
-            replicas: 0,
-            leases: 0,
-            used_bytes: 0,
-            capacity_bytes: 0,
+            ..StoreInfo::empty(NodeId(id))
         });
         self.seen.holdings.insert(NodeId(id), Holdings::Ranges(Vec::new()));
     }

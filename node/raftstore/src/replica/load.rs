@@ -1,0 +1,56 @@
+//! Measures how many batches a second a leader serves.
+
+use std::time::Duration;
+
+use crate::config::Mono;
+
+/// A sample counts for one part in so many of the average, so that a burst moves no lease.
+const SMOOTHING: u64 = 4;
+
+/// A moving average of the growth of a counter.
+#[derive(Debug, Default)]
+pub(super) struct LoadMeter {
+    /// When the counter was read last, and its value.
+    last: Option<(Mono, u64)>,
+    /// Thousandths of a batch a second.
+    average: Option<u64>,
+}
+
+impl LoadMeter {
+    /// Takes in the counter's value, if the last sample is `interval` old.
+    pub(super) fn sample(&mut self, now: Mono, counter: u64, interval: Duration) {
+        let (at, before) = *self.last.get_or_insert((now, counter));
+        let took = now.since(at);
+        if took < interval {
+            return;
+        }
+        let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX).max(1);
+        let rate = counter.saturating_sub(before) * 1_000_000 / millis;
+        self.average = Some((self.average.unwrap_or(rate) * (SMOOTHING - 1) + rate) / SMOOTHING);
+        self.last = Some((now, counter));
+    }
+
+    /// Batches a second; `None` during the first interval.
+    pub(super) fn load(&self) -> Option<u64> {
+        self.average.map(|thousandths| (thousandths + 500) / 1_000)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_sample_counts_whole_and_later_ones_in_part() {
+        let mut meter = LoadMeter::default();
+        let mut at = |millis: u64, counter| {
+            meter.sample(Mono(millis * 1_000_000), counter, Duration::from_secs(1));
+            meter.load()
+        };
+        assert_eq!(at(0, 7_000), None);
+        assert_eq!(at(500, 7_100), None);
+        assert_eq!(at(2_000, 7_800), Some(400));
+        assert_eq!(at(3_000, 7_800), Some(300));
+        assert_eq!((4..40).map(|second| at(second * 1_000, 7_800)).min(), Some(Some(0)));
+    }
+}
