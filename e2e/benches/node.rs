@@ -6,7 +6,6 @@
 //! rates say less than the CPU-µs per statement.
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
-use std::fs;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
@@ -16,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_postgres::{Client, Statement};
 
-use crdb_workload::process::{Node, TestCluster, connect};
+use crdb_workload::process::{TestCluster, connect};
 
 /// How long each load runs, after a quarter of it to warm up.
 const LOAD_S: u64 = 12;
@@ -26,8 +25,6 @@ const CLIENTS: [usize; 3] = [1, 64, 256];
 const ROWS: i64 = 10_000;
 /// Bytes of a row's value, as in etcd's benchmark.
 const VALUE_BYTES: usize = 256;
-/// Clock ticks of `/proc` in a second on Linux.
-const TICKS_PER_S: u64 = 100;
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
 async fn main() -> Result<()> {
@@ -67,14 +64,14 @@ enum Kind {
 
 /// Processor time and resident memory of the nodes while nobody asks anything.
 async fn idle(cluster: &TestCluster) -> Result<()> {
-    let before = cpu(&cluster.nodes)?;
+    let before = cluster.cpu()?;
     let began = Instant::now();
     tokio::time::sleep(Duration::from_secs(10)).await;
-    let used = cpu(&cluster.nodes)? - before;
+    let used = cluster.cpu()? - before;
     let per_node = used.as_secs_f64() / began.elapsed().as_secs_f64() / 3.0;
     println!("idle: {:.2} % of a processor for each node", per_node * 100.0);
     for node in &cluster.nodes {
-        println!("idle: node at {} holds {} MiB", node.address(), resident_mib(node)?);
+        println!("idle: node at {} holds {} MiB", node.address(), node.take_peak_mib()?);
     }
     Ok(())
 }
@@ -96,12 +93,12 @@ async fn load(
         workers.spawn(work(client, kind, stop, counting, next));
     }
     tokio::time::sleep(Duration::from_secs(LOAD_S / 4)).await;
-    let before = cpu(&cluster.nodes)?;
+    let before = cluster.cpu()?;
     let began = Instant::now();
     counting.store(true, Ordering::Release);
     tokio::time::sleep(Duration::from_secs(LOAD_S)).await;
     counting.store(false, Ordering::Release);
-    let (took, used) = (began.elapsed(), cpu(&cluster.nodes)? - before);
+    let (took, used) = (began.elapsed(), cluster.cpu()? - before);
     stop.store(true, Ordering::Release);
     let mut latencies: Vec<Duration> = Vec::new();
     while let Some(done) = workers.join_next().await {
@@ -196,24 +193,4 @@ async fn gap(cluster: &mut TestCluster, round: u32) -> Result<()> {
     cluster.node(victim)?.start()?;
     cluster.node(victim)?.connect().await?;
     cluster.wait_replicated(3).await
-}
-
-/// Processor time that the nodes used so far, user and system.
-fn cpu(nodes: &[Node]) -> Result<Duration> {
-    let mut ticks = 0;
-    for node in nodes {
-        let stat = fs::read_to_string(format!("/proc/{}/stat", node.pid()?))?;
-        // Fields 14 and 15; the second is a name in parentheses that may hold spaces.
-        let (_, rest) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
-        for field in rest.split_whitespace().skip(11).take(2) {
-            ticks += field.parse::<u64>()?;
-        }
-    }
-    Ok(Duration::from_millis(ticks * 1000 / TICKS_PER_S))
-}
-
-fn resident_mib(node: &Node) -> Result<u64> {
-    let status = fs::read_to_string(format!("/proc/{}/status", node.pid()?))?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).context("no VmRSS")?;
-    Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? / 1024)
 }

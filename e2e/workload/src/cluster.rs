@@ -111,13 +111,7 @@ impl Cluster {
     /// It does not end in `patience`, or fails; then with what it wrote to stderr.
     pub async fn command(&self, n: usize, args: &[&str], patience: Duration) -> Result<()> {
         let node = self.nodes.get(n).with_context(|| format!("there is no node {}", n + 1))?;
-        let mut command = tokio::process::Command::new(node.program());
-        command.args(args).arg("--insecure").arg(format!("--host={}", node.address()));
-        let ended = tokio::time::timeout(patience, command.kill_on_drop(true).output());
-        let output = ended.await.with_context(|| format!("{args:?} runs for {patience:?}"))??;
-        let said = String::from_utf8_lossy(&output.stderr);
-        ensure!(output.status.success(), "{args:?}: {said}");
-        Ok(())
+        node.command(args, patience).await.map(drop)
     }
 
     /// The nodes.

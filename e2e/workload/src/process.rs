@@ -234,6 +234,50 @@ impl Node {
         Ok((code, body.to_owned()))
     }
 
+    /// The sum of the metrics whose name and labels begin with `prefix`.
+    pub async fn metric(&self, prefix: &str) -> Result<u64> {
+        let (_, text) = self.http_get("/_status/vars").await?;
+        let lines = text.lines().filter(|line| line.starts_with(prefix));
+        let values = lines.filter_map(|line| line.rsplit(' ').next()).map(str::parse::<u64>);
+        let values: Vec<u64> = values.collect::<Result<_, _>>()?;
+        ensure!(!values.is_empty(), "there is no metric {prefix}");
+        Ok(values.iter().sum())
+    }
+
+    /// The processor time that the process has used, user and system.
+    pub fn cpu(&self) -> Result<Duration> {
+        let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid()?))?;
+        // Fields 14 and 15, in hundredths of a second; the second field may hold spaces.
+        let (_, rest) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
+        let ticks = rest.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
+        Ok(Duration::from_millis(ticks.sum::<Result<u64, _>>()? * 10))
+    }
+
+    /// The peak of the resident memory since the last call, in MiB.
+    pub fn take_peak_mib(&self) -> Result<u64> {
+        let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?))?;
+        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
+        let kib = line.context("no VmHWM")?.trim().trim_end_matches(" kB").parse::<u64>()?;
+        // 5 resets the peak, see proc_pid_clear_refs(5).
+        fs::write(format!("/proc/{}/clear_refs", self.pid()?), "5")?;
+        Ok(kib / 1024)
+    }
+
+    /// Runs a client command against this node to its end; returns what it wrote to stderr.
+    ///
+    /// # Errors
+    ///
+    /// It does not end in `patience`, or fails.
+    pub async fn command(&self, args: &[&str], patience: Duration) -> Result<String> {
+        let mut command = tokio::process::Command::new(&self.program);
+        command.args(args).arg("--insecure").arg(format!("--host={}", self.address()));
+        let ended = tokio::time::timeout(patience, command.kill_on_drop(true).output());
+        let output = ended.await.with_context(|| format!("{args:?} runs for {patience:?}"))??;
+        let said = String::from_utf8_lossy(&output.stderr).into_owned();
+        ensure!(output.status.success(), "{args:?}: {said}");
+        Ok(said)
+    }
+
     /// The first line of what the process wrote that contains a word.
     #[must_use]
     pub fn log_line_with(&self, word: &str) -> Option<String> {
@@ -294,8 +338,8 @@ async fn within_as<T, E: std::error::Error + Send + Sync + 'static>(
 pub struct TestCluster {
     /// The nodes, in their order.
     pub nodes: Vec<Node>,
-    /// Held for its drop, which removes the stores after the nodes.
-    _dir: TempDir,
+    /// Dropped after the nodes, which removes their stores.
+    dir: TempDir,
 }
 
 impl TestCluster {
@@ -320,11 +364,28 @@ impl TestCluster {
             }
             node.start()?;
         }
-        let cluster = Self { nodes, _dir: dir };
+        let cluster = Self { nodes, dir };
         for node in &cluster.nodes {
             node.connect().await?;
         }
         Ok(cluster)
+    }
+
+    /// Starts one more node, with the bounds of production, and waits until it serves.
+    pub async fn grow(&mut self) -> Result<()> {
+        let join: Vec<String> = self.nodes.iter().map(Node::address).collect();
+        let (name, join) =
+            (format!("node{}", join.len() + 1), format!("--join={}", join.join(",")));
+        let mut node = Node::new(self.dir.path(), &name, "start", &[&join])?;
+        node.start()?;
+        node.connect().await?;
+        self.nodes.push(node);
+        Ok(())
+    }
+
+    /// The processor time that all nodes have used.
+    pub fn cpu(&self) -> Result<Duration> {
+        self.nodes.iter().map(Node::cpu).sum()
     }
 
     /// Node `n`, from 1.

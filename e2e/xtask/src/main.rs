@@ -83,6 +83,9 @@ enum Verb {
         /// Run pgbench beside PostgreSQL instead, with these arguments: see `--pgbench -- --help`
         #[arg(long)]
         pgbench: bool,
+        /// Run the benchmarks of size, load and failure instead: see `--scale -- --help`
+        #[arg(long, conflicts_with = "pgbench")]
+        scale: bool,
         /// Arguments of that benchmark
         #[arg(last = true)]
         args: Vec<String>,
@@ -133,9 +136,12 @@ fn run(verb: &Verb, progress: &Progress) -> Result<()> {
         Verb::Test { tier, name } => tiers::test(&workspace, tier.as_deref(), name.as_deref()),
         Verb::Sim { seeds, from } => sim(&workspace, Profile::Dev, *seeds, *from),
         Verb::Soak(soak) => soak::run(&workspace, soak),
-        Verb::Bench { pgbench, args } => {
-            let (package, name) =
-                if *pgbench { ("crdb-workload", "pgbench") } else { ("crdb-e2e", "node") };
+        Verb::Bench { pgbench, scale, args } => {
+            let (package, name) = match (pgbench, scale) {
+                (true, _) => ("crdb-workload", "pgbench"),
+                (_, true) => ("crdb-workload", "scale"),
+                _ => ("crdb-e2e", "node"),
+            };
             bench(&workspace, package, name, args)
         }
         Verb::Golden => {

@@ -1,0 +1,57 @@
+//! The table of all suites: rows of 4 KiB that do not compress.
+
+use std::io::{Cursor, Write as _};
+use std::ops::Range;
+use std::pin::pin;
+use std::sync::LazyLock;
+
+use anyhow::{Result, ensure};
+use futures::SinkExt as _;
+use rand::{Rng as _, SeedableRng as _, distr::Alphanumeric, rngs::StdRng};
+use tokio_postgres::Client;
+
+pub(crate) const VALUE_BYTES: i64 = 4096;
+
+/// Loaded rows have `writer` 0; each statement of the traffic has a number of its own there.
+pub(crate) const CREATE: &str =
+    "CREATE TABLE data (k INT, writer INT, n INT, v STRING, PRIMARY KEY (k, writer))";
+
+/// The values in turn. They repeat too far apart for a compressor to notice.
+static VALUES: LazyLock<Vec<u8>> =
+    LazyLock::new(|| StdRng::seed_from_u64(0).sample_iter(Alphanumeric).take(2 << 20).collect());
+
+/// Loads the rows with these keys by one COPY; `n` is the key.
+pub(crate) async fn copy(client: &Client, keys: Range<i64>) -> Result<()> {
+    let mut sink = pin!(client.copy_in("COPY data FROM STDIN").await?);
+    let mut lines = Vec::new();
+    for (k, value) in keys.zip(VALUES.chunks_exact(usize::try_from(VALUE_BYTES)?).cycle()) {
+        write!(lines, "{k}\t0\t{k}\t")?;
+        lines.extend_from_slice(value);
+        lines.push(b'\n');
+        if lines.len() > 256 << 10 {
+            sink.send(Cursor::new(std::mem::take(&mut lines))).await?;
+        }
+    }
+    sink.send(Cursor::new(lines)).await?;
+    sink.finish().await?;
+    Ok(())
+}
+
+/// Checks count and sums: `rows` were loaded, and `added` was added to each `n`.
+pub(crate) async fn check(client: &Client, rows: i64, added: i64) -> Result<()> {
+    let sums = "SELECT count(*), coalesce(sum(n), 0)::INT8, coalesce(sum(length(v)), 0)::INT8
+                FROM data WHERE writer = 0";
+    let row = client.query_one(sums, &[]).await?;
+    let found: [i64; 3] = [row.try_get(0)?, row.try_get(1)?, row.try_get(2)?];
+    let expected = [rows, rows * (rows - 1) / 2 + rows * added, rows * VALUE_BYTES];
+    ensure!(found == expected, "count and sums are {found:?}, not {expected:?}");
+    Ok(())
+}
+
+/// Splits the table at these keys.
+pub(crate) async fn split(client: &Client, keys: impl Iterator<Item = i64>) -> Result<()> {
+    for key in keys {
+        client.batch_execute(&format!("ALTER TABLE data SPLIT AT VALUES ({key})")).await?;
+    }
+    Ok(())
+}

@@ -1,0 +1,54 @@
+//! Real nodes under size, load and failure. `cargo xtask bench --scale -- SUITE` builds optimised
+//! programs and runs this.
+//!
+//! It prints times and memory for people and asserts nothing about them. It does fail when a row is
+//! lost or wrong.
+#![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
+
+mod data;
+mod idle;
+mod large;
+mod membership;
+mod traffic;
+
+use anyhow::Result;
+use clap::{Parser, ValueEnum};
+
+/// Measures real nodes on this machine under size, load and failure
+#[derive(Debug, Parser)]
+struct Args {
+    suite: Suite,
+    /// Size of the table
+    #[arg(long, default_value_t = 2048)]
+    mib: i64,
+    /// Of the suite membership, only these scenarios
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<membership::Scenario>,
+    /// Passed by cargo
+    #[arg(long = "bench", hide = true)]
+    _bench: bool,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Suite {
+    /// Three nodes: the table is loaded, updated and deleted, each in one transaction
+    Large,
+    /// Three nodes: the table is loaded by 100 concurrent COPYs, and read
+    Copies,
+    /// Five nodes under load: nodes leave, join, stop and die
+    Membership,
+    /// Three nodes with up to 5,000 idle ranges
+    Idle,
+}
+
+#[tokio::main(flavor = "multi_thread", worker_threads = 2)]
+async fn main() -> Result<()> {
+    let args = Args::parse();
+    let rows = (args.mib << 20) / data::VALUE_BYTES;
+    match args.suite {
+        Suite::Large => large::run(rows).await,
+        Suite::Copies => large::concurrent_copies(rows).await,
+        Suite::Membership => membership::run(rows, &args.only).await,
+        Suite::Idle => idle::run().await,
+    }
+}

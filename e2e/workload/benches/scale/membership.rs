@@ -1,0 +1,350 @@
+//! Five nodes with a hundred ranges under constant load, while nodes leave, join, stop and die.
+//!
+//! Node 1 is never harmed, so that it can be asked. The scenarios run in the order of [`Scenario`].
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use clap::ValueEnum;
+use crdb_proto::admin::{Liveness, Membership, NodeStatus};
+use crdb_workload::process::{Node, TestCluster};
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+use tokio_postgres::Client;
+
+use crate::data;
+use crate::traffic::Traffic;
+
+const RANGES: i64 = 100;
+const PATIENCE: Duration = Duration::from_secs(600);
+const KILLS: usize = 20;
+/// For how long the clients are watched after a node stopped.
+const AFTERMATH: Duration = Duration::from_millis(2_500);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Scenario {
+    /// Nothing happens
+    Quiet,
+    /// Only the ranges of one leaseholder are read
+    HotRanges,
+    /// A leaseholder gets SIGTERM
+    Terminate,
+    /// A leaseholder gets SIGKILL, twenty times
+    Kill,
+    /// A node with the leases of the system ranges decommissions itself, twice, and comes back
+    Leave,
+    /// A decommission is cancelled half-way
+    Cancel,
+    /// A sixth node joins
+    Join,
+    /// Two nodes leave at once; one of them, then a third, is killed and restarted meanwhile
+    TwoLeave,
+    /// A node is killed, then decommissioned
+    DeadLeaves,
+    /// A node is killed and left alone
+    Repair,
+}
+
+/// Polls until `done`; returns how long that took.
+pub(crate) async fn until(
+    what: &str,
+    mut done: impl AsyncFnMut() -> Result<bool>,
+) -> Result<Duration> {
+    let began = Instant::now();
+    while !done().await? {
+        ensure!(began.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}");
+        sleep(Duration::from_millis(200)).await;
+    }
+    Ok(began.elapsed())
+}
+
+pub(crate) async fn run(rows: i64, only: &[Scenario]) -> Result<()> {
+    let mut bench = Bench::start(rows).await?;
+    for scenario in Scenario::value_variants() {
+        if only.is_empty() || only.contains(scenario) {
+            bench.traffic.take();
+            println!("{scenario:?}");
+            bench.play(*scenario).await.with_context(|| format!("{scenario:?}"))?;
+            bench.whole().await?;
+        }
+    }
+    let written = bench.traffic.stop_and_check(&bench.client).await?;
+    data::check(&bench.client, rows, 0).await?;
+    println!("all {rows} loaded and {written} acknowledged rows are there");
+    Ok(())
+}
+
+struct Bench {
+    traffic: Traffic,
+    client: Client,
+    cluster: TestCluster,
+    rows: i64,
+}
+
+impl Bench {
+    async fn start(rows: i64) -> Result<Self> {
+        // One after the other, so that node n has the id n.
+        let mut cluster = TestCluster::start(1).await?;
+        for _ in 2..=5 {
+            cluster.grow().await?;
+        }
+        cluster.wait_replicated(3).await?;
+        let client = cluster.node(1)?.connect().await?;
+        for sql in [
+            data::CREATE,
+            "SET CLUSTER SETTING kv.snapshot_rebalance.max_rate = '64 MiB'",
+            "SET CLUSTER SETTING server.time_until_store_dead = '75s'",
+        ] {
+            client.batch_execute(sql).await?;
+        }
+        data::split(&client, (0..RANGES).map(|range| rows * range / RANGES)).await?;
+        client.batch_execute("ALTER TABLE data SCATTER").await?;
+        for first in (0..rows).step_by(500) {
+            data::copy(&client, first..rows.min(first + 500)).await?;
+        }
+        let ports: Vec<u16> = cluster.nodes.iter().map(|node| node.port).collect();
+        let bench = Self { traffic: Traffic::start(&ports, rows), client, cluster, rows };
+        bench.level().await?;
+        Ok(bench)
+    }
+
+    async fn play(&mut self, scenario: Scenario) -> Result<()> {
+        match scenario {
+            Scenario::Quiet => {
+                sleep(Duration::from_secs(10)).await;
+                self.report("10 s");
+                Ok(())
+            }
+            Scenario::HotRanges => self.hot_ranges().await,
+            Scenario::Terminate => self.terminate().await,
+            Scenario::Kill => self.kills().await,
+            Scenario::Leave => self.leave().await,
+            Scenario::Cancel => {
+                self.begin_to_leave(&[4]).await?;
+                self.come_back(&[4]).await
+            }
+            Scenario::Join => {
+                self.cluster.grow().await?;
+                self.level().await
+            }
+            Scenario::TwoLeave => self.two_leave().await,
+            Scenario::DeadLeaves => {
+                self.cluster.node(5)?.kill();
+                self.decommission(1, &[5]).await
+            }
+            Scenario::Repair => self.repair().await,
+        }
+    }
+
+    fn report(&self, what: &str) {
+        println!("  {what}; {}", self.traffic.take());
+    }
+
+    fn node(&self, n: usize) -> Result<&Node> {
+        self.cluster.nodes.get(n - 1).with_context(|| format!("there is no node {n}"))
+    }
+
+    async fn status(&self, n: usize) -> Result<NodeStatus> {
+        let mut nodes = self.node(1)?.status().await?.nodes.into_iter();
+        nodes.nth(n - 1).with_context(|| format!("the status lacks node {n}"))
+    }
+
+    async fn gib_on(&self, n: usize) -> Result<f64> {
+        Ok(self.status(n).await?.sums.unwrap_or_default().val_bytes as f64 / f64::from(1 << 30))
+    }
+
+    /// A metric of each node that runs.
+    async fn metrics(&self, name: &str) -> Result<Vec<u64>> {
+        let running = self.cluster.nodes.iter().filter(|node| node.pid().is_ok());
+        futures::future::try_join_all(running.map(|node| node.metric(name))).await
+    }
+
+    async fn command(&self, at: usize, words: &str, nodes: &[usize]) -> Result<()> {
+        let ids: Vec<String> = nodes.iter().map(ToString::to_string).collect();
+        let args: Vec<&str> = words.split(' ').chain(ids.iter().map(String::as_str)).collect();
+        self.node(at)?.command(&args, PATIENCE).await.map(drop)
+    }
+
+    async fn whole(&self) -> Result<Duration> {
+        until("no range is under-replicated", async || {
+            Ok(self.metrics("ranges_underreplicated ").await?.iter().all(|count| *count == 0))
+        })
+        .await
+    }
+
+    /// Waits until every member has its share of replicas and leases, give or take a tenth.
+    async fn level(&self) -> Result<()> {
+        let added = async || -> Result<u64> {
+            Ok(self.metrics("queue_replicate_addreplica ").await?.iter().sum())
+        };
+        let (before, mut replicas, mut leases) = (added().await?, Vec::new(), Vec::new());
+        let took = until("level stores", async || {
+            replicas = self.metrics("replicas ").await?;
+            leases = self.metrics("replicas_leaseholders ").await?;
+            Ok(is_level(&replicas, 10) && is_level(&leases, 10))
+        })
+        .await?;
+        let moves = added().await? - before;
+        self.report(&format!(
+            "level after {took:.1?} and {moves} moves: replicas {replicas:?}, leases {leases:?}"
+        ));
+        Ok(())
+    }
+
+    async fn decommission(&self, at: usize, nodes: &[usize]) -> Result<()> {
+        let (began, mut gib) = (Instant::now(), 0.0);
+        for node in nodes {
+            gib += self.gib_on(*node).await?;
+        }
+        self.command(at, "node decommission", nodes).await?;
+        self.report(&format!("{gib:.2} GiB left nodes {nodes:?} in {:.1?}", began.elapsed()));
+        Ok(())
+    }
+
+    /// Returns when a quarter of the replicas has left the first of the nodes.
+    async fn begin_to_leave(&self, nodes: &[usize]) -> Result<()> {
+        let first = *nodes.first().context("no node")?;
+        let before = self.status(first).await?.replicas;
+        self.command(1, "node decommission --wait=none", nodes).await?;
+        until("replicas leave", async || Ok(self.status(first).await?.replicas <= before * 3 / 4))
+            .await?;
+        ensure!(self.status(first).await?.membership() == Membership::Decommissioning);
+        Ok(())
+    }
+
+    async fn come_back(&self, nodes: &[usize]) -> Result<()> {
+        self.command(1, "node recommission", nodes).await?;
+        self.level().await
+    }
+
+    async fn start_again(&mut self, n: usize) -> Result<()> {
+        let node = self.cluster.node(n)?;
+        node.start()?;
+        node.connect().await.map(drop)
+    }
+
+    /// Moves the leases of those ranges to node `n` that have a replica there and meet `condition`.
+    async fn give_leases(&self, n: usize, condition: &str) -> Result<()> {
+        let ranges = format!(
+            "SELECT range_id FROM crdb_internal.ranges_no_leases
+             WHERE {n} = ANY(voting_replicas) AND {condition}"
+        );
+        for row in self.client.query(&ranges, &[]).await? {
+            let range: i64 = row.try_get(0)?;
+            self.client
+                .batch_execute(&format!("ALTER RANGE {range} RELOCATE LEASE TO {n}"))
+                .await?;
+        }
+        Ok(())
+    }
+
+    async fn leave(&self) -> Result<()> {
+        self.give_leases(5, "range_id <= 4").await?;
+        self.decommission(5, &[5]).await?;
+        self.command(1, "node decommission", &[5]).await.context("a repeat")?;
+        self.come_back(&[5]).await
+    }
+
+    async fn two_leave(&mut self) -> Result<()> {
+        self.begin_to_leave(&[4, 5]).await?;
+        for victim in [4, 2] {
+            self.cluster.node(victim)?.kill();
+            sleep(AFTERMATH).await;
+            self.start_again(victim).await?;
+        }
+        self.decommission(1, &[4, 5]).await?;
+        self.come_back(&[4, 5]).await
+    }
+
+    /// The node with the most leases, other than the first.
+    async fn leaseholder(&self) -> Result<usize> {
+        let leases = (1..).zip(self.metrics("replicas_leaseholders ").await?).skip(1);
+        Ok(leases.max_by_key(|(_, leases)| *leases).context("no nodes")?.0)
+    }
+
+    async fn terminate(&mut self) -> Result<()> {
+        for _ in 0..3 {
+            let victim = self.leaseholder().await?;
+            self.traffic.take();
+            let node = self.cluster.node(victim)?;
+            node.terminate()?;
+            node.exit(PATIENCE).await?;
+            sleep(AFTERMATH).await;
+            self.report(&format!("node {victim}"));
+            self.start_again(victim).await?;
+            self.whole().await?;
+        }
+        Ok(())
+    }
+
+    async fn kills(&mut self) -> Result<()> {
+        let mut gaps = Vec::new();
+        for _ in 0..KILLS {
+            let victim = self.leaseholder().await?;
+            // Leases gather on the node that is never killed.
+            self.give_leases(victim, "range_id % 4 = 0").await?;
+            self.traffic.take();
+            self.cluster.node(victim)?.kill();
+            sleep(AFTERMATH).await;
+            self.start_again(victim).await?;
+            self.whole().await?;
+            gaps.push(self.traffic.take().percentile(100).as_millis());
+        }
+        gaps.sort_unstable();
+        println!("  the slowest statement of each round, ms: {gaps:?}");
+        Ok(())
+    }
+
+    async fn hot_ranges(&self) -> Result<()> {
+        let (victim, mut readers) = (self.leaseholder().await?, JoinSet::new());
+        for key in (0..RANGES).map(|range| self.rows * range / RANGES) {
+            let sql =
+                format!("SELECT lease_holder FROM [SHOW RANGE FROM TABLE data FOR ROW ({key}, 0)]");
+            let holder: i64 = self.client.query_one(&sql, &[]).await?.try_get(0)?;
+            if usize::try_from(holder)? == victim {
+                readers.spawn(read_steadily(self.node(1)?.connect().await?, key));
+            }
+        }
+        let (mut loads, mut highest) = (Vec::new(), 0);
+        let took = until("leases follow the load", async || {
+            readers.try_join_next().transpose()?.transpose()?;
+            loads = self.metrics("rebalancing_queriespersecond ").await?;
+            let (most, total) =
+                (loads.iter().copied().fold(0, u64::max), loads.iter().sum::<u64>());
+            highest = highest.max(most * 100 / total.max(1));
+            Ok(highest > 50 && most * 100 / total.max(1) <= 30)
+        })
+        .await?;
+        self.report(&format!(
+            "node {victim} had {highest} % of the load; after {took:.1?}: {loads:?}"
+        ));
+        Ok(())
+    }
+
+    async fn repair(&mut self) -> Result<()> {
+        let gib = self.gib_on(4).await?;
+        self.cluster.node(4)?.kill();
+        let is_dead = async || Ok(self.status(4).await?.liveness() == Liveness::Dead);
+        let dead = until("the node counts as dead", is_dead).await?;
+        let took = self.whole().await?;
+        self.report(&format!("dead after {dead:.1?}, {gib:.2} GiB replaced in {took:.1?}"));
+        Ok(())
+    }
+}
+
+/// Reads one row a hundred times a second.
+async fn read_steadily(client: Client, key: i64) -> Result<()> {
+    let select = client.prepare("SELECT n FROM data WHERE k = $1 AND writer = 0").await?;
+    let mut schedule = tokio::time::interval(Duration::from_millis(10));
+    loop {
+        schedule.tick().await;
+        client.query_one(&select, &[&key]).await?;
+    }
+}
+
+/// Whether all counts are within `percent` of their mean, rounded up to whole ones.
+fn is_level(counts: &[u64], percent: u32) -> bool {
+    let mean = counts.iter().sum::<u64>() as f64 / counts.len() as f64;
+    let slack = (mean * f64::from(percent) / 100.0).ceil();
+    counts.iter().all(|count| (*count as f64 - mean).abs() <= slack)
+}

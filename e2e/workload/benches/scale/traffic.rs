@@ -1,0 +1,128 @@
+//! Clients at all gateways that insert rows on a fixed schedule.
+//!
+//! The load is an open loop: a statement's latency counts from the moment when it was due, so a stall
+//! is not hidden by clients that wait. A client whose session ends goes on at the next node.
+
+use std::collections::{BTreeMap, HashSet};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use parking_lot::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, Interval, interval_at};
+use tokio_postgres::error::SqlState;
+use tokio_postgres::{Client, NoTls};
+
+const CLIENTS: u32 = 20;
+/// Each client's pace: 100 statements a second in all.
+const PACE: Duration = Duration::from_millis(200);
+
+/// What the clients saw during one stretch.
+#[derive(Debug, Default)]
+pub(crate) struct Seen {
+    latencies: Vec<Duration>,
+    /// By SQLSTATE; 57P01 is no failure.
+    failures: BTreeMap<String, u32>,
+}
+
+impl Seen {
+    pub(crate) fn percentile(&self, percent: usize) -> Duration {
+        let place = self.latencies.len().saturating_sub(1) * percent / 100;
+        self.latencies.get(place).copied().unwrap_or_default()
+    }
+}
+
+impl fmt::Display for Seen {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [p50, p99, max] = [50, 99, 100].map(|percent| self.percentile(percent).as_millis());
+        let (count, failures) = (self.latencies.len(), &self.failures);
+        write!(f, "{count} statements, p50/p99/max {p50}/{p99}/{max} ms, failed {failures:?}")
+    }
+}
+
+#[derive(Debug, Default)]
+struct Log {
+    seen: Seen,
+    last_number: i64,
+    acknowledged: Vec<i64>,
+}
+
+pub(crate) struct Traffic {
+    log: Arc<Mutex<Log>>,
+    clients: JoinSet<()>,
+}
+
+impl Traffic {
+    /// Starts clients that write next to the keys below `rows`.
+    pub(crate) fn start(ports: &[u16], rows: i64) -> Self {
+        let (log, mut clients, mut ports) = (Arc::default(), JoinSet::new(), ports.to_vec());
+        for n in 0..CLIENTS {
+            ports.rotate_left(1);
+            let schedule = interval_at(Instant::now() + PACE * n / CLIENTS, PACE);
+            clients.spawn(client(ports.clone(), rows, schedule, Arc::clone(&log)));
+        }
+        Self { log, clients }
+    }
+
+    /// What was seen since the last call.
+    pub(crate) fn take(&self) -> Seen {
+        let mut seen = std::mem::take(&mut self.log.lock().seen);
+        seen.latencies.sort_unstable();
+        seen
+    }
+
+    /// Stops, and checks that every acknowledged row is there; returns their number.
+    pub(crate) async fn stop_and_check(mut self, client: &Client) -> Result<usize> {
+        self.clients.shutdown().await;
+        let rows = client.query("SELECT writer FROM data WHERE writer > 0", &[]).await?;
+        let there: HashSet<i64> = rows.iter().map(|row| row.get(0)).collect();
+        let log = self.log.lock();
+        let lost: Vec<_> = log.acknowledged.iter().filter(|n| !there.contains(n)).collect();
+        ensure!(lost.is_empty(), "acknowledged rows are lost: {lost:?}");
+        Ok(log.acknowledged.len())
+    }
+}
+
+async fn client(ports: Vec<u16>, rows: i64, mut schedule: Interval, log: Arc<Mutex<Log>>) {
+    for port in ports.iter().cycle() {
+        let target = format!("postgresql://root@127.0.0.1:{port}/defaultdb");
+        let Ok((client, connection)) = tokio_postgres::connect(&target, NoTls).await else {
+            continue;
+        };
+        // The error goes to the statement if one is under way, and to the connection otherwise.
+        let (failed, ended) = tokio::join!(insert(client, rows, &mut schedule, &log), connection);
+        let state = failed.code().or(ended.as_ref().err().and_then(|error| error.code()));
+        if state != Some(&SqlState::ADMIN_SHUTDOWN) {
+            let kind = state.map_or("connection lost", SqlState::code);
+            *log.lock().seen.failures.entry(kind.to_owned()).or_default() += 1;
+        }
+    }
+}
+
+/// Inserts until a statement fails.
+async fn insert(
+    client: Client,
+    rows: i64,
+    schedule: &mut Interval,
+    log: &Mutex<Log>,
+) -> tokio_postgres::Error {
+    loop {
+        let due = schedule.tick().await;
+        let number = {
+            let mut log = log.lock();
+            log.last_number += 1;
+            log.last_number
+        };
+        // A stride of the golden ratio spreads neighbours over all ranges.
+        let key = number * (rows * 618 / 1000 + 1) % rows;
+        let sql = format!("INSERT INTO data VALUES ({key}, {number}, 0, '')");
+        if let Err(error) = client.batch_execute(&sql).await {
+            return error;
+        }
+        let mut log = log.lock();
+        log.seen.latencies.push(due.elapsed());
+        log.acknowledged.push(number);
+    }
+}
