@@ -173,11 +173,13 @@ pub enum PlantedBug {
     OrphanStays,
     /// A leaseholder that gave its lease up serves on until somebody else leads.
     LeaseServesAfterEnd,
+    /// The acknowledgement of a learner counts in the quorum of a lease.
+    LearnerInQuorum,
 }
 
 impl PlantedBug {
     /// All of them.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -194,6 +196,7 @@ impl PlantedBug {
         Self::ReplicaIdReused,
         Self::OrphanStays,
         Self::LeaseServesAfterEnd,
+        Self::LearnerInQuorum,
     ];
 }
 
@@ -216,6 +219,7 @@ impl fmt::Display for PlantedBug {
             Self::ReplicaIdReused => "replica-id-reused",
             Self::OrphanStays => "orphan-stays",
             Self::LeaseServesAfterEnd => "lease-serves-after-end",
+            Self::LearnerInQuorum => "learner-in-quorum",
         })
     }
 }

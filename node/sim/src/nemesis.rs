@@ -38,6 +38,9 @@ impl World {
             }
             _ => {}
         }
+        if usual && self.strand_with_learner() {
+            return self.next_fault(|_| {});
+        }
         match self.rng.index(27) {
             0 => self.crash(victim, long),
             1 => self.crash(victim, short / 20),
@@ -148,6 +151,23 @@ impl World {
             }
         }
         None
+    }
+
+    /// Cuts a leader off from its voters, but not from its learner; false if no range has one.
+    fn strand_with_learner(&mut self) -> bool {
+        let found = self.nodes.iter().find_map(|node| {
+            let mut led = node.handle.as_ref()?.ranges().into_iter().filter(|it| it.is_leader);
+            let range = led.find(|it| it.descriptor.replicas.iter().any(|it| !it.votes()))?;
+            Some((node.index, range.descriptor))
+        });
+        let Some((leader, range)) = found else { return false };
+        self.trace(|| format!("s{} is cut off from the voters of r{}", leader + 1, range.range_id));
+        let voters = range.replicas.iter().filter(|replica| replica.votes());
+        let voters = voters.map(|it| crate::node::index_of(crdb_keys::StoreId(it.store_id)));
+        for voter in voters.filter(|voter| *voter != leader) {
+            self.cut_both(leader, voter, self.now + 2_500 * MS);
+        }
+        true
     }
 
     fn isolate(&mut self, victim: usize, until: u64) {

@@ -269,6 +269,10 @@ impl<E: Engine> Replica<E> {
         }
         let sent = newest.filter(|_| ctx.config.has(PlantedBug::AckCreditsNewest)).unwrap_or(sent);
         self.tracker.credit(ack.from_replica, sent);
+        let voters = &self.applied.conf.voters;
+        if ctx.config.has(PlantedBug::LearnerInQuorum) && !voters.contains(&ack.from_replica) {
+            voters.iter().for_each(|voter| self.tracker.credit(*voter, sent));
+        }
     }
 
     /// Takes in a heartbeat of the coalesced batch.
