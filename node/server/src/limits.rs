@@ -46,6 +46,8 @@ crdb_settings::limits! {
         pub kv_sweep: Duration = Duration::from_millis(100), min Duration::from_millis(10);
         /// After a connection failed, batches are refused at once for this long.
         pub kv_refuse_for: Duration = Duration::from_millis(100), min Duration::from_millis(10);
+        /// How long a node that stops waits for peers to end their key-value streams.
+        pub kv_close_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Batches of one peer that were not answered yet; further ones are refused, those that end
         /// what others wait for beyond twice as many.
         pub batches_max: usize = 4_096, min 16;

@@ -1,7 +1,8 @@
 //! The graceful stop.
 //!
 //! unready → wait for balancers to notice → refuse new SQL → let statements finish → give the
-//! leases away → end. Every wait is bounded, by a cluster setting, and there is none for a target that does not exist.
+//! leases away → let peers end their streams → end. Every wait is bounded, and there is none for a
+//! target that does not exist.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -26,6 +27,10 @@ pub(crate) async fn drain(shared: &Arc<Shared>) {
     shared.heartbeat_now.notify_one();
     end_sessions(shared).await;
     give_leases_away(shared).await;
+    let patience = shared.limits().kv_close_wait;
+    if tokio::time::timeout(patience, shared.kv_streams.close()).await.is_err() {
+        warn!("peers did not end their key-value streams in time");
+    }
 }
 
 /// Has SQL clients go elsewhere: balancers first notice that the node is not ready.

@@ -80,7 +80,7 @@ use crate::http;
 use crate::metrics::Metrics;
 use crate::net::accept::{Accepts, Bounds, Destinations, accept_loop};
 use crate::net::bind::{AddressLock, BindError};
-use crate::peer::PeerService;
+use crate::peer::{KvStreams, PeerService};
 use crate::store_file::{LockOwner, Member, StoreDir, StoreDirError, StoreIdent};
 use disk_watch::DiskWatch;
 use io_runtime::IoRuntime;
@@ -293,6 +293,7 @@ impl Node {
             alive_until: AtomicU64::new(0),
             clock_offsets: Mutex::default(),
             departures: Mutex::default(),
+            kv_streams: KvStreams::default(),
             metrics: Metrics::default(),
             tasks: TaskTracker::new(),
             io: io.handle().clone(),
@@ -561,7 +562,8 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
         ));
     }
     let handler: Arc<dyn crate::peer::PeerHandler> = Arc::<Shared>::clone(shared);
-    let peer = PeerService::new(handler, *limits, shared.main.clone(), tasks.clone(), stop.clone());
+    let (main, streams) = (shared.main.clone(), shared.kv_streams.clone());
+    let peer = PeerService::new(handler, *limits, main, streams, tasks.clone(), stop.clone());
     let admin = AdminService::server(Arc::clone(shared));
     let server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(Duration::from_secs(5)))

@@ -39,7 +39,7 @@ use crate::departure::Pace;
 use crate::formation::{Action, Formation, InitRefusal};
 use crate::limits::Limits;
 use crate::metrics::Metrics;
-use crate::peer::Identity;
+use crate::peer::{Identity, KvStreams};
 use crate::store_file::{StoreDir, StoreIdent};
 
 /// The store as this binary runs it.
@@ -95,6 +95,7 @@ pub(crate) struct Shared {
     /// How fast nodes that leave get rid of their replicas, as seen from here.
     pub(crate) departures: Mutex<Pace>,
     pub(crate) metrics: Metrics,
+    pub(crate) kv_streams: KvStreams,
     pub(crate) tasks: TaskTracker,
     /// Where bytes are carried, see [`super::io_runtime`].
     pub(crate) io: Handle,

@@ -5,12 +5,15 @@
 //!
 //! While the peer works on a batch it says so now and then, and the caller hears it.
 //!
+//! A peer that is about to stop says so. It gets no more batches, and the stream ends with the last
+//! answer, so a planned stop loses none.
+//!
 //! A caller that gives up drops its end of the answer. Now and then those are looked for among the
 //! batches under way, and the peer hears that nobody waits for them any more.
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crdb_keys::NodeId;
@@ -55,6 +58,8 @@ impl Caller {
         drop(self.answer.send(answer));
     }
 }
+
+const STOPPING: &str = "the peer is stopping";
 
 type Pending = Mutex<HashMap<u64, Caller>>;
 
@@ -153,12 +158,14 @@ async fn pump(first: Call, queue: &mut mpsc::Receiver<Call>, open: Open, limits:
     let pending: Pending = Mutex::new(HashMap::new());
     // Number of the latest batch handed to the connection.
     let sent = AtomicU64::new(0);
-    let Open { frames, mut answers } = open;
+    let closing = AtomicBool::new(false);
+    let Open { frames, answers } = open;
     let send = async {
         let mut next = Some(first);
         let mut id = 0_u64;
         while let Some(call) = next {
-            if call.caller.is_gone() {
+            if call.caller.is_gone() || closing.load(Ordering::Relaxed) {
+                refuse(call, STOPPING);
                 next = queue.recv().await;
                 continue;
             }
@@ -184,33 +191,42 @@ async fn pump(first: Call, queue: &mut mpsc::Receiver<Call>, open: Open, limits:
         }
         "the node is stopping".to_owned()
     };
-    let receive = async {
-        loop {
-            match answers.message().await {
-                Ok(Some(frame)) => {
-                    let mut pending = pending.lock();
-                    for caller in frame.working.iter().filter_map(|id| pending.get(id)) {
-                        (caller.sign)();
-                    }
-                    let caller = pending.remove(&frame.id);
-                    drop(pending);
-                    if let (Some(caller), Some(response)) = (caller, frame.response) {
-                        caller.tell(Ok(response));
-                    }
-                }
-                Ok(None) => return "the peer ended the stream".to_owned(),
-                Err(status) => return status.message().to_owned(),
-            }
-        }
-    };
     let reason = tokio::select! {
         reason = send => reason,
-        reason = receive => reason,
+        reason = receive(answers, &pending, &closing) => reason,
         () = tell_given_up(&pending, &sent, &frames, limits.kv_sweep) => "unreachable".to_owned(),
     };
     debug!(%reason, "key-value stream closed");
     for (_, caller) in pending.lock().drain() {
         caller.tell(Err(TransportError::Lost(reason.clone())));
+    }
+}
+
+/// Hands out answers until the stream ends, or is `closing` and none is missing; returns why.
+async fn receive(
+    mut answers: tonic::Streaming<KvFrame>,
+    pending: &Pending,
+    closing: &AtomicBool,
+) -> String {
+    // The first batch has to be among the pending ones before their absence ends the stream.
+    tokio::task::yield_now().await;
+    loop {
+        let frame = match answers.message().await {
+            Ok(Some(frame)) => frame,
+            Ok(None) => return "the peer ended the stream".to_owned(),
+            Err(status) => return status.message().to_owned(),
+        };
+        closing.fetch_or(frame.closing, Ordering::Relaxed);
+        let mut pending = pending.lock();
+        for caller in frame.working.iter().filter_map(|id| pending.get(id)) {
+            (caller.sign)();
+        }
+        if let (Some(caller), Some(response)) = (pending.remove(&frame.id), frame.response) {
+            caller.tell(Ok(response));
+        }
+        if closing.load(Ordering::Relaxed) && pending.is_empty() {
+            return STOPPING.to_owned();
+        }
     }
 }
 

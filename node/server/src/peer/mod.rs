@@ -24,7 +24,7 @@ mod tests;
 
 pub use dial::{admin_call, dial_any, one_shot, one_shot_any, one_shot_each};
 pub use links::PeerLinks;
-pub use service::PeerService;
+pub use service::{KvStreams, PeerService};
 pub use snapshot::SnapshotLink;
 
 use std::sync::Arc;

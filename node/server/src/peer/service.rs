@@ -137,6 +137,23 @@ fn sendable(frame: KvFrame, writes: bool, max: usize) -> KvFrame {
     KvFrame { response: Some(failed(message, kind)), ..frame }
 }
 
+/// The key-value streams that peers have open here.
+#[derive(Clone, Debug, Default)]
+pub struct KvStreams {
+    closing: CancellationToken,
+    open: TaskTracker,
+}
+
+impl KvStreams {
+    /// Refuses new streams, asks the peers to end theirs, and waits until they have. A stream that is
+    /// simply cut leaves the outcome of each write on it unknown, even of one that was never read.
+    pub async fn close(&self) {
+        self.closing.cancel();
+        self.open.close();
+        self.open.wait().await;
+    }
+}
+
 /// Serves the streams and calls of peers.
 pub struct PeerService {
     handler: Arc<dyn PeerHandler>,
@@ -145,6 +162,7 @@ pub struct PeerService {
     snapshots: Arc<Semaphore>,
     /// Where batches are evaluated: not where bytes are carried, but for signs of life.
     evaluators: Handle,
+    kv_streams: KvStreams,
     tasks: TaskTracker,
     stop: CancellationToken,
     refusal_logged: Mutex<Option<Instant>>,
@@ -157,6 +175,7 @@ impl PeerService {
         handler: Arc<dyn PeerHandler>,
         limits: Limits,
         evaluators: Handle,
+        kv_streams: KvStreams,
         tasks: TaskTracker,
         stop: CancellationToken,
     ) -> PeerServer<Self> {
@@ -168,6 +187,7 @@ impl PeerService {
             limits,
             snapshots,
             evaluators,
+            kv_streams,
             tasks,
             stop,
             refusal_logged,
@@ -267,12 +287,16 @@ impl Peer for PeerService {
         let mut frames = request.into_inner();
         let opening = frames.message().await?;
         let from = self.check(opening.as_ref().and_then(|frame| frame.hello.as_ref()))?;
+        let (open, closing) = (self.kv_streams.open.token(), self.kv_streams.closing.clone());
+        if closing.is_cancelled() {
+            return Err(Status::unavailable("the node is stopping"));
+        }
         let limits = self.limits;
         let (answers, stream) = mpsc::channel(limits.answers_in_flight);
         let (handler, stop) = (Arc::clone(&self.handler), self.stop.clone());
         let (tasks, evaluators) = (self.tasks.clone(), self.evaluators.clone());
         self.tasks.spawn(async move {
-            let mut running = Running::default();
+            let (mut running, mut warned, _open) = (Running::default(), false, open);
             let mut signs = tokio::time::interval(limits.sign_of_life);
             signs.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
@@ -280,6 +304,11 @@ impl Peer for PeerService {
                     () = stop.cancelled() => break,
                     () = answers.closed() => break,
                     frame = frames.message() => frame,
+                    () = closing.cancelled(), if !warned => {
+                        warned = true;
+                        drop(answers.send(Ok(KvFrame { closing: true, ..KvFrame::default() })).await);
+                        continue;
+                    }
                     _ = signs.tick() => {
                         let working = running.working(|range| handler.serves(range));
                         if !working.is_empty() {

@@ -27,7 +27,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
 
-use super::{Identity, PeerAddress, PeerBook, PeerHandler, PeerLinks, PeerService};
+use super::{Identity, KvStreams, PeerAddress, PeerBook, PeerHandler, PeerLinks, PeerService};
 use crate::limits::Limits;
 
 struct Notes {
@@ -173,6 +173,7 @@ struct World {
     tasks: TaskTracker,
     stop: CancellationToken,
     server_stop: CancellationToken,
+    streams: KvStreams,
     links: PeerLinks,
 }
 
@@ -189,8 +190,15 @@ async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
     let here = Handle::current();
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
-    let service =
-        PeerService::new(server.clone(), limits, evaluators, tasks.clone(), server_stop.clone());
+    let streams = KvStreams::default();
+    let service = PeerService::new(
+        server.clone(),
+        limits,
+        evaluators,
+        streams.clone(),
+        tasks.clone(),
+        server_stop.clone(),
+    );
     let serving =
         tonic::transport::Server::builder().add_service(service).serve_with_incoming_shutdown(
             TcpListenerStream::new(listener),
@@ -202,7 +210,7 @@ async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
     let book = Arc::new(Book(address));
     let own = notes(1, false);
     let links = PeerLinks::new(identity(1), limits, book, own, here, tasks.clone(), stop.clone());
-    World { tasks, stop, server_stop, links }
+    World { tasks, stop, server_stop, streams, links }
 }
 
 impl World {
@@ -232,6 +240,27 @@ async fn batches_and_raft_reach_their_addressee() {
     .await
     .unwrap();
     assert_eq!(*server.raft.lock(), [1, 2, 3].map(|n| (StoreId(1), n)));
+    world.end().await;
+}
+
+#[tokio::test]
+async fn a_peer_that_closes_before_it_stops_loses_no_batch() {
+    let server = notes(2, false);
+    let world = world(&server).await;
+    let send_until_refused = async |_| loop {
+        if let Err(error) = world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await
+        {
+            return error;
+        }
+    };
+    let stop = async {
+        server.got_batch.notified().await;
+        world.streams.close().await;
+        world.server_stop.cancel();
+    };
+    let (errors, ()) =
+        tokio::join!(futures::future::join_all((0..8).map(send_until_refused)), stop);
+    assert!(errors.iter().all(|error| matches!(error, TransportError::NotSent(_))), "{errors:?}");
     world.end().await;
 }
 
