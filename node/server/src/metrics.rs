@@ -8,8 +8,10 @@ use crdb_kv::contention::{ContentionCounts, PushOutcome, WAIT_BUCKETS_MS};
 use crdb_storage::RocksMemory;
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
-use prometheus_client::encoding::{EncodeMetric, MetricEncoder, NoLabelSet};
+use prometheus_client::encoding::{EncodeLabelSet, EncodeMetric, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
@@ -86,6 +88,17 @@ pub struct Reading {
     pub auto_retries: u64,
 }
 
+/// Where a key-value batch went.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub(crate) struct Destination {
+    pub(crate) node: u32,
+    /// `rows` if it reads or writes rows of tables, else `other`.
+    pub(crate) kind: &'static str,
+}
+
+/// Counts the batches sent to other nodes.
+pub(crate) type BatchesSent = Family<Destination, Counter>;
+
 /// The registry and its gauges.
 #[derive(Debug)]
 pub struct Metrics {
@@ -94,6 +107,7 @@ pub struct Metrics {
     clock_mean: SignedLevel,
     clock_deviation: SignedLevel,
     lock_waits: LockWaits,
+    pub(crate) batches_sent: BatchesSent,
 }
 
 /// How long waits for locks took, as read last.
@@ -124,7 +138,10 @@ impl Default for Metrics {
             clock_mean: SignedLevel::default(),
             clock_deviation: SignedLevel::default(),
             lock_waits: LockWaits::default(),
+            batches_sent: BatchesSent::default(),
         };
+        let sent = metrics.batches_sent.clone();
+        metrics.registry.register("distsender_rpc_sent", "Batches sent to other nodes", sent);
         metrics.registry.register(
             "clock_offset_meannanos",
             "Mean offset of the clocks of the other nodes in nanoseconds",
@@ -135,65 +152,8 @@ impl Default for Metrics {
             "Standard deviation of the offsets in nanoseconds",
             metrics.clock_deviation.clone(),
         );
-        metrics.add("liveness_livenodes", "Number of live nodes", |r| r.live_nodes);
-        metrics.add("ranges", "Number of ranges known", |r| r.ranges);
-        metrics.add(
-            "ranges_unavailable",
-            "Number of ranges with a replica here that nobody serves",
-            |r| r.ranges_unavailable,
-        );
-        metrics.add(
-            "ranges_underreplicated",
-            "Number of ranges led from here with fewer live voters than wanted",
-            |r| r.ranges_underreplicated,
-        );
-        metrics.add(
-            "ranges_overreplicated",
-            "Number of ranges led from here with more replicas than configured",
-            |r| r.ranges_overreplicated,
-        );
-        metrics.add(
-            "ranges_violating_constraints",
-            "Number of ranges led from here that violate a constraint of their zone",
-            |r| r.ranges_violating,
-        );
-        metrics.add("queue_replicate_process", "Number of looks at a range", |r| r.queue_looks);
-        metrics.add("queue_replicate_addreplica", "Number of replicas added", |r| r.replicas_added);
-        metrics.add("rebalancing_queriespersecond", "Batches a second of the leases", |r| r.load);
-        metrics.add("replicas", "Number of replicas", |r| r.replicas);
-        metrics.add("replicas_leaders", "Number of raft leaders", |r| r.leaders);
-        metrics.add("replicas_leaseholders", "Number of lease holders", |r| r.leases);
-        metrics.add("raft_commandsproposed", "Number of commands proposed", |r| r.proposals);
-        metrics.add("raft_log_syncs", "Number of synced writes of the log", |r| r.log_syncs);
-        metrics.add("raftlog_size_total", "Bytes of all raft logs", |r| r.log_bytes);
-        metrics.add("raftlog_size_max", "Bytes of the longest raft log", |r| r.log_bytes_longest);
-        metrics.add("sql_conns", "Number of open SQL connections", |r| r.sql_connections);
-        metrics.add("sql_conns_aged_out", "Number of SQL connections ended for their age", |r| {
-            r.sql_connections_aged_out
-        });
-        metrics.add("sql_statements_active", "Number of SQL statements that run", |r| {
-            r.sql_statements
-        });
-        metrics.add("sql_txns_open", "Number of open SQL transactions", |r| r.sql_transactions);
-        metrics.add(
-            "sql_mem_root_current",
-            "Bytes of --max-sql-memory that statements and their results hold",
-            |r| r.sql_memory_bytes,
-        );
-        metrics.add("sys_rss", "Bytes of memory the process has", |r| r.resident_bytes);
-        metrics.add("rocksdb_block_cache_usage", "Bytes of the store's cache", |r| {
-            r.engine.cache_bytes
-        });
-        metrics.add("rocksdb_block_cache_pinned_usage", "Bytes of it that are being read", |r| {
-            r.engine.pinned_bytes
-        });
-        metrics.add("rocksdb_memtable_total_size", "Bytes of writes that no file holds", |r| {
-            r.engine.write_buffer_bytes
-        });
-        metrics.add("sys_uptime", "Process uptime in seconds", |r| r.uptime_seconds);
-        metrics.add("capacity", "Total storage capacity in bytes", |r| r.capacity_bytes);
-        metrics.add("capacity_available", "Available storage in bytes", |r| r.available_bytes);
-        metrics.add("capacity_used", "Used storage in bytes", |r| r.used_bytes);
+        metrics.add_ranges();
+        metrics.add_resources();
         metrics.add_transactions();
         metrics.add_contention();
         metrics
@@ -201,6 +161,71 @@ impl Default for Metrics {
 }
 
 impl Metrics {
+    fn add_ranges(&mut self) {
+        self.add("liveness_livenodes", "Number of live nodes", |r| r.live_nodes);
+        self.add("ranges", "Number of ranges known", |r| r.ranges);
+        self.add(
+            "ranges_unavailable",
+            "Number of ranges with a replica here that nobody serves",
+            |r| r.ranges_unavailable,
+        );
+        self.add(
+            "ranges_underreplicated",
+            "Number of ranges led from here with fewer live voters than wanted",
+            |r| r.ranges_underreplicated,
+        );
+        self.add(
+            "ranges_overreplicated",
+            "Number of ranges led from here with more replicas than configured",
+            |r| r.ranges_overreplicated,
+        );
+        self.add(
+            "ranges_violating_constraints",
+            "Number of ranges led from here that violate a constraint of their zone",
+            |r| r.ranges_violating,
+        );
+        self.add("queue_replicate_process", "Number of looks at a range", |r| r.queue_looks);
+        self.add("queue_replicate_addreplica", "Number of replicas added", |r| r.replicas_added);
+        self.add("rebalancing_queriespersecond", "Batches a second of the leases", |r| r.load);
+        self.add("replicas", "Number of replicas", |r| r.replicas);
+        self.add("replicas_leaders", "Number of raft leaders", |r| r.leaders);
+        self.add("replicas_leaseholders", "Number of lease holders", |r| r.leases);
+        self.add("raft_commandsproposed", "Number of commands proposed", |r| r.proposals);
+        self.add("raft_log_syncs", "Number of synced writes of the log", |r| r.log_syncs);
+        self.add("raftlog_size_total", "Bytes of all raft logs", |r| r.log_bytes);
+        self.add("raftlog_size_max", "Bytes of the longest raft log", |r| r.log_bytes_longest);
+    }
+
+    fn add_resources(&mut self) {
+        self.add("sql_conns", "Number of open SQL connections", |r| r.sql_connections);
+        self.add("sql_conns_aged_out", "Number of SQL connections ended for their age", |r| {
+            r.sql_connections_aged_out
+        });
+        self.add("sql_statements_active", "Number of SQL statements that run", |r| {
+            r.sql_statements
+        });
+        self.add("sql_txns_open", "Number of open SQL transactions", |r| r.sql_transactions);
+        self.add(
+            "sql_mem_root_current",
+            "Bytes of --max-sql-memory that statements and their results hold",
+            |r| r.sql_memory_bytes,
+        );
+        self.add("sys_rss", "Bytes of memory the process has", |r| r.resident_bytes);
+        self.add("rocksdb_block_cache_usage", "Bytes of the store's cache", |r| {
+            r.engine.cache_bytes
+        });
+        self.add("rocksdb_block_cache_pinned_usage", "Bytes of it that are being read", |r| {
+            r.engine.pinned_bytes
+        });
+        self.add("rocksdb_memtable_total_size", "Bytes of writes that no file holds", |r| {
+            r.engine.write_buffer_bytes
+        });
+        self.add("sys_uptime", "Process uptime in seconds", |r| r.uptime_seconds);
+        self.add("capacity", "Total storage capacity in bytes", |r| r.capacity_bytes);
+        self.add("capacity_available", "Available storage in bytes", |r| r.available_bytes);
+        self.add("capacity_used", "Used storage in bytes", |r| r.used_bytes);
+    }
+
     fn add_transactions(&mut self) {
         self.add("txn_commits", "Transactions committed", |r| {
             let t = &r.txns;

@@ -83,6 +83,7 @@ pub(crate) async fn start(shared: &Arc<Shared>, member: Member) -> Result<StoreT
         clock: shared.clock.clone(),
         view: Arc::clone(&shared.view),
         sign_of_life: shared.limits().sign_of_life,
+        sent: shared.metrics.batches_sent.clone(),
     });
     let cache = Arc::clone(&shared.cache);
     let limits = shared.config.limits.kv;

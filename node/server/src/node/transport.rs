@@ -8,10 +8,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crdb_keys::hlc::Clock;
-use crdb_keys::{NodeId, RangeId};
+use crdb_keys::{NodeId, RangeId, layout};
 use crdb_kv::contention::{self, ContentionCounts, ContentionMetrics, Site};
 use crdb_kv::{DistSender, Life, Sender, Transport, TransportError};
-use crdb_proto::kv::{BatchRequest, BatchResponse};
+use crdb_proto::kv::{BatchRequest, BatchResponse, request::Kind};
 use crdb_raftstore::{Input, Mono, Proposal, YieldPoint};
 use futures::future::BoxFuture;
 use tracing::warn;
@@ -21,6 +21,7 @@ use super::store_thread::Inbox;
 use crate::clock::{elapsed, mono};
 use crate::cluster_view::ClusterView;
 use crate::limits::Limits;
+use crate::metrics::{BatchesSent, Destination};
 use crate::peer::PeerLinks;
 
 /// Where the requests to the own store are driven.
@@ -104,6 +105,7 @@ pub(crate) struct NodeTransport {
     pub(crate) view: Arc<ClusterView>,
     /// How often a batch of the own store gives a sign of life.
     pub(crate) sign_of_life: Duration,
+    pub(crate) sent: BatchesSent,
 }
 
 impl NodeTransport {
@@ -139,6 +141,20 @@ async fn signing<T>(served: impl Future<Output = T>, every: Duration, mut sign: 
     .await
 }
 
+/// Whether a batch reads or writes rows of tables.
+fn has_rows(batch: &BatchRequest) -> bool {
+    let mut keys = batch.requests.iter().filter_map(|request| match request.kind.as_ref()? {
+        Kind::Get(get) => Some(&get.key),
+        Kind::Scan(scan) => Some(&scan.start),
+        Kind::Put(put) => Some(&put.key),
+        Kind::ConditionalPut(put) => Some(&put.key),
+        Kind::Delete(delete) => Some(&delete.key),
+        Kind::DeleteRange(delete) => Some(&delete.start),
+        _ => None,
+    });
+    keys.any(|key| key.first() == Some(&layout::TABLE_PREFIX))
+}
+
 impl Transport for NodeTransport {
     fn local_node(&self) -> NodeId {
         self.node
@@ -161,6 +177,8 @@ impl Transport for NodeTransport {
             if let Some(header) = &mut batch.header {
                 header.now = Some(self.clock.now().into());
             }
+            let kind = if has_rows(&batch) { "rows" } else { "other" };
+            self.sent.get_or_create(&Destination { node: node.get(), kind }).inc();
             let sign = move || life.seen(elapsed());
             let response = self.links.send_batch(node, batch, sign).await?;
             if let Some(now) = response.now
