@@ -17,6 +17,7 @@ fn script(name: &str) {
     for cluster in [Cluster::new(1), drawn] {
         match name {
             "zones" | "zone_errors" => cluster.settle(&["eu", "us"]),
+            "multi_region" => cluster.settle(&["a", "b", "c"]),
             _ if name.starts_with("partition") => {
                 cluster.settle(&["us-east-1", "us-west-1", "eu-central-1"])
             }
@@ -51,4 +52,4 @@ macro_rules! scripts {
     };
 }
 
-scripts! { texts numerics jsonb splits cluster_settings ddl dml expressions queries subqueries lateral primary_key errors clients evaluation sets times catalog settings types psql sqlstates zones partitions partition_keys partition_zones zone_errors }
+scripts! { texts numerics jsonb splits cluster_settings ddl dml expressions queries subqueries lateral primary_key errors clients evaluation sets times catalog settings types psql sqlstates zones partitions partition_keys partition_zones zone_errors multi_region }

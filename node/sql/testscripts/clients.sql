@@ -135,3 +135,5 @@ SELECT column_name, data_type, numeric_precision, numeric_precision_radix, numer
 SELECT table_name, column_name, constraint_name FROM information_schema.constraint_column_usage
 
 SELECT constraint_name, is_deferrable, initially_deferred FROM information_schema.table_constraints
+
+SELECT pg_try_advisory_lock(1)

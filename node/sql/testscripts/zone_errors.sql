@@ -37,3 +37,9 @@ ALTER PARTITION p OF TABLE t CONFIGURE ZONE USING constraints = '[]', lease_pref
 ALTER PARTITION p OF TABLE t CONFIGURE ZONE USING constraints = '7'
 
 ALTER PARTITION p OF TABLE t CONFIGURE ZONE USING num_replicas = 3, num_replicas = 5
+
+SET allow_unsafe_internals = on
+
+SELECT lease_holder FROM [SHOW RANGES FROM TABLE t]
+
+SELECT table_name FROM [SHOW RANGES]

@@ -491,15 +491,27 @@ fn qualifier_matches(column: &ScopeColumn, qualifier: &[ast::Ident]) -> bool {
     }
 }
 
+/// The option that would give SHOW RANGES a column. Older versions of CockroachDB always had them.
+fn missing_ranges_option(scope: &Scope, column: &str) -> Option<&'static str> {
+    let option = match column {
+        "lease_holder" | "lease_holder_locality" | "range_size" | "range_size_mb" => "DETAILS",
+        "schema_name" | "table_name" | "table_id" => "TABLES",
+        "index_name" | "index_id" => "INDEXES",
+        _ => return None,
+    };
+    scope.columns.iter().any(|it| it.name == "split_enforced_until").then_some(option)
+}
+
 fn undefined_column(scope: &Scope, reference: &ast::ColumnRef) -> SqlError {
     let name = &reference.column().value;
     let pos = reference.pos().0;
     let Some(table) = reference.qualifier().last() else {
-        return SqlError::new(
-            SqlState::UNDEFINED_COLUMN,
-            format!("column \"{name}\" does not exist"),
-        )
-        .with_position(pos);
+        let message = format!("column \"{name}\" does not exist");
+        let error = SqlError::new(SqlState::UNDEFINED_COLUMN, message).with_position(pos);
+        return match missing_ranges_option(scope, name) {
+            Some(option) => error.with_hint(format!("SHOW RANGES has it WITH {option}.")),
+            None => error,
+        };
     };
     let known = scope.columns.iter().any(|c| c.table.as_ref() == Some(&table.value));
     if known {

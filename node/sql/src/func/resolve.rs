@@ -106,6 +106,7 @@ pub(crate) fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
         )
         .with_hint("Could not choose a best candidate function. You might need to add explicit type casts.")),
         Some((_, resolved)) => Ok(resolved),
+        None if is_planned(name) => Err(SqlError::unsupported(format!("{name}()"))),
         None => Err(SqlError::new(
             SqlState::UNDEFINED_FUNCTION,
             format!("function {name}({}) does not exist", shown.join(", ")),
@@ -115,4 +116,16 @@ pub(crate) fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
              type casts.",
         )),
     }
+}
+
+/// Whether PostgreSQL or CockroachDB has the function, for a feature that is missing here.
+fn is_planned(name: &str) -> bool {
+    let multi_region = [
+        "crdb_internal.validate_multi_region_zone_configs",
+        "default_to_database_primary_region",
+        "gateway_region",
+    ];
+    multi_region.contains(&name)
+        || name.starts_with("pg_advisory_")
+        || name.starts_with("pg_try_advisory_")
 }

@@ -49,6 +49,7 @@ const ON_OFF: Kind = Kind::Bool;
 
 /// Sorted by name.
 const VARIABLES: &[Variable] = &[
+    var("allow_unsafe_internals", "on", Kind::OneOf(&["on", "true"])),
     reported("application_name", "application_name", "", Kind::Text),
     var("autocommit_before_ddl", "on", Kind::OneOf(&["on", "off"])),
     var("bytea_output", "hex", Kind::OneOf(&["hex"])),

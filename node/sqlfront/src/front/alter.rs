@@ -7,6 +7,7 @@ use super::{create, partition, prepass, unavailable, zone};
 use crate::ast::{
     AddPrimaryKey, Cancel, CancelIds, CancelWhat, Expr, Pos, Query, RangeNumbers, Relocate,
     Repartition, Scatter, SplitAt, Statement, TableConstraint, TableOrIndex, UnsplitAt,
+    Unsupported,
 };
 use crate::convert::Result;
 use crate::error::ParseError;
@@ -26,8 +27,22 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
         }
         Some("PARTITION") => configure_zone(cursor, start),
         Some("DATABASE") if zone::follows(cursor, 3) => configure_zone(cursor, start),
+        Some("DATABASE") if changes_regions(cursor) => Ok(multi_region(cursor, start)),
         _ => unavailable::unavailable(cursor),
     }
+}
+
+/// Whether the words behind `ALTER DATABASE name` are about its regions.
+fn changes_regions(cursor: &Cursor<'_>) -> bool {
+    let word = |offset| cursor.peek_nth_word(offset).unwrap_or_default();
+    matches!(word(3).as_str(), "PRIMARY" | "SURVIVE" | "PLACEMENT")
+        || matches!(word(4).as_str(), "PRIMARY" | "SECONDARY" | "REGION")
+}
+
+fn multi_region(cursor: &mut Cursor<'_>, pos: Pos) -> Statement {
+    cursor.skip_rest();
+    let hint = Some("Place data with PARTITION BY and CONFIGURE ZONE.".to_owned());
+    Statement::Unsupported(Unsupported { feature: "multi-region databases".to_owned(), hint, pos })
 }
 
 /// `ALTER target CONFIGURE ZONE ...`.
@@ -64,6 +79,9 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     if cursor.eat_words(&["UNSPLIT", "AT"]) {
         let rows = Some(rows(cursor)?);
         return Ok(Statement::UnsplitAt(UnsplitAt { of, rows, pos: start }));
+    }
+    if cursor.eat_words(&["SET", "LOCALITY"]) {
+        return Ok(multi_region(cursor, start));
     }
     if cursor.eat_word("SCATTER") {
         let bounds = match cursor.eat_word("FROM") {
