@@ -9,14 +9,12 @@ use crdb_api::conditions;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
-use tokio_postgres::NoTls;
-use tokio_postgres::error::SqlState;
 
 use crate::bench::{
     In as _, Namespace, apply, eventually, explained, kubectl, list, note, plugin, runtime,
     settled, step, until,
 };
-use crate::sql::Address;
+use crate::sql::{Address, RETIRED, kind};
 use crate::{installation, scaling, zones};
 
 /// Clients that keep their sessions; one more connects for each statement.
@@ -66,25 +64,17 @@ impl Clients {
 }
 
 async fn client(address: Address, per_session: u64, counts: Arc<Counts>) -> Result<()> {
-    let target = format!("postgresql://root@{}:{}/defaultdb", address.host, address.port);
     loop {
-        let (client, connection) =
-            tokio_postgres::connect(&target, NoTls).await.context("connect")?;
-        let statements = &counts.statements;
-        let work = async move {
-            for _ in 0..per_session {
-                client.batch_execute("SELECT 1").await?;
-                statements.fetch_add(1, Ordering::Relaxed);
-                tokio::time::sleep(BETWEEN_STATEMENTS).await;
+        let mut session = address.connect().await.context("connect")?;
+        for _ in 0..per_session {
+            if let Err(error) = session.execute("SELECT 1").await {
+                ensure!(kind(&error) == RETIRED, "{error:#}");
+                counts.retired.fetch_add(1, Ordering::Relaxed);
+                break;
             }
-            Ok(())
-        };
-        // The error goes to the statement if one is under way, and to the connection otherwise.
-        let (worked, ended) = tokio::join!(work, connection);
-        let errors: Vec<_> = [worked.err(), ended.err()].into_iter().flatten().collect();
-        let retired = errors.iter().any(|error| error.code() == Some(&SqlState::ADMIN_SHUTDOWN));
-        ensure!(retired || errors.is_empty(), "{errors:?}");
-        counts.retired.fetch_add(u64::from(retired), Ordering::Relaxed);
+            counts.statements.fetch_add(1, Ordering::Relaxed);
+            tokio::time::sleep(BETWEEN_STATEMENTS).await;
+        }
     }
 }
 

@@ -14,6 +14,8 @@ use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
 use crate::bench::{eventually, note, runtime};
 
+/// The SQLSTATE with which a node asks a client to connect again.
+pub(crate) const RETIRED: &str = "57P01";
 /// Longest wait for one answer.
 const ANSWER: Duration = Duration::from_secs(10);
 /// Time between two rows of a writer: the point is what happens to rows, not how many there are.
@@ -27,9 +29,26 @@ pub(crate) struct Address {
 }
 
 /// A connection, which ends with this.
-struct Session {
+pub(crate) struct Session {
     client: Client,
-    connection: JoinHandle<()>,
+    connection: JoinHandle<Result<(), tokio_postgres::Error>>,
+}
+
+impl Session {
+    /// Runs a statement. An error that came between two statements, such as 57P01, is reported by the
+    /// connection, and the statement only finds it closed.
+    pub(crate) async fn execute(&mut self, sql: &str) -> Result<()> {
+        within(async {
+            match self.client.batch_execute(sql).await {
+                Err(closed) if closed.is_closed() => {
+                    let ended = (&mut self.connection).await.ok().and_then(Result::err);
+                    Err(ended.unwrap_or(closed))
+                }
+                outcome => outcome,
+            }
+        })
+        .await
+    }
 }
 
 impl Drop for Session {
@@ -39,14 +58,13 @@ impl Drop for Session {
 }
 
 impl Address {
-    async fn connect(&self) -> Result<Session> {
+    pub(crate) async fn connect(&self) -> Result<Session> {
         let target = format!(
             "host={} port={} user=root dbname=defaultdb connect_timeout=5 application_name=e2e",
             self.host, self.port
         );
         let (client, connection) = within(tokio_postgres::connect(&target, NoTls)).await?;
-        // What ends the connection is seen by the statement that waits for it.
-        let connection = runtime()?.spawn(async move { drop(connection.await) });
+        let connection = runtime()?.spawn(connection);
         Ok(Session { client, connection })
     }
 
@@ -158,7 +176,8 @@ impl Writer {
     }
 }
 
-fn kind(error: &anyhow::Error) -> &str {
+/// The SQLSTATE of a failure, or else what happened.
+pub(crate) fn kind(error: &anyhow::Error) -> &str {
     match error.downcast_ref::<tokio_postgres::Error>() {
         Some(error) => error.code().map_or("connection closed", |state| state.code()),
         None => "no answer",
@@ -175,7 +194,7 @@ async fn write(
     let mut id = 0;
     let mut last = tokio::time::Instant::now();
     while !stop.load(Ordering::Acquire) {
-        let session = match address.connect().await {
+        let mut session = match address.connect().await {
             Ok(session) => session,
             Err(error) => {
                 written.last_error = Some(format!("{error:#}"));
@@ -186,7 +205,7 @@ async fn write(
         while !stop.load(Ordering::Acquire) {
             id += 1;
             let sql = format!("INSERT INTO {table} (id) VALUES ({id})");
-            match within(session.client.batch_execute(&sql)).await {
+            match session.execute(&sql).await {
                 Ok(()) => {
                     written.acknowledged.insert(id);
                     written.gap = written.gap.max(last.elapsed());
