@@ -79,7 +79,7 @@ async fn client(address: Address, per_session: u64, counts: Arc<Counts>) -> Resu
 }
 
 /// Changes spec.loadBalancer and waits for a reason of the condition LoadBalancerReady.
-fn declare(namespace: &str, balancer: &Value, reason: &str) -> Result<()> {
+pub(crate) fn declare(namespace: &str, balancer: &Value, reason: &str) -> Result<()> {
     let patch = json!({"spec": {"loadBalancer": balancer}});
     kubectl("patch crdbcluster prod --type=merge --patch")?.arg(patch).within(namespace).run()?;
     until(namespace, "prod", reason, |status| {
@@ -91,7 +91,7 @@ fn declare(namespace: &str, balancer: &Value, reason: &str) -> Result<()> {
 }
 
 /// Switches with the plugin and waits until the previous proxies have drained.
-fn switch(namespace: &str, from: &str, to: &str) -> Result<()> {
+pub(crate) fn switch(namespace: &str, from: &str, to: &str) -> Result<()> {
     let switch = plugin(namespace)?.words("lb switch --yes --timeout 170s").arg(to);
     note(&switch.seconds(180).output()?);
     eventually("the previous proxies are gone", || {

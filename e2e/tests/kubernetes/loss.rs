@@ -33,10 +33,10 @@ fn three_nodes() -> Result<Value> {
 }
 
 /// A machine of the local Kubernetes, which is a container; off when this ends, whatever happens.
-struct Machine(String);
+pub(crate) struct Machine(String);
 
 impl Machine {
-    fn stop(name: String) -> Result<Machine> {
+    pub(crate) fn stop(name: String) -> Result<Machine> {
         Cmd::new("docker").words("kill").arg(&name).run()?;
         Ok(Machine(name))
     }

@@ -18,6 +18,7 @@
 #![expect(clippy::print_stderr, reason = "what explains a failure is shown with it")]
 
 mod balancer;
+mod balancer_soak;
 mod bench;
 mod departure;
 mod durability;

@@ -1,0 +1,219 @@
+//! What 200 connections to six nodes in three zones notice of each event, behind each type of load
+//! balancer.
+//!
+//! Run by hand, as `docs/load-balancers.md` says. It prints a line for each event, and fails if a
+//! planned one cost a statement or a connection.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use crdb_api::v1alpha1::{Membership, NodeRow};
+use k8s_openapi::api::core::v1::Pod;
+use kube::ResourceExt as _;
+use serde_json::json;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::balancer::{declare, switch};
+use crate::bench::{
+    In as _, Namespace, apply, eventually, explained, is_replicated, kubectl, list, note, plugin,
+    runtime, settled, step, until,
+};
+use crate::loss::Machine;
+use crate::sql::{Address, RETIRED, kind};
+use crate::{installation, scaling, zones};
+
+const NAMESPACE: &str = "e2e-balancer-soak";
+const CONNECTIONS: u32 = 200;
+/// Each client's pause: a hundred writes a second in all.
+const PACE: Duration = Duration::from_secs(2);
+
+/// What the clients saw during one event.
+#[derive(Debug, Default)]
+struct Seen {
+    /// Successful statements, by client.
+    served: BTreeMap<u32, u64>,
+    retired: u64,
+    failed: BTreeMap<String, u64>,
+    last: Option<Instant>,
+    /// The longest time in which no client was served.
+    gap: Duration,
+    /// The longest time that one client needed for a statement, with all its attempts.
+    wait: Duration,
+}
+
+#[derive(Clone, Default)]
+struct Log(Arc<Mutex<Seen>>);
+
+impl Log {
+    fn lock(&self) -> MutexGuard<'_, Seen> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn failure(&self, during: &str, error: &anyhow::Error) {
+        match kind(error) {
+            RETIRED => self.lock().retired += 1,
+            kind => *self.lock().failed.entry(format!("{during}: {kind}")).or_default() += 1,
+        }
+    }
+
+    fn success(&self, client: u32, due: Instant) {
+        let mut seen = self.lock();
+        *seen.served.entry(client).or_default() += 1;
+        let silence = seen.last.replace(Instant::now()).map(|last| last.elapsed());
+        seen.gap = seen.gap.max(silence.unwrap_or_default());
+        seen.wait = seen.wait.max(due.elapsed());
+    }
+
+    /// Waits until every client is served again.
+    fn all_served(&self) -> Result<()> {
+        let before = self.lock().served.clone();
+        eventually("every client is served", || {
+            let seen = self.lock();
+            let waiting = (0..CONNECTIONS).filter(|n| seen.served.get(n) == before.get(n)).count();
+            ensure!(waiting == 0, "{waiting} clients wait: {:?}", seen.failed);
+            Ok(())
+        })
+    }
+
+    /// Reports what the clients notice of `event`; returns the number of failures.
+    fn watch(&self, title: &str, event: impl FnOnce() -> Result<()>) -> Result<u64> {
+        *self.lock() = Seen::default();
+        step(title, || event().and_then(|()| self.all_served()))?;
+        let Seen { served, retired, failed, gap, wait, .. } = std::mem::take(&mut *self.lock());
+        note(&format!(
+            "{title}: {} statements, {retired} times 57P01, failed {failed:?}, gap {gap:.1?}, \
+             slowest client {wait:.1?}",
+            served.values().sum::<u64>()
+        ));
+        Ok(failed.values().sum())
+    }
+}
+
+async fn client(address: Address, number: u32, log: Log) {
+    sleep(PACE * number / CONNECTIONS).await;
+    let (write, mut due) = (format!("UPSERT INTO touched VALUES ({number})"), Instant::now());
+    loop {
+        let mut session = match address.connect().await {
+            Ok(session) => session,
+            Err(error) => {
+                log.failure("connect", &error);
+                sleep(PACE / 20).await;
+                continue;
+            }
+        };
+        let failure = |error: &anyhow::Error| log.failure("statement", error);
+        while session.execute(&write).await.inspect_err(failure).is_ok() {
+            log.success(number, due);
+            sleep(PACE).await;
+            due = Instant::now();
+        }
+    }
+}
+
+/// Opens the connections, and reports how they spread. They end with what is returned.
+fn connect(address: &Address, log: &Log, type_: &str) -> Result<JoinSet<()>> {
+    let mut clients = JoinSet::new();
+    for number in 0..CONNECTIONS {
+        clients.spawn_on(client(address.clone(), number, log.clone()), runtime()?.handle());
+    }
+    log.all_served()?;
+    let sessions = "SELECT count(*) FROM crdb_internal.cluster_sessions GROUP BY node_id";
+    note(&format!("{type_}: sessions of each node: {}", address.repeat(sessions)?.join(" ")));
+    Ok(clients)
+}
+
+/// Waits until all is well; returns the members.
+fn whole() -> Result<Vec<NodeRow>> {
+    settled(NAMESPACE, "prod")?;
+    let rows = until(NAMESPACE, "prod", "replicated", is_replicated)?.node_rows.into_iter();
+    Ok(rows.filter(|row| row.membership == Some(Membership::Active)).collect())
+}
+
+fn run(line: &str) -> Result<()> {
+    kubectl(line)?.within(NAMESPACE).seconds(180).run()
+}
+
+fn delete_node_pods() -> Result<()> {
+    for NodeRow { pod, .. } in whole()? {
+        run(&format!("delete pod {pod}"))?;
+        eventually("the pod is back", || run(&format!("wait --for=condition=Ready pod {pod}")))?;
+    }
+    Ok(())
+}
+
+fn replace_a_node() -> Result<()> {
+    // The node that restarted first has the most sessions by now, the last one none.
+    let node = whole()?.into_iter().next().context("a node")?.name;
+    let replace = plugin(NAMESPACE)?.words("decommission --replace --yes --timeout=240s").arg(node);
+    note(&replace.seconds(270).output()?);
+    Ok(())
+}
+
+fn delete_proxy_pods(type_: &str) -> Result<()> {
+    for pod in list::<Pod>(NAMESPACE, &format!("crdb.dev/proxy={type_}"))? {
+        run(&format!("delete pod {}", pod.name_any()))?;
+    }
+    Ok(())
+}
+
+/// Stops the machines of a zone in which the operator does not run, until all clients are served.
+fn lose_a_zone(log: &Log, type_: &str) -> Result<()> {
+    let operator = installation::the_pod()?.spec.and_then(|spec| spec.node_name);
+    let machines = |zone| -> Result<Vec<String>> {
+        let ask = kubectl("get nodes --output=jsonpath={.items[*].metadata.name} --selector")?;
+        let names = ask.arg(format!("topology.kubernetes.io/zone={zone}")).output()?;
+        Ok(names.split_whitespace().map(str::to_owned).collect())
+    };
+    let mut zones = [machines("r1-a")?, machines("r1-b")?].into_iter();
+    let zone = zones.find(|zone| operator.iter().all(|it| !zone.contains(it))).context("a zone")?;
+    whole()?;
+    let mut stopped = Vec::new();
+    log.watch(&format!("{type_}: a zone is lost"), || {
+        stopped = zone.into_iter().map(Machine::stop).collect::<Result<_>>()?;
+        Ok(())
+    })?;
+    drop(stopped);
+    step("the zone is back", || whole().and_then(|_| declare(NAMESPACE, &json!({}), "Ready")))
+}
+
+#[test]
+#[ignore = "takes a quarter of an hour; run it alone, with --ignored"]
+fn planned_events_cost_no_statement_behind_any_load_balancer() -> Result<()> {
+    let _operator = installation::alone()?;
+    let _namespace = Namespace::new(NAMESPACE)?;
+    explained(NAMESPACE, || {
+        apply(NAMESPACE, &scaling::declared(&[("a", 2), ("b", 2), ("c", 2)])?)?.run()?;
+        step("six nodes are available", whole)?;
+        let (address, log) = (zones::sql_of(NAMESPACE, "prod")?, Log::default());
+        address.repeat("CREATE TABLE IF NOT EXISTS touched (client INT PRIMARY KEY)")?;
+        let (mut failures, mut tried) = (0, Vec::new());
+        // This round takes each type to each other one.
+        let round = ["service", "envoy", "haproxy", "service", "haproxy", "envoy", "service"];
+        for (from, to) in round.into_iter().zip(round.into_iter().skip(1)) {
+            let _clients = connect(&address, &log, from)?;
+            if !tried.contains(&from) {
+                tried.push(from);
+                failures += log.watch(&format!("{from}: pods deleted"), delete_node_pods)?;
+                failures +=
+                    log.watch(&format!("{from}: a node joins, one leaves"), replace_a_node)?;
+                failures +=
+                    log.watch(&format!("{from}: proxies deleted"), || delete_proxy_pods(from))?;
+                lose_a_zone(&log, from)?;
+            }
+            failures += log.watch(&format!("{from}: switch to {to}"), || match from {
+                // The plugin carries these options over from one type of proxy to the other.
+                "service" => {
+                    let type_ = if to == "envoy" { "Envoy" } else { "HAProxy" };
+                    let proxies = json!({"type": type_, to: {"replicas": 1, "drainSeconds": 5}});
+                    declare(NAMESPACE, &proxies, "Ready")
+                }
+                _ => switch(NAMESPACE, from, to),
+            })?;
+        }
+        ensure!(failures == 0, "planned events cost {failures} statements or connections");
+        Ok(())
+    })
+}
