@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::conditions::{self, CONSTRAINTS_SATISFIED};
+use crdb_api::names::HTTP_PORT;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Membership, NodeRow, ZoneState};
 use serde_json::{Value, json};
 
@@ -85,6 +86,36 @@ fn rows_are_in_europe(sql: &Address) -> Result<()> {
             Ok(())
         })?;
     }
+    Ok(())
+}
+
+/// Reads through an American gateway, and counts its batches for rows that go to European nodes.
+fn american_reads_stay_in_america() -> Result<()> {
+    let (status, europe) = (conforming()?, european_nodes()?);
+    let pod = &members(&status).find(|row| row.pool == "east").context("an American node")?.pod;
+    let crossed = || -> Result<u64> {
+        let path =
+            format!("/api/v1/namespaces/{NAMESPACE}/pods/{pod}:{HTTP_PORT}/proxy/_status/vars");
+        let metrics = kubectl("get --raw")?.arg(path).output()?;
+        let counts = europe.iter().filter_map(|row| {
+            let name =
+                format!("distsender_rpc_sent_total{{node=\"{}\",kind=\"rows\"}} ", row.node_id?);
+            metrics.lines().find_map(|line| line.strip_prefix(&name))
+        });
+        Ok(counts.map(str::parse::<u64>).sum::<Result<_, _>>()?)
+    };
+    let read = |region: &str| -> Result<u64> {
+        let before = crossed()?;
+        let exec = kubectl("exec --container=crdb")?.arg(pod).within(NAMESPACE);
+        let selects = format!("SELECT id FROM users WHERE region = '{region}';").repeat(20);
+        exec.words("-- /usr/local/bin/crdb sql --insecure --execute").arg(selects).run()?;
+        Ok(crossed()? - before)
+    };
+    // The gateway may still remember where the range was before it moved.
+    read("us")?;
+    let (american, european) = (read("us")?, read("eu")?);
+    note(&format!("batches to Europe: {american} for 20 American reads, {european} for European"));
+    ensure!(american == 0 && european >= 20);
     Ok(())
 }
 
@@ -171,7 +202,6 @@ fn rows_stay_in_their_region_and_replicas_follow_the_spec() -> Result<()> {
         declare([1, 1, 1])?;
         step("six nodes are available", || settled(NAMESPACE, "prod"))?;
         let sql = zones::sql_of(NAMESPACE, "prod")?;
-        let writer = Writer::start(&sql, "kept")?;
         sql.repeat(
             "CREATE TABLE IF NOT EXISTS users (region STRING, id INT, PRIMARY KEY (region, id))
              PARTITION BY LIST (region)
@@ -179,6 +209,8 @@ fn rows_stay_in_their_region_and_replicas_follow_the_spec() -> Result<()> {
         )?;
         sql.repeat("UPSERT INTO users VALUES ('eu', 1), ('us', 2)")?;
         step("European rows move to Europe", || rows_are_in_europe(&sql))?;
+        step("American reads stay in America", american_reads_stay_in_america)?;
+        let writer = Writer::start(&sql, "kept")?;
         let before = excursions()?;
         replicas_follow_the_spec(&sql)?;
         step("SQL changes zones, too", || sql_and_the_operator_share_the_zones(&sql))?;
