@@ -144,8 +144,9 @@ fn socket_of(port: u16) -> Result<String> {
     for line in table.lines().skip(1) {
         let mut fields = line.split_whitespace().skip(1);
         let (local, inode) = (fields.next().unwrap_or_default(), fields.nth(7));
-        // The connecting end, not the accepted one, has the port as its own.
-        if let Some(inode) = inode.filter(|_| local.ends_with(&suffix)) {
+        // The connecting end, not the accepted one, has the port as its own. So may a closed socket
+        // that lingers; it has no inode.
+        if let Some(inode) = inode.filter(|inode| *inode != "0" && local.ends_with(&suffix)) {
             return Ok(format!("socket:[{inode}]"));
         }
     }

@@ -275,7 +275,7 @@ impl Generator {
     fn fill_of_rows(&mut self, open: &Transaction, rows: Rows, most: usize) -> Fill {
         let count = open.table().rows().keys().filter(|k| rows.has(**k)).count().max(1);
         let (_, bytes) = self.size();
-        self.fill(bytes.min(most / count).max(1))
+        self.fill(bytes.min(most / self.part / count).max(1))
     }
 
     fn number(&mut self) -> i64 {
@@ -358,7 +358,7 @@ impl Generator {
                 let longest = open.table().rows().values().map(|row| row.v.len()).max();
                 let left = VALUE_BYTES_TAKEN.saturating_sub(longest.unwrap_or_default());
                 let (_, bytes) = self.size();
-                let times = bytes.min(TABLE_BYTES / 4 / matched).min(left) / 3;
+                let times = bytes.min(TABLE_BYTES / 4 / self.part / matched).min(left) / 3;
                 Change::Append("+=.".to_owned(), times)
             }
             _ => Change::Cut(self.spread(1, 20_000)),
