@@ -28,6 +28,29 @@ struct Entry {
     blocks: Vec<Ticket>,
 }
 
+/// Sorted, disjoint spans, none of which is a point.
+#[derive(Debug)]
+struct SpanSet(Vec<Span>);
+
+impl SpanSet {
+    fn new(mut spans: Vec<Span>) -> Self {
+        spans.sort_unstable();
+        spans.dedup_by(|later, kept| {
+            let merges = later.start <= kept.end;
+            if merges && kept.end < later.end {
+                kept.end = later.end.clone();
+            }
+            merges
+        });
+        Self(spans)
+    }
+
+    fn overlaps(&self, span: &Span) -> bool {
+        let first = self.0.partition_point(|own| own.end <= span.start);
+        self.0.get(first).is_some_and(|own| own.overlaps(span))
+    }
+}
+
 /// The latches of one range.
 #[derive(Debug, Default)]
 pub struct LatchTable {
@@ -35,8 +58,8 @@ pub struct LatchTable {
     entries: BTreeMap<Ticket, Entry>,
     /// Single keys, the usual case, found by key.
     points: BTreeMap<Key, Vec<(Ticket, Access)>>,
-    /// Spans of more than one key: few at a time.
-    ranges: Vec<(Ticket, Span, Access)>,
+    /// Spans of more than one key: of few tickets at a time, but a clean-up has hundreds.
+    ranges: Vec<(Ticket, Access, SpanSet)>,
 }
 
 impl LatchTable {
@@ -56,7 +79,12 @@ impl LatchTable {
     fn conflicts(&self, spans: &[(Span, Access)]) -> Vec<Ticket> {
         let mut blockers = Vec::new();
         for (span, access) in spans {
-            self.collect_conflicts(span, *access, &mut blockers);
+            self.collect_point_conflicts(span, *access, &mut blockers);
+        }
+        for (ticket, with, held) in &self.ranges {
+            if spans.iter().any(|(span, access)| with.conflicts(*access) && held.overlaps(span)) {
+                blockers.push(*ticket);
+            }
         }
         // A pair that conflicts in more than one span still waits once.
         blockers.sort_unstable();
@@ -72,11 +100,14 @@ impl LatchTable {
                 entry.blocks.push(ticket);
             }
         }
-        for (span, access) in &spans {
-            if span.is_point() {
-                self.points.entry(span.start.clone()).or_default().push((ticket, *access));
-            } else {
-                self.ranges.push((ticket, span.clone(), *access));
+        for (span, access) in spans.iter().filter(|(span, _)| span.is_point()) {
+            self.points.entry(span.start.clone()).or_default().push((ticket, *access));
+        }
+        for access in [Access::Read, Access::Resolve, Access::Write] {
+            let wide = spans.iter().filter(|(span, with)| *with == access && span.start < span.end);
+            let wide: Vec<Span> = wide.map(|(span, _)| span.clone()).collect();
+            if !wide.is_empty() {
+                self.ranges.push((ticket, access, SpanSet::new(wide)));
             }
         }
         let entry = Entry { spans, waits_for: blockers.len(), blocks: Vec::new() };
@@ -93,18 +124,15 @@ impl LatchTable {
     /// Gives `ticket` up, granted or not, and answers who is granted by that, in their order.
     pub fn release(&mut self, ticket: Ticket) -> Vec<Ticket> {
         let Some(entry) = self.entries.remove(&ticket) else { return Vec::new() };
-        for (span, _) in &entry.spans {
-            if span.is_point() {
-                if let Some(holders) = self.points.get_mut(&span.start) {
-                    holders.retain(|(holder, _)| *holder != ticket);
-                    if holders.is_empty() {
-                        self.points.remove(&span.start);
-                    }
+        for (span, _) in entry.spans.iter().filter(|(span, _)| span.is_point()) {
+            if let Some(holders) = self.points.get_mut(&span.start) {
+                holders.retain(|(holder, _)| *holder != ticket);
+                if holders.is_empty() {
+                    self.points.remove(&span.start);
                 }
-            } else {
-                self.ranges.retain(|(holder, ..)| *holder != ticket);
             }
         }
+        self.ranges.retain(|(holder, ..)| *holder != ticket);
         let mut granted = Vec::new();
         for waiting in entry.blocks {
             // Those who gave up meanwhile are not there any more.
@@ -130,7 +158,7 @@ impl LatchTable {
         self.entries.is_empty()
     }
 
-    fn collect_conflicts(&self, span: &Span, access: Access, out: &mut Vec<Ticket>) {
+    fn collect_point_conflicts(&self, span: &Span, access: Access, out: &mut Vec<Ticket>) {
         let mut add = |holders: &[(Ticket, Access)]| {
             let conflicting = holders.iter().filter(|(_, held)| held.conflicts(access));
             out.extend(conflicting.map(|(ticket, _)| *ticket));
@@ -142,11 +170,6 @@ impl LatchTable {
         } else if span.start < span.end {
             for holders in self.points.range(span.start.clone()..span.end.clone()) {
                 add(holders.1);
-            }
-        }
-        for (ticket, held, with) in &self.ranges {
-            if with.conflicts(access) && held.overlaps(span) {
-                out.push(*ticket);
             }
         }
     }
@@ -233,7 +256,7 @@ mod tests {
 
     fn any_span() -> impl Strategy<Value = (Span, Access)> {
         let access = prop_oneof![Just(Access::Read), Just(Access::Resolve), Just(Access::Write)];
-        (0..6_u8, 0..3_u8, access).prop_map(|(start, len, access)| {
+        (0..16_u8, 0..4_u8, access).prop_map(|(start, len, access)| {
             let span = match len {
                 0 => Span::point(vec![start]),
                 len => Span::new(vec![start], vec![start + len]),
@@ -254,7 +277,7 @@ mod tests {
         fn grants_exactly_those_without_conflicting_predecessors(
             steps in prop::collection::vec(
                 prop_oneof![
-                    prop::collection::vec(any_span(), 1..4).prop_map(Step::Acquire),
+                    prop::collection::vec(any_span(), 1..7).prop_map(Step::Acquire),
                     any::<prop::sample::Index>().prop_map(Step::Release),
                 ],
                 1..40,
