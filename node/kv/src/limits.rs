@@ -22,6 +22,8 @@ crdb_settings::limits! {
         pub in_flight_keys: usize = 1024, min 1;
         /// Bytes of the keys that a STAGING record lists.
         pub in_flight_bytes: usize = 256 << 10, min 1;
+        /// Bytes of all writes of a transaction beyond which its intents are laid before its record.
+        pub parallel_commit_bytes: usize = 1 << 20, min 1 << 10;
         /// Spans in which a record says where intents are; neighbours are merged beyond.
         pub recorded_spans: usize = 1000, min 1;
         /// Bytes of those spans.

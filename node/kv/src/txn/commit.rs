@@ -38,25 +38,26 @@ impl Txn {
         self.lay(true).await
     }
 
-    /// Sends what is buffered, again where a batch waited for so long that its deadline passed: it
-    /// had no effect, and what was laid before it is the same write.
+    /// Sends what is buffered. Intents carry no deadline, because only the commit makes them count:
+    /// under a heavy load a batch waits for longer than a liveness record lasts, and so would each
+    /// repetition of it.
     async fn lay(&mut self, finally: bool) -> Result<(), TxnError> {
         let limits = *self.client.limits();
-        let mut moves = 0;
-        loop {
-            let batches = match finally {
-                true => self.buffer.final_batches(self.sequence, &limits),
-                false => self.buffer.batches(&limits),
-            };
-            match self.lay_batches(batches).await {
-                Err(TxnError::Deadline { would_be, .. })
-                    if moves < limits.commit_moves && self.may_act_at(would_be).await =>
-                {
-                    moves += 1;
-                }
-                end => return end,
-            }
+        self.laid_bytes = self.laid_bytes.saturating_add(self.buffer.bytes());
+        let batches = match finally {
+            true => self.buffer.final_batches(self.sequence, &limits),
+            false => self.buffer.batches(&limits),
+        };
+        let outcome = self.lay_batches(batches).await;
+        // Whether a key exists is a read, which must not go by an outdated catalog.
+        let would_be = self.client.clock().now();
+        if matches!(outcome, Ok(()) | Err(TxnError::Duplicate { .. }))
+            && !self.may_act_at(would_be).await
+        {
+            let deadline = self.deadline().unwrap_or_default();
+            return Err(self.fail(TxnError::Deadline { deadline, would_be }));
         }
+        outcome
     }
 
     async fn lay_batches(&mut self, batches: Vec<Batch>) -> Result<(), TxnError> {
@@ -64,7 +65,7 @@ impl Txn {
         let mut batches = VecDeque::from(batches);
         while let Some(Batch { sequence, last, requests }) = batches.pop_front() {
             self.prepare_intents(sequence);
-            let mut header = self.write_header(sequence);
+            let mut header = BatchHeader { deadline: None, ..self.write_header(sequence) };
             header.savepoints = Some(Savepoints { sequences: self.buffer.savepoints() });
             let batch = BatchRequest { header: Some(header), requests: requests.clone() };
             add(&self.client.metrics().flushes, 1);
@@ -283,7 +284,7 @@ impl Txn {
                 // ranges wait before they close a timestamp. What is laid stays where it is.
                 Step::Stage
                     if !self.buffer.is_empty()
-                        && (pushed >= 2 || self.lists_too_much() || self.writes_over_laid()) =>
+                        && (pushed >= 2 || self.is_too_large() || self.writes_over_laid()) =>
                 {
                     self.lay_all().await?;
                     Event::Flushed(self.write_timestamp())
@@ -322,10 +323,12 @@ impl Txn {
         }
     }
 
-    /// Whether a STAGING record would have to list more than it may.
-    fn lists_too_much(&self) -> bool {
+    /// Whether a STAGING record would have to list more than it may, or too much work is at stake: a
+    /// record that is sent with writes cannot be sent again when it was late for its deadline.
+    fn is_too_large(&self) -> bool {
         let limits = self.client.limits();
         self.buffer.len() > limits.in_flight_keys
+            || self.laid_bytes.saturating_add(self.buffer.bytes()) > limits.parallel_commit_bytes
             || self.buffer.keys().map(Bytes::len).sum::<usize>() > limits.in_flight_bytes
     }
 

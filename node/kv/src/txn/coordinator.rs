@@ -64,6 +64,8 @@ pub struct Txn {
     /// Nothing was read at `read_timestamp` yet.
     pub(super) unread: bool,
     pub(super) buffer: WriteBuffer,
+    /// Bytes of the writes that have left the buffer.
+    pub(super) laid_bytes: usize,
     pub(super) refresher: Refresher,
     pub(super) footprint: Footprint,
     /// There may be locks on what is neither written nor validated.
@@ -119,6 +121,7 @@ impl Txn {
             sequence: 0,
             unread: true,
             buffer: WriteBuffer::default(),
+            laid_bytes: 0,
             footprint: Footprint::default(),
             stray_locks: false,
             unanswered: false,

@@ -2,9 +2,11 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crdb_proto::kv::BatchResponse;
 use futures::future::BoxFuture;
 
 use super::*;
+use crate::{SendError, Sender};
 
 /// It has lapsed whenever somebody looks, and is renewed for who waits, so many times.
 struct Lapsing {
@@ -74,4 +76,38 @@ async fn what_runs_ends_with_its_node() {
         let mut reader = client.begin(TxnOptions::default());
         assert_eq!(value(&mut reader, "a").await.unwrap(), None);
     }
+}
+
+/// A busy node: every batch with rows waits until its deadline has passed.
+struct Congested(LocalSender);
+
+impl Sender for Congested {
+    fn send(&self, mut batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>> {
+        let has_rows =
+            batch.requests.iter().any(|it| matches!(it.kind, Some(request::Kind::Put(_))));
+        if let Some(header) = batch.header.as_mut().filter(|_| has_rows) {
+            header.deadline = header.deadline.map(|_| Timestamp::new(1, 0).into());
+        }
+        self.0.send(batch)
+    }
+}
+
+#[tokio::test]
+async fn a_large_transaction_commits_although_all_its_rows_wait_long() {
+    let (_, local, reader) = cluster();
+    let client = TxnClient::new(TxnClientConfig {
+        clock: local.clock().clone(),
+        sender: Arc::new(Congested(local)),
+        node_id: NodeId(2),
+        seed: 8,
+        limits: crate::Limits::default(),
+    });
+    let mut txn = client.begin(TxnOptions::default());
+    txn.set_deadline(Timestamp::new(60_000_000_000, 0));
+    txn.put(key("a"), vec![b'x'; 2 << 20].into()).unwrap();
+    txn.flush().await.unwrap();
+    txn.put(key("b"), "last".into()).unwrap();
+    txn.commit().await.unwrap();
+    let mut reader = reader.begin(TxnOptions::default());
+    assert_eq!(value(&mut reader, "b").await.unwrap().as_deref(), Some("last"));
 }
