@@ -216,6 +216,8 @@ fn rows_stay_in_their_region_and_replicas_follow_the_spec() -> Result<()> {
         step("SQL changes zones, too", || sql_and_the_operator_share_the_zones(&sql))?;
         european_nodes_come_and_go(&sql)?;
         ensure!(excursions()? == before, "a copy has left Europe");
+        let ranges = plugin(NAMESPACE)?.words("ranges --table defaultdb.users").output()?;
+        ensure!(ranges.contains("/\"eu\"") && !ranges.contains("/System"), "{ranges}");
         for view in ["zones show", "ranges", "regions", "events --warnings"] {
             note(&plugin(NAMESPACE)?.words(view).output()?);
         }

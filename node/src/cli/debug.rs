@@ -68,7 +68,8 @@ async fn range(args: &RangeArgs) -> Result<ExitCode, Failure> {
         }
     }
     let lacking = args.ranges.is_empty();
-    let request = RangesRequest { range_ids: args.ranges.clone(), node: 0, lacking };
+    let request =
+        RangesRequest { range_ids: args.ranges.clone(), lacking, ..RangesRequest::default() };
     let answer = client.ranges(request).await.map_err(|status| admin.failure(&status))?;
     let ranges = answer.into_inner().ranges;
     if lacking && ranges.is_empty() {

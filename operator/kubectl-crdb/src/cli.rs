@@ -56,7 +56,7 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:\n  \
         kubectl crdb ranges --under-replicated\n  \
         kubectl crdb ranges --node node-2 -o json\n  \
-        kubectl crdb sql -e 'SHOW RANGES FROM TABLE shop.users'   those of one table")]
+        kubectl crdb ranges --table shop.users")]
     Ranges(RangesArgs),
     /// List the regions with their zones, nodes and databases
     #[command(after_help = "Examples:\n  \

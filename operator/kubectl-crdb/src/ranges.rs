@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
-use crdb_proto::admin::{RangeReport, RangesRequest};
+use crdb_proto::admin::{RangeReport, RangesRequest, ZoneTable};
 use serde::Serialize;
 
 use crate::cli::Common;
@@ -17,6 +17,9 @@ pub(crate) struct RangesArgs {
     /// Show only ranges with a replica on this node
     #[arg(long)]
     node: Option<String>,
+    /// Show only the ranges of this table
+    #[arg(long, value_name = "DATABASE.TABLE", value_parser = table)]
+    table: Option<ZoneTable>,
     /// Show only ranges that lack replicas
     #[arg(long)]
     under_replicated: bool,
@@ -25,6 +28,15 @@ pub(crate) struct RangesArgs {
     unavailable: bool,
     #[command(flatten)]
     listing: Listing,
+}
+
+fn table(text: &str) -> Result<ZoneTable, &'static str> {
+    match *text.split('.').collect::<Vec<_>>() {
+        [database, name] | [database, "public", name] => {
+            Ok(ZoneTable { database: database.to_owned(), name: name.to_owned() })
+        }
+        _ => Err("name the database too, as in defaultdb.users"),
+    }
 }
 
 #[derive(Serialize)]
@@ -47,7 +59,11 @@ struct Row {
 /// Runs `ranges`.
 pub(crate) async fn run(common: &Common, args: &RangesArgs) -> Result<ExitCode, Failure> {
     let found = cluster::find(common, None).await?;
-    let mut request = RangesRequest { lacking: args.under_replicated, ..RangesRequest::default() };
+    let mut request = RangesRequest {
+        lacking: args.under_replicated,
+        table: args.table.clone(),
+        ..RangesRequest::default()
+    };
     if let Some(name) = &args.node {
         request.node = departure::id_of(nodes::named(&found.cluster, name)?)?;
     }

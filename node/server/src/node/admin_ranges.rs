@@ -11,6 +11,7 @@ use crdb_proto::kv::ReplicaType;
 use crdb_sql::RangeInfo;
 use tonic::{Code, Status};
 
+use super::admin_zones::refused;
 use super::kv_client::OwnBatch;
 use super::membership::invalid;
 use super::shared::Shared;
@@ -21,10 +22,17 @@ impl Shared {
     /// See `Ranges` of the admin service.
     pub(super) async fn ranges_of(&self, request: RangesRequest) -> Result<RangesResponse, Status> {
         let wanted: BTreeSet<u64> = request.range_ids.iter().copied().collect();
-        let ranges = self.read_ranges().await?;
+        let mut ranges = self.read_ranges().await?;
         let found: BTreeSet<u64> = ranges.iter().map(|range| range.descriptor.range_id).collect();
         if let Some(missing) = wanted.iter().find(|id| !found.contains(id)) {
             return Err(unknown(*missing));
+        }
+        if let Some(table) = &request.table {
+            let catalog = self.member()?.sql.catalog().pin().await.map_err(refused)?;
+            let keys = catalog.table_span(&table.database, &table.name).map_err(refused)?;
+            ranges.retain(|it| {
+                it.descriptor.start_key < keys.end && keys.start < it.descriptor.end_key
+            });
         }
         let stores = self.view.stores(self.clock.now(), elapsed());
         let configs = self.known_span_configs()?;

@@ -129,7 +129,7 @@ fn report(report: ZoneReport) -> ZoneConfigReport {
     }
 }
 
-fn refused(error: SqlError) -> Status {
+pub(super) fn refused(error: SqlError) -> Status {
     match error.code.0 {
         "3D000" | "42P01" | "42704" => status(Code::NotFound, UNKNOWN_OBJECT, &error.message, ""),
         "42501" => status(Code::FailedPrecondition, ZONE_NOT_OWNED, &error.message, ""),

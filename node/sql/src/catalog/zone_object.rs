@@ -10,7 +10,7 @@
 
 use std::sync::Arc;
 
-use crdb_keys::Span;
+use crdb_keys::{Span, layout};
 use crdb_zoneconfig::{NamedZone, PRIMARY_INDEX_SUBZONE, ZonePath};
 
 use super::ddl::undefined_table;
@@ -240,6 +240,16 @@ impl ZoneName {
 }
 
 impl CatalogData {
+    /// The keys of a table, by its exact name.
+    ///
+    /// # Errors
+    /// There is no such database or table.
+    pub fn table_span(&self, database: &str, name: &str) -> Result<Span> {
+        let database = self.database(database).ok_or_else(|| undefined_database(database))?;
+        let table = self.table(database.id, name).ok_or_else(|| undefined_table(name))?;
+        Ok(layout::table_span(table.id))
+    }
+
     /// The database of a table, whatever its state.
     pub(crate) fn database_of(&self, table: &TableDesc) -> Option<&Arc<DatabaseDesc>> {
         self.databases.values().find(|database| database.id == table.database)
