@@ -17,6 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use futures::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -119,10 +120,15 @@ impl Front {
         loop {
             tokio::select! {
                 accepted = listener.accept() => {
-                    let Ok((stream, peer)) = accepted else { continue };
-                    let from = self.caller(peer.port());
-                    let state = self.state.clone();
-                    connections.spawn(carry(stream, self.target, from, self.to, state));
+                    // One look at the machine's sockets serves all that wait. A look for each falls
+                    // behind when there are many sockets, and callers that time out add to the queue.
+                    let more = std::iter::from_fn(|| listener.accept().now_or_never()?.ok());
+                    let waiting: Vec<_> = accepted.into_iter().chain(more).collect();
+                    let Ok(sockets) = std::fs::read_to_string("/proc/self/net/tcp") else { continue };
+                    for (stream, peer) in waiting {
+                        let (from, state) = (self.caller(&sockets, peer.port()), self.state.clone());
+                        connections.spawn(carry(stream, self.target, from, self.to, state));
+                    }
                 }
                 Some(_) = connections.join_next() => {}
             }
@@ -130,16 +136,15 @@ impl Front {
     }
 
     /// The node whose process owns the socket with this port; none for a client.
-    fn caller(&self, port: u16) -> Option<usize> {
-        let socket = socket_of(port).ok()?;
+    fn caller(&self, sockets: &str, port: u16) -> Option<usize> {
+        let socket = socket_of(sockets, port)?;
         let pids = self.pids.lock().clone();
         pids.iter().position(|pid| pid.is_some_and(|pid| owns(pid, &socket)))
     }
 }
 
 /// The name, in `/proc`, of the local socket with this port.
-fn socket_of(port: u16) -> Result<String> {
-    let table = std::fs::read_to_string("/proc/self/net/tcp")?;
+fn socket_of(table: &str, port: u16) -> Option<String> {
     let suffix = format!(":{port:04X}");
     for line in table.lines().skip(1) {
         let mut fields = line.split_whitespace().skip(1);
@@ -147,10 +152,10 @@ fn socket_of(port: u16) -> Result<String> {
         // The connecting end, not the accepted one, has the port as its own. So may a closed socket
         // that lingers; it has no inode.
         if let Some(inode) = inode.filter(|inode| *inode != "0" && local.ends_with(&suffix)) {
-            return Ok(format!("socket:[{inode}]"));
+            return Some(format!("socket:[{inode}]"));
         }
     }
-    anyhow::bail!("no socket has port {port}")
+    None
 }
 
 fn owns(pid: u32, socket: &str) -> bool {
