@@ -48,8 +48,9 @@ pub(crate) async fn allocate(
         .parse::<Address>()
         .map_or_else(|_| address.to_owned(), |address| address.normalized().to_string());
     let (own, reserved) = (store_key(store_uuid), reserved_key(&address));
+    let counter = layout::node_id_counter();
     for _ in 0..attempts {
-        let batch = OwnBatch::default().get(own.clone()).get(reserved.clone());
+        let batch = OwnBatch::default().get(own.clone()).get(reserved.clone()).get(counter.clone());
         let mut found = batch.send(sender).await?;
         if let Some(id) = found.value(0) {
             return parse(&id);
@@ -64,15 +65,14 @@ pub(crate) async fn allocate(
                 (id, batch)
             }
             _ => {
-                let counter = OwnBatch::default().increment(layout::node_id_counter(), 1);
-                let id = match counter.send(sender).await {
-                    Ok(mut answers) => answers.counter(0).unwrap_or(0),
-                    // Perhaps a number was lost, nothing else.
-                    Err(SendError::Ambiguous { .. }) => continue,
-                    Err(error) => return Err(error),
-                };
-                let id = u32::try_from(id).ok().filter(|id| *id > 0).ok_or_else(bad_counter)?;
-                (NodeId(id), OwnBatch::default().put_if(own.clone(), id.to_string(), None))
+                // Counter and claim change together: a new node asks all of its join list at once,
+                // and those that lose the race must not use up a number.
+                let last = found.value(2).ok_or_else(bad_counter)?;
+                let id = parse(&last)?.get().checked_add(1).ok_or_else(bad_counter)?;
+                let batch = OwnBatch::default()
+                    .put_if(counter.clone(), id.to_string(), Some(last))
+                    .put_if(own.clone(), id.to_string(), None);
+                (NodeId(id), batch)
             }
         };
         match claim.1.send(sender).await {
@@ -101,6 +101,8 @@ mod tests {
     use crate::clock::hybrid;
     use crate::store_file::Bootstrap;
     use crdb_kv::local::LocalSender;
+    use crdb_proto::kv::{BatchRequest, BatchResponse};
+    use futures::future::{BoxFuture, try_join_all};
 
     async fn cluster(node_id: u32, reserved: &[&str]) -> LocalSender {
         let sender = LocalSender::new(hybrid(std::time::Duration::from_millis(500)));
@@ -129,6 +131,27 @@ mod tests {
         assert_eq!(id("sx", "b:1").await, 4);
         assert_eq!(id("sy", "y:1").await, 5);
         assert_eq!(id("sz", "a:1").await, 6);
+    }
+
+    /// Lets others run before each batch.
+    struct Slow(LocalSender);
+
+    impl Sender for Slow {
+        fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>> {
+            Box::pin(async {
+                tokio::task::yield_now().await;
+                self.0.send(batch).await
+            })
+        }
+    }
+
+    #[tokio::test]
+    async fn a_node_that_asks_several_at_once_uses_up_one_id() {
+        let sender = Slow(cluster(1, &[]).await);
+        for (expected, store) in [(2, "x"), (3, "y")] {
+            let ids = try_join_all((0..3).map(|_| allocate(&sender, store, "h:1", 2))).await;
+            assert_eq!(ids.unwrap(), [NodeId(expected); 3]);
+        }
     }
 
     #[tokio::test]
