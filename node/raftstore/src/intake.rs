@@ -190,7 +190,7 @@ impl<E: Engine> Store<E> {
         if !self.admit(range, to, envelope.descriptor)? {
             if !self.replicas.contains_key(&range) && is_vote_request(message.get_msg_type()) {
                 let until = now.after(self.config().timing.election_timeout());
-                self.early_votes.hold(until, range, *meta, message);
+                self.early_messages.hold(until, range, *meta, message);
             }
             return Ok(());
         }
@@ -296,7 +296,7 @@ impl<E: Engine> Store<E> {
                 replica.campaign_first(ctx);
             }
         });
-        for (meta, vote) in self.early_votes.take(range) {
+        for (meta, vote) in self.early_messages.take(range) {
             if vote.to == replica_id.get() {
                 let result =
                     self.with(now, range, |replica, ctx| replica.receive(ctx, &meta, vote, None));

@@ -40,7 +40,7 @@ mod certainty;
 mod closed;
 mod command;
 mod config;
-mod early_votes;
+mod early_messages;
 mod evaluate;
 mod follower;
 mod gc;

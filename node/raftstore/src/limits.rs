@@ -105,9 +105,9 @@ crdb_settings::limits! {
         pub count_page: u64 = 10_000, min 1;
         /// Ranges that are not here yet for which votes are held at a time; a vote that is lost
         /// costs an election timeout.
-        pub early_vote_ranges_max: usize = 1_024, min 1;
+        pub early_ranges_max: usize = 1_024, min 1;
         /// Candidates of such a range whose votes are held.
-        pub early_vote_candidates_max: usize = 16, min 1;
+        pub early_senders_max: usize = 16, min 1;
         /// How long a message may be acknowledged to count for a lease.
         pub acknowledge_within: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// How long a request waits for a leader to gain its lease.

@@ -47,7 +47,7 @@ use crdb_storage::{Engine, Sync, WriteBatch};
 
 use crate::{
     config::{Mono, PlantedBug, StoreConfig, nanos},
-    early_votes::EarlyVotes,
+    early_messages::EarlyMessages,
     handle::StoreHandle,
     io::{Input, Outputs, StoreError},
     lease::SentAt,
@@ -87,7 +87,7 @@ pub struct Store<E: Engine> {
     /// Files whose data is in the engine, and the record of which goes with the log batch.
     pub(crate) ingested: Vec<u64>,
     /// Votes for ranges that are not here yet.
-    pub(crate) early_votes: EarlyVotes,
+    pub(crate) early_messages: EarlyMessages,
     pub(crate) sync_needed: bool,
     /// A sync put off to the next write: only by the planted bug.
     sync_owed: bool,
@@ -126,7 +126,7 @@ impl<E: Engine> Store<E> {
         let next_tick = now.after(config.timing.tick);
         Self {
             outbox: Outbox::new(incarnation, &config.limits),
-            early_votes: EarlyVotes::new(&config.limits),
+            early_messages: EarlyMessages::new(&config.limits),
             dirty: replicas.keys().copied().collect(),
             watched: BTreeSet::new(),
             handle,
@@ -242,7 +242,7 @@ impl<E: Engine> Store<E> {
             // it has read what it was sent meanwhile.
             self.next_tick = self.next_tick.after(tick).max(Mono(now.0 + 1));
             self.ticks += 1;
-            self.early_votes.expire(now);
+            self.early_messages.expire(now);
             let count = self.ticks;
             self.for_each(now, |replica, ctx| replica.tick(ctx, count));
             let interval = self.config().settings.side_transport_interval();

@@ -13,17 +13,17 @@ use crate::{config::Mono, limits::Limits, replica::BatchMeta};
 
 /// The newest vote request of each candidate, by range.
 #[derive(Debug)]
-pub(crate) struct EarlyVotes {
+pub(crate) struct EarlyMessages {
     ranges_max: usize,
-    candidates_max: usize,
+    senders_max: usize,
     ranges: BTreeMap<RangeId, (Mono, Vec<(BatchMeta, Message)>)>,
 }
 
-impl EarlyVotes {
+impl EarlyMessages {
     pub(crate) fn new(limits: &Limits) -> Self {
         Self {
-            ranges_max: limits.early_vote_ranges_max,
-            candidates_max: limits.early_vote_candidates_max,
+            ranges_max: limits.early_ranges_max,
+            senders_max: limits.early_senders_max,
             ranges: BTreeMap::new(),
         }
     }
@@ -39,7 +39,7 @@ impl EarlyVotes {
             if place.1.term <= request.term {
                 *place = (meta, request);
             }
-        } else if held.len() < self.candidates_max {
+        } else if held.len() < self.senders_max {
             held.push((meta, request));
         }
     }
@@ -76,7 +76,7 @@ mod tests {
             request.set_msg_type(MessageType::MsgRequestVote);
             request
         };
-        let mut votes = EarlyVotes::new(&Limits::default());
+        let mut votes = EarlyMessages::new(&Limits::default());
         for (from, term) in [(1, 6), (2, 6), (1, 7), (2, 5)] {
             votes.hold(Mono(10), RangeId(9), meta, request(from, term));
         }
