@@ -1,8 +1,11 @@
-//! Votes for ranges that are not here yet.
+//! Vote requests and heartbeats for ranges that are not here yet.
 //!
 //! When a range splits, the store that leads it campaigns for the right side at once, and its
 //! request may come before this store has applied the split. A vote lost costs an election
 //! timeout, so it waits here as long; then the candidate has asked again.
+//!
+//! A leader sends a silent replica nothing until it answers a heartbeat. If that were lost too, a
+//! store that is behind by a chain of splits would learn of only one split for each heartbeat.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +14,7 @@ use raft::eraftpb::Message;
 
 use crate::{config::Mono, limits::Limits, replica::BatchMeta};
 
-/// The newest vote request of each candidate, by range.
+/// The newest message of each sender, by range.
 #[derive(Debug)]
 pub(crate) struct EarlyMessages {
     ranges_max: usize,

@@ -188,7 +188,10 @@ impl<E: Engine> Store<E> {
             return Ok(());
         }
         if !self.admit(range, to, envelope.descriptor)? {
-            if !self.replicas.contains_key(&range) && is_vote_request(message.get_msg_type()) {
+            let kind = message.get_msg_type();
+            // A heartbeat to a replica that has acknowledged nothing says nothing about its log.
+            let greets = kind == MessageType::MsgHeartbeat && message.commit == 0;
+            if !self.replicas.contains_key(&range) && (is_vote_request(kind) || greets) {
                 let until = now.after(self.config().timing.election_timeout());
                 self.early_messages.hold(until, range, *meta, message);
             }
@@ -296,10 +299,10 @@ impl<E: Engine> Store<E> {
                 replica.campaign_first(ctx);
             }
         });
-        for (meta, vote) in self.early_messages.take(range) {
-            if vote.to == replica_id.get() {
-                let result =
-                    self.with(now, range, |replica, ctx| replica.receive(ctx, &meta, vote, None));
+        for (meta, message) in self.early_messages.take(range) {
+            if message.to == replica_id.get() {
+                let result = self
+                    .with(now, range, |replica, ctx| replica.receive(ctx, &meta, message, None));
                 note_refusal(range, meta.from, result)?;
             }
         }
@@ -355,6 +358,10 @@ impl<E: Engine> Store<E> {
 
     /// Whether a range other than `range` here holds keys of `descriptor`.
     fn overlaps(&self, range: RangeId, descriptor: &RangeDescriptor) -> bool {
+        // The usual case, a split that is not applied here yet, needs no look at all replicas.
+        if self.handle.find_by_key(&descriptor.start_key).is_some_and(|it| it.range_id != range) {
+            return true;
+        }
         let mut others = self.replicas.iter().filter(|(id, _)| **id != range);
         others.any(|(_, replica)| replica.overlaps(descriptor))
     }

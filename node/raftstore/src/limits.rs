@@ -103,10 +103,10 @@ crdb_settings::limits! {
         pub counts_max: usize = 2, min 1;
         /// Entries that a count reads in one go.
         pub count_page: u64 = 10_000, min 1;
-        /// Ranges that are not here yet for which votes are held at a time; a vote that is lost
+        /// Ranges that are not here yet for which messages are held at a time; a vote that is lost
         /// costs an election timeout.
         pub early_ranges_max: usize = 1_024, min 1;
-        /// Candidates of such a range whose votes are held.
+        /// Replicas of such a range whose messages are held.
         pub early_senders_max: usize = 16, min 1;
         /// How long a message may be acknowledged to count for a lease.
         pub acknowledge_within: Duration = Duration::from_secs(2), min Duration::from_secs(1);

@@ -86,7 +86,7 @@ pub struct Store<E: Engine> {
     pub(crate) buried: BTreeMap<RangeId, u64>,
     /// Files whose data is in the engine, and the record of which goes with the log batch.
     pub(crate) ingested: Vec<u64>,
-    /// Votes for ranges that are not here yet.
+    /// Messages for ranges that are not here yet.
     pub(crate) early_messages: EarlyMessages,
     pub(crate) sync_needed: bool,
     /// A sync put off to the next write: only by the planted bug.

@@ -280,3 +280,18 @@ fn requests_that_wait_behind_a_split_are_sent_to_the_right_side() {
         assert!(call == both || ids.contains(&5), "{ids:?}");
     }
 }
+
+#[test]
+fn who_missed_a_chain_of_splits_does_not_wait_for_a_heartbeat_of_each() {
+    let mut cluster = Cluster::three(|config| config.limits = crdb_raftstore::Limits::default());
+    let away = cluster.leaseholder(4).unwrap() % 3 + 1;
+    cluster.crash(away, 0);
+    for range in 10..50 {
+        let name = format!("k{range}");
+        assert!(cluster.routed(&name, &split(&name, range, None)).error.is_none());
+    }
+    cluster.start(away);
+    // Forty heartbeats would take eight seconds.
+    cluster.run(Duration::from_secs(1));
+    assert_eq!(ranges(&cluster, away).len(), 41);
+}
