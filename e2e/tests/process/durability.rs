@@ -155,6 +155,23 @@ async fn a_copy_of_a_store_does_not_start_beside_its_node() -> Result<()> {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_store_is_wiped_stops_and_comes_back_as_a_new_one() -> Result<()> {
+    let mut cluster = TestCluster::start(3).await?;
+    cluster.wait_replicated(3).await?;
+    let node = cluster.node(3)?;
+    node.connect().await?.batch_execute("CREATE TABLE t (k INT); INSERT INTO t VALUES (1)").await?;
+    // In one step, so that the node cannot add a file half-way.
+    std::fs::rename(&node.store, node.store.with_extension("gone"))?;
+    let status = node.exit(Duration::from_secs(60)).await?;
+    let told = node.log_line_with("were removed while the node ran");
+    ensure!(status.code() == Some(7) && told.is_some(), "{status}: {}", node.output());
+    node.start()?;
+    ensure!(rows(&node.connect().await?, "SELECT k FROM t").await? == ["1"]);
+    ensure!(node.status().await?.nodes.len() == 4, "it came back under its old id");
+    Ok(())
+}
+
 fn copy_dir(from: &Path, to: &Path) -> Result<()> {
     std::fs::create_dir_all(to)?;
     for entry in std::fs::read_dir(from)? {

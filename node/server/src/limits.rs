@@ -93,6 +93,8 @@ crdb_settings::limits! {
         pub twin_look: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// A write of the log that takes so long hangs: the node is not ready meanwhile.
         pub disk_stall: Duration = Duration::from_secs(1), min Duration::from_secs(1);
+        /// How often a node looks whether a write hangs, and whether its files are still there.
+        pub disk_look: Duration = Duration::from_millis(500), min Duration::from_millis(100);
         /// When two hang within this time the store gives its leases away, until none did for as long.
         pub disk_calm: Duration = Duration::from_secs(30), min Duration::from_secs(1);
         /// Longest time for which a new node that serves is not ready, as ranges lack replicas.

@@ -1,14 +1,46 @@
-//! Notices a disk that is slow to take the log in.
+//! Notices a disk that is slow to take the log in, and a data directory that is gone.
 //!
 //! While a write of the log hangs, the store says nothing, so its leases lapse and other nodes take them.
 //! A disk that hangs again and again would get them back each time: this is what it is for. The store
 //! then gives its leases away, takes no replicas, and the node is not ready, until the disk has been well
 //! for a while.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use tracing::{info, warn};
+
+use super::NodeError;
+use super::shared::Shared;
+use crate::clock::elapsed;
 use crate::limits::Limits;
+
+/// Says when the disk hangs, which the store's own thread cannot, until the node stops.
+pub(crate) async fn report_stalls(shared: Arc<Shared>) {
+    let mut hung = false;
+    while shared.pause(shared.limits().disk_look).await {
+        let hangs = shared.disk.hangs(elapsed(), shared.limits());
+        let store = shared.dir.path().display();
+        if hangs && !hung {
+            warn!(%store, "the disk stalls: this node is not ready, and others take its leases");
+        } else if hung && !hangs {
+            info!(%store, "the disk takes writes again");
+        }
+        hung = hangs;
+    }
+}
+
+/// Stops the node when its files are removed. Open files still take writes then, so the node would
+/// go on to acknowledge what no restart brings back.
+pub(crate) async fn guard_directory(shared: Arc<Shared>) {
+    while shared.pause(shared.limits().disk_look).await {
+        let engine = shared.dir.db().join("CURRENT");
+        if let Ok(Ok(false)) = shared.tasks.spawn_blocking(move || engine.try_exists()).await {
+            return shared.fail(NodeError::Wiped(shared.dir.path().to_owned()));
+        }
+    }
+}
 
 /// How the disk of the store does, as its steps tell.
 #[derive(Debug, Default)]
@@ -49,9 +81,12 @@ impl DiskWatch {
 
     /// Whether a write hangs at `now`, or too many did lately.
     pub(crate) fn is_ill(&self, now: Duration, limits: &Limits) -> bool {
+        self.hangs(now, limits) || self.ails.load(Ordering::Acquire)
+    }
+
+    fn hangs(&self, now: Duration, limits: &Limits) -> bool {
         let began = self.began.load(Ordering::Acquire);
-        let hangs = began > 0 && nanos(now).saturating_sub(began) >= nanos(limits.disk_stall);
-        hangs || self.ails.load(Ordering::Acquire)
+        began > 0 && nanos(now).saturating_sub(began) >= nanos(limits.disk_stall)
     }
 }
 

@@ -262,6 +262,7 @@ async fn announce_round(
 
 /// Writes the nodes known to the file. It is a hint: what cannot be written is not missed.
 pub(crate) fn keep(shared: &Shared) {
+    let _alone = shared.peers_file.lock();
     let message = GossipMessage { nodes: shared.view.descriptors(), ..GossipMessage::default() };
     let (path, next) = (shared.dir.path().join(PEERS), shared.dir.path().join("PEERS.next"));
     let written =

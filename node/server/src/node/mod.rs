@@ -172,6 +172,13 @@ pub enum NodeError {
         /// The data directory.
         store: PathBuf,
     },
+    /// The files of the store are gone.
+    #[error(
+        "the files of store {} were removed while the node ran; started again on an empty \
+         directory it joins as a new node, then decommission the old one",
+        .0.display()
+    )]
+    Wiped(PathBuf),
     /// A thread could not be started.
     #[error("cannot start a thread: {0}")]
     Thread(io::Error),
@@ -293,6 +300,7 @@ impl Node {
             alive_until: AtomicU64::new(0),
             clock_offsets: Mutex::default(),
             departures: Mutex::default(),
+            peers_file: Mutex::default(),
             kv_streams: KvStreams::default(),
             metrics: Metrics::default(),
             tasks: TaskTracker::new(),

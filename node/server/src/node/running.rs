@@ -28,8 +28,8 @@ use super::snapshots::SnapshotSender;
 use super::store_thread::{Inbox, StoreThread};
 use super::transport::{NodeSite, NodeTransport};
 use super::{
-    NodeError, admin_drain, catalog_watch, formation_driver, gc_loop, gossip, liveness_loop,
-    node_ids, residency_loop, split_loop,
+    NodeError, admin_drain, catalog_watch, disk_watch, formation_driver, gc_loop, gossip,
+    liveness_loop, node_ids, residency_loop, split_loop,
 };
 use crate::clock::{elapsed, mono};
 use crate::cluster_view::LinkBook;
@@ -344,6 +344,8 @@ fn start_loops(shared: &Arc<Shared>) {
     shared.spawn_vital("the splits of ranges", split_loop::run(own()));
     shared.spawn_vital("the residency history", residency_loop::run(own()));
     shared.spawn_vital("the descriptor", publish_descriptor(own()));
+    shared.spawn_prompt("the watch over the disk", disk_watch::report_stalls(own()));
+    shared.spawn_vital("the watch over the files", disk_watch::guard_directory(own()));
     shared.spawn_vital("the drain", admin_drain::run(own()));
 }
 

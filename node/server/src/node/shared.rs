@@ -95,6 +95,8 @@ pub(crate) struct Shared {
     /// How fast nodes that leave get rid of their replicas, as seen from here.
     pub(crate) departures: Mutex<Pace>,
     pub(crate) metrics: Metrics,
+    /// Held while the list of known nodes is written.
+    pub(crate) peers_file: Mutex<()>,
     pub(crate) kv_streams: KvStreams,
     pub(crate) tasks: TaskTracker,
     /// Where bytes are carried, see [`super::io_runtime`].
@@ -226,6 +228,11 @@ impl Shared {
         let settled = self.settled.load(Ordering::Acquire);
         let ill = self.disk.is_ill(elapsed(), self.limits());
         serving && alive && stays && settled && !ill && !self.is_draining()
+    }
+
+    /// Sleeps; false if the node stops meanwhile.
+    pub(crate) async fn pause(&self, length: std::time::Duration) -> bool {
+        self.stop.run_until_cancelled(tokio::time::sleep(length)).await.is_some()
     }
 
     pub(crate) fn is_draining(&self) -> bool {
