@@ -4,10 +4,9 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use parking_lot::Mutex;
+use tracing_appender::non_blocking::{NonBlockingBuilder, WorkerGuard};
 use tracing_subscriber::Layer as _;
 use tracing_subscriber::filter::EnvFilter;
-use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
@@ -15,12 +14,19 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 const FILE_BYTES_MAX: u64 = 10 << 20;
 /// How many files set aside are kept.
 const FILES_KEPT: u32 = 9;
+/// Lines that wait for the disk; more are dropped.
+const LINES_WAITING_MAX: usize = 10_000;
 /// What is logged unless `CRDB_LOG` says otherwise.
 const DEFAULT_FILTER: &str = "info";
 
 /// Sends log lines to `<dir>/crdb.log` and, at `stderr_level` and above, to stderr.
-pub(crate) fn start(dir: &Path, stderr_level: Option<tracing::Level>) -> io::Result<()> {
+///
+/// The file has a thread of its own, which ends with the guard: a stalled disk must not stop every
+/// thread that logs, those that answer health checks among them.
+pub(crate) fn start(dir: &Path, stderr_level: Option<tracing::Level>) -> io::Result<WorkerGuard> {
     let file = RotatingFile::open(dir.join("crdb.log"))?;
+    let (file, guard) =
+        NonBlockingBuilder::default().buffered_lines_limit(LINES_WAITING_MAX).finish(file);
     let filter =
         || EnvFilter::try_from_env("CRDB_LOG").unwrap_or_else(|_| EnvFilter::new(DEFAULT_FILTER));
     let to_file =
@@ -35,23 +41,25 @@ pub(crate) fn start(dir: &Path, stderr_level: Option<tracing::Level>) -> io::Res
         .with(to_file)
         .with(to_stderr)
         .try_init()
-        .map_err(io::Error::other)
+        .map_err(io::Error::other)?;
+    Ok(guard)
 }
 
 /// A file that moves aside when it has grown.
 struct RotatingFile {
     path: PathBuf,
-    open: Mutex<(File, u64)>,
+    file: File,
+    bytes: u64,
 }
 
 impl RotatingFile {
     fn open(path: PathBuf) -> io::Result<Self> {
         let file = OpenOptions::new().create(true).append(true).open(&path)?;
         let bytes = file.metadata()?.len();
-        Ok(Self { path, open: Mutex::new((file, bytes)) })
+        Ok(Self { path, file, bytes })
     }
 
-    fn rotate(&self, open: &mut (File, u64)) -> io::Result<()> {
+    fn rotate(&mut self) -> io::Result<()> {
         let aside = |n: u32| self.path.with_extension(format!("log.{n}"));
         for n in (1..FILES_KEPT).rev() {
             match fs::rename(aside(n), aside(n + 1)) {
@@ -60,34 +68,23 @@ impl RotatingFile {
             }
         }
         fs::rename(&self.path, aside(1))?;
-        *open = (OpenOptions::new().create(true).append(true).open(&self.path)?, 0);
+        *self = Self::open(self.path.clone())?;
         Ok(())
     }
 }
 
-impl<'a> MakeWriter<'a> for RotatingFile {
-    type Writer = RotatingWriter<'a>;
-
-    fn make_writer(&'a self) -> Self::Writer {
-        RotatingWriter(self)
-    }
-}
-
-struct RotatingWriter<'a>(&'a RotatingFile);
-
-impl Write for RotatingWriter<'_> {
+impl Write for RotatingFile {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let mut open = self.0.open.lock();
-        if open.1 > FILE_BYTES_MAX {
-            self.0.rotate(&mut open)?;
+        if self.bytes > FILE_BYTES_MAX {
+            self.rotate()?;
         }
-        let written = open.0.write(line)?;
-        open.1 += written as u64;
+        let written = self.file.write(line)?;
+        self.bytes += written as u64;
         Ok(written)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.0.open.lock().0.flush()
+        self.file.flush()
     }
 }
 
@@ -98,10 +95,10 @@ mod tests {
     #[test]
     fn a_large_file_is_set_aside() {
         let dir = tempfile::tempdir().unwrap();
-        let file = RotatingFile::open(dir.path().join("crdb.log")).unwrap();
+        let mut file = RotatingFile::open(dir.path().join("crdb.log")).unwrap();
         let line = vec![b'x'; 1 << 20];
         for _ in 0..25 {
-            file.make_writer().write_all(&line).unwrap();
+            file.write_all(&line).unwrap();
         }
         let mut names: Vec<_> =
             fs::read_dir(dir.path()).unwrap().map(|e| e.unwrap().file_name()).collect();

@@ -285,7 +285,7 @@ async fn life(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> 
     let mode = config.mode.clone();
     let locality = config.locality.clone();
     let store = StoreDir::open(&config.store).map_err(|error| Failure::new(error.to_string()))?;
-    logging::start(&store.logs(), args.logtostderr)
+    let _log = logging::start(&store.logs(), args.logtostderr)
         .map_err(|error| Failure::new(format!("cannot write logs: {error}")).exit_code(6))?;
     tracing::info!(version = super::version::build_tag(), pid = std::process::id(), "starting");
     let mut signals = Signals::to_stop()?;
