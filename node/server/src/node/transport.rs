@@ -133,9 +133,9 @@ async fn signing<T>(served: impl Future<Output = T>, every: Duration, mut sign: 
             return Poll::Ready(response);
         }
         let ticks = ticks.get_or_insert_with(|| tokio::time::interval(every));
-        while ticks.poll_tick(cx).is_ready() {
-            sign();
-        }
+        while ticks.poll_tick(cx).is_ready() {}
+        // At every turn, not only at a tick: busy threads look at their timers seconds late.
+        sign();
         Poll::Pending
     })
     .await
@@ -209,6 +209,18 @@ mod tests {
     use tokio_util::task::TaskTracker;
 
     use super::signing;
+
+    #[tokio::test]
+    async fn a_batch_signs_at_each_turn_although_no_timer_fires() {
+        let mut signs = 0;
+        let turns = async {
+            for _ in 0..5 {
+                yield_now().await;
+            }
+        };
+        signing(turns, Duration::from_secs(3600), || signs += 1).await;
+        assert!(signs >= 5, "{signs}");
+    }
 
     /// A statement that finds everything here sends batch after batch, and each waits for nothing.
     #[tokio::test]
