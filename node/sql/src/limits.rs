@@ -85,6 +85,9 @@ crdb_settings::limits! {
         /// of their answers is kept is a setting of the cluster.)
         pub log_bytes: usize = 16 << 20, min 0;
 
+        /// New rows from which on a large transaction sends them at once instead of looking them up.
+        pub sent_unread_rows: usize = 100, min 20;
+
         /// Rows of one INSERT of a COPY.
         pub copy_rows: usize = 500, min 1;
         /// Bytes of the rows of one INSERT of a COPY, but for the last row.

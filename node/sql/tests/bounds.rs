@@ -281,3 +281,28 @@ fn a_transaction_runs_again_by_itself_while_its_statements_are_kept() {
         assert_eq!(changed, i64::from(again), "{limits:?}");
     }
 }
+
+#[test]
+fn an_existing_key_fails_its_own_statement_and_a_savepoint_takes_the_rest_back() {
+    let cluster = Cluster::new(1);
+    let mut session = cluster.session(0);
+    let mut sql = |text: &str| block_on(run(&mut session, text));
+    let insert = |from: i64| {
+        format!(
+            "INSERT INTO t SELECT g, repeat('x', 30000) FROM generate_series({from}, {from} + 199) g"
+        )
+    };
+    let create = "CREATE TABLE t (k INT PRIMARY KEY, v STRING)";
+    for text in [create, "INSERT INTO t VALUES (1199, '')", "BEGIN", &insert(0), "SAVEPOINT s"] {
+        sql(text).unwrap();
+    }
+    // The last row meets a committed one, then an intent of this transaction.
+    for from in [1000, -199] {
+        let error = sql(&insert(from)).err().unwrap();
+        assert_eq!(error.code, SqlState::UNIQUE_VIOLATION, "{error:?}");
+        sql("ROLLBACK TO SAVEPOINT s").unwrap();
+    }
+    sql(&insert(900)).unwrap();
+    sql("COMMIT").unwrap();
+    assert_eq!(sql("SELECT count(*) FROM t").unwrap().rows, [[Datum::Int(401)]]);
+}

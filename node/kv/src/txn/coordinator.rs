@@ -161,6 +161,12 @@ impl Txn {
         !self.buffer.is_empty() || self.footprint.has_intents()
     }
 
+    /// Whether it has sent writes as intents, and so cannot commit in one phase any more.
+    #[must_use]
+    pub fn has_intents(&self) -> bool {
+        self.footprint.has_intents()
+    }
+
     /// Nothing is read or committed later than `deadline` from now on.
     pub fn set_deadline(&mut self, deadline: Timestamp) {
         self.deadline = Some(deadline);

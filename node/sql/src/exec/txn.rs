@@ -141,6 +141,19 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
+    /// See [`crdb_kv::Txn::has_intents`].
+    pub(crate) fn has_intents(&mut self) -> Result<bool> {
+        Ok(self.kv()?.has_intents())
+    }
+
+    /// Sends the buffered writes. A key that exists comes back as the inner error.
+    pub(crate) async fn flush(&mut self) -> Result<std::result::Result<(), Key>> {
+        match self.kv()?.flush().await {
+            Err(TxnError::Duplicate { key, .. }) => Ok(Err(key)),
+            result => result.map(Ok).map_err(txn_error),
+        }
+    }
+
     /// Commits the transaction of a statement that is alone in it. A key that exists comes back as
     /// the inner error.
     pub(crate) async fn commit(

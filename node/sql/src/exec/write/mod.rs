@@ -1,10 +1,11 @@
 //! Statements that write: rows become writes in the buffer of their transaction.
 //!
 //! Whether a new key exists already is found out by a read that locks it, also if it is absent, and
-//! the statement fails at once. Two cases save the read: a statement that is alone in its
-//! transaction, since the commit that follows says the same, and a key with a number that was just
-//! drawn for it. Either way the write itself says that the key must be absent. The first case
-//! does not apply to implicitly partitioned tables, see `unique`.
+//! the statement fails at once. Three cases save the read: a statement that is alone in its
+//! transaction, since the commit that follows says the same; many rows of a transaction that has
+//! intents already, which are sent at once; and a key with a number that was just drawn for it. The
+//! write itself always says that the key must be absent. The first two cases do not apply to
+//! implicitly partitioned tables, see `unique`.
 //!
 //! A key is made once for each row, and goes with it.
 //!
@@ -80,7 +81,12 @@ async fn insert_rows(
     rows: &[Row],
     look: bool,
 ) -> Result<()> {
-    if look {
+    // What a transaction reads, its commit has to read again, with the intents that lie there by then.
+    let sends = look
+        && rows.len() >= ctx.limits.sent_unread_rows
+        && !table.is_implicitly_partitioned()
+        && ctx.txn.has_intents()?;
+    if look && !sends {
         unique::check_absent(ctx, table, &keys, rows).await?;
     }
     for (row, key) in rows.iter().zip(keys) {
@@ -89,6 +95,9 @@ async fn insert_rows(
         if let Err(key) = ctx.txn.insert(key, value).await? {
             return Err(exists(ctx, table, rows, &key));
         }
+    }
+    if sends && let Err(key) = ctx.txn.flush().await? {
+        return Err(exists(ctx, table, rows, &key));
     }
     Ok(())
 }
