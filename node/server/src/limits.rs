@@ -78,6 +78,8 @@ crdb_settings::limits! {
         pub snapshots_waiting: usize = 16, min 1;
         /// Snapshots received at a time; further ones wait.
         pub snapshots_received: usize = 2, min 1;
+        /// A snapshot waits while more files than this wait for their first compaction.
+        pub snapshot_level0_files: u64 = 40, min 16;
         /// Frames of a snapshot read ahead of the connection.
         pub snapshot_frames: usize = 4, min 1;
         /// A snapshot of which nothing moves for so long is given up.

@@ -36,6 +36,11 @@ const LARGE_INTENT: u64 = 1 << 10;
 /// A quarter of so many neighbours that are removals is worth a compaction of locks.
 const REMOVALS_WINDOW: usize = 512;
 
+/// Files in the first level of a family at which RocksDB slows all writes, the raft log and with it
+/// the leases of all ranges; at twice as many it stops them. Every snapshot adds such a file, so its
+/// default of 20 is reached within seconds of a decommission. Snapshots wait long before this.
+const LEVEL0_SLOWDOWN: i32 = 100;
+
 /// What of the engine a node may set.
 #[derive(Clone, Debug)]
 pub struct RocksOptions {
@@ -142,6 +147,11 @@ impl RocksEngine {
         ])
     }
 
+    /// The files of all families that wait for their first compaction. Each read has to ask them all.
+    pub fn level0_files(&self) -> Result<u64, Error> {
+        self.sum(&["rocksdb.num-files-at-level0"])
+    }
+
     /// What the engine keeps in memory now.
     pub fn memory(&self) -> Result<RocksMemory, Error> {
         let bytes = |bytes: usize| u64::try_from(bytes).unwrap_or(u64::MAX);
@@ -210,6 +220,8 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     // files had to be written again which could have been moved down as they were.
     cf.set_compression_type(DBCompressionType::Lz4);
     cf.set_level_compaction_dynamic_level_bytes(true);
+    cf.set_level_zero_slowdown_writes_trigger(LEVEL0_SLOWDOWN);
+    cf.set_level_zero_stop_writes_trigger(2 * LEVEL0_SLOWDOWN);
     match family {
         Family::Raft => {
             // Entries are written, read back rarely, and deleted soon: most die in memory.
@@ -536,6 +548,25 @@ mod tests {
                 engine.write(&batch, Sync::No).unwrap();
             }
         }
+    }
+
+    #[test]
+    fn files_that_wait_for_a_compaction_are_counted_and_slow_no_writes() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let engine = open(directory.path()).unwrap();
+        // As if compactions were that far behind.
+        let family = engine.inner.family(Family::State);
+        engine
+            .inner
+            .db
+            .set_options_cf(family, &[("level0_file_num_compaction_trigger", "30")])
+            .unwrap();
+        for _ in 0..25 {
+            engine.write(&one("a", "1"), Sync::No).unwrap();
+            engine.flush().unwrap();
+        }
+        assert_eq!(engine.level0_files().unwrap(), 25);
+        assert_eq!(engine.sum(&["rocksdb.actual-delayed-write-rate"]).unwrap(), 0);
     }
 
     #[test]

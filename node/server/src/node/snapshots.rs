@@ -206,10 +206,21 @@ pub(super) async fn take_in(
     from: StoreId,
     frames: mpsc::Receiver<SnapshotFrame>,
 ) -> SnapshotResult {
+    wait_for_compactions(&shared).await;
     let (tasks, main) = (shared.tasks.clone(), shared.main.clone());
     let written = tasks.spawn_blocking_on(move || write(&shared, from, frames), &main).await;
     let written = written.unwrap_or_else(|error| Err(error.to_string()));
     SnapshotResult { accepted: written.is_ok(), message: written.err().unwrap_or_default() }
+}
+
+/// Holds a snapshot back while the engine has not digested those before it, but not for so long that
+/// its sender gives up: a repair is worth a slower store.
+async fn wait_for_compactions(shared: &Shared) {
+    let (Some(running), limits) = (shared.running.get(), shared.limits()) else { return };
+    let until = Instant::now() + limits.snapshot_stall / 2;
+    let engine = running.store.engine();
+    let lags = || engine.level0_files().is_ok_and(|files| files > limits.snapshot_level0_files);
+    while lags() && Instant::now() < until && shared.pause(limits.disk_look).await {}
 }
 
 fn write(
