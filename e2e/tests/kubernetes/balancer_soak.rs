@@ -180,7 +180,7 @@ fn lose_a_zone(log: &Log, type_: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes a quarter of an hour; run it alone, with --ignored"]
+#[ignore = "takes a quarter of an hour; run it by its name"]
 fn planned_events_cost_no_statement_behind_any_load_balancer() -> Result<()> {
     let _operator = installation::alone()?;
     let _namespace = Namespace::new(NAMESPACE)?;

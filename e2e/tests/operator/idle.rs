@@ -82,7 +82,7 @@ async fn figures(plane: &Running, operator: &Process, clusters: usize) -> Result
 }
 
 #[tokio::test]
-#[ignore = "takes minutes; run it alone, with --ignored"]
+#[ignore = "takes minutes; run it by its name"]
 async fn idle() -> Result<()> {
     let plane = control_plane::running().await?;
     let client = plane.admin().await?;

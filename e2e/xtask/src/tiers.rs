@@ -261,7 +261,8 @@ fn run_tests(
 ) -> Result<Counts> {
     let cargo = cargo.arg("--no-fail-fast").deadline(left);
     let cargo = match filter {
-        Some(name) => cargo.arg("--").arg(name),
+        // Tests that are too long for a whole tier run when they are named.
+        Some(name) => cargo.words("-- --include-ignored").arg(name),
         None => cargo,
     };
     workspace.progress().note(&cargo);
