@@ -318,17 +318,7 @@ impl Node {
         }
         let http_moved = listeners.http_moved.clone();
         let locks = serve(&shared, listeners);
-        let thread = Arc::new(Mutex::new(None));
-        let (life, slot) = (Arc::clone(&shared), Arc::clone(&thread));
-        shared.spawn_vital("the start", async move {
-            let run = come_up(&life, ident.member, init_actions, &slot);
-            tokio::select! {
-                () = life.stop.cancelled() => {}
-                outcome = run => if let Err(error) = outcome {
-                    life.fail(error);
-                },
-            }
-        });
+        let thread = spawn_start(&shared, ident.member, init_actions);
         Ok(Self { shared, phase: phases, http_moved, thread, _io: io, _locks: locks })
     }
 
@@ -476,6 +466,26 @@ async fn settle(shared: &Shared) {
             return;
         }
     }
+}
+
+/// Runs [`come_up`] in the background; returns where the store's thread will be.
+fn spawn_start(
+    shared: &Arc<Shared>,
+    member: Option<Member>,
+    init_actions: mpsc::Receiver<Vec<crate::formation::Action>>,
+) -> Arc<Mutex<Option<StoreThread>>> {
+    let thread = Arc::new(Mutex::new(None));
+    let (life, slot) = (Arc::clone(shared), Arc::clone(&thread));
+    shared.spawn_vital("the start", async move {
+        let run = come_up(&life, member, init_actions, &slot);
+        tokio::select! {
+            () = life.stop.cancelled() => {}
+            outcome = run => if let Err(error) = outcome {
+                life.fail(error);
+            },
+        }
+    });
+    thread
 }
 
 /// Brings a node from listening to serving, and a new one from there to being ready.
