@@ -10,7 +10,7 @@ crdb_settings::limits! {
     pub struct Limits {
         /// Bytes of proposed and not yet committed commands of one range; more wait for their turn.
         /// One command is taken whatever its size.
-        pub uncommitted_bytes_max: u64 = 32 << 20, min 1;
+        pub uncommitted_bytes_max: u64 = 8 << 20, min 1;
         /// Bytes beyond that for small commands, which pass those that wait for their turn: one half
         /// for those that others wait for, one for the rest. One of each is taken whatever its size.
         pub reserved_bytes: usize = 1 << 20, min 0;
@@ -60,7 +60,7 @@ crdb_settings::limits! {
         pub prompt_bytes_max: usize = 16 << 10, min 0;
         /// Bytes of committed entries of one range applied in one step; one is taken whatever its
         /// size.
-        pub applied_bytes_max: u64 = 4 << 20, min 1;
+        pub applied_bytes_max: u64 = 1 << 20, min 1;
         /// Entries that a learner may be behind to count as caught up.
         pub caught_up_entries: u64 = 64, min 1;
         /// Ticks between two looks of a leader at the replicas and the log.

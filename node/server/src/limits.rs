@@ -22,8 +22,8 @@ crdb_settings::limits! {
         /// Bytes of such batches; one is taken whatever its size.
         pub raft_inbox_bytes: usize = 256 << 20, min 1 << 20;
         /// Bytes of raft batches and proposals that one step of the store takes; one is taken
-        /// whatever its size.
-        pub step_bytes: usize = 8 << 20, min 1;
+        /// whatever its size. A step has to end well within a lease, also on a busy disk.
+        pub step_bytes: usize = 2 << 20, min 1;
         /// Raft batches that wait for the connection to a peer; further ones are dropped.
         pub raft_link_batches: usize = 1_024, min 16;
         /// Bytes of such batches; one is taken whatever its size.

@@ -18,7 +18,7 @@ crdb_settings::limits! {
         /// Intents that a scan has in memory at a time.
         pub intent_page: usize = 256, min 1;
         /// Bytes of intents that the resolutions of one batch, or its reverts, take up.
-        pub resolve_bytes: usize = 4 << 20, min 1;
+        pub resolve_bytes: usize = 1 << 20, min 1;
         /// Intents that one request resolves or reverts.
         pub resolve_keys: u64 = 10_000, min 1;
         /// Bytes of keys that one request deletes, if it sets a bound itself.
