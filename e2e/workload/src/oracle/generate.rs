@@ -130,6 +130,37 @@ impl Generator {
         Script::new(Some(isolation), steps, commits, table, open)
     }
 
+    /// A small transaction with a statement of each kind. Tiny bounds on a slow machine allow only
+    /// dozens of transactions in a run, too few for chance to bring up every kind.
+    pub(super) fn tour(&mut self, table: &Table) -> Script {
+        let (n, fill) = (self.number(), self.fill(100));
+        let series = |to, conflict| Statement::Series {
+            from: 0,
+            to,
+            step: 1,
+            n,
+            fill: fill.clone(),
+            conflict,
+        };
+        let statements = [
+            series(5, Conflict::Upsert),
+            Statement::Truncate,
+            series(1, Conflict::Fail),
+            series(2, Conflict::Nothing),
+            series(3, Conflict::Update),
+            Statement::Copy { keys: vec![4, 6], n, fill: fill.clone() },
+            Statement::Savepoint(0),
+            Statement::Update(Rows::All, Change::Add(1)),
+            Statement::RollbackTo(0),
+            Statement::Delete(Rows::One(1)),
+            Statement::Read,
+        ];
+        let mut open = Transaction::begin(table);
+        let steps =
+            statements.map(|statement| Step { expected: open.perform(&statement), statement });
+        Script::new(Some(Isolation::Serializable), steps.into(), true, table, open)
+    }
+
     /// A statement on its own.
     fn alone(&mut self, table: &Table) -> Script {
         let mut open = Transaction::begin(table);
@@ -411,6 +442,13 @@ mod tests {
             scripts.push(script);
         }
         scripts
+    }
+
+    #[test]
+    fn the_tour_has_every_kind_and_no_refusal() {
+        let steps = Generator::new(1, Keys::Short, true).tour(&Table::default()).steps;
+        assert!(KINDS.iter().all(|kind| steps.iter().any(|step| step.statement.kind() == *kind)));
+        assert!(!steps.iter().any(|step| matches!(step.expected, Expected::Refused(_))));
     }
 
     #[test]

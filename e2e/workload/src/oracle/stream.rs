@@ -215,7 +215,10 @@ impl Stream {
         if self.shared.dialect == Dialect::Crdb && self.rng.random_bool(0.05) {
             self.split(&mut session).await;
         }
-        let script = self.generator.next(&self.held);
+        let script = match self.transactions {
+            0 => self.generator.tour(&self.held),
+            _ => self.generator.next(&self.held),
+        };
         self.states.propose(script.after.summary());
         let began = Instant::now();
         let ended = self.repeat(&mut session, &script).await;
