@@ -82,7 +82,7 @@ const TIERS: &[Tier] = &[
         name: "sim",
         deadline: minutes(40),
         parts: &[
-            Part::Program("crdb-sim", "--seeds 500 --time-box 120"),
+            Part::Program("crdb-sim", "--seeds 500 --time-box 480"),
             Part::Program("crdb-sim", "--planted --seeds 500"),
         ],
     },
