@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use crdb_workload::nemesis::relocate;
 use crdb_workload::process::TestCluster;
 use tokio::time::Instant;
 
@@ -25,6 +26,8 @@ pub(crate) async fn run() -> Result<()> {
         let percent = (cluster.cpu()? - before).div_duration_f64(WINDOW) * 100.0 / 3.0;
         let node = cluster.node(1)?;
         let (ranges, mib) = (node.metric("replicas ").await?, node.metric("sys_rss ").await? >> 20);
+        // The row that is written next lies in r4, which has to lose its leaseholder.
+        relocate(node.port, "4", 1).await?;
         node.kill();
         let killed = Instant::now();
         let write = "UPSERT INTO data VALUES (0, 0, 0, '')";
