@@ -152,6 +152,8 @@ crdb_settings::limits! {
         pub liveness_attempt: Duration = Duration::from_secs(4), min Duration::from_secs(1);
         /// How often the catalog version is looked at.
         pub catalog_poll: Duration = Duration::from_millis(250), min Duration::from_millis(25);
+        /// Pause before a node repeats a read of the catalog that failed.
+        pub catalog_retry: Duration = Duration::from_millis(100), min Duration::from_millis(10);
         /// How often a node looks whether its last statement on an older catalog version has ended.
         pub catalog_release_poll: Duration = Duration::from_millis(10), min Duration::from_millis(1);
         /// How often a node looks for schema changes whose gateway is gone.

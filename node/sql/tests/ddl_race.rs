@@ -407,3 +407,18 @@ fn statements_are_serializable_across_gateways() {
         assert_eq!(value, Datum::Int(done), "seed {seed}: an update was lost");
     }
 }
+
+#[test]
+fn a_read_of_the_catalog_that_a_new_liveness_record_overtakes_is_repeated() {
+    let cluster = Cluster::new(2);
+    cluster.down[1].store(true, Ordering::Relaxed);
+    block_on(async {
+        run(&mut cluster.session(0), "CREATE TABLE t (id INT PRIMARY KEY)").await.unwrap();
+        let node = &cluster.nodes[1];
+        let mut read = std::pin::pin!(node.catalog().adopt_latest());
+        assert!(futures::poll!(&mut read).is_pending());
+        node.set_liveness_expiration(crdb_keys::Timestamp::MAX);
+        assert_eq!(read.await, Ok(true));
+        assert_eq!(node.catalog().version(), cluster.nodes[0].catalog().version());
+    });
+}

@@ -80,7 +80,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         match catalog.adopt_latest().await {
             Ok(true) => info!(version = catalog.version(), "new catalog version"),
             Ok(false) => {}
-            Err(error) => debug!(%error, "the catalog cannot be read at the moment"),
+            Err(error) => {
+                debug!(%error, "the catalog cannot be read at the moment");
+                // A schema change may wait for this read, and a new store moves nothing before it.
+                ticks.reset_after(limits.catalog_retry);
+            }
         }
         report();
         if compiled != catalog.version() {

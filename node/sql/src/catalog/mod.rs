@@ -258,6 +258,31 @@ impl std::ops::Deref for Snapshot {
     }
 }
 
+impl State {
+    /// Makes `data`, which was read under the present lease, the catalog of new statements. Returns
+    /// whether the version rose.
+    fn adopt(&mut self, data: Arc<CatalogData>) -> bool {
+        let version = data.version();
+        let before = self.current.as_ref().map_or(0, |s| s.version());
+        let newer_lease = self.current.as_ref().is_none_or(|s| !Arc::ptr_eq(&s.lease, &self.lease));
+        if version < before || (version == before && !newer_lease) {
+            return false;
+        }
+        if newer_lease && self.carry_over(&data) {
+            return false;
+        }
+        let snapshot = Snapshot { data, lease: Arc::clone(&self.lease) };
+        if let Some(old) = self.current.replace(Arc::new(snapshot)) {
+            if newer_lease {
+                old.lease.end();
+            }
+            self.older.retain(|(_, snapshot)| snapshot.strong_count() > 0);
+            self.older.push((old.version(), Arc::downgrade(&old)));
+        }
+        version > before
+    }
+}
+
 impl Catalog {
     pub(crate) fn new(kv: Kv, clock: Clock, timer: Arc<dyn Timer>, limits: Limits) -> Self {
         let lease = Arc::new(Lease::new(Timestamp::ZERO, &timer, &limits));
@@ -343,34 +368,19 @@ impl Catalog {
     /// Reads the catalog if it changed and makes it the one that new statements use. True when this
     /// node's version rose: then its liveness record is best written at once.
     pub async fn adopt_latest(&self) -> Result<bool> {
-        let (lease, known) = {
-            let state = self.state.lock();
-            (Arc::clone(&state.lease), state.current.as_ref().map(|s| Arc::clone(&s.data)))
-        };
-        let data = self.read(known).await?;
-        let version = data.version();
-        let mut state = self.state.lock();
-        let before = state.current.as_ref().map_or(0, |s| s.version());
-        let newer_lease = state.current.as_ref().is_none_or(|s| !Arc::ptr_eq(&s.lease, &lease));
-        // A lease that was replaced while the catalog was read does not vouch for what was read.
-        if version < before
-            || (version == before && !newer_lease)
-            || !Arc::ptr_eq(&lease, &state.lease)
-        {
-            return Ok(false);
-        }
-        if newer_lease && state.carry_over(&data) {
-            return Ok(false);
-        }
-        let old = state.current.replace(Arc::new(Snapshot { data, lease }));
-        if let Some(old) = old {
-            if newer_lease {
-                old.lease.end();
+        loop {
+            let (lease, known) = {
+                let state = self.state.lock();
+                (Arc::clone(&state.lease), state.current.as_ref().map(|s| Arc::clone(&s.data)))
+            };
+            let data = self.read(known).await?;
+            let mut state = self.state.lock();
+            // A lease that began during the read does not vouch for it. The first heartbeat of
+            // every node begins one, so the caller would often stay without any catalog.
+            if Arc::ptr_eq(&lease, &state.lease) {
+                return Ok(state.adopt(data));
             }
-            state.older.retain(|(_, snapshot)| snapshot.strong_count() > 0);
-            state.older.push((old.version(), Arc::downgrade(&old)));
         }
-        Ok(version > before)
     }
 
     /// The catalog at its newest version; `known` if nothing changed.
