@@ -2,7 +2,7 @@
 //!
 //! Every call is bounded in time and opens its own connection: passes are seconds apart, and a
 //! restarted node has a new address. Nodes are called at the address of their pod, not by name:
-//! names are cached for longer than a pod takes to restart. Addresses are used again, so whoever
+//! names are cached for longer than a pod takes to restart. Addresses are used again, so the caller that
 //! answers must say that it is the node that was meant.
 
 mod settings;
@@ -304,7 +304,7 @@ fn membership(membership: admin::Membership) -> Membership {
 /// The name of the question that every pass asks.
 const ASK: &str = "ClusterStatus";
 
-/// Asks over an open connection, and checks who answers.
+/// Asks over an open connection, and checks which node answers.
 async fn status(
     client: &mut AdminClient<Channel>,
     target: &Target,
@@ -374,7 +374,7 @@ fn counts(told: &admin::RangeCounts, nodes: &[admin::NodeStatus]) -> RangeCounts
     let live = || nodes.iter().filter(|node| node.liveness() == admin::Liveness::Live);
     // Where nobody counts as alive, the database lacks a quorum itself.
     let unavailable = live().map(|node| node.ranges_unavailable).max();
-    // Who answers may not have heard of every range yet.
+    // The node that answers may not have heard of every range yet.
     let held = live().map(|node| node.replicas).max().unwrap_or(0);
     RangeCounts {
         total: told.total.max(held),
@@ -416,7 +416,7 @@ fn member(node: admin::NodeStatus, now: u64) -> Option<MemberView> {
         membership,
         draining: node.draining,
         replicas: node.replicas,
-        // Who is not alive holds none, whatever it said last.
+        // A node that is not alive holds none, whatever it said last.
         leases: if alive { node.leases } else { 0 },
         used_bytes: node.used_bytes,
     })

@@ -9,7 +9,7 @@
 //! 1. expiry is judged by how long this process has seen the record unchanged, on a monotonic
 //!    clock, never by comparing its time with the local wall clock;
 //! 2. every write replaces exactly the record that was read (resourceVersion);
-//! 3. who could not renew within the deadline ends the process.
+//! 3. a process that could not renew within the deadline ends the process.
 
 use std::time::Duration;
 

@@ -181,7 +181,7 @@ async fn a_balancer_in_a_peers_place_confuses_nobody() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     cluster.node(1)?.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY)").await?;
-    // Node 3 goes, and on its address somebody answers who leads to node 2.
+    // Node 3 goes, and a proxy to node 2 takes its address.
     cluster.node(3)?.kill();
     let port = cluster.node(3)?.port;
     let deadline = Instant::now() + Duration::from_secs(10);

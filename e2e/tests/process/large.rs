@@ -225,7 +225,7 @@ impl Interruption {
         Interruption::Snapshot,
     ];
 
-    /// What has to be before the rows are written: whoever is to need a snapshot is away, and each
+    /// What has to be before the rows are written: the node that is to need a snapshot is away, and each
     /// range of the table, led by the next node, has cut its log beyond what that one has.
     async fn prepare(self, cluster: &mut TestCluster, gateway: usize, table: &str) -> Result<()> {
         if !matches!(self, Interruption::Snapshot) {
@@ -273,7 +273,7 @@ impl Interruption {
             (node.port, node.store.join("logs/crdb.log"))
         };
         let ranges = ranges_of(port, table).await?;
-        // Only who has caught up takes a lease.
+        // Only a node that has caught up takes a lease.
         for (range, _) in &ranges {
             move_lease(port, range, third(gateway)).await?;
         }
@@ -286,7 +286,7 @@ impl Interruption {
     }
 }
 
-/// Beyond it a log is cut although somebody who is away needs it. Each range gets more at a time.
+/// Beyond it a log is cut although a replica that is away needs it. Each range gets more at a time.
 const LOG_BYTES_MAX: u64 = 1_000_000;
 
 /// Bytes of the longest raft log of a node.

@@ -74,7 +74,7 @@ async fn nodes_leave_and_come_back_as_the_lab_has_it() -> Result<()> {
         Ok(status.stdout.ends_with("\t0\ttrue\tdecommissioned\tfalse\n").then_some(()))
     })
     .await?;
-    // Its process lives on: not for balancers, but for who is connected.
+    // Its process lives on: not for balancers, but for a client that is connected.
     let (code, _) = cluster.node(2)?.http_get("/health?ready=1").await?;
     ensure!(code == 503, "{code}");
     all_there(&cluster.node(2)?.connect().await?).await?;

@@ -72,7 +72,7 @@ async fn balance(listener: TcpListener, first: u16, others: u16) -> Result<()> {
         let (mut client, _) = listener.accept().await?;
         let mut server = TcpStream::connect(("127.0.0.1", to)).await?;
         connections.spawn(async move {
-            // Whoever closes first ends both.
+            // The side that closes first ends both.
             drop(tokio::io::copy_bidirectional(&mut client, &mut server).await);
         });
         to = others;

@@ -37,7 +37,7 @@ impl Outcome {
 /// One call of one process.
 #[derive(Clone, Debug)]
 pub struct Call<O> {
-    /// Who called.
+    /// Which process called.
     pub process: u64,
     /// The node that was asked, from 0.
     pub node: usize,
@@ -109,7 +109,7 @@ impl Order {
     }
 }
 
-/// The history as JSON lines: an event a line, by number, with the faults among them.
+/// The history as JSON lines: one event per line, by number, with the faults among them.
 #[must_use]
 pub fn to_json_lines<O: Serialize>(calls: &[Call<O>], faults: &[Fault]) -> String {
     let mut lines = Vec::with_capacity(calls.len() * 2 + faults.len());

@@ -78,7 +78,7 @@ impl Node {
         &self.program
     }
 
-    /// Another program than [`binary`], for the next start.
+    /// The program that the next start runs instead of [`binary`].
     pub fn set_program(&mut self, program: &Path) {
         program.clone_into(&mut self.program);
     }

@@ -231,7 +231,7 @@ impl Session {
     pub async fn commit(&mut self) -> Result<(), Failure> {
         self.stage = Stage::Ending;
         // The COMMIT of an aborted transaction would be answered as a success, by the tag ROLLBACK.
-        // It is never sent: the failure of a statement goes to the caller, who rolls back.
+        // It is never sent: the failure of a statement goes to the caller, which rolls back.
         self.client.batch_execute("COMMIT").await.map_err(|error| self.judge(&error))?;
         self.stage = Stage::Single;
         Ok(())

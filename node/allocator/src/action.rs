@@ -117,7 +117,7 @@ impl fmt::Display for Action {
 /// had more than one grows to three only: two survive no failure more. Where constraints leave
 /// two nodes it is two in any case, since no third is expected.
 ///
-/// The node of a replica that `stores` does not list counts as well: who just started has not heard of
+/// The node of a replica that `stores` does not list counts as well: a node that just started has not heard of
 /// all nodes yet, and must not take those it has not heard of for gone.
 #[must_use]
 pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
@@ -263,7 +263,7 @@ fn voter_action(
     Action::Promote { promote, demote: bad.into_iter().take(excess).collect() }
 }
 
-/// The step out of a joint configuration. Who became leader in it may be the very replica that it
+/// The step out of a joint configuration. A replica that became leader in it may be the very replica that it
 /// demotes: then the lease goes first to a voter that stays and is caught up.
 fn leave_joint(range: &RangeDescriptor, progress: &Progress) -> Action {
     let leaves = range.replicas.iter().any(|replica| {

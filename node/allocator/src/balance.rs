@@ -45,7 +45,7 @@ impl<'a> Settled<'a> {
     }
 
     /// The next step of the move that somebody asked for; `None` if there is none, or it is done or cannot
-    /// be. Whoever holds the lease knows of it alone, so the lease leaves first where it has to.
+    /// be. The store that holds the lease knows of it alone, so the lease leaves first where it has to.
     pub(crate) fn relocate(&self, learners: &BTreeSet<StoreId>) -> Option<Action> {
         let Relocation { from, to } = self.progress.relocation?;
         let holds = |store: StoreId| self.voters.iter().any(|voter| voter.store_id == store);

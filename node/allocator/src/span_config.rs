@@ -1,6 +1,6 @@
 //! What ranges should be like, by their keys: zone configurations, compiled to spans.
 //!
-//! Who keeps zone configurations compiles them to [`SpanConfigs`] and hands those to every store; a
+//! The layer that keeps zone configurations compiles them to [`SpanConfigs`] and hands those to every store; a
 //! range goes by the configuration of its first key. Where two neighbours differ, the range that
 //! holds both is split at [`SpanConfigs::boundary`].
 

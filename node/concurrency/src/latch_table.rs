@@ -1,9 +1,9 @@
-//! Who may evaluate now and who waits for whom: the pure part of the latches.
+//! Which requests may evaluate now and which wait: the pure part of the latches.
 //!
 //! A request declares all its spans at once and gets a ticket. It is granted when no earlier
 //! ticket that conflicts with it is left, held or waiting: first come, first served, so nobody
 //! starves and no two requests wait for each other. Conflicts of the past are counted on arrival;
-//! a release looks only at those who wait for it.
+//! a release looks only at the requests that wait for it.
 //!
 //! Invariants:
 //! 1. No two granted tickets conflict.
@@ -75,7 +75,7 @@ impl LatchTable {
         (blockers.len() <= max).then(|| self.enqueue(spans, &blockers))
     }
 
-    /// Who stands before a request for `spans`.
+    /// The requests ahead of a request for `spans`.
     fn conflicts(&self, spans: &[(Span, Access)]) -> Vec<Ticket> {
         let mut blockers = Vec::new();
         for (span, access) in spans {
@@ -121,7 +121,7 @@ impl LatchTable {
         self.entries.get(&ticket).is_some_and(|entry| entry.waits_for == 0)
     }
 
-    /// Gives `ticket` up, granted or not, and answers who is granted by that, in their order.
+    /// Gives `ticket` up, granted or not, and returns the tickets that this grants, in order.
     pub fn release(&mut self, ticket: Ticket) -> Vec<Ticket> {
         let Some(entry) = self.entries.remove(&ticket) else { return Vec::new() };
         for (span, _) in entry.spans.iter().filter(|(span, _)| span.is_point()) {
@@ -135,7 +135,7 @@ impl LatchTable {
         self.ranges.retain(|(holder, ..)| *holder != ticket);
         let mut granted = Vec::new();
         for waiting in entry.blocks {
-            // Those who gave up meanwhile are not there any more.
+            // The requests that gave up meanwhile are not there any more.
             if let Some(waiter) = self.entries.get_mut(&waiting) {
                 waiter.waits_for -= 1;
                 if waiter.waits_for == 0 {

@@ -1,10 +1,10 @@
-//! The latches of one range, shared by those who evaluate and those who apply.
+//! The latches of one range, shared by the threads that evaluate and apply.
 //!
-//! A guard is a place in the queue; who holds it asks whether it is granted and leaves a waker
+//! A guard is a place in the queue; the task that holds it asks whether it is granted and leaves a waker
 //! otherwise. Threads, tasks and the simulator wait each in their own way.
 //!
 //! Invariants:
-//! 1. A guard that is dropped gives its place up, granted or not, and wakes those who follow.
+//! 1. A guard that is dropped gives its place up, granted or not, and wakes the requests that follow.
 //! 2. Nobody is woken while the table is locked.
 
 use std::{collections::BTreeMap, sync::Arc, task::Waker};

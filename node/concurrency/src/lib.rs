@@ -9,7 +9,7 @@
 //!
 //! What it is: the rules, each as a small type that knows neither threads nor clocks, and, where
 //! requests wait, a wrapper with wakers. What it is not: no I/O, no replication, no deadlines; it
-//! never blocks a thread, and it never asks how a transaction is doing: who waits does.
+//! never blocks a thread, and it never asks how a transaction is doing: the waiter does.
 //!
 //! | type | decides |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! The locks of one range, shared by those who evaluate and those who apply.
+//! The locks of one range, shared by the threads that evaluate and apply.
 //!
 //! A request asks with its latches held. If something is in its way it gets a guard, which is its
 //! place in a queue, and gives its latches up; it asks the guard whether it may try again, leaves a
@@ -6,9 +6,9 @@
 //! holder is still alive, is not a matter of this module.
 //!
 //! Invariants:
-//! 1. A guard that is dropped gives its place up and wakes those who may go because of it.
+//! 1. A guard that is dropped gives its place up and wakes the requests that may go because of it.
 //! 2. Nobody is woken while the table is locked.
-//! 3. Who was told to go finds either nothing in the way or a new place to wait.
+//! 3. A request that was told to go finds either nothing in the way or a new place to wait.
 //! 4. A transaction that is known to have ended gets no lock: it is asked under the same lock of the
 //!    table as it is granted.
 
@@ -199,7 +199,7 @@ impl Locks {
         self.state.lock().table.committed_at(txn_id)
     }
 
-    /// Removes everything in `span`, or in the whole range, and wakes all who wait there: the lease
+    /// Removes everything in `span`, or in the whole range, and wakes all that wait there: the lease
     /// begins or ended, or the keys went to another range.
     pub fn clear(&self, span: Option<&Span>) {
         self.update(|state| {
@@ -208,7 +208,7 @@ impl Locks {
         });
     }
 
-    /// Wakes all who wait, wherever, to look at the range again: it lost its lease. What is held
+    /// Wakes all that wait, wherever, to look at the range again: it lost its lease. What is held
     /// stays known, for the summary of a transfer.
     pub fn wake_all(&self) {
         let wakers = std::mem::take(&mut self.state.lock().wakers);
@@ -352,7 +352,7 @@ mod tests {
         assert!(matches!(locks.sequence(&b, None, 0), Sequenced::Crowded));
         let intents = [(Key::from("other"), a.txn.clone().unwrap())];
         assert!(matches!(locks.discover(&b, None, &intents, 0), Sequenced::Crowded));
-        // Who waits already stays, wherever.
+        // A request that waits already stays, wherever.
         let place = waits(locks.sequence(&b, places.pop(), 0));
         assert!(matches!(locks.acquire(b.txn.clone(), None, &exclusive, 0), Sequenced::Crowded));
         drop(place);

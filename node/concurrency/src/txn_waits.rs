@@ -10,11 +10,11 @@
 //! b waits for a:  query b  ─▶ dependents {a};  push a (by b, dependents {a}): a deadlock
 //! ```
 //!
-//! What it is not: a proof. What it remembers may be over already; who breaks a deadlock that is
+//! What it is not: a proof. What it remembers may be over already; the transaction that breaks a deadlock that is
 //! none any more aborts a transaction that could have gone on, no worse.
 //!
 //! Where more wait for one than an answer may tell, each answer begins with others, at places that
-//! do not follow from the number of answers: whoever asks again and again hears of every one in the
+//! do not follow from the number of answers: the caller that asks again and again hears of every one in the
 //! end, and so a deadlock is found however many wait beside it.
 //!
 //! Invariants:
@@ -32,11 +32,11 @@ use crate::Limits;
 #[derive(Debug)]
 struct Wait {
     told_nanos: u64,
-    /// Who waits for the pusher, by its own account.
+    /// The transactions that wait for the pusher, by its own account.
     dependents: Vec<Bytes>,
 }
 
-/// Who waits for one transaction.
+/// The waiters of one transaction.
 #[derive(Debug, Default)]
 struct Pushers {
     waits: BTreeMap<Bytes, Wait>,
@@ -248,7 +248,7 @@ mod tests {
         Bytes::copy_from_slice(&number.to_be_bytes())
     }
 
-    /// The one that matters among `waiting` is heard of, wherever it stands, by who asks often
+    /// The one that matters among `waiting` is heard of, wherever it stands, by the caller that asks often
     /// enough, also if each answer tells few and something else is asked in between.
     #[test]
     fn however_many_wait_each_is_told_of_in_the_end() {
@@ -257,7 +257,7 @@ mod tests {
             let mut waits = TxnWaits::new(&limits);
             let held = Bytes::from_static(b"held");
             for number in 0..waiting {
-                // Each has somebody behind it, who is found beside it.
+                // Each has somebody behind it, which is found beside it.
                 waits.register(&id(number), &held, &[id(10_000 + number)], 0);
             }
             let wanted = BTreeSet::from_iter((0..waiting).chain(10_000..10_000 + waiting).map(id));

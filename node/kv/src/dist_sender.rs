@@ -338,7 +338,7 @@ impl DistSender {
         round.hint.into_iter().chain(range.leaseholder).chain([local]).chain(others).find(free)
     }
 
-    /// One copy to one replica. While it is silent, others are asked who serves the range.
+    /// One copy to one replica. While it is silent, others are asked which node serves the range.
     async fn attempt_write(
         &self,
         batch: &BatchRequest,

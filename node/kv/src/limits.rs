@@ -53,7 +53,7 @@ crdb_settings::limits! {
         pub resolved_in_the_way: u64 = 1000, min 1;
         /// Holders that have ended which a request that does not wait clears away.
         pub ended_holders: usize = 100, min 1;
-        /// Clean-ups that wait; who finds no room does its own.
+        /// Clean-ups that wait; a transaction that finds no room does its own.
         pub jobs_waiting: usize = 4096, min 1;
         /// Clean-ups under way. Most take a millisecond; those that wait for a range out of reach
         /// take seconds, and must not keep the others from being begun.

@@ -2,7 +2,7 @@
 //!
 //! What it is: the code that a node of a cluster runs, from the routing of a batch over its
 //! evaluation to the log and back, on one store with one replica of each range that is stepped by
-//! whoever needs it. What it is not: it is never part of a node; nothing survives it.
+//! the caller that needs it. What it is not: it is never part of a node; nothing survives it.
 //!
 //! ```text
 //! send ─▶ DistSender ─▶ drive: Evaluation ─ Propose ─▶ Store::step, in the same call
@@ -271,7 +271,7 @@ impl Transport for Local {
     }
 }
 
-/// A thread that sleeps, for who has no runtime. It ends with the time it was given.
+/// A thread that sleeps, for the caller that has no runtime. It ends with the time it was given.
 fn sleep(duration: Duration) -> BoxFuture<'static, ()> {
     let alarm: Arc<Mutex<Option<Waker>>> = Arc::default();
     let mut thread: Option<std::thread::JoinHandle<()>> = None;

@@ -14,7 +14,7 @@ pub enum PlantedTxnBug {
     SkipRefresh,
     /// A commit whose fate is unknown is sent again.
     RetryAmbiguous,
-    /// Who waits for a STAGING transaction takes it for an aborted one.
+    /// A request that waits for a STAGING transaction takes it for an aborted one.
     StagingIsAborted,
     /// A transaction goes on after a flush that was given up.
     ForgetGivenUp,

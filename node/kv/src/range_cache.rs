@@ -25,7 +25,7 @@ pub struct CachedRange {
 /// Descriptors and leaseholders by start key.
 #[derive(Debug, Default)]
 pub struct RangeCache {
-    /// Shared with whoever looked it up; a range is replaced as a whole.
+    /// Shared with the caller that looked it up; a range is replaced as a whole.
     ranges: RwLock<BTreeMap<Bytes, Arc<CachedRange>>>,
 }
 
@@ -84,7 +84,7 @@ impl RangeCache {
         true
     }
 
-    /// Remembers who serves a range, or that this is unknown.
+    /// Remembers which node serves a range, or that this is unknown.
     pub fn set_leaseholder(&self, range_id: u64, start_key: &[u8], leaseholder: Option<NodeId>) {
         // Most calls confirm what is known: look before taking the lock that excludes readers.
         let known = self.ranges.read().get(start_key).map(|r| r.leaseholder);

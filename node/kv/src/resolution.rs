@@ -2,7 +2,7 @@
 //!
 //! What it is: the one place from which intents are resolved as a whole and from which records are
 //! removed. What it is not: it does not find out how a transaction ended, see `recovery`; and one
-//! who is held up by a few intents resolves these, see `contention`.
+//! a request that is held up by a few intents resolves these, see `contention`.
 //!
 //! ```text
 //! spans ─▶ ResolveIntent ... ─▶ Resolved: what the ranges say is done ─▶ RemoveTxnRecord
@@ -13,7 +13,7 @@
 //! Invariants:
 //! 1. The record of a transaction that has committed goes only for what ranges said is done of the
 //!    spans that the record itself lists. What was asked of them counts for nothing: without the
-//!    record, an intent that is left is one of an aborted transaction to whoever meets it.
+//!    record, an intent that is left is one of an aborted transaction to a reader that meets it.
 //! 2. The range of the record compares the two. A mistake here leaves the record.
 
 use bytes::Bytes;

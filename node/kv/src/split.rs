@@ -16,7 +16,7 @@
 //!
 //! Invariants:
 //! 1. Every key of a request is answered by exactly one range, or is in the resume span answered.
-//! 2. Only who set a bound gets a resume span.
+//! 2. Only the caller that set a bound gets a resume span.
 //! 3. Rows are in the order asked for, and no more than asked for.
 //! 4. A round that gets nothing done is the last one: [`Split::progress`] says so.
 

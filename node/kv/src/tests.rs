@@ -27,7 +27,7 @@ enum Behaviour {
     Serves,
     NotLeaseholder(Option<u32>),
     Mismatch(Vec<RangeDescriptor>),
-    /// Serves who knows of the split, tells others of it.
+    /// Serves the caller that knows of the split, tells others of it.
     Split(Vec<RangeDescriptor>),
     /// Has the meta range, and not the range it is asked for, which is described so there.
     Moved(RangeDescriptor),
@@ -554,7 +554,7 @@ async fn the_nearest_replica_is_asked_first_and_the_leaseholder_next() {
     script.set(1, Behaviour::Serves);
     sender.send(read).await.unwrap();
     assert_eq!(sent(), [1, 3, 1]);
-    // Who may serve reads is not taken for the leaseholder.
+    // A replica that may serve reads is not taken for the leaseholder.
     sender.send(put("b")).await.unwrap();
     assert_eq!(script.writes_sent_to(), [3]);
 }

@@ -84,13 +84,13 @@ pub fn change_membership(
         {
             return Err(MembershipError::Gone { node });
         }
-        // Who has left is past that.
+        // A node that has left is past that.
         (Decommissioned, Decommissioning) => return Ok(None),
         (from, to) if from == to => return Ok(None),
         _ => {}
     }
     Ok(Some(LivenessRecord {
-        // Who comes back is to serve; if it is about to stop, it says so with its next heartbeat.
+        // A node that comes back is to serve; if it is about to stop, it says so with its next heartbeat.
         draining: record.draining && to != Active,
         membership: to,
         membership_generation: change.generation,

@@ -21,7 +21,7 @@
 //!    when it passes [`Config::output_bytes`].
 //! 3. After an error of the extended protocol nothing is executed before the next Sync.
 //! 4. A commit that is on its way is never dropped: cancel, hang-up and drain wait for it.
-//! 5. Before ReadyForQuery an implicit transaction is over, and whoever leaves has none open.
+//! 5. Before ReadyForQuery an implicit transaction is over, and a client that leaves has none open.
 
 mod cancel;
 mod config;

@@ -264,7 +264,7 @@ async fn a_session_whose_client_does_not_read_is_closed() {
     let long = b"SELECT repeat('x', 16000000), repeat('y', 16000000)\0";
     stream.write_all(&message(b'Q', long)).await.unwrap();
     let deaf = "FROM [SHOW SESSIONS] WHERE application_name = 'deaf'";
-    // Its beginning is here: the server writes, and waits for who reads no further.
+    // Its beginning is here: the server writes, and waits for a client that reads no further.
     stream.read_exact(&mut vec![0; 1 << 20]).await.unwrap();
     operator.simple_query(&format!("CANCEL SESSIONS SELECT session_id {deaf}")).await.unwrap();
     until(&operator, &format!("SELECT session_id {deaf}"), &[]).await;
@@ -618,7 +618,7 @@ async fn sessions_are_closed_whether_busy_or_idle() {
     assert!(idle.simple_query("COMMIT").await.is_err());
     operator.simple_query("UPDATE t SET b = b + 10").await.unwrap();
     assert_eq!(column(&operator, "SELECT b FROM t").await, ["11"]);
-    // Whoever closes itself is answered before.
+    // A client that closes itself is answered before.
     operator.simple_query(&format!("CANCEL SESSION '{own}'")).await.unwrap();
     assert!(operator.simple_query("SELECT 1").await.is_err());
 }

@@ -163,7 +163,7 @@ fn check_split(
     limits: &Limits,
 ) -> Result<(), Box<kv::Error>> {
     let key: &Key = &request.key;
-    // Who looks a range up reads the meta range, and finds that without looking it up.
+    // A request that looks a range up reads the meta range, and finds that without looking it up.
     if *key < layout::meta_span().end {
         return Err(invalid("the meta range cannot be split"));
     }

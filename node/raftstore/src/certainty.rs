@@ -1,4 +1,4 @@
-//! Which versions of a range cannot be of before a transaction began at this node.
+//! Which versions of a range were certainly written after a transaction began at this node.
 //!
 //! A version above a read may have been acknowledged before the reader began, at a node whose clock
 //! is ahead; so a read has to look up to its uncertainty limit, the reader's clock at its begin plus
@@ -54,7 +54,7 @@ impl State {
 }
 
 impl Certainty {
-    /// Above what a version cannot be of before a reader that `observed` this clock as it began.
+    /// Versions above this timestamp postdate a reader that `observed` this clock as it began.
     pub(crate) fn above(&self, observed: Timestamp, lease: u64, clock: &Clock) -> Timestamp {
         let mut state = self.state.lock();
         state.under(lease, clock);

@@ -17,7 +17,7 @@
 //!
 //! Invariants:
 //! 1. What is published as closed is applied here, all of it.
-//! 2. The threshold is published before the versions below it go. Who looks at it after taking a
+//! 2. The threshold is published before the versions below it go. A reader that looks at it after taking a
 //!    snapshot of the engine misses nothing that the snapshot lacks.
 //! 3. While a snapshot replaces the replica's data, nothing counts as closed.
 
@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 
 use crate::handle::StoreHandle;
 
-/// What of a range's past a replica can serve.
+/// The timestamps at which a replica may serve reads.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     bounds: Mutex<Bounds>,

@@ -138,7 +138,7 @@ pub(crate) struct AcquireLease {
     pub(crate) replica_id: u64,
     #[prost(message, required, tag = "2")]
     pub(crate) now: kv::Timestamp,
-    /// The bounds of those who voted for it, and its own.
+    /// The bounds of the replicas that voted for it, and its own.
     #[prost(message, repeated, tag = "3")]
     pub(crate) bounds: Vec<Bound>,
 }

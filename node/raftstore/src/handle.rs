@@ -71,7 +71,7 @@ impl CompletionSlot {
     }
 }
 
-/// The end of a [`CompletionSlot`] that fills it. Whoever drops it without an outcome does not know
+/// The end of a [`CompletionSlot`] that fills it. The task that drops it without an outcome does not know
 /// one: the slot then says ambiguous.
 #[derive(Debug)]
 pub(crate) struct Completion(Arc<CompletionSlot>);
@@ -81,7 +81,7 @@ impl Completion {
         Self(Arc::clone(slot))
     }
 
-    /// Fills the slot and wakes who waits for it.
+    /// Fills the slot and wakes the request that waits for it.
     pub(crate) fn complete(self, result: ProposalResult) {
         self.0.complete(result);
     }
@@ -94,7 +94,7 @@ impl Drop for Completion {
     }
 }
 
-/// Who leads a range, as far as this replica knows.
+/// Which replica leads a range, as far as this replica knows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RoleView {
     /// Whether this replica is the raft leader.
@@ -116,14 +116,14 @@ pub(crate) struct ReplicaHandle {
     pub(crate) served_last: Mutex<Option<Serving>>,
     role: Mutex<RoleView>,
     pub(crate) latches: Arc<Latches>,
-    /// Who holds which key, as far as known. Outlives the lease, until the next one begins, so that
+    /// Which transaction holds which key, as far as known. Outlives the lease, until the next one begins, so that
     /// a transfer can hand it over.
     pub(crate) locks: Arc<Locks>,
     /// Up to when each key was read.
     pub(crate) reads: Mutex<TimestampCache>,
     /// Writes that have a timestamp and are not applied yet.
     pub(crate) writes: Arc<WriteTracker>,
-    /// Which versions cannot be of before a reader's begin.
+    /// Which versions were certainly written after a reader began.
     pub(crate) certainty: Certainty,
     /// What is closed, and what was collected.
     pub(crate) history: History,
@@ -172,7 +172,7 @@ impl ReplicaHandle {
         let new_end = descriptor.end_key.clone();
         let before = std::mem::replace(&mut *self.descriptor.write(), Arc::new(descriptor));
         if new_end < before.end_key {
-            // Who waits there is sent to the range that has the keys now.
+            // A request that waits there is sent to the range that has the keys now.
             self.locks.clear(Some(&Span::new(new_end, before.end_key.clone())));
         }
     }
@@ -185,7 +185,7 @@ impl ReplicaHandle {
         *self.role.lock() = role;
     }
 
-    /// Replaces what may be served and wakes those who wait for a lease.
+    /// Replaces what may be served and wakes the requests that wait for a lease.
     pub(crate) fn set_serving(&self, serving: Option<Serving>) {
         #[cfg(feature = "planted-bugs")]
         if serving.is_some() {
@@ -227,7 +227,7 @@ impl ReplicaHandle {
         waiters.into_iter().for_each(Waker::wake);
     }
 
-    /// Ends the replica: nothing is served, those who wait find out.
+    /// Ends the replica: nothing is served, the requests that wait find out.
     pub(crate) fn remove(&self) {
         self.removed.store(true, Ordering::Release);
         self.set_serving(None);

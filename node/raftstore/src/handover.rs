@@ -5,7 +5,7 @@
 //! new                                          └▶ AcquireLease ─ import ─▶ serves
 //! ```
 //!
-//! Without a handover a new lease must take everything for read up to its start, and whoever
+//! Without a handover a new lease must take everything for read up to its start, and a request that
 //! writes is pushed above it. With one, writes that began before the transfer keep their
 //! timestamps where nobody read above them. Locks are advice: one that is lost costs a retry.
 //!
@@ -54,7 +54,7 @@ impl ReplicaHandle {
     }
 }
 
-/// A handover as the store takes it over for whom the next lease begins.
+/// A handover as the store of the next leaseholder receives it.
 #[derive(Debug)]
 pub(crate) struct Handed<'a> {
     pub(crate) handover: &'a Handover,

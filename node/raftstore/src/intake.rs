@@ -5,7 +5,7 @@
 //! destroyed when it applied its own removal or a later descriptor proves it: one of a peer, or, where
 //! none of them has the range any more, one that the range was asked for through the meta range. A
 //! tombstone keeps an older replica of the range from coming back by a late message: an id is
-//! never used twice, so whoever was removed cannot vote again.
+//! never used twice, so a replica that was removed cannot vote again.
 
 use crdb_keys::{RangeId, ReplicaId, StoreId, Timestamp, layout::RangeLocal};
 use crdb_proto::{

@@ -1,4 +1,4 @@
-//! Leases: who may serve a range, until when, and up to which timestamp.
+//! Leases: which replica may serve a range, until when, and up to which timestamp.
 //!
 //! The leaseholder is the raft leader. A [`Lease`] record, replicated as the first command of its
 //! term, fixes from which timestamp on the leader serves; a [`LeaseTracker`] derives from the

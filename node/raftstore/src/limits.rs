@@ -91,7 +91,7 @@ crdb_settings::limits! {
         pub handover_locks_max: usize = 1_000, min 1;
         /// Bytes of reads handed over, and as many again of locks.
         pub handover_bytes_max: usize = 1 << 20, min 1;
-        /// Locks shown by one request. Who shows them asks for so many at a time, and takes fewer for
+        /// Locks shown by one request. The caller that shows them asks for so many at a time, and takes fewer for
         /// the end.
         pub locks_shown_max: usize = 1_000, min 1_000;
         /// Bytes of the longest key at which a range may start: meta keys hold it.
@@ -116,7 +116,7 @@ crdb_settings::limits! {
         pub transfer_latch_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// How long raft gets to hand leadership over once the lease has ended.
         pub transfer_wait: Duration = Duration::from_millis(300), min Duration::from_millis(100);
-        /// How long who asked for a transfer waits to hear that the lease is elsewhere.
+        /// How long the caller that asked for a transfer waits to hear that the lease is elsewhere.
         pub transfer_answer: Duration = Duration::from_secs(5), min Duration::from_secs(1);
         /// After this long without an end, a count of a range begins again.
         pub count_wait: Duration = Duration::from_secs(3600), min Duration::from_secs(5);

@@ -15,7 +15,7 @@
 //! as long as these are at most one change behind what may be committed: the majorities of two
 //! members lists in a row meet, those of the first and the third need not, and two leaders could
 //! each commit. A leader proposes a change only once the one before it is applied, and says with each
-//! append how far it knows the log to be committed; so who gets a change hears with it that the one
+//! append how far it knows the log to be committed; so a replica that gets a change hears with it that the one
 //! before is committed, and raft lets nobody campaign who knows of a committed change and has not
 //! applied it. A crash must not undo that. It is also what brings a range back whose old members are
 //! gone: they go once the change that removes them is committed, so a majority of the new members has
@@ -50,7 +50,7 @@ pub(crate) struct LogStore<E: Engine> {
     cache: VecDeque<Entry>,
     cache_bytes: usize,
     cache_bytes_max: usize,
-    /// Encoded bytes of each entry behind the truncated index: who cuts the log must not have to
+    /// Encoded bytes of each entry behind the truncated index: the leader that cuts the log must not have to
     /// read it.
     sizes: VecDeque<u32>,
     /// Their sum.

@@ -3,7 +3,7 @@
 //! What it is: sums that every replica changes alike, by what each command says of itself, so that
 //! sizes are known without reading. What it is not: the count itself, see [`crdb_storage::MvccStats`].
 //!
-//! A new range knows its sums, and goes on knowing them. Who does not know any more, because it split
+//! A new range knows its sums, and goes on knowing them. A replica that does not know any more, because it split
 //! where neither side is small, or was written by a version that kept none, counts:
 //!
 //! ```text
@@ -260,7 +260,7 @@ mod tests {
         let mut other = stats;
         stats.recount(&end, 60);
         assert_eq!(stats, AppliedStats::exact(sums(105)));
-        // Another one began, or somebody wrote who does not say what.
+        // Another one began, or a command wrote without statistics.
         let mut again = other;
         again.recount(&Recount::default(), 55);
         again.recount(&end, 60);

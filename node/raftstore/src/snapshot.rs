@@ -20,7 +20,7 @@
 //! 1. After a crash either the old state is there, or the record of files from which the data of the
 //!    new one is taken in again. Until it is in, nothing of the range is read, applied or removed.
 //! 2. Files that no record names are removed when the store opens.
-//! 3. Who waits for its turn keeps neither a frozen engine nor the log.
+//! 3. A snapshot that waits for its turn keeps neither a frozen engine nor the log.
 
 mod receive;
 mod send;

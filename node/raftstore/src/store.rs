@@ -190,7 +190,7 @@ impl<E: Engine> Store<E> {
 
     /// Does half a step, unless the store has failed. The first failure is the last: also a panic,
     /// which the consensus library answers to what contradicts its invariants, stops the store and
-    /// tells everybody who waits, instead of leaving a process behind that only seems to live.
+    /// tells every request that waits, instead of leaving a process behind that only seems to live.
     fn guarded<T>(
         &mut self,
         work: impl FnOnce(&mut Self) -> Result<T, StoreError>,
@@ -319,7 +319,7 @@ impl<E: Engine> Store<E> {
             }
         }
         if !batch.is_empty() {
-            // Who may vote must not be forgotten: a sole voter that forgot that it no longer is
+            // A replica that may vote must not be forgotten: a sole voter that forgot that it no longer is
             // one would elect itself at once.
             let voters = applied.iter().any(|(_, effects)| effects.changes_descriptor());
             self.write(&batch, if voters { Sync::Yes } else { Sync::No })?;

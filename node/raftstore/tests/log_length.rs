@@ -1,4 +1,4 @@
-//! How long the log gets: it is kept for who needs it, and not for ever.
+//! How long the log gets: it is kept for a follower that needs it, and not for ever.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 mod cluster;

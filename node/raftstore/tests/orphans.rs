@@ -54,7 +54,7 @@ fn an_orphan_finds_out_by_the_meta_range_and_makes_room_for_its_successor() {
     cluster.wait("the others to go", |cluster| {
         !has_replica(cluster, holder, 4) && !has_replica(cluster, second, 4)
     });
-    // Nobody whom it knows has the range any more.
+    // No replica that it knows has the range any more.
     assert!(has_replica(&cluster, orphan, 4));
     cluster.cut.clear();
     assert_eq!(outcome(&cluster.routed("m", &split("m", 5, None))), "ok");

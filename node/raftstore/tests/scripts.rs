@@ -31,7 +31,7 @@ impl Default for World {
 }
 
 impl World {
-    /// Runs for `by` and tells who holds the lease of the range whenever that changes.
+    /// Runs for `by` and tells which replica holds the lease of the range whenever that changes.
     fn run_for(&mut self, by: Duration, out: &mut String) -> std::fmt::Result {
         let end = self.cluster.now.after(by);
         let mut before = self.holder();

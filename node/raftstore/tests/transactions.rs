@@ -466,7 +466,7 @@ impl goldenscript::Runner for World {
 }
 
 /// Many transactions that began at once add to one row. Each fails at most once, because the row was
-/// written while it waited; who failed has the lock and is the next.
+/// written while it waited; a request that failed has the lock and is the next.
 #[test]
 fn a_hot_row_costs_each_transaction_two_reads() {
     const TXNS: usize = 20;

@@ -103,7 +103,7 @@ impl ClusterView {
         }
         node.record = Some(record);
         let store = node.store().map(str::to_owned);
-        // Who called itself that node before its record was read was somebody else.
+        // A process that claimed to be that node before its record was read was another one.
         node.descriptor.take_if(|known| Some(&known.store_uuid) != store.as_ref());
     }
 

@@ -2,12 +2,12 @@
 //!
 //! What it is: the edge. It owns every listener, connection, timer and thread of a node and feeds
 //! the crates below, which know none of these. What it is not: it decides nothing about data; the
-//! one hard decision it holds, who makes the cluster, is the pure state machine [`formation`].
+//! one hard decision it holds, which node makes the cluster, is the pure state machine [`formation`].
 //!
 //! | module | concern |
 //! |---|---|
 //! | [`node`] | the life of a node: listening → member → serving → drained |
-//! | [`formation`] | who bootstraps, and when |
+//! | [`formation`] | which node bootstraps, and when |
 //! | [`peer`] | streams between nodes |
 //! | `net` | listeners, who owns an address, which protocol a connection speaks |
 //! | [`cluster_view`] | what is known of all nodes without asking |

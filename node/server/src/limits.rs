@@ -104,7 +104,7 @@ crdb_settings::limits! {
         /// Pause before a write of the server's own is tried again.
         pub own_write_retry: Duration = Duration::from_millis(100), min Duration::from_millis(10);
         /// Attempts to change the membership of nodes, each of which loses against a heartbeat at
-        /// worst, before who asks has to ask again.
+        /// worst, before the caller that asks has to ask again.
         pub membership_attempts: usize = 20, min 5;
         /// Ranges that are named for each reason, and replicas for each node, in answers about nodes
         /// that leave; the others are counted.
@@ -115,7 +115,7 @@ crdb_settings::limits! {
         pub events_kept: Duration = Duration::from_secs(90 * 86_400), min Duration::from_secs(3_600);
         /// Pause between two checks of where the copies of confined zones are.
         pub residency_check: Duration = Duration::from_secs(10), min Duration::from_secs(1);
-        /// Attempts to claim a node id before who asks has to ask again.
+        /// Attempts to claim a node id before the caller that asks has to ask again.
         pub node_id_attempts: usize = 10, min 2;
         /// Commands of one run of garbage collection on one range, each of which looks at a bounded
         /// number of versions; the next run goes on there.

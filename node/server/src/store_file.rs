@@ -85,7 +85,7 @@ pub struct LockOwner {
     pub listen_address: String,
 }
 
-/// Who a store is.
+/// The identity of a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreIdent {
     /// UUID of the store, chosen at its first start.
@@ -152,7 +152,7 @@ impl StoreDir {
         }
     }
 
-    /// Writes into the lock file who holds it.
+    /// Writes into the lock file which process holds it.
     pub fn announce(&mut self, owner: &LockOwner) -> Result<(), StoreDirError> {
         let text = format!("{}\n{}\n", owner.pid, owner.listen_address);
         let write = |file: &mut File| -> io::Result<()> {

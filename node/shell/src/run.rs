@@ -87,7 +87,7 @@ pub async fn run(args: &ShellArgs, target: Target) -> ShellExit {
     match run_with(args, target, settings, streams, Interrupt::Signal, input).await {
         Ok(exit) => exit,
         Err(Stop::Interrupted) => ShellExit::Interrupted,
-        // Whoever read the output has left: there is nobody to tell.
+        // The process that read the output has left: there is nobody to tell.
         Err(Stop::Output(_)) => ShellExit::Failure,
     }
 }

@@ -94,7 +94,7 @@ impl World {
             return;
         }
         let key = self.rng.index(self.keys.len());
-        // Keep some room of each history for the end, and for those who wait longest then.
+        // Keep some room of each history for the end, and for the clients that wait longest then.
         let room = if self.phase == Phase::Faulty { MAX_OPS - 30 } else { MAX_OPS };
         let done = self.client(index).done_since_heal >= 2;
         let full = done || self.histories.get(key).is_none_or(|ops| ops.len() >= room);

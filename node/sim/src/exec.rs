@@ -214,7 +214,7 @@ impl Wake for TaskWaker {
     }
 }
 
-/// Who waits for the answer of a task, and where.
+/// A caller that waits for the answer of a task, and its place.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     pub(crate) node: usize,

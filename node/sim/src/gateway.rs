@@ -132,7 +132,7 @@ impl Gateway {
         self.sender.cache()
     }
 
-    /// Learns of a changed descriptor; whoever leads the range writes its meta entry, and tries
+    /// Learns of a changed descriptor; the leader that leads the range writes its meta entry, and tries
     /// until it is written or there is a newer one.
     pub(crate) fn descriptor_changed(&self, descriptor: RangeDescriptor, leader: bool) {
         self.cache().insert(descriptor.clone());

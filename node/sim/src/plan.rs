@@ -278,7 +278,7 @@ fn habits(rng: &mut Rng) -> Habits {
     }
 }
 
-/// So small that the few commands of a run fill them: who was away for a while finds the log cut and
+/// So small that the few commands of a run fill them: a node that was away for a while finds the log cut and
 /// needs a snapshot, and the entries sent come from the disk.
 fn short_logs() -> Limits {
     Limits {

@@ -221,7 +221,7 @@ impl Site for Place {
             let view = self.desk.store.lease_of(range.unwrap_or_default(), self.mono());
             *self.lease.lock() = view.map(|view| view.sequence);
         }
-        // A queue behind who lingers may never empty: not when all is to come to an end.
+        // A queue behind a request that lingers may never empty: not when all is to come to an end.
         let linger = if self.desk.hub.is_calm() { 0 } else { self.desk.linger };
         let pause = self.desk.hub.draw(|rng| {
             let long = rng.chance(5);

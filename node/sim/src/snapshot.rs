@@ -64,7 +64,7 @@ impl World {
             }
             Ok(Some(received)) => {
                 self.deliver(from, to, received);
-                // Whoever does not hear of the end takes it for a failure.
+                // A sender that does not hear of the end takes it for a failure.
                 if !self.send(to, from, 0, Event::Tell { to: from, input: taken }) {
                     self.after(300 * MS, Event::Tell { to: from, input: lost });
                 }

@@ -177,7 +177,7 @@ impl World {
         if self.phase == Phase::Forming { Ok(()) } else { self.check_meta(&descriptors) }
     }
 
-    /// Whoever begins to vote has what the range holds: the voter that it replaces may be gone at once.
+    /// A replica that begins to vote has what the range holds: the voter that it replaces may be gone at once.
     pub(crate) fn check_new_voters(&self, range: &RangeDescriptor) -> Result<(), String> {
         let id = RangeId(range.range_id);
         let began = range.replicas.iter().filter(|it| it.r#type() == ReplicaType::VoterIncoming);

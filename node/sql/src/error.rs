@@ -133,7 +133,7 @@ pub struct ErrorFields {
     pub column: Option<String>,
     /// Constraint the error is about.
     pub constraint: Option<String>,
-    /// Where in what the statement was doing.
+    /// The step of the statement that failed, such as a line of COPY (field `W`).
     pub context: Option<String>,
     /// The function of PostgreSQL that reports the error, where clients tell errors apart by it.
     pub routine: Option<&'static str>,

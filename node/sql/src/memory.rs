@@ -1,7 +1,7 @@
 //! The memory that statements hold: an account for each, which draws on that of its session and of
 //! its node.
 //!
-//! What it is: numbers. Whoever holds rows says how many bytes they are before it takes more, and is
+//! What it is: numbers. The caller that holds rows says how many bytes they are before it takes more, and is
 //! refused with 53200 where that is too much. What it is not: it allocates nothing, and does not see
 //! what nobody accounts for (syntax trees, one batch on its way between two operators).
 //!

@@ -69,7 +69,7 @@ pub(super) fn plan_departures(
     }
     steps.extend(disposal(desired, observed, plan));
     if plan.step == Step::None {
-        // Who changed their mind is heard first.
+        // A user who changed their mind is heard first.
         let first = steps.iter().position(|step| matches!(step, Step::Recommission { .. }));
         plan.step = steps.into_iter().nth(first.unwrap_or(0)).unwrap_or_default();
     }
@@ -156,7 +156,7 @@ struct Pass<'a> {
     plan: &'a Plan,
     /// Slots whose nodes are to leave.
     leaving: &'a BTreeSet<SlotName>,
-    /// Who leaves now, so that others wait.
+    /// The node that leaves now; the others wait for it.
     busy: Option<&'a str>,
 }
 

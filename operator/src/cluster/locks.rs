@@ -1,6 +1,6 @@
 //! What is looked at once more before something goes that cannot be brought back.
 //!
-//! Pure. The picture that a plan rests on may be old: whoever deletes reads anew, and these judge what was
+//! Pure. The picture that a plan rests on may be old: a pass that deletes reads anew, and these judge what was
 //! read.
 
 use crdb_api::names::SlotName;

@@ -10,10 +10,10 @@
 //! What it is not: a judge of processes that end again and again. A new node would end as they do.
 //!
 //! Invariants:
-//! 1. who is given up has been away for the whole grace period, as a database says of which more than
+//! 1. a node that is given up has been away for the whole grace period, as a database says of which more than
 //!    half of the nodes are alive. Whether ranges can do without it is judged as for any node that leaves;
 //! 2. a node that spec.maintenance names is expected back;
-//! 3. who was given up and has begun to leave goes on, also if it returns: another one has its place.
+//! 3. a node that was given up and has begun to leave goes on, also if it returns: another one has its place.
 
 use std::time::Duration;
 

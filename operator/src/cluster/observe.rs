@@ -280,7 +280,7 @@ async fn ask_nodes(
 /// those that are to. Every question is one to all ranges.
 const JUDGED_MAX: usize = 16;
 
-/// Whom the database is asked about, for the departures of a first plan.
+/// The nodes to ask the database about, for the departures of a first plan.
 pub(crate) struct Questions {
     /// Whether they could leave; those that are to come with the answer of this moment.
     pub(crate) judged: Vec<u32>,

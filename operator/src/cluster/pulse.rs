@@ -31,7 +31,7 @@ pub(crate) struct Rest {
     version: String,
     /// How often objects of the cluster had been touched when the pass began.
     touches: u64,
-    /// Whom to ask, and what it said.
+    /// The node to ask, and what it said.
     heard: Option<(Target, Heard)>,
 }
 

@@ -319,7 +319,7 @@ fn is_away(desired: &Desired, observed: &Observed, slot: &SlotName) -> bool {
     observed.view().zip(member).is_some_and(|(view, node)| may_return(desired, view, node))
 }
 
-/// Order in which the nodes of a pool leave when it has too many: who is on the way out goes on, and who is
+/// Order in which the nodes of a pool leave when it has too many: a node on the way out goes on, and one that is
 /// away and may come back is the last.
 fn leaves_first(
     desired: &Desired,

@@ -49,7 +49,7 @@ impl Nemesis<'_> {
         self.leaving.insert(id);
         let command = ["node", "decommission", &id.to_string(), wait];
         let left = self.cluster.command(asked, &command, LEAVE).await;
-        // Who is decommissioned and restarts never returns, so none is killed then.
+        // A node that is decommissioned and restarts never returns, so none is killed then.
         if !whole && left.is_ok() && self.rng.random_bool(0.5) {
             self.kill_one(deadline).await?;
         } else {

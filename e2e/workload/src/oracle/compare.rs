@@ -73,7 +73,7 @@ pub(super) fn differences(expected: &Table, keys: Keys, seen: &[Seen]) -> Option
     Some(format!("{total} of {} rows differ: {}", expected.rows().len(), differences.join("; ")))
 }
 
-/// The states that a table was in, so that somebody who reads beside the stream can be judged: he sees
+/// The states that a table was in, to judge a reader that runs beside the stream: it sees
 /// a state whole, and none older than what was acknowledged before he began.
 #[derive(Debug, Default)]
 pub(super) struct States(Mutex<Inner>);

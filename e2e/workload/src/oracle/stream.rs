@@ -31,7 +31,7 @@ const ATTEMPT: Duration = Duration::from_secs(300);
 const ATTEMPTS: u32 = 12;
 /// What is read after a transaction is tried for so long, at one node after the other.
 const PATIENCE: Duration = Duration::from_secs(90);
-/// Who cannot connect, or has to begin again, waits so long.
+/// A client that cannot connect, or has to begin again, waits so long.
 const AGAIN: Duration = Duration::from_millis(100);
 /// The contents are compared after so many transactions, otherwise the summary.
 const CONTENTS_EVERY: u64 = 8;

@@ -7,7 +7,7 @@
 //! were cancelled while they waited. Nobody may ever read them.
 //!
 //! Lists are few, so that most transactions conflict. An append locks its list until the transaction
-//! ends: most transactions take their locks in one order, because a deadlock stops all who wait for
+//! ends: most transactions take their locks in one order, because a deadlock stops all that wait for
 //! its lists until it is found, and a run would show little else.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -69,7 +69,7 @@ impl Serialize for Step {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Step::Append(list, element) => json!(["append", list, element]),
-            // For who reads a history that was kept: the checker is not shown it.
+            // For a person who reads a history that was kept: the checker is not shown it.
             Step::TakenBack(list, element) => json!(["taken back", list, element]),
             Step::Read(list, seen) => json!(["r", list, seen]),
         }

@@ -6,7 +6,7 @@
 //! | sets | what was acknowledged is there, at once and for good; what failed is not |
 //! | register | each key is linearizable |
 //! | monotonic | `max + 1` under concurrency counts without gap or repetition, in real time |
-//! | sequential | who sees a later write of a process sees its earlier ones |
+//! | sequential | a reader that sees a later write of a process sees its earlier ones |
 //! | comments | information: how often a later write is seen without an earlier one of another process |
 //! | long-fork | no two readers see two writes in opposite orders |
 //! | g2 | of two transactions that each look for the other's row, one commits at most |

@@ -1,6 +1,6 @@
 //! A process writes rows one after the other into several tables; a reader looks for the last first.
 //!
-//! Checked: who sees a row sees, later, the rows that the same process wrote before it.
+//! Checked: a reader that sees a row sees, later, the rows that the same process wrote before it.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 

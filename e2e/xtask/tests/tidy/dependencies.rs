@@ -51,7 +51,7 @@ const BESIDE: &[(&str, &[&str])] = &[
 ];
 /// The binary may use these besides what is below it.
 const BINARY_ALSO: &[&str] = &["crdb-balancer", "crdb-shell"];
-/// Who may name a dependency of weight.
+/// Which crates may name a dependency of weight.
 const ONLY: &[(&str, &[&str])] = &[
     ("rocksdb", &["crdb-storage"]),
     ("raft", &["crdb-raftstore"]),

@@ -121,7 +121,7 @@ fn no_tabs_and_no_trailing_spaces() {
     none("no tabs, no spaces at the end of a line", &offences);
 }
 
-/// Where the `resume` of an answer may be named: who makes it, who goes on by it, who hands it on as a
+/// Where the `resume` of an answer may be named: in the code that makes it, continues from it, or wraps it in a
 /// type that has to be looked at.
 const GOES_ON: &[&str] = &[
     "node/storage/src/",

@@ -16,7 +16,7 @@ pub(super) struct Lock {
     /// Its place among all locks, by age.
     pub(super) order: u64,
     pub(super) since_nanos: u64,
-    /// Its transaction is known to have committed: its intent is a version to who only reads.
+    /// Its transaction is known to have committed: its intent is a version to a reader that only reads.
     pub(super) committed: bool,
 }
 
@@ -75,7 +75,7 @@ impl KeyState {
         self.holder_in_way(txn, wanted).is_some()
     }
 
-    /// The holder in the way of who wants the key, if there is one.
+    /// The holder in the way of a request that wants the key, if there is one.
     pub(super) fn held_by_other(
         &self,
         key: &Key,
@@ -90,7 +90,7 @@ impl KeyState {
         })
     }
 
-    /// Who is in the way of a request: a holder, or one that stands before `ticket`.
+    /// What blocks a request: a holder, or a waiter ahead of `ticket`.
     pub(super) fn blocker(
         &self,
         key: &Key,
@@ -116,7 +116,7 @@ impl KeyState {
         wanted: LockUse,
         ticket: Option<LockTicket>,
     ) -> Option<&Waiter> {
-        // Those who wait, wait for what the transaction holds: it cannot wait for them.
+        // The requests that wait, wait for what the transaction holds: it cannot wait for them.
         if !wanted.locks() || txn.is_some_and(|txn| self.is_held_by(txn)) {
             return None;
         }
@@ -136,7 +136,7 @@ impl KeyState {
         waiters.map(|(ticket, _)| *ticket).collect()
     }
 
-    /// One entry for each lock. Who waits stands with the first.
+    /// One entry for each lock. The first entry lists the waiters.
     pub(super) fn list(&self, key: &Key, now_nanos: u64) -> Vec<LockInfo> {
         let mut infos: Vec<LockInfo> =
             self.held().map(|(lock, replicated)| lock.info(key, replicated, now_nanos)).collect();

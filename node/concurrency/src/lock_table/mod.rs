@@ -1,4 +1,4 @@
-//! Who holds which key of one range, and who waits for it: the pure part of the locks.
+//! The holders and waiters of the keys of one range: the pure part of the locks.
 //!
 //! What it is: per key, the transactions that hold it and a queue of the requests that want it.
 //! What it is not: it guards nothing by itself. Unreplicated locks are advisory, they make
@@ -12,7 +12,7 @@
 //!
 //! A request that finds a key in its way gets a ticket and stands in the queue of that key, by
 //! ticket, until nothing is in its way there. Then it goes through all its keys again, its place
-//! kept: those behind it wait for it until it is done, so a lock that is released goes to who
+//! kept: those behind it wait for it until it is done, so a lock that is released goes to the request that
 //! waited longest. A request stands in one queue at a time: where it does not wait, it claims
 //! nothing, and requests for several keys do not block each other in a circle.
 //!
@@ -21,13 +21,13 @@
 //!
 //! Invariants:
 //! 1. (I4) No two transactions hold a key, unless both share it.
-//! 2. (I5) A key has at most one intent; who holds the lock of a key that has an intent is the
+//! 2. (I5) A key has at most one intent; the transaction that holds the lock of a key that has an intent is the
 //!    transaction of that intent.
 //! 3. Of two requests that wait at a key and conflict, the one with the smaller ticket goes first,
 //!    unless the transaction of the other holds the key already.
-//! 4. A request waits only while there is somebody to wait for: who takes away the last thing in
+//! 4. A request waits only while there is somebody to wait for: a request that takes away the last thing in
 //!    its way is told its ticket.
-//! 5. No more than [`Limits::lock_waiters_max`] requests wait: who asks first looks at
+//! 5. No more than [`Limits::lock_waiters_max`] requests wait: a request that asks first looks at
 //!    [`LockTable::is_crowded`].
 //! 6. No more than [`Limits::locks_max`] locks are known. The oldest is forgotten for a new one: an unreplicated
 //!    lock is advisory, an intent is met again.
@@ -109,7 +109,7 @@ impl LockRequest {
     }
 }
 
-/// Whom a request waits for.
+/// What a request waits for.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LockWait {
     /// The key in the way.
@@ -186,7 +186,7 @@ impl LockTable {
         self.by_age.len()
     }
 
-    /// The first thing in the way of `request`; who has a `ticket` passes those that came later.
+    /// The first thing in the way of `request`; a request that has a `ticket` passes those that came later.
     #[must_use]
     pub fn check(
         &self,
@@ -207,7 +207,7 @@ impl LockTable {
     }
 
     /// Queues up at `key`, in the place of `ticket` if there is one already. Answers the ticket,
-    /// and who may go because it left another queue.
+    /// and which requests may go because it left another queue.
     pub fn wait(
         &mut self,
         ticket: Option<LockTicket>,
@@ -239,7 +239,7 @@ impl LockTable {
         state.blocker(key, waiter.txn.as_ref(), waiter.wanted, Some(ticket))
     }
 
-    /// Leaves the queue, for good. Answers who may go because of that.
+    /// Leaves the queue, for good. Answers which requests may go because of that.
     pub fn leave(&mut self, ticket: LockTicket) -> Vec<LockTicket> {
         let Some(key) = self.waiting.remove(&ticket) else { return Vec::new() };
         if let Some(state) = self.keys.get_mut(&key) {
@@ -306,7 +306,7 @@ impl LockTable {
     }
 
     /// Notes that a transaction has committed, and when: reads pass its intents from now on, as
-    /// [`LockTable::committed_at`] tells them what these are. Answers who may go. To be called with
+    /// [`LockTable::committed_at`] tells them what these are. Answers which requests may go. To be called with
     /// what its record says, never with what a missing record may mean.
     pub fn commit(&mut self, txn_id: &Bytes, at: Timestamp) -> Vec<LockTicket> {
         if self.committed.contains_key(txn_id) {
@@ -335,7 +335,7 @@ impl LockTable {
     }
 
     /// Whether an intent is part of what is known to have committed. One above the commit came late, and
-    /// whoever meets it has it cleaned away.
+    /// a request that meets it has it cleaned away.
     fn has_committed(&self, txn: &TxnMeta) -> bool {
         self.committed_at(&txn.id).is_some_and(|at| key::timestamp(txn) <= at)
     }
@@ -348,7 +348,7 @@ impl LockTable {
 
     /// Notes an intent that a request met while it held the latch of `key`, so that nobody can have
     /// removed it meanwhile; but one that has committed may be resolved beside a read, which passes
-    /// it. Answers who may go: the lock of another transaction goes with it.
+    /// it. Answers which requests may go: the lock of another transaction goes with it.
     pub fn add_intent(
         &mut self,
         key: &Key,
@@ -366,7 +366,7 @@ impl LockTable {
                 return self.settle(key);
             }
             gone.extend(state.intent.take());
-            // Who writes has passed the lock table, or a lock was forgotten: the intent counts.
+            // A request that writes has passed the lock table, or a lock was forgotten: the intent counts.
             gone.extend(state.locks.extract_if(.., |lock| lock.txn.id != txn.id));
         }
         gone.iter().for_each(|lock| self.unnote(key, lock));
@@ -382,7 +382,7 @@ impl LockTable {
     }
 
     /// Removes what the transaction holds in `span`, or in the whole range: its intents there are
-    /// resolved, its locks given up. Answers who may go.
+    /// resolved, its locks given up. Answers which requests may go.
     pub fn release(&mut self, txn_id: &Bytes, span: Option<&Span>) -> Vec<LockTicket> {
         let Some(held) = self.by_txn.get(txn_id) else { return Vec::new() };
         let inside = |key: &Key| span.is_none_or(|span| span.contains_key(key));
@@ -401,7 +401,7 @@ impl LockTable {
         free
     }
 
-    /// Removes everything in `span`, or in the whole range. Who waited there may go, and is
+    /// Removes everything in `span`, or in the whole range. A request that waited there may go, and is
     /// answered.
     pub fn clear(&mut self, span: Option<&Span>) -> Vec<LockTicket> {
         let inside = |key: &Key| span.is_none_or(|span| span.contains_key(key));
@@ -524,7 +524,7 @@ impl LockTable {
         self.settle(&key)
     }
 
-    /// Follows each change of a key: answers who may go now, and drops the key if nobody holds it
+    /// Follows each change of a key: answers which requests may go now, and drops the key if nobody holds it
     /// or waits.
     fn settle(&mut self, key: &Key) -> Vec<LockTicket> {
         let Some(state) = self.keys.get(key) else { return Vec::new() };

@@ -50,7 +50,7 @@ fn span(text: &str) -> Span {
 /// * `lock TXN KEY [shared]`, `intent TXN KEY TS`, `commit TXN TS`, `release TXN [SPAN]`, `clear [SPAN]`;
 /// * `limit N` starts a table of N locks, `list`, `export [SPAN] [bytes=N]`, `import` show and move it.
 ///
-/// Each says who may go because of it.
+/// Each says which requests may go because of it.
 #[derive(Default)]
 struct Script {
     table: LockTable,

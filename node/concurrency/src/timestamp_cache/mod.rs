@@ -14,7 +14,7 @@
 //! What it is: an upper bound. It may answer too much, never too little. Keys are kept as hashes,
 //! so two of them may share an entry, and the answer for a span counts all points that were read.
 //! That is what makes an insertion cheap and the size known. What it is not: it knows no lease;
-//! who gets one sets the mark.
+//! the caller that gets one sets the mark.
 //!
 //! Two generations bound the size: when the current one is full it becomes the old one, and the
 //! largest timestamp of the one before becomes the low-water mark.
@@ -97,7 +97,7 @@ impl Hasher for HashOfKey {
 }
 
 /// The hash under which a key is kept. Part of the summary that stores exchange: it must not
-/// change. Not meant to withstand who looks for collisions; these only make answers too high.
+/// change. Not meant to withstand an attacker who looks for collisions; these only make answers too high.
 fn hash(key: &[u8]) -> u64 {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     let mix = |hash: u64, word: u64| {

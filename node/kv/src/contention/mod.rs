@@ -27,7 +27,7 @@
 //!
 //! Invariants:
 //! 1. An evaluation is polled with a reading of the clock taken after its last return.
-//! 2. Whoever waits for a lease, or with a deadline for a lock, looks again in time, woken or not.
+//! 2. A request that waits for a lease, or with a deadline for a lock, looks again in time, woken or not.
 //! 3. An intent is resolved only as the record of its transaction says once that has ended.
 //! 4. A push is under way only while the evaluation waits for a lock, or has ended. It may hold or await latches
 //!    itself: one that nobody polls would stand in the way of the very request it was made for.
@@ -93,7 +93,7 @@ pub trait Site: Send + Sync {
     }
 }
 
-/// Who waits, as far as the driver has to know it.
+/// What the driver has to know of a waiter.
 #[derive(Debug, Clone, Default)]
 pub struct Waiter {
     txn: Option<TxnMeta>,
@@ -106,7 +106,7 @@ pub struct Waiter {
 }
 
 impl Waiter {
-    /// Who sends `batch`.
+    /// The sender of `batch`.
     #[must_use]
     pub fn of(batch: &BatchRequest) -> Self {
         let end = |request: &kv::Request| match &request.kind {
@@ -227,7 +227,7 @@ impl<'a> Beside<'a> {
         }
     }
 
-    /// Whether `response` is to one who does not wait for a lock, and its holder is gone by now.
+    /// Whether `response` is to a request that does not wait for a lock, and its holder is gone by now.
     async fn has_ended(&mut self, response: &BatchResponse) -> bool {
         let Some(error) = &response.error else { return false };
         let Some(kv::error::Kind::LockConflict(conflict)) = &error.kind else { return false };

@@ -1,4 +1,4 @@
-//! Gets the holder of a lock out of the way of who waits for it, if it is to be.
+//! Gets the holder of a lock out of the way of a request that waits for it, if it is to be.
 
 use std::cmp::Ordering;
 use std::future::pending;
@@ -169,7 +169,7 @@ async fn clear(
         return send(sender, request::Kind::ReleaseLocks(release)).await.map(|_| true);
     }
     // One key after the other would cost a scan a round of consensus each. What the bound leaves
-    // is met again by whoever comes to it.
+    // is met again by a request that comes to it.
     let many = many.filter(|_| waiter.end > wait.key);
     let resolve = ResolveIntentRequest {
         start: wait.key.clone(),

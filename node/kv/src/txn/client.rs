@@ -187,7 +187,7 @@ impl TxnClient {
     }
 
     /// Says that the transactions that have not ended are alive, until [`TxnClient::close`]. Where
-    /// it runs, nothing should keep it for long: others take who is silent for dead.
+    /// it runs, nothing should keep it for long: others take a transaction that is silent for dead.
     pub async fn beat(&self, sleep: Sleep) {
         super::heartbeat::beat(self, sleep).await;
     }

@@ -343,7 +343,7 @@ impl Txn {
     }
 
     /// Waits until nobody else has a lock on what is written, and locks it: all at once, so that
-    /// who waits here holds up nobody. Giving it up has no effect but that the locks may be there,
+    /// a transaction that waits here holds up nobody. Giving it up has no effect but that the locks may be there,
     /// until the transaction ends.
     pub async fn lock_writes(&mut self) -> Result<(), TxnError> {
         self.check_writable()?;

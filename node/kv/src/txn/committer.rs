@@ -27,7 +27,7 @@
 //! unknown is followed by `Learn`, never by itself; a one-phase commit leaves nothing to learn
 //! from. So is whatever ends a commit behind a `Stage` that failed after another one did: the first
 //! may have laid the very intents that the second could not, while the record of the second is there.
-//! All of it is found then, and whoever finds it finishes the commit.
+//! All of it is found then, and the transaction that finds it finishes the commit.
 //!
 //! Invariants:
 //! 1. `Done` follows only a step that made the commit durable at a timestamp at which all reads

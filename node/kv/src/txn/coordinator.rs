@@ -57,7 +57,7 @@ pub struct Txn {
     deadline: Option<Timestamp>,
     /// How long writes wait for a lock; zero: as long as it takes.
     lock_timeout: Duration,
-    /// Deadlines that whoever gave them moves on while the transaction runs.
+    /// Deadlines that the caller that gave them moves on while the transaction runs.
     leases: Leases,
     /// Number of the latest write.
     pub(super) sequence: u32,
@@ -255,7 +255,7 @@ impl Txn {
     /// Takes in an error that goes to the caller.
     pub(super) fn heard(&mut self, error: &TxnError) {
         self.client.metrics().failed(error);
-        // Whoever aborted it left a record that says so.
+        // The transaction that aborted it left a record that says so.
         self.recorded |= matches!(error, TxnError::Retry { cause: RetryCause::Aborted(_) });
     }
 
@@ -383,7 +383,7 @@ impl Txn {
     }
 
     /// Fails if the transaction was aborted, so that what was read just now may lack own writes.
-    /// Whoever aborts it leaves a record that says so for as long as it could make one itself, and
+    /// The transaction that aborts it leaves a record that says so for as long as it could make one itself, and
     /// removes its intents afterwards.
     async fn check_intents_stay(&self) -> Result<(), TxnError> {
         let answer = recovery::query(&**self.client.sender(), &self.meta).await?;
@@ -398,7 +398,7 @@ impl Txn {
         }
     }
 
-    /// A write of its own that was there is not any more: only an abort removes it, and what was
+    /// One of its own intents is gone: only an abort removes it, and what was
     /// read may lack others, too.
     fn found_aborted(&self) -> TxnError {
         if let Some(alive) = &self.alive {
@@ -474,8 +474,8 @@ impl Txn {
         Err(TxnError::Retry { cause: RetryCause::WriteTooOld })
     }
 
-    /// Whether all that is read was read before: what others have written since then is not of
-    /// before this transaction, and so not uncertain.
+    /// Whether all that is read was read before: what others have written since then postdates
+    /// the start of this transaction, and so is not uncertain.
     fn reads_again(&self, requests: &[Request]) -> bool {
         requests.iter().all(|request| match &request.kind {
             Some(request::Kind::Get(get)) => self.refresher.has_read(&get.key, &Bytes::new()),

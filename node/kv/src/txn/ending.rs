@@ -13,9 +13,9 @@
 //!    on its way.
 //! 3. Where a request was given up, its leaseholders are told that the transaction has ended: it
 //!    goes on there for a moment, and what it locks or writes nobody would clean up.
-//! 4. Nothing is cleaned up after an ambiguous commit: whoever meets its intents finds out.
+//! 4. Nothing is cleaned up after an ambiguous commit: a request that meets its intents finds out.
 //!
-//! A step that fails ends the work: whoever meets what is left asks the record and goes on, and the
+//! A step that fails ends the work: a request that meets what is left asks the record and goes on, and the
 //! record itself, with what nobody meets, is collected hours later.
 
 use std::sync::atomic::Ordering;
@@ -120,7 +120,7 @@ impl Drop for Txn {
         if let Some(ending) = self.take_ending(None)
             && known
         {
-            // Without anybody at work the locks are broken by whom they hold up.
+            // Without a background worker, the requests that the locks hold up break them.
             drop(self.client.background().push(Box::pin(ending.run())));
         }
     }

@@ -23,7 +23,7 @@ use super::background::Alive;
 use super::client::{Sleep, TxnClient};
 use crate::SendError;
 
-/// Time between two looks at who is due.
+/// Time between two checks for heartbeats that are due.
 const ROUND: Duration = Duration::from_millis(250);
 /// Silence after which a transaction is due.
 const INTERVAL_NANOS: u64 = 1_000_000_000;

@@ -14,7 +14,7 @@ use crate::SendError;
 pub struct TxnOptions {
     /// What it may observe of others.
     pub isolation: Isolation,
-    /// Who gives way when two transactions are in each other's way.
+    /// Which transaction gives way when two transactions are in each other's way.
     pub priority: TxnPriority,
     /// Writes and locking reads are refused.
     pub read_only: bool,

@@ -35,7 +35,7 @@ pub(super) struct LockChanges {
 impl LockChanges {
     /// What a read that failed with `error` changes: if it came too late to lock a row that was
     /// written meanwhile, it gets the lock nevertheless. Its transaction will read again at a later
-    /// time, before those who queue behind it, each of which would fail in turn.
+    /// time, before the requests that queue behind it, each of which would fail in turn.
     pub(super) fn despite(error: &kv::Error, batch: &BatchRequest) -> Self {
         let Some(ErrorKind::WriteTooOld(old)) = &error.kind else { return Self::default() };
         let lock = wants::lock_of(batch, &old.key).map(|strength| (old.key.clone(), strength));

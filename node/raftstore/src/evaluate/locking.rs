@@ -72,7 +72,7 @@ impl<E: Engine> Evaluation<E> {
     pub(super) fn queue(&mut self, place: LockGuard, now: Mono, waker: &Waker) -> Progress {
         let lease_wait = self.store.shared.config.limits.lease_wait;
         self.give_up = now.after(lease_wait);
-        // The waker is left before the lease is looked at: who ends the lease wakes.
+        // The waker is left before the lease is looked at: the task that ends the lease wakes.
         let blocker = place.blocker(waker);
         let served = self
             .replica

@@ -184,7 +184,7 @@ pub struct Evaluation<E: Engine> {
     /// The descriptor that holds all keys of the request.
     descriptor: Option<Arc<kv::RangeDescriptor>>,
     give_up: Mono,
-    /// Its place before those who wait for the same locks, once it has waited for some.
+    /// Its place before the requests that wait for the same locks, once it has waited for some.
     place: Option<LockGuard>,
     /// The key whose lock is waited for, and when that ends without it.
     lock_deadline: Option<(Key, Mono)>,

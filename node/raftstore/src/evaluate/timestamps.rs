@@ -136,7 +136,7 @@ impl<E: Engine> Evaluation<E> {
         evaluate::evaluate(snapshot, &self.request, &args)
     }
 
-    /// Who has intents resolved says how their transaction ended: reads need not wait until all are.
+    /// A request that has intents resolved says how their transaction ended: reads need not wait until all are.
     fn learn_commits(&self, replica: &ReplicaHandle) {
         for request in &self.request.requests {
             if let Some(request::Kind::ResolveIntent(resolve)) = &request.kind

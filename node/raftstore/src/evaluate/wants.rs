@@ -154,7 +154,7 @@ fn exclusive(key: &Key) -> (Span, LockUse) {
     (Span::point(key.clone()), LockUse::Exclusive)
 }
 
-/// The largest timestamp that the batch speaks of: the clock goes past it, so that whoever reads
+/// The largest timestamp that the batch speaks of: the clock goes past it, so that a reader that reads
 /// the present later reads above it.
 pub(super) fn latest_timestamp(batch: &BatchRequest) -> Timestamp {
     let header = batch.header.as_ref();

@@ -1,7 +1,7 @@
 //! Committed entries take effect.
 //!
 //! `apply` adds the effects of entries to the store's apply batch; `applied` runs once the batch
-//! is written, shows them to the evaluations and answers who waits. The batch is not synced: after
+//! is written, shows them to the evaluations and answers the request that waits. The batch is not synced: after
 //! a crash the log gives the same entries again, and the applied index in the same batch tells
 //! which.
 //!
@@ -259,7 +259,7 @@ impl<E: Engine> Replica<E> {
         }
         self.count(ctx);
         self.after_raft(ctx);
-        // Latches and answers last: who is woken must find everything in place.
+        // Latches and answers last: a request that is woken must find everything in place.
         for (pending, result) in effects.decided {
             pending.complete(result);
         }

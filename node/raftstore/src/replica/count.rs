@@ -37,7 +37,7 @@ impl<E: Engine> Replica<E> {
         let Some(led) = &mut self.leadership else { return };
         let goes_on = |it: &Counting| match it.end {
             Some(end) => applied < end,
-            // A split, or who keeps no statistics, puts an end to it.
+            // A split, or a command that keeps no statistics, puts an end to it.
             None if applied >= it.index && stats.count_began != it.index => false,
             None => ctx.now.since(it.since) < limits.count_wait,
         };

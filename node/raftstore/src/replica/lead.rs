@@ -53,7 +53,7 @@ struct Transfer {
     target: Option<StoreId>,
     stage: Stage,
     since: Mono,
-    /// Held until leadership is lost, so that those who wait behind it find a new leader.
+    /// Held until leadership is lost, so that the requests that wait behind it find a new leader.
     guard: LatchGuard,
 }
 
@@ -104,7 +104,7 @@ impl Leadership {
         self.transfer.is_some()
     }
 
-    /// Notes that `replica` needs a snapshot; one for it before is void. Who sends the new one shares
+    /// Notes that `replica` needs a snapshot; one for it before is void. The task that sends the new one shares
     /// what comes back.
     pub(super) fn note_snapshot(&mut self, replica: u64) -> Weak<LogHold> {
         let hold = Arc::new(LogHold::new());
@@ -209,7 +209,7 @@ impl<E: Engine> Replica<E> {
             self.tracker.clear();
             self.show_role();
             self.refuse_waiting();
-            // The latch of a transfer goes with `led`: who waited behind it finds the lease gone.
+            // The latch of a transfer goes with `led`: a request that waited behind it finds the lease gone.
         }
     }
 
@@ -366,7 +366,7 @@ impl<E: Engine> Replica<E> {
         self.transfer_lease(ctx, Some(target));
     }
 
-    /// Tells those who wait for a transfer what the applied lease says about it.
+    /// Tells the requests that wait for a transfer what the applied lease says about it.
     pub(super) fn settle_transfer(&mut self, effects: &Effects) {
         let lease = &self.applied.lease;
         if !effects.lease_changed || lease.end().is_some() || self.transfer_waiters.is_empty() {
@@ -387,7 +387,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Lets go of those who have waited long enough for a transfer.
+    /// Lets go of the requests that have waited long enough for a transfer.
     pub(super) fn expire_transfer_waiters(&mut self, now: Mono) {
         let expired = |(_, until): &mut (Completion, Mono)| *until <= now;
         for (slot, _) in self.transfer_waiters.extract_if(.., expired) {

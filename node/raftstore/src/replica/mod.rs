@@ -116,7 +116,7 @@ pub(crate) struct Replica<E: Engine> {
     descriptor: Option<RangeDescriptor>,
     applied: AppliedState,
     promise: Promise,
-    /// Who acknowledged what, at the leader.
+    /// Which replica acknowledged what, at the leader.
     tracker: LeaseTracker,
     /// Bounds that came with the votes of `votes_term`.
     votes: BTreeMap<u64, Bound>,
@@ -150,7 +150,7 @@ pub(crate) struct Replica<E: Engine> {
     heard: BTreeMap<u64, Mono>,
     /// The newest promise that came without a command.
     side_closed: Option<SideClosed>,
-    /// Who waits for the lease to be elsewhere, and until when.
+    /// The callers that wait for the lease to move, each with its deadline.
     transfer_waiters: Vec<(Completion, Mono)>,
     /// Whether the descriptor says that this replica is no more.
     removed: bool,
@@ -403,7 +403,7 @@ impl<E: Engine> Replica<E> {
     }
 }
 
-/// Whether `at` is so short a time ago that who was heard then counts as there.
+/// Whether `at` is so short a time ago that a replica that was heard then counts as there.
 fn is_recent<E: Engine>(ctx: &Ctx<'_, E>, at: Mono) -> bool {
     ctx.now.since(at) < ctx.config.timing.election_timeout() * 2
 }

@@ -72,7 +72,7 @@ enum Room {
 }
 
 impl Pending {
-    /// Lets the lock table and those who wait know, and gives the latches back.
+    /// Lets the lock table and the requests that wait know, and gives the latches back.
     pub(crate) fn complete(mut self, result: ProposalResult) {
         self.finish(result);
     }

@@ -76,7 +76,7 @@ impl<E: Engine> Replica<E> {
         self.check_message(&message)?;
         self.learn_address(message.from, meta.from);
         self.heard.insert(message.from, ctx.now);
-        // Who is to lead now must have its data. The leader goes on when nothing comes of it.
+        // A replica that is to lead now must have its data. The leader goes on when nothing comes of it.
         if kind == MessageType::MsgTimeoutNow && self.is_ingesting() {
             return Ok(());
         }

@@ -29,7 +29,7 @@ impl<E: Engine> Replica<E> {
             if self.is_leader() && due {
                 self.begin_count(ctx);
             }
-            // In a joint configuration the old voters are needed too: who left now might be all of
+            // In a joint configuration the old voters are needed too: a replica that left now might be all of
             // them.
             if ctx.draining && !self.applied.conf.is_joint() && self.has_transfer_target(ctx) {
                 self.transfer_lease(ctx, None);
@@ -198,7 +198,7 @@ impl<E: Engine> Replica<E> {
         let (mut live, mut whole) = (0, 0);
         for voter in conf.voters.iter().filter(|voter| self.is_responsive(ctx, **voter)) {
             live += 1;
-            // Who needs a snapshot has not all that was written: losing another may lose it.
+            // A replica that needs a snapshot has not all that was written: losing another may lose it.
             whole += usize::from(!led.is_some_and(|led| led.is_cut_off(*voter)));
         }
         (live, self.upkeep.conformance.is_under_replicated(whole) || conf.is_joint())

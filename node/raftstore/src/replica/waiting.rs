@@ -136,12 +136,12 @@ impl Waiting {
         self.queue(urgency).is_empty()
     }
 
-    /// Who is next in the queue.
+    /// The request that is next in the queue.
     pub(super) fn first(&self, urgency: Urgency) -> Option<&Proposal> {
         self.queue(urgency).front().map(|waiter| &waiter.proposal)
     }
 
-    /// Takes who is next out of the queue.
+    /// Takes the request that is next out of the queue.
     pub(super) fn pop(&mut self, urgency: Urgency) -> Option<Proposal> {
         self.queue_mut(urgency).pop_front().map(|waiter| waiter.proposal)
     }

@@ -26,7 +26,7 @@ use crate::{
     record::{self, AppliedState, RecordError, SnapshotFiles, SnapshotState},
 };
 
-/// Behind which index a leader keeps its log for a snapshot, shared with who sends it.
+/// Behind which index a leader keeps its log for a snapshot, shared with the task that sends it.
 #[derive(Debug)]
 pub(crate) struct LogHold {
     index: AtomicU64,
@@ -158,7 +158,7 @@ impl<E: Engine> StoreHandle<E> {
         admin::approximate_bytes(&self.shared.engine, &replica.descriptor()).unwrap_or(0)
     }
 
-    /// Freezes the range and builds the header of the snapshot for who asked for it. From here on
+    /// Freezes the range and builds the header of the snapshot for the caller that asked for it. From here on
     /// the leader keeps the log that the receiver needs next.
     pub fn begin_snapshot(
         &self,

@@ -302,7 +302,7 @@ impl Cluster {
                 self.step(id);
             }
         }
-        // Who waits for an answer sees it now, not at the event after this one.
+        // The caller that waits for an answer sees it now, not at the event after this one.
         self.settle();
         true
     }

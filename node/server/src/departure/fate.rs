@@ -21,7 +21,7 @@ pub(crate) struct Picture<'a> {
     after: Vec<StoreInfo>,
 }
 
-/// What whoever wants nodes to leave puts up with.
+/// What the caller that wants nodes to leave puts up with.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Terms {
     /// Every range must have all its replicas, before and afterwards.
@@ -179,7 +179,7 @@ impl<'a> Picture<'a> {
         Fate::Degraded { replicas: wanted, wanted: lacks }
     }
 
-    /// A range that will lack nothing; who is strict wants that now.
+    /// A range that will lack nothing; the caller that is strict wants that now.
     fn whole(&self, range: &RangeDescriptor, config: &SpanConfig, terms: Terms) -> Fate {
         let live = range.replicas.iter().filter(|replica| {
             let store = self.stores.iter().find(|store| store.store_id.get() == replica.store_id);

@@ -95,7 +95,7 @@ impl Judgement {
         }
     }
 
-    /// What who goes on has to know.
+    /// What a client that goes on has to know.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let warning = |(&(replicas, wanted), &ranges): (&(usize, usize), &u64)| {
             let noun = if ranges == 1 { "range" } else { "ranges" };

@@ -1,4 +1,4 @@
-//! What becomes of ranges when nodes leave the cluster. Pure: who asks brings the ranges, the stores
+//! What becomes of ranges when nodes leave the cluster. Pure: the caller that asks brings the ranges, the stores
 //! and the time.
 //!
 //! ```text

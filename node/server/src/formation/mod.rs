@@ -102,7 +102,7 @@ pub enum PeerAnswer {
 
 impl PeerAnswer {
     /// What the answers of all processes behind one name amount to; `None` is one that did not
-    /// answer. Who belongs to a cluster outweighs who refuses, that outweighs who is silent, and
+    /// answer. A member of a cluster outweighs a refusal, a refusal outweighs silence, and
     /// only promises of all are a promise.
     #[must_use]
     pub fn of_all(answers: Vec<Option<PromiseResponse>>) -> Self {
@@ -399,7 +399,7 @@ impl Formation {
         }
     }
 
-    /// Ends the attempt, whose time is over. Who called `init` is told; the automatic way begins
+    /// Ends the attempt, whose time is over. The caller that called `init` is told; the automatic way begins
     /// anew.
     fn too_slow(&mut self, now: Duration) -> Vec<Action> {
         let manual = self.attempt.as_ref().is_some_and(|attempt| attempt.manual);

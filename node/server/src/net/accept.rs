@@ -2,7 +2,7 @@
 //!
 //! A gRPC client opens with [`HTTP2_PREFACE`]; a PostgreSQL client opens with the length of its
 //! first packet, whose high byte is zero because that packet is at most 10,000 bytes long; a TLS
-//! client opens with 0x16. The bytes are only peeked at: whoever takes the connection sees all of
+//! client opens with 0x16. The bytes are only peeked at: the task that takes the connection sees all of
 //! it.
 //!
 //! A trusted proxy may put one PROXY header in front, which is consumed; the same rules then apply
@@ -381,7 +381,7 @@ mod tests {
         slow.write_all(b"TP/2.0\r\n\r\nSM\r\n\r\n and more").await.unwrap();
         let taken = in_time(world.rpc.recv()).await.unwrap().unwrap();
         assert_eq!(taken.peer_addr().unwrap(), slow.local_addr().unwrap());
-        // Whoever takes the connection sees all of it.
+        // The task that takes the connection sees all of it.
         let mut preface = [0; 24];
         let mut taken = taken;
         taken.read_exact(&mut preface).await.unwrap();

@@ -6,7 +6,7 @@
 //!                        lapsed, or withdrawn ─▶ serves again
 //! ```
 //!
-//! It lapses, so that who ordered it and is gone leaves no node behind that does nothing. What it is
+//! It lapses, so that the caller that ordered it and is gone leaves no node behind that does nothing. What it is
 //! not: the graceful stop of [`drain`], which ends the process.
 
 use std::sync::Arc;
@@ -162,7 +162,7 @@ impl Shared {
         admin_call(&address, self.limits(), call).await
     }
 
-    /// Has nodes serve again that come back; whom that does not reach serves when its drain lapses.
+    /// Has returning nodes serve again; a node that the call misses serves when its drain lapses.
     pub(super) async fn end_drains(&self, nodes: impl IntoIterator<Item = NodeId>) {
         for node in nodes {
             let request = UndrainRequest { node: node.get(), forwarded: false };

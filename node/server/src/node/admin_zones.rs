@@ -133,7 +133,7 @@ pub(super) fn refused(error: SqlError) -> Status {
     match error.code.0 {
         "3D000" | "42P01" | "42704" => status(Code::NotFound, UNKNOWN_OBJECT, &error.message, ""),
         "42501" => status(Code::FailedPrecondition, ZONE_NOT_OWNED, &error.message, ""),
-        // Only who asks can mend these: a rule is broken, or stores could not obey it.
+        // Only the caller that asks can mend these: a rule is broken, or stores could not obey it.
         "23514" | "22023" | "0A000" => invalid(&error.message),
         _ => Status::unavailable(error.to_string()),
     }

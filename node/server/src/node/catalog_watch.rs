@@ -8,7 +8,7 @@
 //! ```
 //!
 //! Invariants:
-//! 1. Being told is a courtesy: who is not reached looks by itself, every `catalog_poll`.
+//! 1. Being told is a courtesy: a node that is not reached looks by itself, every `catalog_poll`.
 //! 2. What counts is the liveness record as it is stored; the answer only says that a look is worth
 //!    it.
 
@@ -25,7 +25,7 @@ use tracing::{debug, info, warn};
 
 use super::shared::{Running, Shared};
 
-/// Where who asks for a look at the catalog meets who looks.
+/// Connects schema changes, which ask for a read of the catalog, to the task that reads it.
 #[derive(Debug, Default)]
 pub(crate) struct CatalogWatch {
     look: Notify,
@@ -44,7 +44,7 @@ impl CatalogWatch {
     pub(crate) async fn adopt(&self, version: u64, patience: Duration) {
         let mut recorded = self.recorded.subscribe();
         self.look.notify_one();
-        // Who asked looks at the records whatever comes of this.
+        // The caller that asked looks at the records whatever comes of this.
         drop(tokio::time::timeout(patience, recorded.wait_for(|oldest| *oldest >= version)).await);
     }
 }

@@ -139,7 +139,7 @@ impl Driver<'_> {
 
     fn init_failed(&self, refusal: InitRefusal) {
         if let Some(waiter) = self.shared.init_waiter.lock().take() {
-            // Who called init may have left meanwhile.
+            // The caller that called init may have left meanwhile.
             drop(waiter.send(Err(refusal)));
         }
     }

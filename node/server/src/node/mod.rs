@@ -460,7 +460,7 @@ async fn settle(shared: &Shared) {
             let formation = shared.formation.lock();
             (formation.waits_for_others(), formation.hears_all())
         };
-        // Who asks another node right behind the start finds this one there.
+        // A client that asks another node right behind the start finds this one there.
         let whole = || shared.announced.load(Ordering::Acquire) && shared.is_whole(listed);
         if waits || (serving && (!hears_all || whole())) {
             return;
@@ -514,7 +514,7 @@ async fn come_up(
     let thread = running::start(shared, member).await?;
     *slot.lock() = Some(thread);
     if let Some(waiter) = shared.init_waiter.lock().take() {
-        // Who called init may have left meanwhile.
+        // The caller that called init may have left meanwhile.
         drop(waiter.send(Ok(())));
     }
     wait_until_usable(shared).await;

@@ -72,7 +72,7 @@ impl SqlHandler for SqlGate {
                 debug!(%peer, %error, "SQL client left before it was turned away");
             }
         };
-        // Statements are not for those who carry bytes.
+        // Statements are not for the threads that carry bytes.
         Box::pin(async move { drop(tasks.spawn_on(session, &main).await) })
     }
 }

@@ -127,7 +127,7 @@ impl SnapshotSender {
     }
 }
 
-/// Reads a range on a thread that may wait for the disk, a few frames ahead of who takes them.
+/// Reads a range on a thread that may wait for the disk, a few frames ahead of the task that takes them.
 fn read(
     shared: &Shared,
     store: DiskStore,
@@ -164,7 +164,7 @@ impl Pace {
     /// When `bytes` may be sent at `rate` bytes a second, behind all that was booked before.
     fn book(&self, now: Instant, bytes: usize, rate: u64) -> Instant {
         let mut free = self.0.lock();
-        // Who was held up by others makes up for it, a little.
+        // A sender that was held up by others makes up for it, a little.
         let earliest = now.checked_sub(BURST).unwrap_or(now);
         let at = free.map_or(now, |free| free.max(earliest));
         let nanos = (bytes as u128).saturating_mul(1_000_000_000) / u128::from(rate.max(1));

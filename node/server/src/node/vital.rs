@@ -1,7 +1,7 @@
 //! Parts without which the node must not go on.
 //!
 //! A task or thread that panics ends quietly, and the node would look alive without its heartbeats
-//! or its store. Whoever runs such a part holds an [`OnPanic`] for its duration.
+//! or its store. The task that runs such a part holds an [`OnPanic`] for its duration.
 
 use std::sync::Arc;
 

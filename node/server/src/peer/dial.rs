@@ -130,7 +130,7 @@ where
     for target in resolve(address, limits).await.map_err(Status::unavailable)? {
         let answer = match dial(target, limits).await {
             Ok(client) => tokio::time::timeout(limits.call_timeout, call(client)).await,
-            // Who refuses says more than who is away.
+            // A refusal says more than silence.
             Err(error) if problem.code() == Code::Unavailable => {
                 problem = Status::unavailable(error);
                 continue;

@@ -38,7 +38,7 @@ pub(super) struct Call {
     pub(super) caller: Caller,
 }
 
-/// Who waits for the answer to a batch.
+/// A caller that waits for the answer to a batch.
 pub(super) struct Caller {
     pub(super) answer: oneshot::Sender<Result<BatchResponse, TransportError>>,
     /// Called each time the peer says that it works on the batch.

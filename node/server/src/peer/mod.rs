@@ -42,7 +42,7 @@ use futures::future::BoxFuture;
 use tokio::sync::mpsc;
 use tonic::Status;
 
-/// Who this process is within its cluster; known once it belongs to one.
+/// The identity of this process; known once it belongs to a cluster.
 #[derive(Debug, Clone)]
 pub struct Identity {
     /// UUID of the cluster.
@@ -74,7 +74,7 @@ pub trait PeerBook: Send + Sync + 'static {
 
 /// What the node does with what its peers send.
 pub trait PeerHandler: Send + Sync + 'static {
-    /// Who this process is; `None` before it belongs to a cluster.
+    /// The identity of this process; `None` before it belongs to a cluster.
     fn identity(&self) -> Option<Identity>;
 
     /// UUID of the store a node is known by.

@@ -104,7 +104,7 @@ pub(super) async fn receive(
     };
     let refused = |message| SnapshotResult { accepted: false, message };
     if let Err(why) = handler.has_room(&offer) {
-        // Who asked may be gone.
+        // The caller that asked may be gone.
         drop(answers.send(Ok(refused(why))).await);
         return;
     }

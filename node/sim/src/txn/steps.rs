@@ -291,7 +291,7 @@ impl Job {
                 return Ok(());
             }
             let key = crdb_keys::pretty::Pretty(&self.keys.key(key)).to_string();
-            // Whoever aborts a transaction takes its writes away before it hears of it.
+            // The transaction that aborts a transaction takes its writes away before it hears of it.
             let lost = format!("it wrote {own:?} to {key} and read {value:?} there");
             self.log.lock().with(course.attempt, |attempt| attempt.lost_own = Some(lost));
             return Ok(());

@@ -3,7 +3,7 @@
 //! What it is: the registry of a node's sessions, what each says of its statement and its
 //! transaction, the lists made of it (SHOW SESSIONS, QUERIES, TRANSACTIONS and the tables of
 //! `crdb_internal`), and the way of a CANCEL to the node that an id belongs to. What it is not: it
-//! stops nothing by itself (whoever runs the statement watches the session's [`CancelFlag`]), and it
+//! stops nothing by itself (the task that runs the statement watches the session's [`CancelFlag`]), and it
 //! knows no socket ([`SqlPeers`] does).
 //!
 //! ```text
@@ -101,7 +101,7 @@ pub(crate) struct Registry {
     sessions: Mutex<BTreeMap<u128, Arc<Entry>>>,
 }
 
-/// Who a session is.
+/// The user and client of a session.
 pub(crate) struct Who {
     pub(crate) user: String,
     pub(crate) client_address: String,

@@ -57,7 +57,7 @@ impl SqlNode {
                 continue;
             }
             self.delete_rows(entry.span()).await?;
-            // The entry goes last: whoever dies before leaves it to the next.
+            // The entry goes last: a node that dies before leaves it to the next.
             let mut batch = Batch::new();
             batch.delete(layout::dropped_span_key(entry.id));
             sql(self.kv.send(batch, None, None).await)?;

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Why that is safe. Others may have gone on without this node from the lapse on, until record 2 was
-//! written. Had they changed anything the version would be another one. Whoever changes something later
+//! written. Had they changed anything the version would be another one. A node that changes something later
 //! finds record 2, and waits for the statement as if the record had never lapsed.
 //!
 //! Invariant: a lease that lapsed is renewed only if all that is bound to it uses the version that the
@@ -39,7 +39,7 @@ pub(super) struct Lease {
     patience: Option<Patience>,
 }
 
-/// How who needs a lease waits for it to be renewed.
+/// How the caller that needs a lease waits for it to be renewed.
 struct Patience {
     timer: Arc<dyn Timer>,
     wait: Duration,

@@ -10,7 +10,7 @@
 //!
 //! Invariants:
 //! 1. The rows do not depend on how the stream was cut into pieces.
-//! 2. What is held is bounded: a record by a number of bytes, rows by whoever takes them.
+//! 2. What is held is bounded: a record by a number of bytes, rows by the caller that takes them.
 
 mod csv;
 mod lines;

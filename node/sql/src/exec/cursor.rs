@@ -142,7 +142,7 @@ impl Lent {
         self.give_back();
         *self.desk.batch.lock() = Some(batch);
         let mut stopped = false;
-        // Who asks for more polls again by itself: nobody need be woken.
+        // The caller that asks for more polls again by itself: nobody need be woken.
         let asked = |_: &mut Context<'_>| match std::mem::replace(&mut stopped, true) {
             true => Poll::Ready(()),
             false => Poll::Pending,

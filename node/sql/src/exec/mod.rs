@@ -50,7 +50,7 @@ pub(crate) struct ExecCtx<'a> {
     pub(crate) pace: Pace<'a>,
     outer: Vec<Row>,
     slots: Vec<SlotValue>,
-    /// Bytes that are held. Who goes back to what was held before need not tell the account, which
+    /// Bytes that are held. An operator that goes back to what was held before need not tell the account, which
     /// follows with what is held next.
     memory: usize,
     account: Account,

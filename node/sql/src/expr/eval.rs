@@ -18,7 +18,7 @@ pub(crate) enum SlotValue {
     Value(Datum),
     /// Rows to compare with.
     Rows(Arc<SlotRows>),
-    /// It failed by what it computed: an error only for who reads it.
+    /// It failed by what it computed: an error only for a reader that reads it.
     Failed(SqlError),
 }
 

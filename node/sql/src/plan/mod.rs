@@ -49,7 +49,7 @@ pub(crate) enum SetKind {
 /// Locks that a scan takes on the rows it yields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RowLock {
-    /// Against all others, or only against those who want to change the row.
+    /// Against all others, or only against the transactions that want to change the row.
     pub(crate) exclusive: bool,
     pub(crate) wait: LockWait,
 }

@@ -36,7 +36,7 @@ pub(crate) const COLUMNS: [(&str, S); 16] = [
     ("isolation_level", S::Text),
 ];
 
-/// The rows: for each lock its holder, then those who wait for it.
+/// The rows: for each lock its holder, then the transactions that wait for it.
 pub(crate) async fn rows(info: &SessionInfo) -> Result<Vec<Row>> {
     let catalog = info.format.catalog.as_ref();
     let catalog = catalog.ok_or_else(|| SqlError::internal("locks without a catalog"))?;

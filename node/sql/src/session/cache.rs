@@ -2,7 +2,7 @@
 //!
 //! What it is: what saves parsing and analyzing a text that is sent again and again, by the simple
 //! protocol or by clients that prepare anew for each execution. What it is not: it does not judge
-//! whether a plan still holds; whoever takes one compares the catalog's version.
+//! whether a plan still holds; the caller that takes one compares the catalog's version.
 //!
 //! Two generations: a text that is used moves into the young one; when that is full it becomes the
 //! old one, and the old one goes. So what is used stays, and texts that differ each time pass through.

@@ -238,7 +238,7 @@ impl Session {
         self.write_flag.clone()
     }
 
-    /// What stops the session's statements, or the session. Whoever runs it watches the flag.
+    /// What stops the session's statements, or the session. The task that runs it watches the flag.
     #[must_use]
     pub fn cancel_flag(&self) -> CancelFlag {
         self.seat.cancel_flag()

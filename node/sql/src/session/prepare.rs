@@ -1,5 +1,5 @@
 //! Statements on their way to a plan: analyzed against a version of the catalog, and kept for
-//! whoever sends the same text while that version holds.
+//! a session that sends the same text while that version holds.
 
 use std::sync::Arc;
 
@@ -158,7 +158,7 @@ impl Session {
         self.plan_of(prepared, cancel, self.txn_as_of()).await.map(drop)
     }
 
-    /// Keeps a statement for whoever sends the same text: one that is prepared now and is all there
+    /// Keeps a statement for a session that sends the same text: one that is prepared now and is all there
     /// is in the text.
     pub fn keep(&self, text: &str, param_oids: &[u32], prepared: &Arc<Prepared>) {
         // The time that it reads at is another one at each execution, and so may be the catalog.

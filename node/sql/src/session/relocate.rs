@@ -202,7 +202,7 @@ async fn level_range(node: &SqlNode, key: Key, cancel: &CancelFlag) -> Result<()
             }
             before = now;
             let request = kv::EnqueueRequest { key: key.clone(), r#move: None, level: true };
-            // It may have lost its lease meanwhile: the next look finds out who has it.
+            // It may have lost its lease meanwhile: the next look finds out which node has it.
             drop(enqueue(node, request).await);
         }
         node.timer.sleep(node.limits.relocation_pause).await;

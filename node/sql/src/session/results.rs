@@ -8,7 +8,7 @@
 //! ```
 //!
 //! A query goes on as one of its transaction, beside others and beside further statements: what is
-//! left of it belongs to who asks for the rows, and the transaction knows of it. A query that was
+//! left of it belongs to the caller that asks for the rows, and the transaction knows of it. A query that was
 //! alone in its transaction becomes an implicit transaction, which ends with [`Session::finish`].
 //!
 //! Invariants:
@@ -88,7 +88,7 @@ impl Rest {
         self.waiting = None;
     }
 
-    /// Ends when the time of the statement is over, with the error that ends it. Whoever waits for the
+    /// Ends when the time of the statement is over, with the error that ends it. The task that waits for the
     /// client to take the rows watches it.
     #[must_use]
     pub fn overdue(&self) -> BoxFuture<'static, SqlError> {
@@ -144,7 +144,7 @@ impl Left {
         }
     }
 
-    /// Reads what is left and holds it. What goes wrong is for who asks for the rows.
+    /// Reads what is left and holds it. What goes wrong is for the caller that asks for the rows.
     async fn hold(&mut self, kv: &mut Option<Txn>) {
         let Some(mut cursor) = self.cursor.take() else { return };
         let failed = loop {

@@ -174,7 +174,7 @@ impl Session {
             }
             other => return Err(refused(other)),
         };
-        // The statement has taken effect; rows that are left are deleted by whoever comes next.
+        // The statement has taken effect; the upkeep of the catalog deletes the rows that are left.
         if node.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await.is_err() {
             return Ok(result);
         }
@@ -206,7 +206,7 @@ impl Session {
         let node = &self.info.node;
         let started = node.clock.wall_nanos();
         node.truncate_tables(&names).await?;
-        // The statement has taken effect; rows that are left are deleted by whoever comes next.
+        // The statement has taken effect; the upkeep of the catalog deletes the rows that are left.
         drop(node.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await);
         Ok(tagged("TRUNCATE TABLE"))
     }

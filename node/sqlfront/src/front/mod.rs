@@ -1,4 +1,4 @@
-//! Reads the head words of each statement and chooses who parses it.
+//! Reads the head words of each statement and chooses which parser parses it.
 
 mod alter;
 mod copy;

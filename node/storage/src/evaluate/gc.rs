@@ -10,7 +10,7 @@
 //! Intents are not touched. Records go only where their absence says the same: those of
 //! transactions that were aborted, or given up, and are too old to make a record again. A COMMITTED
 //! record says what its absence does not, and a STAGING one may: those that nobody seems to care
-//! for any more are told to the caller, who resolves the intents first and removes the record then.
+//! for any more are told to the caller, which resolves the intents first and removes the record then.
 
 use std::{collections::BTreeSet, ops::ControlFlow, time::Duration};
 

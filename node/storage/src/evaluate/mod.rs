@@ -26,7 +26,7 @@
 //! 1. A version is written only above every version of its key and above its floor; otherwise
 //!    the caller hears [`EvalError::WriteTooOld`] or, where the timestamp is fixed, the client
 //!    hears `TxnRetry`. An intent is raised instead.
-//! 2. A key has at most one intent; who meets one of another transaction writes nothing.
+//! 2. A key has at most one intent; a request that meets one of another transaction writes nothing.
 //! 3. An error means that the batch has no effect.
 //! 4. Neither the command nor the responses grow past their bounds. What a bound stops says what
 //!    is left, and a batch that reads answers at least one request, or one key of it.
@@ -97,7 +97,7 @@ pub struct EvalArgs<'a> {
 }
 
 impl EvalArgs<'_> {
-    /// Arguments for one who has the state alone: no reads by others, no locks.
+    /// Arguments for the caller that has the state alone: no reads by others, no locks.
     #[must_use]
     pub fn alone(at: At, now: Timestamp) -> Self {
         Self {
@@ -343,7 +343,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             if self.blocking.len() >= self.args.limits.intents_met {
                 break;
             }
-            // Who has to wait anyway hears of newer versions afterwards, when there may be more.
+            // A request that has to wait anyway hears of newer versions afterwards, when there may be more.
             if self.blocking.is_empty() {
                 self.check_newer()?;
             }

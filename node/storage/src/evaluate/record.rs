@@ -10,11 +10,11 @@
 //! ```
 //!
 //! A record that is missing is made only within [`RECORD_WINDOW`] after its transaction began.
-//! Until then whoever finds none and wants the transaction out of the way writes an ABORTED one,
+//! Until then a request that finds none and wants the transaction out of the way writes an ABORTED one,
 //! and nobody removes that; afterwards the transaction cannot end well any more, record or not.
 //! So an abort is never forgotten while it matters.
 //!
-//! Nor is a commit. Who meets an intent and no record takes the transaction for one that has not
+//! Nor is a commit. A reader that meets an intent and no record takes the transaction for one that has not
 //! committed, and in the end removes the intent; there is nothing else to go by. So a COMMITTED
 //! record lists where intents may be, and stays until whoever wants it removed shows that none is
 //! left in any of those spans: what the ranges said is done, not what was asked of them. A request
@@ -31,7 +31,7 @@ use super::{
 };
 use crate::{Reader, lock};
 
-/// A transaction not heard of for this long may be aborted by whom it holds up.
+/// A request may abort a transaction that holds it up and was silent for this long.
 pub const EXPIRES_AFTER: Duration = Duration::from_secs(5);
 
 /// How long after its begin a transaction may make its record.
@@ -92,7 +92,7 @@ impl<R: Reader> Evaluation<'_, R> {
             )));
         }
         let record = if action == EndTxnAction::EndCommit {
-            // Who commits is alive: its record is not taken for an abandoned one right away.
+            // The transaction that commits is alive: its record is not taken for an abandoned one right away.
             let last_heartbeat = heard_of(record.as_ref(), self.args.now);
             let committed = ended(meta, TxnStatus::Committed, end.intents.clone(), record);
             TxnRecord { last_heartbeat, ..committed }

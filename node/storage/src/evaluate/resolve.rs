@@ -2,7 +2,7 @@
 //!
 //! A resolution says of which part of its span it is true that no intent of the transaction is left
 //! once its command is applied. That is what the record of a committed transaction goes by: it is
-//! removed only for who shows that all it lists is done, see [`super::record`].
+//! removed only for the caller that shows that all it lists is done, see [`super::record`].
 
 use std::ops::ControlFlow;
 

@@ -84,7 +84,7 @@ pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
                 spans.push((Span::new(query.start.clone(), query.end.clone()), Access::Read));
             }
             // Removes nothing that a read which is allowed may see: it need not wait for anybody, but
-            // for those who write the keys that it removes as a whole.
+            // for the requests that write the keys that it removes as a whole.
             Kind::Gc(gc) => {
                 spans.push((Span::point(gc.start.clone()), Access::Read));
                 spans.extend(gc.bare.iter().map(|key| (Span::point(key.clone()), Access::Write)));

@@ -145,7 +145,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let mut resume = None;
         let mut bytes = 0;
         let limits = self.args.limits;
-        // Who sets no bound wants all of it at once, or nothing.
+        // A request that sets no bound wants all of it at once, or nothing.
         let (limit, limit_bytes) = match delete.max_keys {
             0 => (u64::MAX, usize::MAX),
             keys => (keys, limits.delete_range_bytes),

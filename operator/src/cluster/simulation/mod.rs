@@ -314,7 +314,7 @@ fn whatever_is_wanted_at_any_moment() {
 }
 
 /// A node that had left is taken back by the database itself, and the nodes go on to tell the operator from
-/// memory that it has left. Who asks once more what is stored deletes nothing; without that, a volume with
+/// memory that it has left. A pass that asks once more what is stored deletes nothing; without that, a volume with
 /// replicas goes.
 #[test]
 fn an_old_picture_costs_a_volume_only_without_another_look() {

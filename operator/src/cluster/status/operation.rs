@@ -94,7 +94,7 @@ pub(crate) fn record(
     (recorded != *status).then_some(recorded)
 }
 
-/// Notes why a node leaves. Who finds it on its way out must know: one that the spec does not want to leave any
+/// Notes why a node leaves. A pass that finds it on its way out must know: one that the spec does not want to leave any
 /// more is taken back, one that was given up never is, and one that somebody else sent away is left alone. The
 /// operation alone cannot tell, as a repair may take its place.
 fn note(rows: &mut Vec<NodeRow>, departure: &Departure) {

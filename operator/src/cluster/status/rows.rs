@@ -19,7 +19,7 @@ pub(super) fn keep_departures(rows: &mut [NodeRow], before: &[NodeRow]) {
 }
 
 /// Leaves so many rows at most. Those of nodes that left long ago go first, then the last of those that
-/// stay: whoever is on the way out has to be remembered.
+/// stay: a node that is on the way out has to be remembered.
 pub(super) fn cut(rows: &mut Vec<NodeRow>, most: usize) {
     let mut surplus = rows.len().saturating_sub(most);
     rows.retain(|row| {
@@ -99,7 +99,7 @@ impl Pass<'_> {
         let mut row = self.place(slot);
         let known = self.before.node_rows.iter().find(|row| row.name == slot.stateful_set());
         if let (None, Some(known)) = (self.observed.view(), known) {
-            // Who the node is does not change because nobody can be asked.
+            // The identity of a node stays while the database cannot be asked.
             row.node_id = known.node_id;
             row.store_uuid.clone_from(&known.store_uuid);
             row.membership = known.membership;
@@ -126,7 +126,7 @@ impl Pass<'_> {
         row.liveness = node.liveness;
         row.membership = Some(node.membership);
         row.draining = node.draining;
-        // Remembered from before the order until it is over, so that whoever was told to rest by us is
+        // Remembered from before the order until it is over, so that a node that was told to rest by us is
         // told to serve again.
         let operation = self.before.operation.as_ref();
         let ordered = operation.is_some_and(|operation| {

@@ -242,7 +242,7 @@ async fn a_read_over_a_large_footprint_finds_that_the_transaction_was_aborted() 
     }
     txn.flush().await.unwrap();
     assert_eq!(contents(&mut txn).await.unwrap().len(), 20);
-    // Nothing is heard of it for long, and whoever is held up removes it.
+    // Nothing is heard of it for long, and a request that is held up removes it.
     world.wall.advance(Duration::from_secs(10));
     assert_eq!(all(&world.other).await, Rows::new());
     let error = contents(&mut txn).await.unwrap_err();

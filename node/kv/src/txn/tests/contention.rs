@@ -60,7 +60,7 @@ async fn waits_and_deadlocks_are_counted() {
         let mut wait = Box::pin(locked(&mut one, "b"));
         assert!(futures::poll!(wait.as_mut()).is_pending());
         assert_eq!(sender.contention().waiting, 1);
-        // Whoever gives up waits no more.
+        // A request that gives up waits no more.
     }
     assert_eq!((sender.contention().waiting, sender.contention().waits_ended()), (0, 1));
     let (first, second) = tokio::join!(locked(&mut one, "b"), locked(&mut two, "a"));

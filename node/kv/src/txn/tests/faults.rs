@@ -370,7 +370,7 @@ async fn a_commit_that_fails_as_it_is_staged_anew_is_not_reported_lost_and_finis
     });
     let mut txn = client.begin(TxnOptions::default());
     assert_eq!(value(&mut txn, "b").await.unwrap(), None);
-    // Whoever reads this later moves the record up, and so what was read has to be read again.
+    // A reader that reads this later moves the record up, and so what was read has to be read again.
     assert_eq!(world.read("a").await, None);
     txn.put(key("a"), "new".into()).unwrap();
     txn.put(key("z"), "new".into()).unwrap();

@@ -10,7 +10,7 @@ use crate::{SendError, Sender};
 
 type Call = BoxFuture<'static, Result<crdb_proto::kv::BatchResponse, SendError>>;
 
-/// A sender as to another node: who drops the answer has not stopped the request.
+/// A sender as to another node: the caller that drops the answer has not stopped the request.
 #[derive(Default)]
 struct Remote {
     /// Requests that nobody waits for any more.

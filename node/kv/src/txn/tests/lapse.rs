@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use super::*;
 use crate::{SendError, Sender};
 
-/// It has lapsed whenever somebody looks, and is renewed for who waits, so many times.
+/// It has lapsed whenever somebody looks, and is renewed for the caller that waits, so many times.
 struct Lapsing {
     until: AtomicU64,
     renewals: AtomicU64,

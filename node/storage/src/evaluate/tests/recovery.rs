@@ -1,4 +1,4 @@
-//! I6 and I7: a parallel commit and those who come across it, in every order of their steps.
+//! I6 and I7: a parallel commit and the transactions that come across it, in every order of their steps.
 //!
 //! A coordinator sends two writes and the staging of its record side by side, and goes on by what
 //! comes back; it may stop for good at any step. A pusher meets the transaction, finds out whether
