@@ -11,11 +11,10 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_workload::process::{TestCluster, connect};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_postgres::{Client, Statement};
-
-use crdb_workload::process::{TestCluster, connect};
 
 /// How long each load runs, after a quarter of it to warm up.
 const LOAD_S: u64 = 12;

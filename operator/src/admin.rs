@@ -2,8 +2,8 @@
 //!
 //! Every call is bounded in time and opens its own connection: passes are seconds apart, and a
 //! restarted node has a new address. Nodes are called at the address of their pod, not by name:
-//! names are cached for longer than a pod takes to restart. Addresses are used again, so the caller that
-//! answers must say that it is the node that was meant.
+//! names are cached for longer than a pod takes to restart. Addresses are used again, so the caller
+//! that answers must say that it is the node that was meant.
 
 mod settings;
 pub(crate) mod zones;
@@ -384,8 +384,8 @@ fn counts(told: &admin::RangeCounts, nodes: &[admin::NodeStatus]) -> RangeCounts
     }
 }
 
-/// The nodes of an answer. For how long one has been away is counted until the last sign of life of any: the
-/// clock of the operator may be far off.
+/// The nodes of an answer. For how long one has been away is counted until the last sign of life of
+/// any: the clock of the operator may be far off.
 fn members(nodes: Vec<admin::NodeStatus>) -> Vec<MemberView> {
     let now = nodes.iter().map(|node| node.updated_at_nanos).max().unwrap_or(0);
     nodes.into_iter().filter_map(|node| member(node, now)).collect()

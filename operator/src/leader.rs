@@ -1,8 +1,8 @@
 //! Leader election over a Lease.
 //!
 //! `step` decides, purely, from what was seen of the Lease and how long it has not changed;
-//! `Election` reads and writes; `Claim` tells, before an act that cannot be taken back, whether this
-//! process still leads. The Lease is advisory: passes are idempotent and their writes carry
+//! `Election` reads and writes; `Claim` tells, before an act that cannot be taken back, whether
+//! this process still leads. The Lease is advisory: passes are idempotent and their writes carry
 //! preconditions, which makes a short overlap harmless.
 //!
 //! Invariants:

@@ -18,9 +18,8 @@ mod telemetry;
 
 use std::process::ExitCode;
 
-use clap::Parser as _;
-
 use args::{Args, Command};
+use clap::Parser as _;
 
 fn main() -> ExitCode {
     let args = Args::parse();

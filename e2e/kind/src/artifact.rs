@@ -1,8 +1,7 @@
 //! The slow outside things a cluster is made of, by name: what each is keyed by and how it is made.
 
-use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs};
 
 use anyhow::{Context as _, Result, ensure};
 

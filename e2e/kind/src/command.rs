@@ -144,7 +144,8 @@ impl Cmd {
         self.output().map(drop)
     }
 
-    /// Runs the command; true when it ends with exit status 0. Not to be started at all is an error.
+    /// Runs the command; true when it ends with exit status 0. Not to be started at all is an
+    /// error.
     pub fn succeeds(&self) -> Result<bool> {
         let sink = || File::options().write(true).open("/dev/null");
         Ok(self.spawn_and_wait(sink()?, sink()?)?.success())
@@ -182,8 +183,8 @@ impl Cmd {
         let mut child = command.spawn().with_context(|| format!("start `{self}`"))?;
         let stdout = child.stdout.take().context("the child's stdout is a pipe")?;
         let (lines, seen) = mpsc::sync_channel(LINES_IN_FLIGHT);
-        // Not joined: a process that left the group may keep the pipe open for ever. The thread ends
-        // when the pipe does, or when nobody listens any more.
+        // Not joined: a process that left the group may keep the pipe open for ever. The thread
+        // ends when the pipe does, or when nobody listens any more.
         std::thread::spawn(move || {
             for line in BufReader::new(stdout).split(b'\n').map_while(|line| line.ok()) {
                 if lines.send(line).is_err() {

@@ -48,8 +48,8 @@ impl ClusterConfig {
         (0..self.workers_per_zone).flat_map(|_| self.zones.iter().map(String::as_str))
     }
 
-    /// kind's configuration file. `negative_oom_scores` says whether the kernel lets the kubelet and
-    /// kube-proxy protect themselves; where it does not, they are told not to try.
+    /// kind's configuration file. `negative_oom_scores` says whether the kernel lets the kubelet
+    /// and kube-proxy protect themselves; where it does not, they are told not to try.
     pub fn to_kind_yaml(&self, negative_oom_scores: bool) -> String {
         let mut yaml = "kind: Cluster\n\
                         apiVersion: kind.x-k8s.io/v1alpha4\n\

@@ -11,9 +11,8 @@ use crate::bench::{
     Namespace, apply, dev_cluster, explained, get, is_replicated, list, note, plugin, settled,
     step, until,
 };
-use crate::installation;
 use crate::sql::Writer;
-use crate::zones;
+use crate::{installation, zones};
 
 fn four_nodes() -> Result<Value> {
     dev_cluster(json!({
@@ -37,8 +36,9 @@ fn rest_and_restart(namespace: &str, writer: &Writer) -> Result<()> {
     settled(namespace, "prod").map(drop)
 }
 
-/// `kubectl crdb decommission node-2` while a client writes: nothing that was acknowledged is lost, the
-/// node's slot is gone, its volume is kept, and no other pod was touched. Then the others rest and restart.
+/// `kubectl crdb decommission node-2` while a client writes: nothing that was acknowledged is lost,
+/// the node's slot is gone, its volume is kept, and no other pod was touched. Then the others rest
+/// and restart.
 #[test]
 fn a_node_leaves_under_load() -> Result<()> {
     let _operator = installation::shared()?;

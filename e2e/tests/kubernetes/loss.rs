@@ -20,8 +20,8 @@ use crate::installation::{self, the_pod};
 use crate::sql::Writer;
 use crate::zones;
 
-/// How long clients may be led to a node whose machine stopped: the database hears nothing of it for six
-/// seconds before it says so.
+/// How long clients may be led to a node whose machine stopped: the database hears nothing of it
+/// for six seconds before it says so.
 const LED_ASTRAY: Duration = Duration::from_secs(20);
 
 fn three_nodes() -> Result<Value> {
@@ -72,9 +72,9 @@ fn victim(status: &CrdbClusterStatus) -> Result<(u32, String, String)> {
     Ok((row.node_id.context("an id")?, row.pod.clone(), machine))
 }
 
-/// A worker stops and does not come back: clients are led elsewhere within seconds, a new node takes the
-/// place after the grace period, every range has its replicas again, no row is lost. Then the worker does
-/// come back, and ends what is left there.
+/// A worker stops and does not come back: clients are led elsewhere within seconds, a new node
+/// takes the place after the grace period, every range has its replicas again, no row is lost. Then
+/// the worker does come back, and ends what is left there.
 #[test]
 fn the_node_of_a_lost_machine_is_replaced_under_load() -> Result<()> {
     let _operator = installation::alone()?;

@@ -7,8 +7,7 @@ use serde_json::json;
 use crate::bench::{
     In as _, Namespace, apply, environment, eventually, explained, get, kubectl, note, settled,
 };
-use crate::installation;
-use crate::zones;
+use crate::{installation, zones};
 
 /// Starts a pod with a shell.
 fn start(namespace: &str, name: &str, labels: &serde_json::Value) -> Result<()> {
@@ -34,7 +33,8 @@ fn reaches(namespace: &str, name: &str, address: &str, port: u16) -> Result<bool
     exec.succeeds()
 }
 
-/// SQL and HTTP are for everybody, the port by which nodes are ruled for the nodes and the operator alone.
+/// SQL and HTTP are for everybody, the port by which nodes are ruled for the nodes and the operator
+/// alone.
 #[test]
 fn only_nodes_and_the_operator_reach_the_rpc_port() -> Result<()> {
     zones::beside_others(|| {

@@ -6,9 +6,8 @@ use serde_json::{Value, json};
 use crate::bench::{
     Namespace, apply, dev_cluster, explained, is_replicated, note, plugin, settled, step, until,
 };
-use crate::installation;
 use crate::sql::Writer;
-use crate::zones;
+use crate::{installation, zones};
 
 /// A cluster with these pools, each named as its zone and of so many nodes.
 pub(crate) fn declared(pools: &[(&str, u32)]) -> Result<Value> {
@@ -37,8 +36,8 @@ fn serves(namespace: &str, nodes: u32, writer: &Writer) -> Result<()> {
     writer.goes_on(50)
 }
 
-/// Six nodes become three and six again, with a change of mind; a zone is added, and a pool goes. Nothing that
-/// was acknowledged is lost, and nodes that left hold up nobody.
+/// Six nodes become three and six again, with a change of mind; a zone is added, and a pool goes.
+/// Nothing that was acknowledged is lost, and nodes that left hold up nobody.
 #[test]
 fn a_cluster_shrinks_and_grows_under_load() -> Result<()> {
     let _operator = installation::shared()?;

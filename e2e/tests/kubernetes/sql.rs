@@ -35,8 +35,8 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Runs a statement. An error that came between two statements, such as 57P01, is reported by the
-    /// connection, and the statement only finds it closed.
+    /// Runs a statement. An error that came between two statements, such as 57P01, is reported by
+    /// the connection, and the statement only finds it closed.
     pub(crate) async fn execute(&mut self, sql: &str) -> Result<()> {
         within(async {
             match self.client.batch_execute(sql).await {

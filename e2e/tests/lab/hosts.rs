@@ -1,7 +1,7 @@
 //! The hosts of the lab: network namespaces on one bridge, without a route to anything else.
 //!
-//! They share a working directory and a process namespace. Its first process ends when the test does,
-//! however that happens, and the kernel then ends every node and HAProxy with it.
+//! They share a working directory and a process namespace. Its first process ends when the test
+//! does, however that happens, and the kernel then ends every node and HAProxy with it.
 
 use std::fmt::Debug;
 use std::io::{BufRead as _, BufReader};

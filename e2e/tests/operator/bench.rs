@@ -147,7 +147,8 @@ impl Bench {
         Ok(number.context("the counter is exported")?.parse()?)
     }
 
-    /// Runs the kubectl plugin in this namespace, without a terminal; its exit status and all it says.
+    /// Runs the kubectl plugin in this namespace, without a terminal; its exit status and all it
+    /// says.
     pub(crate) async fn plugin(&self, args: &[&str]) -> Result<(Option<i32>, String)> {
         let mut command = tokio::process::Command::new(program("kubectl-crdb")?);
         command.args(args).args(["--namespace", &self.namespace]).kill_on_drop(true);

@@ -238,8 +238,8 @@ async fn an_old_picture_deletes_nothing() -> Result<()> {
     Ok(())
 }
 
-/// The operator ends at a point of each pass, again and again, while a node leaves: the end is the same,
-/// and each thing was done once.
+/// The operator ends at a point of each pass, again and again, while a node leaves: the end is the
+/// same, and each thing was done once.
 async fn leaves_though_the_operator_ends_at(name: &str, points: &[&str]) -> Result<()> {
     let mut bench = cluster(name, 4).await?;
     bench.kill_operator();
@@ -249,7 +249,8 @@ async fn leaves_though_the_operator_ends_at(name: &str, points: &[&str]) -> Resu
         "deletionPolicy": {"whenDecommissioned": "Delete"},
     }});
     bench.change("prod", patch).await?;
-    // At a step each: begin to leave, end the membership, delete the StatefulSet, delete the volume.
+    // At a step each: begin to leave, end the membership, delete the StatefulSet, delete the
+    // volume.
     for point in points.iter().cycle().take(points.len() * 4) {
         bench.run(&[&format!("--exit-at={point}")])?;
         assert_eq!(bench.operator_exit().await?, Some(86), "{point}");
@@ -324,8 +325,9 @@ async fn a_node_rests_and_serves_again() -> Result<()> {
     Ok(())
 }
 
-/// Commands that change one object at the same moment all come to their end, and none undoes another. The
-/// name of the cluster stands in what the API server says of it, which must not matter.
+/// Commands that change one object at the same moment all come to their end, and none undoes
+/// another. The name of the cluster stands in what the API server says of it, which must not
+/// matter.
 #[tokio::test]
 async fn commands_at_the_same_time_keep_what_the_others_said() -> Result<()> {
     let mut bench = Bench::new("at-once").await?;

@@ -1,7 +1,7 @@
 //! What the operator costs while nothing happens, with one cluster and with fifty.
 //!
-//! Run by hand: it takes minutes, and figures of a busy machine say little. The API server's audit log counts
-//! the requests.
+//! Run by hand: it takes minutes, and figures of a busy machine say little. The API server's audit
+//! log counts the requests.
 
 use std::time::Duration;
 
@@ -41,7 +41,8 @@ async fn all_ready(client: &Client) -> Result<usize> {
     Ok(ready.count())
 }
 
-/// Declares more clusters of three nodes, waits until all are ready, and lets nothing happen any more.
+/// Declares more clusters of three nodes, waits until all are ready, and lets nothing happen any
+/// more.
 async fn grow(client: &Client, port: u16, from: u8, to: u8) -> Result<Vec<Database>> {
     let (mut kubelets, mut databases) = (JoinSet::new(), Vec::new());
     for number in from..to {

@@ -1,5 +1,5 @@
-//! The operator is killed before and behind each thing that it does to a cluster whose nodes leave. What is left
-//! behind always comes to the same end, and nothing is done twice.
+//! The operator is killed before and behind each thing that it does to a cluster whose nodes leave.
+//! What is left behind always comes to the same end, and nothing is done twice.
 
 use std::time::Duration;
 
@@ -138,7 +138,8 @@ async fn while_a_pool_shrinks() -> Result<()> {
     converges(&mut bench, &End { slots, volumes: slots, orders }).await
 }
 
-/// The machine of a pod stopped long ago, as the database and Kubernetes tell: nobody waits for a grace period.
+/// The machine of a pod stopped long ago, as the database and Kubernetes tell: nobody waits for a
+/// grace period.
 async fn lose_machine(bench: &Bench, pod: &str) -> Result<()> {
     bench.database.cut_off(pod);
     bench.database.age(Duration::from_secs(60));
@@ -155,7 +156,8 @@ async fn set_ready(pods: &Api<Pod>, pod: &str, ready: &str) -> Result<()> {
     Ok(())
 }
 
-/// Lets time fly for a pod that the operator calls unready: its kubelet has not contradicted for a while.
+/// Lets time fly for a pod that the operator calls unready: its kubelet has not contradicted for a
+/// while.
 async fn hasten(client: Client, namespace: String, pod: &str) {
     let pods: Api<Pod> = Api::namespaced(client, &namespace);
     loop {

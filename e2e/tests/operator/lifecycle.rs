@@ -207,7 +207,8 @@ async fn a_mended_image_needs_no_deleted_pod() -> Result<()> {
     Ok(())
 }
 
-/// A typing error in the storage class is named, and mended by mending the class: nobody deletes a claim.
+/// A typing error in the storage class is named, and mended by mending the class: nobody deletes a
+/// claim.
 #[tokio::test]
 async fn a_mended_storage_class_needs_no_deleted_claim() -> Result<()> {
     let mut bench = Bench::new("mended-class").await?;

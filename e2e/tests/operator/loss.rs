@@ -35,8 +35,8 @@ async fn is_ready(bench: &Bench, pod: &str) -> Result<bool> {
     Ok(conditions.iter().any(|found| found.type_ == "Ready" && found.status == "True"))
 }
 
-/// A machine stops for good: the database is heard, clients are led elsewhere, a new node takes the place, and
-/// when the machine is back it ends what is left there.
+/// A machine stops for good: the database is heard, clients are led elsewhere, a new node takes the
+/// place, and when the machine is back it ends what is left there.
 #[tokio::test]
 async fn the_node_of_a_lost_machine_is_replaced() -> Result<()> {
     let mut bench = Bench::new("lost-machine").await?;
@@ -99,8 +99,8 @@ async fn only_the_lost_one_is_told_of(bench: &Bench) -> Result<()> {
     Ok(())
 }
 
-/// The claim of a node is deleted, and then its pod: the new pod has an empty store, and is another node. The
-/// old one stays in the rows, and leaves the cluster by itself.
+/// The claim of a node is deleted, and then its pod: the new pod has an empty store, and is another
+/// node. The old one stays in the rows, and leaves the cluster by itself.
 #[tokio::test]
 async fn the_node_of_a_deleted_volume_leaves() -> Result<()> {
     let mut bench = Bench::new("lost-volume").await?;

@@ -1,7 +1,7 @@
 //! What the scripted database says of nodes that leave, and does about them.
 //!
-//! Replicas move a little with each question how far they are, so that a test sees every stage without
-//! waiting for a clock.
+//! Replicas move a little with each question how far they are, so that a test sees every stage
+//! without waiting for a clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 

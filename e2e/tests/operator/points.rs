@@ -1,8 +1,10 @@
-//! Stops the operator before and behind everything that it changes, and each question about departures.
+//! Stops the operator before and behind everything that it changes, and each question about
+//! departures.
 //!
-//! Its requests to the API server come through a server here, those to the scripted database ask here as well.
-//! A call that comes to a point for the first time is told to the test and gets no answer any more: the test kills the
-//! operator, which has done the thing or has not, and does not know.
+//! Its requests to the API server come through a server here, those to the scripted database ask
+//! here as well. A call that comes to a point for the first time is told to the test and gets no
+//! answer any more: the test kills the operator, which has done the thing or has not, and does not
+//! know.
 //!
 //! Not a point is what says nothing about a cluster: the Lease, and events.
 

@@ -1,5 +1,5 @@
-//! Statements that compute for minutes: the node serves all others meanwhile, and they stop when they
-//! are told to.
+//! Statements that compute for minutes: the node serves all others meanwhile, and they stop when
+//! they are told to.
 
 use std::time::Duration;
 

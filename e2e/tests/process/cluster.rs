@@ -3,10 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+pub(crate) use crdb_workload::process::{Node, PATIENCE, TestCluster, binary, connect, within};
 use tokio::time::Instant;
 use tokio_postgres::{Client, SimpleQueryMessage};
-
-pub(crate) use crdb_workload::process::{Node, PATIENCE, TestCluster, binary, connect, within};
 
 /// The rows of an answer, columns joined by spaces.
 pub(crate) async fn rows(client: &Client, sql: &str) -> Result<Vec<String>> {

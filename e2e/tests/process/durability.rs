@@ -7,7 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 use tokio::task::JoinSet;
 
 use crate::cluster::{Node, TestCluster, connect, rows, within};
@@ -128,8 +129,8 @@ async fn keeps_acknowledged_rows_while_nodes_are_killed_in_turn() -> Result<()> 
     Ok(())
 }
 
-/// A copy knows nothing of what its node promised since it was made. It must not take part for a moment:
-/// the node it is a copy of, which has everything, would be the one to stop.
+/// A copy knows nothing of what its node promised since it was made. It must not take part for a
+/// moment: the node it is a copy of, which has everything, would be the one to stop.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_of_a_store_does_not_start_beside_its_node() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;

@@ -1,5 +1,5 @@
-//! Transactions larger than what one batch, one command or one round of clean-up takes: every row is
-//! there once they are acknowledged, whatever is killed, split or moved right after the COMMIT.
+//! Transactions larger than what one batch, one command or one round of clean-up takes: every row
+//! is there once they are acknowledged, whatever is killed, split or moved right after the COMMIT.
 
 use std::time::Duration;
 
@@ -7,8 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use crdb_workload::nemesis::{ranges_of, relocate};
 use futures::SinkExt as _;
+use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::{Rng as _, SeedableRng as _};
 use tokio::time::{Instant, timeout};
 use tokio_postgres::Client;
 
@@ -225,8 +226,8 @@ impl Interruption {
         Interruption::Snapshot,
     ];
 
-    /// What has to be before the rows are written: the node that is to need a snapshot is away, and each
-    /// range of the table, led by the next node, has cut its log beyond what that one has.
+    /// What has to be before the rows are written: the node that is to need a snapshot is away, and
+    /// each range of the table, led by the next node, has cut its log beyond what that one has.
     async fn prepare(self, cluster: &mut TestCluster, gateway: usize, table: &str) -> Result<()> {
         if !matches!(self, Interruption::Snapshot) {
             return Ok(());

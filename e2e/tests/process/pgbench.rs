@@ -1,5 +1,6 @@
-//! The statements of `pgbench -i`, of its start-up, and of its TPC-B-like script, of which the other
-//! two are parts, as PostgreSQL 15's words them. The way of COPY differs: here it is prepared.
+//! The statements of `pgbench -i`, of its start-up, and of its TPC-B-like script, of which the
+//! other two are parts, as PostgreSQL 15's words them. The way of COPY differs: here it is
+//! prepared.
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;

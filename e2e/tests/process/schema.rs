@@ -98,8 +98,8 @@ async fn drop_and_create_racing_inserts_loses_and_revives_nothing() -> Result<()
     race(&["DROP TABLE t", "CREATE TABLE t (id INT PRIMARY KEY)"]).await
 }
 
-/// Nodes look at the catalog so rarely here, and a change waits for them so shortly, that only those
-/// that are told of the change can have it come to its end.
+/// Nodes look at the catalog so rarely here, and a change waits for them so shortly, that only
+/// those that are told of the change can have it come to its end.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_nodes_are_told_of_a_schema_change() -> Result<()> {
     let limits = "server.catalog_poll=60000,sql.schema_change_wait=15000";

@@ -57,8 +57,8 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
     Ok(())
 }
 
-/// Waits until every node knows that a transaction of the node at `port` reads at `read`, nanoseconds since
-/// the Unix epoch and a fraction that counts what happened within one.
+/// Waits until every node knows that a transaction of the node at `port` reads at `read`,
+/// nanoseconds since the Unix epoch and a fraction that counts what happened within one.
 async fn until_protected(cluster: &TestCluster, port: u16, read: &str) -> Result<()> {
     let read: u64 = read.split('.').next().unwrap_or(read).parse()?;
     let deadline = Instant::now() + PATIENCE;

@@ -1,5 +1,6 @@
-//! The checking workloads for a few seconds each, on one cluster that suffers each kind of fault, and
-//! what a node does whose clock is off. `cargo xtask soak` runs them for longer, each under each.
+//! The checking workloads for a few seconds each, on one cluster that suffers each kind of fault,
+//! and what a node does whose clock is off. `cargo xtask soak` runs them for longer, each under
+//! each.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -74,7 +75,8 @@ async fn statements_of_all_sizes_do_what_a_simple_model_does() -> Result<()> {
     let plan = Plan {
         nemesis: "splits+leases".parse()?,
         time: Duration::from_secs(45),
-        // Until each kind of statement committed, on a slow machine, with bounds that make it slower.
+        // Until each kind of statement committed, on a slow machine, with bounds that make it
+        // slower.
         patience: Duration::from_secs(180),
         most_calls: u64::MAX,
         least_calls: 200,

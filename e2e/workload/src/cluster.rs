@@ -249,8 +249,8 @@ impl Cluster {
     }
 }
 
-/// Bounds for the nodes of a run, drawn at random, often tiny; in half of the runs none, so that the
-/// nodes have those of production.
+/// Bounds for the nodes of a run, drawn at random, often tiny; in half of the runs none, so that
+/// the nodes have those of production.
 ///
 /// # Errors
 ///

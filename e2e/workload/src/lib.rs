@@ -2,8 +2,8 @@
 //! that say whether what they saw is what the database promises.
 //!
 //! What it promises: every transaction is serializable, each key is linearizable while clocks stay
-//! within the bound, nothing acknowledged is lost, no read is stale, an outcome that nobody knows is
-//! reported as such. Order in real time across keys is not promised.
+//! within the bound, nothing acknowledged is lost, no read is stale, an outcome that nobody knows
+//! is reported as such. Order in real time across keys is not promised.
 //!
 //! ```text
 //! workloads  what is asked, and the checker of its history

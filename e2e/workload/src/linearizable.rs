@@ -1,9 +1,10 @@
 //! Whether the history of one register is linearizable: Wing and Gong's search in Lowe's form.
 //!
-//! The search takes effect after effect, each of a call that no other call has to precede, goes back
-//! where it cannot go on, and remembers every pair of (calls taken, value) that led nowhere. Calls of
-//! unknown outcome may take effect at any later time or never. Values are unique for each write, so a
-//! write of unknown outcome whose value nobody saw is left out: it can always be placed last.
+//! The search takes effect after effect, each of a call that no other call has to precede, goes
+//! back where it cannot go on, and remembers every pair of (calls taken, value) that led nowhere.
+//! Calls of unknown outcome may take effect at any later time or never. Values are unique for each
+//! write, so a write of unknown outcome whose value nobody saw is left out: it can always be placed
+//! last.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -208,7 +209,8 @@ impl<'a> Search<'a> {
 
 #[cfg(test)]
 mod tests {
-    use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+    use rand::rngs::StdRng;
+    use rand::{Rng as _, SeedableRng as _};
 
     use super::*;
 

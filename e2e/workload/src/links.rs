@@ -7,9 +7,9 @@
 //! ```
 //!
 //! A node advertises its front instead of its own address. A cut link loses nothing and refuses
-//! nothing: bytes, and the end of a connection, are held back until it is healed, as by a network that
-//! drops packets of connections that then send them again. A slow link holds each of them back for a
-//! time, as a long way does: what follows it is not held back for longer.
+//! nothing: bytes, and the end of a connection, are held back until it is healed, as by a network
+//! that drops packets of connections that then send them again. A slow link holds each of them back
+//! for a time, as a long way does: what follows it is not held back for longer.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -121,7 +121,8 @@ impl Front {
             tokio::select! {
                 accepted = listener.accept() => {
                     // One look at the machine's sockets serves all that wait. A look for each falls
-                    // behind when there are many sockets, and callers that time out add to the queue.
+                    // behind when there are many sockets, and callers that time out add to the
+                    // queue.
                     let more = std::iter::from_fn(|| listener.accept().now_or_never()?.ok());
                     let waiting: Vec<_> = accepted.into_iter().chain(more).collect();
                     let Ok(sockets) = std::fs::read_to_string("/proc/self/net/tcp") else { continue };

@@ -45,7 +45,8 @@ struct Args {
     /// Nemeses, `all`, or several at a time as `leases+skew`
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', default_value = "none")]
     nemesis: Vec<String>,
-    /// For how long clients call, in each run: 30, or as long as `--transactions` need, at most an hour
+    /// For how long clients call, in each run: 30, or as long as `--transactions` need, at most an
+    /// hour
     #[arg(long, value_name = "N")]
     seconds: Option<u64>,
     /// End a run after so many calls that succeeded; one that does not get there is no evidence
@@ -63,7 +64,8 @@ struct Args {
     /// The isolation level that transactions ask for
     #[arg(long, value_enum, default_value = "serializable")]
     level: Level,
-    /// Bounds of the nodes, as `crate.name=number,...`; otherwise those of production, or drawn, by seed
+    /// Bounds of the nodes, as `crate.name=number,...`; otherwise those of production, or drawn, by
+    /// seed
     #[arg(long, value_name = "LIMITS")]
     limits: Option<String>,
     /// Plant a bug; the crdb has to be built with the feature planted-bugs

@@ -40,9 +40,9 @@ const fn hunt_of(
 /// One hunt for each bug at least. Every judge of more than one property takes part: that of
 /// list-append, and that of registers.
 pub const HUNTS: [Hunt; 8] = [
-    // A leaseholder whose clock is late hears of later timestamps late, too: what it reads first gives
-    // a transaction a timestamp below that of what was acknowledged elsewhere. Few clients, so that
-    // little time passes between.
+    // A leaseholder whose clock is late hears of later timestamps late, too: what it reads first
+    // gives a transaction a timestamp below that of what was acknowledged elsewhere. Few clients,
+    // so that little time passes between.
     hunt_of("skip-uncertainty-restart", "comments", "leases+skew+slow", [20..100, 500..2000], 9),
     hunt_of("skip-refresh", "monotonic", "none", [200..600, 300..1500], 30),
     // A lease moves between a read by one of a pair and the write of the other below it.

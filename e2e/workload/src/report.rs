@@ -123,8 +123,8 @@ pub fn reasons_of<'a>(errors: impl Iterator<Item = &'a str>) -> BTreeMap<String,
     reasons
 }
 
-/// Says why a run shows too little, if it does. Beside a share of all calls, `interrupted` calls may
-/// have an unknown outcome: those that faults cut off.
+/// Says why a run shows too little, if it does. Beside a share of all calls, `interrupted` calls
+/// may have an unknown outcome: those that faults cut off.
 #[must_use]
 pub fn too_little(
     tally: Tally,

@@ -21,11 +21,16 @@ use crate::report::{RunReport, Tally, kinds, reasons, too_little, verdict_name};
 use crate::session::Isolation;
 use crate::verdict::{Validity, Verdict};
 use crate::workload::{Table, Workload};
-use crate::workloads::{
-    as_of::AsOf, bank::Bank, comments::Comments, g2::G2, list_append::ListAppend,
-    long_fork::LongFork, monotonic::Monotonic, register::Register, sequential::Sequential,
-    sets::Sets,
-};
+use crate::workloads::as_of::AsOf;
+use crate::workloads::bank::Bank;
+use crate::workloads::comments::Comments;
+use crate::workloads::g2::G2;
+use crate::workloads::list_append::ListAppend;
+use crate::workloads::long_fork::LongFork;
+use crate::workloads::monotonic::Monotonic;
+use crate::workloads::register::Register;
+use crate::workloads::sequential::Sequential;
+use crate::workloads::sets::Sets;
 
 /// How often a run whose time is over is looked at.
 const POLL: Duration = Duration::from_millis(20);
@@ -66,8 +71,8 @@ pub struct Plan {
     pub nemesis: Faults,
     /// For how long clients call.
     pub time: Duration,
-    /// How much longer they call while the run does not show enough yet: too few calls succeeded, none
-    /// of some kind, or no fault took effect.
+    /// How much longer they call while the run does not show enough yet: too few calls succeeded,
+    /// none of some kind, or no fault took effect.
     pub patience: Duration,
     /// After so many calls that succeeded the clients end, too.
     pub most_calls: u64,
@@ -259,8 +264,8 @@ pub(crate) async fn arrange(cluster: &Cluster, tables: &[Table], seed: u64) -> R
     Ok(format!("writes buffered up to {buffer}, bounds {:?}", cluster.limits()))
 }
 
-/// Gives each table ranges of its own, and the nodes their leases in turn: transactions are those of
-/// several ranges, and of several leaseholders, from the start.
+/// Gives each table ranges of its own, and the nodes their leases in turn: transactions are those
+/// of several ranges, and of several leaseholders, from the start.
 async fn spread(cluster: &Cluster, tables: &[Table]) -> Result<()> {
     let node = cluster.nodes().first().context("there are no nodes")?;
     let mut to = 0;

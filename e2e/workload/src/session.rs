@@ -6,10 +6,10 @@
 //!
 //! Invariants:
 //! 1. Nothing is sent twice.
-//! 2. A transaction whose COMMIT was never sent has failed, whatever became of the connection. After
-//!    the COMMIT was sent, and for a statement on its own, only an error by which the server says that
-//!    nothing happened is a failure; a broken connection, a time-out and every other error leave the
-//!    outcome open.
+//! 2. A transaction whose COMMIT was never sent has failed, whatever became of the connection.
+//!    After the COMMIT was sent, and for a statement on its own, only an error by which the server
+//!    says that nothing happened is a failure; a broken connection, a time-out and every other
+//!    error leave the outcome open.
 
 use std::collections::HashMap;
 use std::io::Cursor;

@@ -72,8 +72,8 @@ pub trait Workload: Send + Sync + 'static {
 /// Bytes of all padding of a run; then it is short.
 const PADDING_BYTES: i64 = 256 << 20;
 
-/// Values that take room and say nothing, so that transactions of a few rows reach the bounds of the
-/// database: most of a few bytes, some of kB, one of hundreds of several MiB.
+/// Values that take room and say nothing, so that transactions of a few rows reach the bounds of
+/// the database: most of a few bytes, some of kB, one of hundreds of several MiB.
 #[derive(Debug)]
 pub struct Padding {
     left: AtomicI64,

@@ -1,8 +1,8 @@
 //! `cargo xtask <verb>`: every chore of this repository by one program.
 //!
-//! It is the only thing that a fresh machine and the continuous integration call; `make` forwards to
-//! it. It installs what is missing, builds the slow outside things once into a cache, runs the other
-//! programs with one environment and gives each stage a deadline. It holds no product code.
+//! It is the only thing that a fresh machine and the continuous integration call; `make` forwards
+//! to it. It installs what is missing, builds the slow outside things once into a cache, runs the
+//! other programs with one environment and gives each stage a deadline. It holds no product code.
 //!
 //! Exit status: 0 done, 1 something failed, 2 wrong usage, 4 system packages are missing and cannot
 //! be installed by this user.

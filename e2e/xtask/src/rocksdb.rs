@@ -1,8 +1,8 @@
 //! The static RocksDB that every build links.
 //!
-//! The crate compiles RocksDB's 343 files one by one: 20 minutes on two processors, most of it spent
-//! on parsing the same headers, and again for every profile. Here the same files, with the same
-//! flags, are compiled in twelve pieces that each include about thirty of them, once.
+//! The crate compiles RocksDB's 343 files one by one: 20 minutes on two processors, most of it
+//! spent on parsing the same headers, and again for every profile. Here the same files, with the
+//! same flags, are compiled in twelve pieces that each include about thirty of them, once.
 
 use std::fs;
 use std::path::{Path, PathBuf};

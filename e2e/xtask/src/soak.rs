@@ -24,8 +24,8 @@ pub(crate) struct Soak {
     /// End a run after so many calls that succeeded
     #[arg(long, value_name = "N")]
     transactions: Option<u64>,
-    /// Where `crdb` and `crdb-workload` lie already: nothing is built. Without the feature test-clock
-    /// `all` leaves the nemeses of clocks out, without planted-bugs none can be planted
+    /// Where `crdb` and `crdb-workload` lie already: nothing is built. Without the feature
+    /// test-clock `all` leaves the nemeses of clocks out, without planted-bugs none can be planted
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
     /// Clients at once
@@ -37,8 +37,8 @@ pub(crate) struct Soak {
     /// Plant each bug in turn; each has to be found
     #[arg(long)]
     planted: bool,
-    /// Run the workloads against PostgreSQL: at SERIALIZABLE all have to be valid, at READ COMMITTED
-    /// those that can tell have to find anomalies
+    /// Run the workloads against PostgreSQL: at SERIALIZABLE all have to be valid, at READ
+    /// COMMITTED those that can tell have to find anomalies
     #[arg(long, conflicts_with = "planted")]
     control: bool,
     /// Run the simulation instead

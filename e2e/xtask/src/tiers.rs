@@ -16,10 +16,9 @@ use crdb_kind::{Cluster, ClusterConfig, Cmd, ControlPlane, Host, TestEnvironment
 use serde_json::Value;
 
 use crate::images::{self, Images};
-use crate::machine;
-use crate::proxies;
 use crate::results::Counts;
 use crate::workspace::{BUILD_FOR_TESTS, Profile, Workspace};
+use crate::{machine, proxies};
 
 /// The cluster of the tests; never that of `cargo xtask up`.
 const CLUSTER: &str = "crdb-test";
@@ -27,8 +26,8 @@ const CLUSTER: &str = "crdb-test";
 /// A tier and its parts.
 struct Tier {
     name: &'static str,
-    /// How long it may take, building included: the first that is run on a new machine builds nearly
-    /// everything, for more than 20 minutes on a slow one.
+    /// How long it may take, building included: the first that is run on a new machine builds
+    /// nearly everything, for more than 20 minutes on a slow one.
     deadline: Duration,
     parts: &'static [Part],
 }
@@ -49,8 +48,8 @@ enum Part {
     InNamespaces(&'static str),
     /// Test programs that run a control plane as plain processes.
     WithControlPlane(&'static str),
-    /// Test programs, one after the other, that get one Kubernetes cluster, the images in it and the
-    /// tools for it.
+    /// Test programs, one after the other, that get one Kubernetes cluster, the images in it and
+    /// the tools for it.
     OnKubernetes(&'static [&'static str]),
 }
 

@@ -197,7 +197,8 @@ fn show(workspace: &Workspace, cluster: &Cluster, host: &Host, sample: &Sample) 
     Ok(())
 }
 
-/// Prints what a shell needs to reach the cluster and its nodes, and to find kubectl, helm and the plugin.
+/// Prints what a shell needs to reach the cluster and its nodes, and to find kubectl, helm and the
+/// plugin.
 fn how_to_use(workspace: &Workspace, cluster: &Cluster, host: &Host) {
     let progress = workspace.progress();
     progress.note(format_args!("export KUBECONFIG={}", cluster.kubeconfig().display()));

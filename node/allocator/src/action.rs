@@ -1,14 +1,15 @@
 //! The next step for a range.
 
-use std::{cmp::Reverse, collections::BTreeSet, fmt};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::fmt;
 
 use crdb_keys::{NodeId, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
-use crate::{
-    Relocation, SpanConfig, StoreInfo, StoreStatus, Weight, balance::Settled, diversity,
-    non_voters::NonVoters,
-};
+use crate::balance::Settled;
+use crate::non_voters::NonVoters;
+use crate::{Relocation, SpanConfig, StoreInfo, StoreStatus, Weight, diversity};
 
 /// What the leaseholder knows about the replicas of its range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,7 +59,8 @@ pub enum Action {
 pub enum Obstacle {
     /// No other store may take a replica of it.
     NoStore,
-    /// Replicas that have to carry the range afterwards do not have all of it yet, or do not answer.
+    /// Replicas that have to carry the range afterwards do not have all of it yet, or do not
+    /// answer.
     NotCaughtUp,
     /// The lease has to leave its replica, and no voter that stays could take it.
     NoHeir,
@@ -111,14 +113,14 @@ impl fmt::Display for Action {
 }
 
 /// How many voters `range` should have among `stores`: as many as `config` asks for, or the largest
-/// odd number of nodes that may have one. A node counts, dead or alive, until it is decommissioned: a
-/// range waits for a dead one, or for its replacement, with the voters it has. Where a removal leaves
-/// two nodes it is two, also for a range that was about to get its second replica. But one that never
-/// had more than one grows to three only: two survive no failure more. Where constraints leave
-/// two nodes it is two in any case, since no third is expected.
+/// odd number of nodes that may have one. A node counts, dead or alive, until it is decommissioned:
+/// a range waits for a dead one, or for its replacement, with the voters it has. Where a removal
+/// leaves two nodes it is two, also for a range that was about to get its second replica. But one
+/// that never had more than one grows to three only: two survive no failure more. Where constraints
+/// leave two nodes it is two in any case, since no third is expected.
 ///
-/// The node of a replica that `stores` does not list counts as well: a node that just started has not heard of
-/// all nodes yet, and must not take those it has not heard of for gone.
+/// The node of a replica that `stores` does not list counts as well: a node that just started has
+/// not heard of all nodes yet, and must not take those it has not heard of for gone.
 #[must_use]
 pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
     let nodes = members(range, stores, |store| config.allows_voter(store));
@@ -129,8 +131,8 @@ pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &Sp
     }
 }
 
-/// With fewer live voters than this `range` counts as under-replicated: it has not what was asked for,
-/// also where there are not nodes enough for that. Only a cluster of one node lacks nothing.
+/// With fewer live voters than this `range` counts as under-replicated: it has not what was asked
+/// for, also where there are not nodes enough for that. Only a cluster of one node lacks nothing.
 #[must_use]
 pub fn lacks_below(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
     let wanted = (config.lacks_below as usize).min(config.voters());
@@ -151,8 +153,8 @@ pub(crate) fn members(
     nodes.len()
 }
 
-/// How many voters a range should grow to where `nodes` nodes may have one: as many as `config` asks
-/// for, or else the largest odd number.
+/// How many voters a range should grow to where `nodes` nodes may have one: as many as `config`
+/// asks for, or else the largest odd number.
 #[must_use]
 pub fn voter_target(nodes: usize, config: &SpanConfig) -> usize {
     let target = nodes.min(config.voters()).max(1);
@@ -263,8 +265,8 @@ fn voter_action(
     Action::Promote { promote, demote: bad.into_iter().take(excess).collect() }
 }
 
-/// The step out of a joint configuration. A replica that became leader in it may be the very replica that it
-/// demotes: then the lease goes first to a voter that stays and is caught up.
+/// The step out of a joint configuration. A replica that became leader in it may be the very
+/// replica that it demotes: then the lease goes first to a voter that stays and is caught up.
 fn leave_joint(range: &RangeDescriptor, progress: &Progress) -> Action {
     let leaves = range.replicas.iter().any(|replica| {
         replica.store_id == progress.leaseholder.get()
@@ -318,8 +320,8 @@ fn shrink<'a>(
     if demote.is_empty() { Action::None } else { Action::Promote { promote: Vec::new(), demote } }
 }
 
-/// The lease goes to one of the `good` voters that has the log and answers, rather to one that lives
-/// and stays up, the lowest store id among equals. From any other it would only come back.
+/// The lease goes to one of the `good` voters that has the log and answers, rather to one that
+/// lives and stays up, the lowest store id among equals. From any other it would only come back.
 fn transfer<'a>(
     progress: &Progress,
     good: &[StoreId],
@@ -338,8 +340,8 @@ fn is_joint(replica: &ReplicaDescriptor) -> bool {
     matches!(replica.r#type(), ReplicaType::VoterIncoming | ReplicaType::VoterOutgoing)
 }
 
-/// The best store for a new replica of `range`, which counts on those in `held`: one that meets what
-/// not enough of those do, then one far from them, then one with little on it.
+/// The best store for a new replica of `range`, which counts on those in `held`: one that meets
+/// what not enough of those do, then one far from them, then one with little on it.
 fn candidate(
     range: &RangeDescriptor,
     stores: &[StoreInfo],

@@ -5,21 +5,24 @@
 //! Nothing is remembered: the next look finds the learner, and asks which of all replicas the range
 //! can do without. That is the learner itself once the move no longer pays.
 
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 
+use crate::span_config::Misfit;
+use crate::store::holders;
+use crate::weight::Scale;
 use crate::{
     Action, Obstacle, Progress, Relocation, SpanConfig, StoreInfo, StoreStatus, diversity,
-    span_config::Misfit, store::holders, weight::Scale,
 };
 
 /// A move pays when a store has more replicas, or leases, than another by this share of the mean.
 const SLACK_PERCENT: u64 = 5;
 
-/// But not for a difference as small as this: a move would only turn it round, and what stores say of
-/// themselves is a second old.
+/// But not for a difference as small as this: a move would only turn it round, and what stores say
+/// of themselves is a second old.
 const SLACK_MIN: u64 = 2;
 
 /// A store with no more leases than this gives none away: the first ranges of a small cluster stay
@@ -44,8 +47,9 @@ impl<'a> Settled<'a> {
         Self { progress, stores, config, voters: holders(range, stores, ReplicaDescriptor::votes) }
     }
 
-    /// The next step of the move that somebody asked for; `None` if there is none, or it is done or cannot
-    /// be. The store that holds the lease knows of it alone, so the lease leaves first where it has to.
+    /// The next step of the move that somebody asked for; `None` if there is none, or it is done or
+    /// cannot be. The store that holds the lease knows of it alone, so the lease leaves first where
+    /// it has to.
     pub(crate) fn relocate(&self, learners: &BTreeSet<StoreId>) -> Option<Action> {
         let Relocation { from, to } = self.progress.relocation?;
         let holds = |store: StoreId| self.voters.iter().any(|voter| voter.store_id == store);
@@ -74,8 +78,8 @@ impl<'a> Settled<'a> {
     /// Goes on with the learner on `new`, if the range is better off with it than with one of its
     /// voters.
     pub(crate) fn finish(&self, new: &StoreInfo) -> Action {
-        // The learner counts in what its store holds already, so the bar is lower than at the start. But
-        // there is one: the learner may also be what the last move left behind.
+        // The learner counts in what its store holds already, so the bar is lower than at the
+        // start. But there is one: the learner may also be what the last move left behind.
         let slack = self.replica_slack() / 2;
         let (scale, bytes) = (Scale::of_bytes(self.stores), self.progress.weight.bytes);
         let lightens = |old| scale.relieves(old, new, bytes, bytes.saturating_mul(3) / 2);
@@ -216,8 +220,9 @@ struct Worth {
     spread: u64,
 }
 
-/// By how many times the difference that counts as level those stores are apart which `action` levels:
-/// the further, the less does it matter that what they say of themselves is old. At least 1.
+/// By how many times the difference that counts as level those stores are apart which `action`
+/// levels: the further, the less does it matter that what they say of themselves is old. At least
+/// 1.
 #[must_use]
 pub fn haste(action: &Action, stores: &[StoreInfo]) -> u32 {
     let load = |store: &StoreInfo| match action {

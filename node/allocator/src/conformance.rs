@@ -6,9 +6,11 @@
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
+use crate::action::members;
+use crate::store::holders;
 use crate::{
-    Action, Conjunction, Obstacle, Progress, SpanConfig, StoreInfo, StoreStatus, action::members,
-    lacks_below, next_action, store::holders,
+    Action, Conjunction, Obstacle, Progress, SpanConfig, StoreInfo, StoreStatus, lacks_below,
+    next_action,
 };
 
 /// How a range differs from its configuration.

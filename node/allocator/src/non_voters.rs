@@ -8,7 +8,9 @@ use std::cmp::Reverse;
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
-use crate::{Action, SpanConfig, StoreInfo, diversity, span_config::shortfall, store::holders};
+use crate::span_config::shortfall;
+use crate::store::holders;
+use crate::{Action, SpanConfig, StoreInfo, diversity};
 
 /// The replicas of one range, by their stores.
 pub(crate) struct NonVoters<'a> {

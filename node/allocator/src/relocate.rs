@@ -3,7 +3,8 @@
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 
-use crate::{SpanConfig, StoreInfo, StoreStatus, action::replica_target};
+use crate::action::replica_target;
+use crate::{SpanConfig, StoreInfo, StoreStatus};
 
 /// A replica that is to go from one store to another, whatever the stores hold. Repairs come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

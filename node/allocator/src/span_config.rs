@@ -1,10 +1,13 @@
 //! What ranges should be like, by their keys: zone configurations, compiled to spans.
 //!
-//! The layer that keeps zone configurations compiles them to [`SpanConfigs`] and hands those to every store; a
-//! range goes by the configuration of its first key. Where two neighbours differ, the range that
-//! holds both is split at [`SpanConfigs::boundary`].
+//! The layer that keeps zone configurations compiles them to [`SpanConfigs`] and hands those to
+//! every store; a range goes by the configuration of its first key. Where two neighbours differ,
+//! the range that holds both is split at [`SpanConfigs::boundary`].
 
-use std::{collections::BTreeMap, fmt, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
 use crdb_keys::{Key, Span};
 
@@ -133,8 +136,8 @@ impl Default for SpanConfig {
 }
 
 impl SpanConfig {
-    /// Whether any replica may be on `store`: it meets what all must meet, and, where each replica has
-    /// conditions of its own, those of one of them.
+    /// Whether any replica may be on `store`: it meets what all must meet, and, where each replica
+    /// has conditions of its own, those of one of them.
     #[must_use]
     pub fn allows(&self, store: &StoreInfo) -> bool {
         admit(&self.constraints, self.replicas as usize, store)

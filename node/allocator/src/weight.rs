@@ -7,7 +7,8 @@
 //! 2. A move that only levels counts does not bring a heavy range to a store that would then be
 //!    well above the mean.
 //!
-//! So heavy ranges leave, light ones come back to level the counts, and neither rule undoes the other.
+//! So heavy ranges leave, light ones come back to level the counts, and neither rule undoes the
+//! other.
 
 use crate::{StoreInfo, StoreStatus};
 
@@ -69,7 +70,8 @@ impl Scale {
         heavy && own > self.limit && other < self.limit && own - other >= gap
     }
 
-    /// Rule 2: whether a range of `weight` is heavy, and a store has no room for so many `times` that.
+    /// Rule 2: whether a range of `weight` is heavy, and a store has no room for so many `times`
+    /// that.
     pub(crate) fn overloads(&self, to: &StoreInfo, weight: u64, times: u64) -> bool {
         let after = (self.of)(to).0.saturating_add(weight.saturating_mul(times));
         weight > self.average && after > self.limit

@@ -177,7 +177,9 @@ impl LatchTable {
 
 #[cfg(test)]
 mod tests {
-    use std::{error::Error, fmt::Write as _, path::Path};
+    use std::error::Error;
+    use std::fmt::Write as _;
+    use std::path::Path;
 
     use goldenscript::Command;
     use proptest::prelude::*;
@@ -191,9 +193,8 @@ mod tests {
         goldenscript::run(&mut Script::default(), path).expect("script failed");
     }
 
-    /// `acquire NAME r=KEY w=KEY v=KEY r=START-END ...`, `release NAME`, and who holds after each; `v`
-    /// resolves.
-    /// `within MAX NAME ...` is an `acquire` that waits for `MAX` others at most.
+    /// `acquire NAME r=KEY w=KEY v=KEY r=START-END ...`, `release NAME`, and who holds after each;
+    /// `v` resolves. `within MAX NAME ...` is an `acquire` that waits for `MAX` others at most.
     #[derive(Default)]
     struct Script {
         table: LatchTable,

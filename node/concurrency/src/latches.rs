@@ -1,13 +1,16 @@
 //! The latches of one range, shared by the threads that evaluate and apply.
 //!
-//! A guard is a place in the queue; the task that holds it asks whether it is granted and leaves a waker
-//! otherwise. Threads, tasks and the simulator wait each in their own way.
+//! A guard is a place in the queue; the task that holds it asks whether it is granted and leaves a
+//! waker otherwise. Threads, tasks and the simulator wait each in their own way.
 //!
 //! Invariants:
-//! 1. A guard that is dropped gives its place up, granted or not, and wakes the requests that follow.
+//! 1. A guard that is dropped gives its place up, granted or not, and wakes the requests that
+//!    follow.
 //! 2. Nobody is woken while the table is locked.
 
-use std::{collections::BTreeMap, sync::Arc, task::Waker};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::Waker;
 
 use crdb_keys::{Access, Key, Span};
 use parking_lot::Mutex;
@@ -106,10 +109,8 @@ impl Drop for LatchGuard {
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        sync::atomic::{AtomicUsize, Ordering},
-        task::Wake,
-    };
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::task::Wake;
 
     use super::*;
 

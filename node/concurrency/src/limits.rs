@@ -1,8 +1,8 @@
 //! The bounds of what a range and its store remember about requests and transactions.
 //!
 //! Each forgets towards the safe side: a read that is forgotten raises what may be written
-//! everywhere, an intent is met again, an unreplicated lock is advice, and a request that is turned away was
-//! not looked at.
+//! everywhere, an intent is met again, an unreplicated lock is advice, and a request that is turned
+//! away was not looked at.
 
 use std::time::Duration;
 
@@ -15,17 +15,18 @@ crdb_settings::limits! {
         pub latch_waits_max: usize = 2_000, min 16;
         /// Locks known. The oldest is forgotten for a new one.
         pub locks_max: usize = 10_000, min 1;
-        /// Requests that may wait for locks, beyond which they are turned away: a request that goes has
-        /// all those behind it at its key looked at.
+        /// Requests that may wait for locks, beyond which they are turned away: a request that goes
+        /// has all those behind it at its key looked at.
         pub lock_waiters_max: usize = 10_000, min 16;
         /// Transactions known to have ended: those looked at for each lock. The oldest is forgotten
-        /// for a new one; a lock that it gets nevertheless is broken by a request that waits for it.
+        /// for a new one; a lock that it gets nevertheless is broken by a request that waits for
+        /// it.
         pub ended_txns_max: usize = 256, min 1;
         /// How long a transaction is known to have ended. By then its node has told that nobody
         /// waits for its request any more, or its connection has ended, and the request with it.
         pub ended_txn_life: Duration = Duration::from_secs(5), min Duration::from_millis(50);
-        /// Transactions known to have committed, whose intents reads need not wait for. The one heard
-        /// of longest ago is forgotten for a new one, and found out about again.
+        /// Transactions known to have committed, whose intents reads need not wait for. The one
+        /// heard of longest ago is forgotten for a new one, and found out about again.
         pub committed_txns_max: usize = 1_000, min 1;
         /// Keys whose latest read is known one by one, for each of two generations. What is
         /// forgotten counts as a read of everything.

@@ -9,10 +9,12 @@
 //! 1. A guard that is dropped gives its place up and wakes the requests that may go because of it.
 //! 2. Nobody is woken while the table is locked.
 //! 3. A request that was told to go finds either nothing in the way or a new place to wait.
-//! 4. A transaction that is known to have ended gets no lock: it is asked under the same lock of the
-//!    table as it is granted.
+//! 4. A transaction that is known to have ended gets no lock: it is asked under the same lock of
+//!    the table as it is granted.
 
-use std::{collections::BTreeMap, sync::Arc, task::Waker};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::Waker;
 
 use bytes::Bytes;
 use crdb_keys::{Key, Span, Timestamp};
@@ -199,8 +201,8 @@ impl Locks {
         self.state.lock().table.committed_at(txn_id)
     }
 
-    /// Removes everything in `span`, or in the whole range, and wakes all that wait there: the lease
-    /// begins or ended, or the keys went to another range.
+    /// Removes everything in `span`, or in the whole range, and wakes all that wait there: the
+    /// lease begins or ended, or the keys went to another range.
     pub fn clear(&self, span: Option<&Span>) {
         self.update(|state| {
             let free = state.table.clear(span);
@@ -308,10 +310,8 @@ impl Drop for LockGuard {
 
 #[cfg(test)]
 mod tests {
-    use std::{
-        sync::atomic::{AtomicUsize, Ordering},
-        task::Wake,
-    };
+    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::task::Wake;
 
     use super::*;
 

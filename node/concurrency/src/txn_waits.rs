@@ -10,12 +10,12 @@
 //! b waits for a:  query b  ─▶ dependents {a};  push a (by b, dependents {a}): a deadlock
 //! ```
 //!
-//! What it is not: a proof. What it remembers may be over already; the transaction that breaks a deadlock that is
-//! none any more aborts a transaction that could have gone on, no worse.
+//! What it is not: a proof. What it remembers may be over already; the transaction that breaks a
+//! deadlock that is none any more aborts a transaction that could have gone on, no worse.
 //!
 //! Where more wait for one than an answer may tell, each answer begins with others, at places that
-//! do not follow from the number of answers: the caller that asks again and again hears of every one in the
-//! end, and so a deadlock is found however many wait beside it.
+//! do not follow from the number of answers: the caller that asks again and again hears of every
+//! one in the end, and so a deadlock is found however many wait beside it.
 //!
 //! Invariants:
 //! 1. Nothing is believed longer than [`Limits::txn_wait_life`] after it was last told.
@@ -182,7 +182,9 @@ impl TxnWaits {
 
 #[cfg(test)]
 mod tests {
-    use std::{error::Error, fmt::Write as _, path::Path};
+    use std::error::Error;
+    use std::fmt::Write as _;
+    use std::path::Path;
 
     use goldenscript::Command;
     use test_each_file::test_each_path;
@@ -248,8 +250,8 @@ mod tests {
         Bytes::copy_from_slice(&number.to_be_bytes())
     }
 
-    /// The one that matters among `waiting` is heard of, wherever it stands, by the caller that asks often
-    /// enough, also if each answer tells few and something else is asked in between.
+    /// The one that matters among `waiting` is heard of, wherever it stands, by the caller that
+    /// asks often enough, also if each answer tells few and something else is asked in between.
     #[test]
     fn however_many_wait_each_is_told_of_in_the_end() {
         for (waiting, max, others) in [(1000, 256, 0), (600, 256, 1), (40, 2, 3), (3, 2, 1)] {

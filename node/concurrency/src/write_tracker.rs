@@ -15,7 +15,8 @@
 //! 1. (I12) A write that begins gets a timestamp above everything that was closed before.
 //! 2. What is closed is below every write under way, and never sinks.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crdb_keys::Timestamp;
 use parking_lot::Mutex;
@@ -95,7 +96,9 @@ impl Drop for WriteGuard {
 
 #[cfg(test)]
 mod tests {
-    use std::{error::Error, fmt::Write as _, path::Path};
+    use std::error::Error;
+    use std::fmt::Write as _;
+    use std::path::Path;
 
     use goldenscript::Command;
     use proptest::prelude::*;

@@ -9,14 +9,10 @@
 //! 2. A remote timestamp more than the maximum offset ahead of the own wall clock is refused and
 //!    leaves the clock as it was: one broken peer must not drag the cluster into the future.
 
-use std::{
-    fmt,
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use crate::Timestamp;
 

@@ -177,8 +177,8 @@ pub fn cluster_key(name: &str) -> Key {
     system(&[CLUSTER, name.as_bytes()])
 }
 
-/// An event of the cluster's log: when it was, in nanoseconds since the Unix epoch, and a number that
-/// no other event of that moment has.
+/// An event of the cluster's log: when it was, in nanoseconds since the Unix epoch, and a number
+/// that no other event of that moment has.
 #[must_use]
 pub fn event_key(at_nanos: u64, id: u64) -> Key {
     system(&[EVENTS, &at_nanos.to_be_bytes(), &id.to_be_bytes()])

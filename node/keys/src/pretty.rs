@@ -5,11 +5,9 @@
 
 use std::fmt::{self, Write as _};
 
-use crate::{
-    Span,
-    encoding::{self, Value},
-    layout::{self, LOCAL_PREFIX, META_PREFIX, RangeLocal, SYSTEM_PREFIX, TABLE_PREFIX},
-};
+use crate::Span;
+use crate::encoding::{self, Value};
+use crate::layout::{self, LOCAL_PREFIX, META_PREFIX, RangeLocal, SYSTEM_PREFIX, TABLE_PREFIX};
 
 /// Shows a key in readable form.
 #[derive(Clone, Copy, Debug)]

@@ -22,9 +22,9 @@ use std::time::Duration;
 
 use crdb_keys::NodeId;
 use crdb_proto::CheckKnown as _;
+use crdb_proto::kv::error::Kind;
 use crdb_proto::kv::{
-    self, BatchHeader, BatchRequest, BatchResponse, GetRequest, RangeDescriptor, Request,
-    error::Kind, request,
+    self, BatchHeader, BatchRequest, BatchResponse, GetRequest, RangeDescriptor, Request, request,
 };
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, Stream};
@@ -45,9 +45,9 @@ pub struct DistSenderConfig {
     pub sign_lasts: Duration,
     /// Silence after which other replicas are asked.
     pub probe_after: Duration,
-    /// Once another node serves the range, the one that has intents of a transaction to lay is given so
-    /// long to say that it did not: then they are laid there, and the transaction goes on. Other writes
-    /// are given `probe_after`: their clients rather hear soon that nobody knows.
+    /// Once another node serves the range, the one that has intents of a transaction to lay is
+    /// given so long to say that it did not: then they are laid there, and the transaction goes on.
+    /// Other writes are given `probe_after`: their clients rather hear soon that nobody knows.
     pub outcome_wait: Duration,
     /// First pause after all replicas refused; doubles up to `backoff_max`.
     pub backoff_min: Duration,
@@ -319,7 +319,8 @@ impl DistSender {
     }
 
     /// Next replica to ask: the hint, the believed leaseholder, the own node, then the others. If
-    /// any replica may serve: the nearest one, of several any but the leaseholder, which comes next.
+    /// any replica may serve: the nearest one, of several any but the leaseholder, which comes
+    /// next.
     fn candidate(&self, range: &CachedRange, round: &Round, pending: &[NodeId]) -> Option<NodeId> {
         let free = |node: &NodeId| {
             !round.tried.contains(node)
@@ -584,8 +585,8 @@ impl Sender for DistSender {
     }
 }
 
-/// Whether a batch lays intents or locks of a transaction that goes on afterwards. What says that the
-/// transaction is alive does not wait: its record would expire meanwhile.
+/// Whether a batch lays intents or locks of a transaction that goes on afterwards. What says that
+/// the transaction is alive does not wait: its record would expire meanwhile.
 fn lays_intents(batch: &BatchRequest) -> bool {
     use request::Kind::{EndTxn, HeartbeatTxn};
     let goes_on = |header: &BatchHeader| header.txn.is_some() && !header.one_phase;

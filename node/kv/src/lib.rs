@@ -34,8 +34,10 @@ mod tests;
 mod transport;
 mod txn;
 
+use crdb_proto::kv::{BatchRequest, BatchResponse};
 pub use dist_sender::{DistSender, DistSenderConfig};
 pub use error::SendError;
+use futures::future::BoxFuture;
 pub use limits::Limits;
 pub use meta::{ask_range, update_meta};
 pub use planted::PlantedTxnBug;
@@ -48,9 +50,6 @@ pub use txn::{
     Sleep, Txn, TxnClient, TxnClientConfig, TxnCounts, TxnError, TxnOptions,
 };
 
-use crdb_proto::kv::{BatchRequest, BatchResponse};
-use futures::future::BoxFuture;
-
 /// Executes batches on whichever range holds their keys.
 pub trait Sender: Send + Sync + 'static {
     /// Sends one batch and waits for its outcome. A batch that has to be atomic (it writes outside
@@ -59,7 +58,7 @@ pub trait Sender: Send + Sync + 'static {
     ///
     /// The response has one entry per request, `error` unset, and each says something of all of its
     /// request; but what has a bound of its caller (rows, bytes, keys) may end anywhere behind its
-    /// first key, below the bound too, and says in `resume` what is left. Dropping the future leaves
-    /// the fate of a batch with writes unknown.
+    /// first key, below the bound too, and says in `resume` what is left. Dropping the future
+    /// leaves the fate of a batch with writes unknown.
     fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>>;
 }

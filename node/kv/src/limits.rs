@@ -10,8 +10,8 @@ crdb_settings::limits! {
         pub buffer_bytes: usize = 4 << 20, min 1;
         /// Keys in a buffer at which it has to be flushed.
         pub buffer_keys: usize = 100_000, min 1;
-        /// Bytes of writes in one batch of intents, give or take one row. More than a buffer has when
-        /// it is full: else each flush would end in a batch of one row.
+        /// Bytes of writes in one batch of intents, give or take one row. More than a buffer has
+        /// when it is full: else each flush would end in a batch of one row.
         pub flush_bytes: usize = 8 << 20, min 1;
         /// Writes in one batch of intents.
         pub flush_keys: usize = 20_000, min 1;
@@ -22,7 +22,8 @@ crdb_settings::limits! {
         pub in_flight_keys: usize = 1024, min 1;
         /// Bytes of the keys that a STAGING record lists.
         pub in_flight_bytes: usize = 256 << 10, min 1;
-        /// Bytes of all writes of a transaction beyond which its intents are laid before its record.
+        /// Bytes of all writes of a transaction beyond which its intents are laid before its
+        /// record.
         pub parallel_commit_bytes: usize = 1 << 20, min 1 << 10;
         /// Spans in which a record says where intents are; neighbours are merged beyond.
         pub recorded_spans: usize = 1000, min 1;

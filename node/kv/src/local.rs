@@ -20,7 +20,8 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-use crdb_keys::{NodeId, RangeId, StoreId, hlc::Clock, layout};
+use crdb_keys::hlc::Clock;
+use crdb_keys::{NodeId, RangeId, StoreId, layout};
 use crdb_proto::kv::{BatchRequest, BatchResponse, RangeDescriptor};
 use crdb_raftstore::{Input, Mono, Proposal, Store, StoreConfig, StoreError, StoreHandle};
 use crdb_storage::MemoryEngine;
@@ -313,13 +314,13 @@ fn block_on<T>(mut future: BoxFuture<'_, T>) -> T {
 
 #[cfg(test)]
 mod tests {
-    use std::{sync::Arc, time::Duration};
+    use std::sync::Arc;
+    use std::time::Duration;
 
     use crdb_keys::hlc::ManualClock;
-    use crdb_proto::kv::{
-        BatchHeader, GetRequest, IncrementRequest, PutRequest, Request, request::Kind,
-        response::Kind as Answer,
-    };
+    use crdb_proto::kv::request::Kind;
+    use crdb_proto::kv::response::Kind as Answer;
+    use crdb_proto::kv::{BatchHeader, GetRequest, IncrementRequest, PutRequest, Request};
 
     use super::*;
 

@@ -4,7 +4,8 @@
 
 use std::sync::Arc;
 
-use crdb_keys::{Span, layout, pretty::Pretty};
+use crdb_keys::pretty::Pretty;
+use crdb_keys::{Span, layout};
 use crdb_proto::kv::{self, BatchRequest, RangeDescriptor, Request, ScanRequest, request};
 use prost::Message as _;
 

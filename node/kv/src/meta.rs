@@ -36,8 +36,8 @@ pub async fn update_meta(
     sender.send(batch(request::Kind::ConditionalPut(put))).await.map(|_| ())
 }
 
-/// The descriptor of the range that holds `key`, by the word of its leaseholder, whom the meta entry
-/// leads to.
+/// The descriptor of the range that holds `key`, by the word of its leaseholder, whom the meta
+/// entry leads to.
 pub async fn ask_range(sender: &dyn Sender, key: &Key) -> Result<RangeDescriptor, SendError> {
     let status = RangeStatusRequest { key: key.clone(), with_stats: false };
     let mut answer = sender.send(batch(request::Kind::RangeStatus(status))).await?;
@@ -55,7 +55,8 @@ fn batch(kind: request::Kind) -> BatchRequest {
 
 #[cfg(test)]
 mod tests {
-    use std::{sync::Arc, time::Duration};
+    use std::sync::Arc;
+    use std::time::Duration;
 
     use crdb_keys::hlc::{Clock, ManualClock};
 

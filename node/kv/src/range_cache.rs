@@ -57,7 +57,8 @@ impl RangeCache {
             return false;
         }
         let mut ranges = self.ranges.write();
-        // Entries do not overlap, so those that reach into the span are the last ones before its end.
+        // Entries do not overlap, so those that reach into the span are the last ones before its
+        // end.
         let overlapping: Vec<Bytes> = ranges
             .range::<[u8], _>((Unbounded, Excluded(&*descriptor.end_key)))
             .rev()

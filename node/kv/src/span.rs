@@ -1,6 +1,7 @@
 //! The keys a batch touches.
 
-use crdb_proto::kv::{self, BatchRequest, RangeDescriptor, request::Kind};
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::{self, BatchRequest, RangeDescriptor};
 
 use crate::SendError;
 

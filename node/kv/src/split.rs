@@ -21,10 +21,9 @@
 //! 4. A round that gets nothing done is the last one: [`Split::progress`] says so.
 
 use bytes::Bytes;
-use crdb_proto::kv::{
-    self, BatchRequest, Request, Response, ScanResponse, Span, request::Kind, response,
-    response::Kind as Answer,
-};
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::response::Kind as Answer;
+use crdb_proto::kv::{self, BatchRequest, Request, Response, ScanResponse, Span, response};
 
 /// First key and end of a range.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -223,8 +222,8 @@ pub(crate) fn is_whole(batch: &BatchRequest, responses: &[Response]) -> bool {
     responses.len() == batch.requests.len() && !batch.requests.iter().zip(responses).any(left_over)
 }
 
-/// Takes what is left out of an answer, as if it were whole; returns whether it looks so then. For a
-/// bug that is planted on purpose.
+/// Takes what is left out of an answer, as if it were whole; returns whether it looks so then. For
+/// a bug that is planted on purpose.
 pub(crate) fn forget_rest(batch: &BatchRequest, responses: &mut [Response]) -> bool {
     for answer in responses.iter_mut().filter_map(|response| response.kind.as_mut()) {
         drop(take_resume(answer));

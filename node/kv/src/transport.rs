@@ -21,10 +21,10 @@ pub enum TransportError {
 
 /// When a call was last known to be worked on: its node has the batch and serves the range.
 ///
-/// A batch may take long on a busy machine, behind latches, or in a queue. Its node says every second
-/// or so that it is still there, so that the caller that waits need not take silence for a failure, nor bother
-/// other replicas. It does not say so without the lease of the range: cut off from its quorum it
-/// would never come to an end.
+/// A batch may take long on a busy machine, behind latches, or in a queue. Its node says every
+/// second or so that it is still there, so that the caller that waits need not take silence for a
+/// failure, nor bother other replicas. It does not say so without the lease of the range: cut off
+/// from its quorum it would never come to an end.
 #[derive(Clone, Debug, Default)]
 pub struct Life(Arc<AtomicU64>);
 

@@ -90,7 +90,8 @@ pub fn change_membership(
         _ => {}
     }
     Ok(Some(LivenessRecord {
-        // A node that comes back is to serve; if it is about to stop, it says so with its next heartbeat.
+        // A node that comes back is to serve; if it is about to stop, it says so with its next
+        // heartbeat.
         draining: record.draining && to != Active,
         membership: to,
         membership_generation: change.generation,

@@ -1,6 +1,7 @@
 //! What follows from liveness records.
 
-use std::{fmt, time::Duration};
+use std::fmt;
+use std::time::Duration;
 
 use crdb_keys::{NodeId, Timestamp};
 
@@ -102,8 +103,8 @@ pub struct Process<'a> {
 }
 
 /// The record that a process writes at `now` over `current`. With its first record it takes the
-/// epoch after the one found. The process of a decommissioned node goes on while the node could come
-/// back, see [`Change::window`](crate::Change).
+/// epoch after the one found. The process of a decommissioned node goes on while the node could
+/// come back, see [`Change::window`](crate::Change).
 pub fn heartbeat(
     current: Option<&LivenessRecord>,
     process: &Process<'_>,

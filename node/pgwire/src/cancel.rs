@@ -71,7 +71,8 @@ impl Registry {
         Registered { registry: self, pid, key }
     }
 
-    /// Interrupts a session's statement if the key is right; says nothing if not, as anyone may ask.
+    /// Interrupts a session's statement if the key is right; says nothing if not, as anyone may
+    /// ask.
     pub(crate) fn cancel(&self, pid: i32, key: &[u8]) -> bool {
         match self.state.lock().sessions.get(&pid) {
             Some((known, flag)) if equal(known, key) => flag.cancel(),

@@ -89,8 +89,8 @@ pub(crate) async fn serve<S, A>(
         Ok(Ok(Opening::Cancel { pid, key })) => {
             let found = server.cancel(pid, key).await;
             debug!(%peer, pid, found, "cancel request");
-            // A client that asked keeps the place among those that have not said who they are until here: asking
-            // other nodes is bounded by it.
+            // A client that asked keeps the place among those that have not said who they are until
+            // here: asking other nodes is bounded by it.
             drop(admission);
             return;
         }

@@ -223,7 +223,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         };
         let most = if max_rows == 0 { usize::MAX } else { max_rows };
         let sent = self.send(&mut rows, &Shape::Data(columns, formats), most).await?;
-        // A portal that gave as many rows as were asked for does not tell whether they were the last.
+        // A portal that gave as many rows as were asked for does not tell whether they were the
+        // last.
         if !rows.is_over() || sent == max_rows && max_rows > 0 {
             rows.pause();
             self.output.portal_suspended();

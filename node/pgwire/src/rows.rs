@@ -1,8 +1,8 @@
 //! Rows on their way to the client: those that are here, and then those that are still to be read.
 //!
 //! The query runs on only as the client takes its rows. While it takes none, the statement holds no
-//! more than the state of its operators, and ends when it is cancelled, when its time is over, and when
-//! the client has gone or the node stops.
+//! more than the state of its operators, and ends when it is cancelled, when its time is over, and
+//! when the client has gone or the node stops.
 
 use crdb_sql::{Answer, Column, CopyLines, ExecResult, HeldMemory, Rest, Row};
 use tokio::io::AsyncWrite;
@@ -106,8 +106,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
     }
 
-    /// Writes if enough is gathered, while the statement is still to be read on. A client that does not
-    /// take the rows is waited for no longer than the statement may run.
+    /// Writes if enough is gathered, while the statement is still to be read on. A client that does
+    /// not take the rows is waited for no longer than the statement may run.
     async fn flush_between(&mut self, rest: &Rest) -> Step {
         if self.output.buffer.len() < self.server.config.output_bytes {
             return Ok(());

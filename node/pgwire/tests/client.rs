@@ -385,7 +385,8 @@ async fn cancel_ends_a_commit_that_waits_for_a_lock() {
     passes("ROLLBACK; BEGIN; UPSERT INTO t VALUES (1, 3)").await;
     let error = canceled("COMMIT").await;
     assert_eq!(error.code(), Some(&SqlState::QUERY_CANCELED));
-    // It leaves no lock. If it was cancelled before it was looked at, the transaction has to be ended.
+    // It leaves no lock. If it was cancelled before it was looked at, the transaction has to be
+    // ended.
     owner.batch_execute("COMMIT").await.unwrap();
     assert_eq!(column(&owner, "SELECT b FROM t FOR UPDATE").await, ["1"]);
     passes("ROLLBACK; UPSERT INTO t VALUES (1, 4)").await;

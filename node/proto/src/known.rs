@@ -1,8 +1,8 @@
 //! Values of enums that this binary does not know.
 //!
 //! The generated accessor of an enum field answers its first value for any that a newer binary made
-//! up: an unknown type of replica would pass for a voter. So the caller that takes a message in, from a peer
-//! or from the disk, checks it here first, and the accessors are safe behind that.
+//! up: an unknown type of replica would pass for a voter. So the caller that takes a message in,
+//! from a peer or from the disk, checks it here first, and the accessors are safe behind that.
 
 use crate::kv;
 

@@ -1,4 +1,5 @@
-//! Requests about a range as a whole: split, unsplit, lease transfer, a look at its replicas, status.
+//! Requests about a range as a whole: split, unsplit, lease transfer, a look at its replicas,
+//! status.
 //!
 //! Each comes as the one request of its batch and is evaluated like any other, under the lease and
 //! its latches. A split and an unsplit hold the latch on the whole range, so nothing is served
@@ -11,21 +12,21 @@
 //! 2. A command about the descriptor names the generation it builds on and is void on any other.
 
 use crdb_concurrency::{LatchGuard, Latches};
-use crdb_keys::{Key, NodeId, RangeId, Span, StoreId, Timestamp, layout, pretty::Pretty};
-use crdb_proto::kv::{
-    self, BatchRequest, RangeDescriptor, ReplicaType, error::Kind as ErrorKind, request::Kind,
-    response::Kind as Response,
-};
-use crdb_storage::{Engine, Family, evaluate::kv_error, mvcc};
+use crdb_keys::pretty::Pretty;
+use crdb_keys::{Key, NodeId, RangeId, Span, StoreId, Timestamp, layout};
+use crdb_proto::kv::error::Kind as ErrorKind;
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::response::Kind as Response;
+use crdb_proto::kv::{self, BatchRequest, RangeDescriptor, ReplicaType};
+use crdb_storage::evaluate::kv_error;
+use crdb_storage::{Engine, Family, mvcc};
 
-use crate::{
-    command::{Kind as CommandKind, Split},
-    config::{Mono, PlantedBug},
-    handle::{ReplicaHandle, StoreHandle},
-    io::{Effect, Look},
-    limits::Limits,
-    range_stats::{self, SplitStats},
-};
+use crate::command::{Kind as CommandKind, Split};
+use crate::config::{Mono, PlantedBug};
+use crate::handle::{ReplicaHandle, StoreHandle};
+use crate::io::{Effect, Look};
+use crate::limits::Limits;
+use crate::range_stats::{self, SplitStats};
 
 /// What comes of a request.
 #[derive(Debug)]

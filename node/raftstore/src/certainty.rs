@@ -1,10 +1,11 @@
 //! Which versions of a range were certainly written after a transaction began at this node.
 //!
 //! A version above a read may have been acknowledged before the reader began, at a node whose clock
-//! is ahead; so a read has to look up to its uncertainty limit, the reader's clock at its begin plus
-//! the largest offset. Where the gateway of the reader is the leaseholder, both have one clock, and
-//! most of that is not in doubt. What this is not: it says nothing of intents, whose transaction may
-//! have committed at a timestamp that no clock here has reached; all up to the limit are in the way.
+//! is ahead; so a read has to look up to its uncertainty limit, the reader's clock at its begin
+//! plus the largest offset. Where the gateway of the reader is the leaseholder, both have one
+//! clock, and most of that is not in doubt. What this is not: it says nothing of intents, whose
+//! transaction may have committed at a timestamp that no clock here has reached; all up to the
+//! limit are in the way.
 //!
 //! ```text
 //!            read        observed: this clock, as the reader began         uncertainty limit
@@ -18,15 +19,16 @@
 //! this node at the first look, plus the largest offset. Or all of it happened under this lease,
 //! here: the clock of this node was moved past the timestamp of each write, as version or intent,
 //! before anything was acknowledged, so `v` is at most what the reader observed; unless the version
-//! was an intent below `v` and committed higher than it was laid: then `v` was noted here before the
-//! version could be read. So `v` is at most the largest of the three.
+//! was an intent below `v` and committed higher than it was laid: then `v` was noted here before
+//! the version could be read. So `v` is at most the largest of the three.
 //!
 //! Invariants:
 //! 1. What [`Certainty::noted`] is told is told under the latches of the key, before it is applied.
 //! 2. (I2) A version above what [`Certainty::above`] answers was not acknowledged before the reader
 //!    began, as long as clocks are within the largest offset.
 
-use crdb_keys::{Timestamp, hlc::Clock};
+use crdb_keys::Timestamp;
+use crdb_keys::hlc::Clock;
 use parking_lot::Mutex;
 
 /// What is in doubt in one range whoever reads it.
@@ -71,7 +73,8 @@ impl Certainty {
 
 #[cfg(test)]
 mod tests {
-    use std::{sync::Arc, time::Duration};
+    use std::sync::Arc;
+    use std::time::Duration;
 
     use crdb_keys::hlc::ManualClock;
 

@@ -17,8 +17,8 @@
 //!
 //! Invariants:
 //! 1. What is published as closed is applied here, all of it.
-//! 2. The threshold is published before the versions below it go. A reader that looks at it after taking a
-//!    snapshot of the engine misses nothing that the snapshot lacks.
+//! 2. The threshold is published before the versions below it go. A reader that looks at it after
+//!    taking a snapshot of the engine misses nothing that the snapshot lacks.
 //! 3. While a snapshot replaces the replica's data, nothing counts as closed.
 
 use crdb_keys::{RangeId, Timestamp};

@@ -6,11 +6,9 @@ use crdb_proto::{CheckKnown, UnknownValue, kv};
 use crdb_storage::MvccStats;
 use prost::Message;
 
-use crate::{
-    handover::Handover,
-    lease::Bound,
-    range_stats::{Recount, SplitStats},
-};
+use crate::handover::Handover;
+use crate::lease::Bound;
+use crate::range_stats::{Recount, SplitStats};
 
 /// One command of the log.
 ///

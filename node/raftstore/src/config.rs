@@ -1,10 +1,13 @@
 //! What a store is told when it starts: who it is, its timing, its limits.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
 
 use crdb_keys::{NodeId, StoreId};
 
-use crate::{limits::Limits, settings::StoreSettings};
+use crate::limits::Limits;
+use crate::settings::StoreSettings;
 
 /// A reading of a monotonic clock that also runs while the machine sleeps, in nanoseconds from an
 /// arbitrary origin that is the same for the life of a process.

@@ -12,7 +12,9 @@ use std::collections::BTreeMap;
 use crdb_keys::RangeId;
 use raft::eraftpb::Message;
 
-use crate::{config::Mono, limits::Limits, replica::BatchMeta};
+use crate::config::Mono;
+use crate::limits::Limits;
+use crate::replica::BatchMeta;
 
 /// The newest message of each sender, by range.
 #[derive(Debug)]

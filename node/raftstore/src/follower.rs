@@ -14,16 +14,13 @@
 //! The reader has written nothing that it must see: intents of its own may not have come here.
 
 use crdb_keys::Timestamp;
-use crdb_proto::kv::{self, BatchRequest, LockStrength, Response, Routing, request::Kind};
-use crdb_storage::{
-    Engine,
-    evaluate::{self, At, EvalArgs, EvalError},
-};
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::{self, BatchRequest, LockStrength, Response, Routing};
+use crdb_storage::Engine;
+use crdb_storage::evaluate::{self, At, EvalArgs, EvalError};
 
-use crate::{
-    config::PlantedBug,
-    handle::{ReplicaHandle, StoreHandle},
-};
+use crate::config::PlantedBug;
+use crate::handle::{ReplicaHandle, StoreHandle};
 
 /// What a read was answered, and as of when.
 pub(crate) type Answer = (Timestamp, Result<Vec<Response>, Box<kv::Error>>);

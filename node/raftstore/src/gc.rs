@@ -7,13 +7,13 @@
 
 use bytes::Bytes;
 use crdb_keys::{Access, Key, Span};
-use crdb_proto::kv::{self, BatchRequest, GcRequest, error::Kind as ErrorKind, request::Kind};
+use crdb_proto::kv::error::Kind as ErrorKind;
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::{self, BatchRequest, GcRequest};
 use crdb_storage::evaluate::kv_error;
 
-use crate::{
-    command::{Gc, Kind as CommandKind},
-    handle::ReplicaHandle,
-};
+use crate::command::{Gc, Kind as CommandKind};
+use crate::handle::ReplicaHandle;
 
 /// The request to collect garbage that `batch` is.
 fn of(batch: &BatchRequest) -> Option<&GcRequest> {

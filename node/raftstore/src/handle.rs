@@ -1,8 +1,8 @@
 //! The view of a store that threads other than its scheduler share.
 //!
 //! What it is: which ranges are here, what may be served (the lease cell), latches and
-//! locks, what was read up to when, and what status commands show. The scheduler writes it, callers that evaluate requests read it. What it
-//! is not: it never touches raft.
+//! locks, what was read up to when, and what status commands show. The scheduler writes it, callers
+//! that evaluate requests read it. What it is not: it never touches raft.
 //!
 //! Invariants:
 //! 1. A latch is released when its guard is dropped: by the evaluation for reads, by the scheduler
@@ -11,34 +11,28 @@
 //!    serves is never judged by those of an earlier one.
 //! 3. A completion slot is filled exactly once; one that is dropped unfilled says ambiguous.
 
-use std::{
-    collections::BTreeMap,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
-    task::Waker,
-};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::task::Waker;
 
 use crdb_allocator::Obstacle;
+pub(crate) use crdb_concurrency::LatchGuard;
 use crdb_concurrency::{Latches, Locks, TimestampCache, TxnWaits, WriteTracker};
-use crdb_keys::{RangeId, ReplicaId, Span, StoreId, Timestamp, hlc::Clock};
+use crdb_keys::hlc::Clock;
+use crdb_keys::{RangeId, ReplicaId, Span, StoreId, Timestamp};
 use crdb_proto::kv::{BatchRequest, RangeDescriptor, ReplicaDescriptor};
 use crdb_storage::{Engine, MvccStats};
 use parking_lot::{Mutex, RwLock};
 
-use crate::{
-    certainty::Certainty,
-    closed::History,
-    config::{Mono, PlantedBug, StoreConfig},
-    evaluate::Evaluation,
-    handover::Handed,
-    io::ProposalResult,
-    lease::{LeaseCell, Serving},
-    replica::Tally,
-};
-
-pub(crate) use crdb_concurrency::LatchGuard;
+use crate::certainty::Certainty;
+use crate::closed::History;
+use crate::config::{Mono, PlantedBug, StoreConfig};
+use crate::evaluate::Evaluation;
+use crate::handover::Handed;
+use crate::io::ProposalResult;
+use crate::lease::{LeaseCell, Serving};
+use crate::replica::Tally;
 
 /// Where a proposal's outcome arrives.
 #[derive(Debug, Default)]
@@ -71,8 +65,8 @@ impl CompletionSlot {
     }
 }
 
-/// The end of a [`CompletionSlot`] that fills it. The task that drops it without an outcome does not know
-/// one: the slot then says ambiguous.
+/// The end of a [`CompletionSlot`] that fills it. The task that drops it without an outcome does
+/// not know one: the slot then says ambiguous.
 #[derive(Debug)]
 pub(crate) struct Completion(Arc<CompletionSlot>);
 
@@ -116,8 +110,8 @@ pub(crate) struct ReplicaHandle {
     pub(crate) served_last: Mutex<Option<Serving>>,
     role: Mutex<RoleView>,
     pub(crate) latches: Arc<Latches>,
-    /// Which transaction holds which key, as far as known. Outlives the lease, until the next one begins, so that
-    /// a transfer can hand it over.
+    /// Which transaction holds which key, as far as known. Outlives the lease, until the next one
+    /// begins, so that a transfer can hand it over.
     pub(crate) locks: Arc<Locks>,
     /// Up to when each key was read.
     pub(crate) reads: Mutex<TimestampCache>,
@@ -243,7 +237,8 @@ impl ReplicaHandle {
         *self.status.lock() = status;
     }
 
-    /// At the leader: why its replicas are not as they should be, since when, and how many voters answer.
+    /// At the leader: why its replicas are not as they should be, since when, and how many voters
+    /// answer.
     pub(crate) fn upkeep(&self) -> (Option<(Obstacle, Mono)>, usize) {
         let status = self.status.lock();
         (status.waits, status.live_voters)

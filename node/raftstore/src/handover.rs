@@ -20,11 +20,9 @@ use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv;
 use prost::Message;
 
-use crate::{
-    config::{Mono, PlantedBug, StoreConfig},
-    handle::ReplicaHandle,
-    limits::Limits,
-};
+use crate::config::{Mono, PlantedBug, StoreConfig};
+use crate::handle::ReplicaHandle;
+use crate::limits::Limits;
 
 /// What a leaseholder leaves to the next.
 #[derive(Clone, PartialEq, Message)]

@@ -2,31 +2,28 @@
 //! acknowledgements.
 //!
 //! A replica is created when a message for it arrives with a descriptor that lists it, and
-//! destroyed when it applied its own removal or a later descriptor proves it: one of a peer, or, where
-//! none of them has the range any more, one that the range was asked for through the meta range. A
-//! tombstone keeps an older replica of the range from coming back by a late message: an id is
-//! never used twice, so a replica that was removed cannot vote again.
+//! destroyed when it applied its own removal or a later descriptor proves it: one of a peer, or,
+//! where none of them has the range any more, one that the range was asked for through the meta
+//! range. A tombstone keeps an older replica of the range from coming back by a late message: an id
+//! is never used twice, so a replica that was removed cannot vote again.
 
-use crdb_keys::{RangeId, ReplicaId, StoreId, Timestamp, layout::RangeLocal};
-use crdb_proto::{
-    CheckKnown as _,
-    kv::RangeDescriptor,
-    peer::{LeaseAck, RaftBatch, RaftMessage, ReplicaGone, ReplicaProbe},
-};
+use crdb_keys::layout::RangeLocal;
+use crdb_keys::{RangeId, ReplicaId, StoreId, Timestamp};
+use crdb_proto::CheckKnown as _;
+use crdb_proto::kv::RangeDescriptor;
+use crdb_proto::peer::{LeaseAck, RaftBatch, RaftMessage, ReplicaGone, ReplicaProbe};
 use crdb_storage::{Engine, Family};
 use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 
-use crate::{
-    config::{Mono, PlantedBug},
-    io::{DescriptorChange, Input, StoreError},
-    lease::Bound,
-    promise::Promise,
-    record::{self, ReplicaRecord, Tombstone},
-    replica::{BatchMeta, Refusal, Replica, fatal, is_vote_request},
-    snapshot::{self, ReceivedSnapshot},
-    store::Store,
-};
+use crate::config::{Mono, PlantedBug};
+use crate::io::{DescriptorChange, Input, StoreError};
+use crate::lease::Bound;
+use crate::promise::Promise;
+use crate::record::{self, ReplicaRecord, Tombstone};
+use crate::replica::{BatchMeta, Refusal, Replica, fatal, is_vote_request};
+use crate::snapshot::{self, ReceivedSnapshot};
+use crate::store::Store;
 
 impl<E: Engine> Store<E> {
     /// Takes one input in.
@@ -410,8 +407,8 @@ impl<E: Engine> Store<E> {
         }
     }
 
-    /// Whether `descriptor`, applied by a peer, proves that the replica here was removed, and it can
-    /// go. One whose data is still coming in goes later: it hears of its removal again.
+    /// Whether `descriptor`, applied by a peer, proves that the replica here was removed, and it
+    /// can go. One whose data is still coming in goes later: it hears of its removal again.
     fn take_removal(&self, range: RangeId, descriptor: &RangeDescriptor) -> bool {
         let here = self.replicas.get(&range).filter(|here| !here.is_ingesting());
         let Some(here) = here.filter(|_| !self.config().has(PlantedBug::OrphanStays)) else {

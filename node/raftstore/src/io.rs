@@ -1,20 +1,20 @@
 //! What goes into one step of a store and what comes out of it.
 
-use std::{fmt, sync::Arc};
+use std::fmt;
+use std::sync::Arc;
 
 use crdb_allocator::{SpanConfigs, StoreInfo};
 use crdb_keys::{Key, NodeId, RangeId, ReplicaId, StoreId};
-use crdb_proto::{kv::RangeDescriptor, peer::RaftBatch};
+use crdb_proto::kv::RangeDescriptor;
+use crdb_proto::peer::RaftBatch;
 use crdb_storage::{Engine, MvccStats};
 
-use crate::{
-    command::Kind,
-    config::Mono,
-    evaluate::Held,
-    handle::Completion,
-    range_stats::RangeCount,
-    snapshot::{ReceivedSnapshot, SnapshotRequest, SnapshotWork},
-};
+use crate::command::Kind;
+use crate::config::Mono;
+use crate::evaluate::Held;
+use crate::handle::Completion;
+use crate::range_stats::RangeCount;
+use crate::snapshot::{ReceivedSnapshot, SnapshotRequest, SnapshotWork};
 
 /// One thing for [`Store::begin`](crate::Store::begin) to take in.
 #[derive(Debug)]
@@ -196,9 +196,9 @@ pub enum ProposalResult {
     Ambiguous,
 }
 
-/// A replica has heard nothing of its range for long, and none of the replicas it knows has an answer.
-/// The range may have moved away from all of them: who holds `key` now is asked, and the store told
-/// by [`Input::Descriptor`]. Without an answer it asks again.
+/// A replica has heard nothing of its range for long, and none of the replicas it knows has an
+/// answer. The range may have moved away from all of them: who holds `key` now is asked, and the
+/// store told by [`Input::Descriptor`]. Without an answer it asks again.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lookup {
     /// The range.

@@ -23,8 +23,9 @@
 //!
 //! The leaseholder of a range is its raft leader; the rules of leases are in the modules `lease`
 //! and `promise`, what one leaseholder hands to the next in `handover`. A range splits by a command
-//! of its own (`admin`, `replica::split`). What is settled is closed (`closed`), so that any replica
-//! serves it (`follower`), and collected when nobody may read it any more (`gc`). Only this crate names the consensus library, and none of its types is public.
+//! of its own (`admin`, `replica::split`). What is settled is closed (`closed`), so that any
+//! replica serves it (`follower`), and collected when nobody may read it any more (`gc`). Only this
+//! crate names the consensus library, and none of its types is public.
 //!
 //! Invariants:
 //! 1. An acknowledged write is in the synced logs of a majority.

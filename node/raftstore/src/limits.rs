@@ -1,4 +1,5 @@
-//! The bounds of a store: sizes at which it refuses, cuts or splits its work, and how long it waits.
+//! The bounds of a store: sizes at which it refuses, cuts or splits its work, and how long it
+//! waits.
 //!
 //! What is not here is what the safety of leases rests on: the timing of elections, see
 //! [`Timing`](crate::Timing), and the validity of the wall stamp, which a later process must know.
@@ -11,8 +12,9 @@ crdb_settings::limits! {
         /// Bytes of proposed and not yet committed commands of one range; more wait for their turn.
         /// One command is taken whatever its size.
         pub uncommitted_bytes_max: u64 = 8 << 20, min 1;
-        /// Bytes beyond that for small commands, which pass those that wait for their turn: one half
-        /// for those that others wait for, one for the rest. One of each is taken whatever its size.
+        /// Bytes beyond that for small commands, which pass those that wait for their turn: one
+        /// half for those that others wait for, one for the rest. One of each is taken whatever its
+        /// size.
         pub reserved_bytes: usize = 1 << 20, min 0;
         /// Bytes of the largest command that passes others.
         pub small_command_bytes_max: usize = 64 << 10, min 0;
@@ -30,8 +32,8 @@ crdb_settings::limits! {
         pub command_bytes_max: usize = 40 << 20, min 40 << 20;
         /// Log bytes applied by every replica beyond which the log is truncated.
         pub log_bytes_stale: u64 = 64 << 10, min 1;
-        /// Log bytes beyond which the log is truncated although a replica that is away lacks some of
-        /// it, which then needs a snapshot.
+        /// Log bytes beyond which the log is truncated although a replica that is away lacks some
+        /// of it, which then needs a snapshot.
         pub log_bytes_max: u64 = 16 << 20, min 500;
         /// Log bytes beyond which the log is truncated although a replica that answers lags, or one
         /// that gets a snapshot needs what follows it.
@@ -65,17 +67,17 @@ crdb_settings::limits! {
         pub caught_up_entries: u64 = 64, min 1;
         /// Ticks between two looks of a leader at the replicas and the log.
         pub queue_ticks: u64 = 5, min 1;
-        /// How long a leader leaves the replicas of a range alone while it hears of no reason to look
-        /// at them.
+        /// How long a leader leaves the replicas of a range alone while it hears of no reason to
+        /// look at them.
         pub queue_scan: Duration = Duration::from_secs(10), min Duration::from_millis(100);
         /// Ranges led by a store that change their replicas at a time.
         pub moves_max: usize = 16, min 1;
         /// Such ranges beyond which none begins to move a replica only to level the stores; 0: none
         /// ever does, and no lease moves for that either.
         pub balance_moves_max: usize = 2, min 0;
-        /// The time between two such moves that a store begins while the stores are nearly level: those
-        /// after the first go by what the stores say of themselves since. The further they are apart, the
-        /// shorter it is.
+        /// The time between two such moves that a store begins while the stores are nearly level:
+        /// those after the first go by what the stores say of themselves since. The further they
+        /// are apart, the shorter it is.
         pub balance_pause: Duration = Duration::from_secs(2), min Duration::from_millis(100);
         /// The time between two samples of the load of a range.
         pub load_sample: Duration = Duration::from_secs(1), min Duration::from_millis(100);
@@ -91,15 +93,16 @@ crdb_settings::limits! {
         pub handover_locks_max: usize = 1_000, min 1;
         /// Bytes of reads handed over, and as many again of locks.
         pub handover_bytes_max: usize = 1 << 20, min 1;
-        /// Locks shown by one request. The caller that shows them asks for so many at a time, and takes fewer for
-        /// the end.
+        /// Locks shown by one request. The caller that shows them asks for so many at a time, and
+        /// takes fewer for the end.
         pub locks_shown_max: usize = 1_000, min 1_000;
         /// Bytes of the longest key at which a range may start: meta keys hold it.
         pub split_key_bytes_max: usize = 4 << 10, min 1 << 10;
         /// Entries counted on either side of a split while the range waits; where both sides have
         /// more, they are counted afterwards.
         pub split_counted_max: u64 = 20_000, min 1;
-        /// Ranges of a store counted at a time: each keeps the engine from forgetting what it froze.
+        /// Ranges of a store counted at a time: each keeps the engine from forgetting what it
+        /// froze.
         pub counts_max: usize = 2, min 1;
         /// Entries that a count reads in one go.
         pub count_page: u64 = 10_000, min 1;
@@ -120,7 +123,8 @@ crdb_settings::limits! {
         pub transfer_answer: Duration = Duration::from_secs(5), min Duration::from_secs(1);
         /// After this long without an end, a count of a range begins again.
         pub count_wait: Duration = Duration::from_secs(3600), min Duration::from_secs(5);
-        /// How long the log behind a snapshot is kept for a replica that has it and gets no further.
+        /// How long the log behind a snapshot is kept for a replica that has it and gets no
+        /// further.
         pub snapshot_adopt_wait: Duration = Duration::from_secs(60), min Duration::from_secs(1);
     }
 }

@@ -11,29 +11,25 @@
 //! 4. `sizes` has one number for each entry behind the truncated index.
 //! 5. On a disk that has a change of the members, the one before it counts as committed.
 //!
-//! Why the last. A replica campaigns, and counts votes, by the members that it has applied. Raft holds
-//! as long as these are at most one change behind what may be committed: the majorities of two
-//! members lists in a row meet, those of the first and the third need not, and two leaders could
-//! each commit. A leader proposes a change only once the one before it is applied, and says with each
-//! append how far it knows the log to be committed; so a replica that gets a change hears with it that the one
-//! before is committed, and raft lets nobody campaign who knows of a committed change and has not
-//! applied it. A crash must not undo that. It is also what brings a range back whose old members are
-//! gone: they go once the change that removes them is committed, so a majority of the new members has
-//! that one, and knows by it who they are; one of them is left, campaigns, and its requests for votes
-//! tell the others what is committed.
+//! Why the last. A replica campaigns, and counts votes, by the members that it has applied. Raft
+//! holds as long as these are at most one change behind what may be committed: the majorities of
+//! two members lists in a row meet, those of the first and the third need not, and two leaders
+//! could each commit. A leader proposes a change only once the one before it is applied, and says
+//! with each append how far it knows the log to be committed; so a replica that gets a change hears
+//! with it that the one before is committed, and raft lets nobody campaign who knows of a committed
+//! change and has not applied it. A crash must not undo that. It is also what brings a range back
+//! whose old members are gone: they go once the change that removes them is committed, so a
+//! majority of the new members has that one, and knows by it who they are; one of them is left,
+//! campaigns, and its requests for votes tell the others what is committed.
 
 use std::collections::VecDeque;
 
-use crdb_keys::{
-    RangeId,
-    layout::{RangeLocal, raft_log_span},
-};
+use crdb_keys::RangeId;
+use crdb_keys::layout::{RangeLocal, raft_log_span};
 use crdb_storage::{Engine, Family, WriteBatch};
 use protobuf::Message as _;
-use raft::{
-    GetEntriesContext, RaftState, Storage, StorageError,
-    eraftpb::{Entry, Snapshot},
-};
+use raft::eraftpb::{Entry, Snapshot};
+use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use crate::record::{self, ConfState, HardState, RecordError, TruncatedState};
 
@@ -50,8 +46,8 @@ pub(crate) struct LogStore<E: Engine> {
     cache: VecDeque<Entry>,
     cache_bytes: usize,
     cache_bytes_max: usize,
-    /// Encoded bytes of each entry behind the truncated index: the leader that cuts the log must not have to
-    /// read it.
+    /// Encoded bytes of each entry behind the truncated index: the leader that cuts the log must
+    /// not have to read it.
     sizes: VecDeque<u32>,
     /// Their sum.
     bytes: u64,

@@ -1,29 +1,28 @@
 //! Making a store and opening it again.
 
-use std::{collections::BTreeMap, ops::ControlFlow, sync::atomic::Ordering, time::Duration};
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
-use crdb_keys::{
-    Key, NodeId, RangeId, ReplicaId, Span, StoreId, Timestamp,
-    hlc::Clock,
-    layout::{self, RangeLocal},
-};
+use crdb_keys::hlc::Clock;
+use crdb_keys::layout::{self, RangeLocal};
+use crdb_keys::{Key, NodeId, RangeId, ReplicaId, Span, StoreId, Timestamp};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 use crdb_storage::{Engine, Family, MemoryEngine, Sync, WriteBatch, mvcc};
 use prost::Message as _;
 
-use crate::{
-    config::{Mono, PlantedBug, StoreConfig, nanos},
-    handle::StoreHandle,
-    io::StoreError,
-    lease::Lease,
-    promise::{self, Promise},
-    range_stats::AppliedStats,
-    record::{
-        self, AppliedState, ConfState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
-    },
-    replica::{Replica, fatal},
-    store::Store,
+use crate::config::{Mono, PlantedBug, StoreConfig, nanos};
+use crate::handle::StoreHandle;
+use crate::io::StoreError;
+use crate::lease::Lease;
+use crate::promise::{self, Promise};
+use crate::range_stats::AppliedStats;
+use crate::record::{
+    self, AppliedState, ConfState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
 };
+use crate::replica::{Replica, fatal};
+use crate::store::Store;
 
 impl<E: Engine> Store<E> {
     /// Writes the ranges of a new cluster into an empty store, each with its one replica here, the

@@ -5,23 +5,25 @@
 //! A lease acknowledgement names the batch it answers, so a late, doubled or reordered one can
 //! never count for more than it proves.
 //!
-//! Heartbeats, their answers, lease acknowledgements and closed timestamps are *signals*: every range
-//! sends them in the same tick. They have a bound of their own, by number. If they were cut as finely
-//! as entries may be, one tick would overflow the queue of a link, and the queue would drop the
-//! signals of the same ranges every time.
+//! Heartbeats, their answers, lease acknowledgements and closed timestamps are *signals*: every
+//! range sends them in the same tick. They have a bound of their own, by number. If they were cut
+//! as finely as entries may be, one tick would overflow the queue of a link, and the queue would
+//! drop the signals of the same ranges every time.
 //!
 //! There are two lanes: large entries have batches of their own, so that heartbeats, votes and
-//! acknowledgements never stand behind megabytes of them. A busy store would look like one that is gone.
-//! So what is prompt may overtake bulk that was sent before, which is safe:
+//! acknowledgements never stand behind megabytes of them. A busy store would look like one that is
+//! gone. So what is prompt may overtake bulk that was sent before, which is safe:
 //!
-//! 1. Raft takes messages in any order, as networks deliver them. A heartbeat says no more is committed
-//!    than its receiver has acknowledged, and so has on its disk; a replica is told to campaign only once
-//!    it has acknowledged the whole log.
-//! 2. A lease acknowledgement names the newest batch that arrived, whichever lane it took. The promise
-//!    that it stands for counts from the moment of arrival, so what arrives later only prolongs it.
+//! 1. Raft takes messages in any order, as networks deliver them. A heartbeat says no more is
+//!    committed than its receiver has acknowledged, and so has on its disk; a replica is told to
+//!    campaign only once it has acknowledged the whole log.
+//! 2. A lease acknowledgement names the newest batch that arrived, whichever lane it took. The
+//!    promise that it stands for counts from the moment of arrival, so what arrives later only
+//!    prolongs it.
 //! 3. A closed timestamp names the command behind which it counts, and waits for it.
-//! 4. Appends of one range to one replica do not overtake each other, see `Leadership::lane`: that would
-//!    lose nothing, but the replica would refuse what comes too early, and be sent all of it again.
+//! 4. Appends of one range to one replica do not overtake each other, see `Leadership::lane`: that
+//!    would lose nothing, but the replica would refuse what comes too early, and be sent all of it
+//!    again.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -29,10 +31,11 @@ use crdb_keys::{RangeId, StoreId};
 use crdb_proto::peer::{
     ClosedTimestamp, LeaseAck, RaftBatch, RaftMessage, RangeHeartbeat, ReplicaGone, ReplicaProbe,
 };
-
 use prost::Message as _;
 
-use crate::{config::nanos, lease::SentAt, limits::Limits};
+use crate::config::nanos;
+use crate::lease::SentAt;
+use crate::limits::Limits;
 
 /// About the bytes of a message's envelope.
 const FIXED_BYTES: usize = 40;
@@ -59,7 +62,8 @@ struct Peer {
 struct Batches {
     /// Batches that are full.
     full: Vec<RaftBatch>,
-    /// The one that is being filled, about the bytes of its messages, and the number of its signals.
+    /// The one that is being filled, about the bytes of its messages, and the number of its
+    /// signals.
     batch: RaftBatch,
     bytes: usize,
     signals: usize,
@@ -160,7 +164,8 @@ impl Outbox {
         prompt.with_room(gone.encoded_len(), self.bytes_max).gone.push(gone);
     }
 
-    /// Takes what was collected, as batches sent at `sent`: to each store what is prompt, then the rest.
+    /// Takes what was collected, as batches sent at `sent`: to each store what is prompt, then the
+    /// rest.
     pub(crate) fn flush(&mut self, sent: SentAt) -> Vec<(StoreId, RaftBatch)> {
         let oldest = sent.mono.0.saturating_sub(self.ring_nanos);
         let mut batches = Vec::new();

@@ -1,10 +1,12 @@
 //! What a range holds, in counts and bytes, kept with its applied state.
 //!
 //! What it is: sums that every replica changes alike, by what each command says of itself, so that
-//! sizes are known without reading. What it is not: the count itself, see [`crdb_storage::MvccStats`].
+//! sizes are known without reading. What it is not: the count itself, see
+//! [`crdb_storage::MvccStats`].
 //!
-//! A new range knows its sums, and goes on knowing them. A replica that does not know any more, because it split
-//! where neither side is small, or was written by a version that kept none, counts:
+//! A new range knows its sums, and goes on knowing them. A replica that does not know any more,
+//! because it split where neither side is small, or was written by a version that kept none,
+//! counts:
 //!
 //! ```text
 //! leader     Recount{began: 0} ─▶ log: each replica sums up from here on what changes
@@ -18,19 +20,18 @@
 
 use std::sync::Arc;
 
-use crdb_keys::{RangeId, Span, layout::RangeLocal};
+use crdb_keys::layout::RangeLocal;
+use crdb_keys::{RangeId, Span};
 use crdb_proto::kv::{self, RangeDescriptor};
 use crdb_storage::{Engine, MvccStats, Reader, SpanCount};
 use prost::Message;
 
-use crate::{
-    admin,
-    config::{Mono, nanos},
-    handle::{ReplicaHandle, StoreHandle},
-    io::Input,
-    limits::Limits,
-    record::{self, AppliedState, RecordError},
-};
+use crate::admin;
+use crate::config::{Mono, nanos};
+use crate::handle::{ReplicaHandle, StoreHandle};
+use crate::io::Input;
+use crate::limits::Limits;
+use crate::record::{self, AppliedState, RecordError};
 
 /// The sums of a range.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -222,8 +223,9 @@ pub(crate) fn status<E: Engine>(
     })
 }
 
-/// Looks whether the sums of a range in a state of an engine are those that a count finds; for tests.
-/// Returns whether they are exact, or `None` if there is no such range; an error says what differs.
+/// Looks whether the sums of a range in a state of an engine are those that a count finds; for
+/// tests. Returns whether they are exact, or `None` if there is no such range; an error says what
+/// differs.
 pub fn check_stats(reader: &impl Reader, range: RangeId) -> Result<Option<bool>, String> {
     let descriptor: Option<RangeDescriptor> =
         record::read(reader, range, RangeLocal::Descriptor).map_err(|error| error.to_string())?;

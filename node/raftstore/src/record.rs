@@ -13,16 +13,16 @@
 //! | wall stamp | local | every 0.3 s with the log | the clock |
 
 use bytes::Bytes;
-use crdb_keys::{
-    Key, RangeId, Timestamp,
-    layout::{RangeLocal, range_local_key, store_wall_stamp_key},
-};
+use crdb_keys::layout::{RangeLocal, range_local_key, store_wall_stamp_key};
+use crdb_keys::{Key, RangeId, Timestamp};
 use crdb_proto::kv;
 use crdb_storage::{Family, Reader, WriteBatch};
 use prost::Message;
 use raft::eraftpb;
 
-use crate::{handover::Handover, lease::Lease, range_stats::AppliedStats};
+use crate::handover::Handover;
+use crate::lease::Lease;
+use crate::range_stats::AppliedStats;
 
 /// Raft term and index at which a range begins. Above zero, so that a new replica always gets a
 /// snapshot and never the log from its first entry.
@@ -208,7 +208,8 @@ impl ConfState {
         }
     }
 
-    /// Whether a change of the voters is half done: majorities of the old and of the new are needed.
+    /// Whether a change of the voters is half done: majorities of the old and of the new are
+    /// needed.
     pub(crate) fn is_joint(&self) -> bool {
         !self.voters_outgoing.is_empty()
     }

@@ -3,10 +3,9 @@
 //! The server keeps the cell and sets it from the cluster settings; the store reads it where it
 //! acts, so a change takes effect with the next thing it does.
 
-use std::{
-    sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
-    time::Duration,
-};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::time::Duration;
 
 use crdb_settings::{ActiveVersion, Version};
 

@@ -17,8 +17,9 @@
 //! chunk in memory.
 //!
 //! Invariants:
-//! 1. After a crash either the old state is there, or the record of files from which the data of the
-//!    new one is taken in again. Until it is in, nothing of the range is read, applied or removed.
+//! 1. After a crash either the old state is there, or the record of files from which the data of
+//!    the new one is taken in again. Until it is in, nothing of the range is read, applied or
+//!    removed.
 //! 2. Files that no record names are removed when the store opens.
 //! 3. A snapshot that waits for its turn keeps neither a frozen engine nor the log.
 
@@ -27,20 +28,20 @@ mod send;
 mod work;
 
 use crdb_keys::Span;
-use crdb_proto::{kv::RangeDescriptor, peer::SnapshotEntry};
+use crdb_proto::kv::RangeDescriptor;
+use crdb_proto::peer::SnapshotEntry;
 use crdb_storage::{Family, FamilySpan, WriteBatch, mvcc};
 
-pub(crate) use self::{receive::Incoming, send::LogHold};
-pub use self::{
-    receive::{ReceivedSnapshot, SnapshotReceiver},
-    send::{SnapshotRequest, SnapshotSend, SnapshotStream},
-    work::SnapshotWork,
-};
+pub(crate) use self::receive::Incoming;
+pub use self::receive::{ReceivedSnapshot, SnapshotReceiver};
+pub(crate) use self::send::LogHold;
+pub use self::send::{SnapshotRequest, SnapshotSend, SnapshotStream};
+pub use self::work::SnapshotWork;
 use crate::record::RecordError;
 
-/// The families that hold replicated data, in the order in which a snapshot has them and in which they
-/// come in: a reader of the past that sees the new versions with the old locks meets a lock that is no
-/// more; the other way round it would miss what became of it.
+/// The families that hold replicated data, in the order in which a snapshot has them and in which
+/// they come in: a reader of the past that sees the new versions with the old locks meets a lock
+/// that is no more; the other way round it would miss what became of it.
 const DATA_FAMILIES: [Family; 2] = [Family::State, Family::Lock];
 
 /// Why a snapshot is not sent, or not taken.

@@ -33,30 +33,28 @@
 //!    heartbeats count for itself only under such a stamp as well.
 //! 3. After the first error nothing is taken in, written or served.
 
-use std::{
-    any::Any,
-    collections::{BTreeMap, BTreeSet},
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::{Arc, atomic::Ordering},
-};
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crdb_allocator::{Priority, SpanConfigs, StoreInfo};
-use crdb_keys::{RangeId, Timestamp, hlc::Clock};
+use crdb_keys::hlc::Clock;
+use crdb_keys::{RangeId, Timestamp};
 use crdb_proto::peer::RaftBatch;
 use crdb_storage::{Engine, Sync, WriteBatch};
 
-use crate::{
-    config::{Mono, PlantedBug, StoreConfig, nanos},
-    early_messages::EarlyMessages,
-    handle::StoreHandle,
-    io::{Input, Outputs, StoreError},
-    lease::SentAt,
-    outbox::Outbox,
-    promise::{STAMP_INTERVAL, STAMP_VALIDITY},
-    record,
-    replica::{Ctx, Replica},
-    snapshot::SnapshotWork,
-};
+use crate::config::{Mono, PlantedBug, StoreConfig, nanos};
+use crate::early_messages::EarlyMessages;
+use crate::handle::StoreHandle;
+use crate::io::{Input, Outputs, StoreError};
+use crate::lease::SentAt;
+use crate::outbox::Outbox;
+use crate::promise::{STAMP_INTERVAL, STAMP_VALIDITY};
+use crate::record;
+use crate::replica::{Ctx, Replica};
+use crate::snapshot::SnapshotWork;
 
 /// All replicas of one data directory.
 pub struct Store<E: Engine> {
@@ -319,8 +317,8 @@ impl<E: Engine> Store<E> {
             }
         }
         if !batch.is_empty() {
-            // A replica that may vote must not be forgotten: a sole voter that forgot that it no longer is
-            // one would elect itself at once.
+            // A replica that may vote must not be forgotten: a sole voter that forgot that it no
+            // longer is one would elect itself at once.
             let voters = applied.iter().any(|(_, effects)| effects.changes_descriptor());
             self.write(&batch, if voters { Sync::Yes } else { Sync::No })?;
         }

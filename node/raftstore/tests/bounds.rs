@@ -3,14 +3,18 @@
 
 mod cluster;
 
-use std::{cell::RefCell, rc::Rc, time::Duration};
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
 
 use cluster::{Cluster, batch, get, increment, key, outcome, put, puts, split, transfer, value_of};
 use crdb_keys::{RangeId, Timestamp};
-use crdb_proto::kv::{self, BatchRequest, TxnMeta, request::Kind};
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::{self, BatchRequest, TxnMeta};
 use crdb_raftstore::StoreConfig;
 use prost::Message as _;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
 /// Notes the sizes of the batches that leave from now on.
 fn sizes(cluster: &mut Cluster) -> Rc<RefCell<Vec<usize>>> {

@@ -7,10 +7,9 @@ use std::time::Duration;
 
 use cluster::{Cluster, get, key, outcome, put, transfer, value_of};
 use crdb_keys::Timestamp;
-use crdb_proto::kv::{
-    BatchHeader, BatchResponse, ResolveIntentRequest, TxnMeta, TxnStatus, error::Kind as ErrorKind,
-    request::Kind,
-};
+use crdb_proto::kv::error::Kind as ErrorKind;
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::{BatchHeader, BatchResponse, ResolveIntentRequest, TxnMeta, TxnStatus};
 
 /// The offset between clocks that the stores tolerate.
 const MAX_OFFSET_NANOS: u64 = 500_000_000;
@@ -70,8 +69,8 @@ fn a_value_from_under_another_lease_is_in_doubt() {
     let (mut cluster, ahead, right) = one_ahead();
     let written = cluster.request(ahead, put("a", "1"));
     assert_eq!(outcome(&written), "ok");
-    // It begins after that was acknowledged, by the third node, and before it heard of it: its clock
-    // is still behind.
+    // It begins after that was acknowledged, by the third node, and before it heard of it: its
+    // clock is still behind.
     let observed = Timestamp::new(cluster.wall_nanos(), 0);
     assert!(observed < written.write_timestamp.unwrap().into(), "the clocks are not apart");
     give_lease(&mut cluster, ahead, right);

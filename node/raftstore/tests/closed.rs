@@ -8,7 +8,8 @@ use std::time::Duration;
 use cluster::{Cluster, get, get_nearest, put, split, transfer, value_of};
 use crdb_keys::Timestamp;
 use crdb_raftstore::StoreConfig;
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
 fn closes_early(config: &mut StoreConfig) {
     config.settings.set_closed_target(Duration::from_millis(5));

@@ -6,10 +6,8 @@ mod cluster;
 use std::time::Duration;
 
 use cluster::{Cluster, change, get, outcome, put};
-use crdb_keys::{
-    RangeId, StoreId,
-    layout::{RangeLocal, range_local_key},
-};
+use crdb_keys::layout::{RangeLocal, range_local_key};
+use crdb_keys::{RangeId, StoreId};
 use crdb_raftstore::{Input, ReplicaChange, StoreConfig};
 use crdb_storage::{Family, Reader as _};
 

@@ -3,17 +3,14 @@
 
 mod cluster;
 
-use std::{task::Waker, time::Duration};
+use std::task::Waker;
+use std::time::Duration;
 
 use cluster::{Cluster, batch, get, key, outcome, put};
-use crdb_keys::{
-    NodeId, RangeId, StoreId, Timestamp,
-    layout::{RangeLocal, range_local_key},
-};
-use crdb_proto::{
-    kv::{self, BatchHeader, request},
-    peer::{RaftBatch, RaftMessage, RangeHeartbeat},
-};
+use crdb_keys::layout::{RangeLocal, range_local_key};
+use crdb_keys::{NodeId, RangeId, StoreId, Timestamp};
+use crdb_proto::kv::{self, BatchHeader, request};
+use crdb_proto::peer::{RaftBatch, RaftMessage, RangeHeartbeat};
 use crdb_raftstore::{Input, Progress, ReplicaChange, Store, StoreError};
 use crdb_storage::{Engine as _, Family, Reader as _, Sync, WriteBatch};
 use protobuf::Message as _;

@@ -2,7 +2,10 @@
 
 mod cluster;
 
-use std::{error::Error, fmt::Write as _, path::Path, time::Duration};
+use std::error::Error;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::Duration;
 
 use cluster::{Cluster, get, increment, outcome, put};
 use crdb_keys::{RangeId, StoreId, Timestamp};

@@ -3,7 +3,8 @@
 
 mod cluster;
 
-use std::{ops::ControlFlow, time::Duration};
+use std::ops::ControlFlow;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Cluster, key, outcome, put, split, transfer};

@@ -3,13 +3,12 @@
 
 mod cluster;
 
-use std::{ops::ControlFlow, time::Duration};
+use std::ops::ControlFlow;
+use std::time::Duration;
 
 use cluster::{Cluster, batch, change, get, key, outcome, put, split};
-use crdb_keys::{
-    RangeId, Span, StoreId,
-    layout::{self, RangeLocal, range_local_key},
-};
+use crdb_keys::layout::{self, RangeLocal, range_local_key};
+use crdb_keys::{RangeId, Span, StoreId};
 use crdb_proto::kv::{RangeDescriptor, request};
 use crdb_raftstore::{ReplicaChange, StoreConfig};
 use crdb_storage::{Family, Reader as _, mvcc};

@@ -4,14 +4,21 @@
 
 mod cluster;
 
-use std::{collections::BTreeMap, error::Error, fmt::Write as _, path::Path, time::Duration};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::fmt::Write as _;
+use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
 use cluster::{Cluster, batch, key, outcome};
 use crdb_keys::{StoreId, Timestamp};
+use crdb_proto::kv::error::Kind as ErrorKind;
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::response::Kind as Answer;
 use crdb_proto::kv::{
     self, BatchRequest, BatchResponse, EndTxnAction, LockStrength, TxnMeta, TxnPriority, TxnStatus,
-    WaitPolicy, error::Kind as ErrorKind, request::Kind, response::Kind as Answer,
+    WaitPolicy,
 };
 use crdb_raftstore::Input;
 use goldenscript::ArgumentConsumer as Args;
@@ -27,9 +34,9 @@ fn run_script(path: &Path) {
 /// * `txn NAME [priority=high]` begins a transaction, `nobody` stands for none;
 /// * `get TXN KEY`, `scan TXN FROM-TO`, with `lock=x|s`, `wait=error|skip`, `at=TXN` (its read
 ///   timestamp), `timeout=MS`, `range=N` for another than the one there was before a split, 9;
-/// * `put TXN KEY=VALUE...` writes intents, or versions for `nobody`; `one_phase` does so at once, after
-///   `validate=KEY` since the begin, or that of `since=TXN`, with `exact` at the transaction's
-///   timestamp;
+/// * `put TXN KEY=VALUE...` writes intents, or versions for `nobody`; `one_phase` does so at once,
+///   after `validate=KEY` since the begin, or that of `since=TXN`, with `exact` at the
+///   transaction's timestamp;
 /// * `end TXN commit|stage|abort`, `resolve TXN KEY commit|abort`, `heartbeat TXN`;
 /// * `push TXN by=TXN [force] [dependents=TXN]`, `query TXN`, `prevent TXN KEY`;
 /// * `release TXN FROM-TO [ended]`, `locks FROM-TO` ask the lock table.
@@ -465,8 +472,8 @@ impl goldenscript::Runner for World {
     }
 }
 
-/// Many transactions that began at once add to one row. Each fails at most once, because the row was
-/// written while it waited; a request that failed has the lock and is the next.
+/// Many transactions that began at once add to one row. Each fails at most once, because the row
+/// was written while it waited; a request that failed has the lock and is the next.
 #[test]
 fn a_hot_row_costs_each_transaction_two_reads() {
     const TXNS: usize = 20;

@@ -3,7 +3,8 @@
 
 mod cluster;
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use cluster::{Cluster, get_nearest, key, outcome, put, split};
 use crdb_allocator::{Obstacle, SpanConfig, SpanConfigs};

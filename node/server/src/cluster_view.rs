@@ -164,8 +164,8 @@ impl ClusterView {
         known.map(|(id, _)| *id).collect()
     }
 
-    /// Whether a node was decommissioned and its process has ended: nobody is there to be called, and
-    /// its name may be unknown.
+    /// Whether a node was decommissioned and its process has ended: nobody is there to be called,
+    /// and its name may be unknown.
     fn is_gone(&self, node: NodeId, now: Timestamp, mono: Duration) -> bool {
         self.nodes.read().get(&node).is_some_and(|node| node.is_gone(now, mono))
     }

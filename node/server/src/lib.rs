@@ -2,7 +2,8 @@
 //!
 //! What it is: the edge. It owns every listener, connection, timer and thread of a node and feeds
 //! the crates below, which know none of these. What it is not: it decides nothing about data; the
-//! one hard decision it holds, which node makes the cluster, is the pure state machine [`formation`].
+//! one hard decision it holds, which node makes the cluster, is the pure state machine
+//! [`formation`].
 //!
 //! | module | concern |
 //! |---|---|

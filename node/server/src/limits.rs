@@ -70,7 +70,8 @@ crdb_settings::limits! {
         pub connect_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(500);
         /// Time for a single call and its answer, and for a stream to be opened.
         pub call_timeout: Duration = Duration::from_secs(2), min Duration::from_secs(1);
-        /// A connection is checked after this much silence, and closed when the check takes as long.
+        /// A connection is checked after this much silence, and closed when the check takes as
+        /// long.
         pub keepalive: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// Snapshots sent at a time.
         pub snapshots_sent: usize = 2, min 1;
@@ -97,7 +98,8 @@ crdb_settings::limits! {
         pub disk_stall: Duration = Duration::from_secs(1), min Duration::from_secs(1);
         /// How often a node looks whether a write hangs, and whether its files are still there.
         pub disk_look: Duration = Duration::from_millis(500), min Duration::from_millis(100);
-        /// When two hang within this time the store gives its leases away, until none did for as long.
+        /// When two hang within this time the store gives its leases away, until none did for as
+        /// long.
         pub disk_calm: Duration = Duration::from_secs(30), min Duration::from_secs(1);
         /// Longest time for which a new node that serves is not ready, as ranges lack replicas.
         pub settle_patience: Duration = Duration::from_secs(10), min Duration::ZERO;
@@ -106,8 +108,8 @@ crdb_settings::limits! {
         /// Attempts to change the membership of nodes, each of which loses against a heartbeat at
         /// worst, before the caller that asks has to ask again.
         pub membership_attempts: usize = 20, min 5;
-        /// Ranges that are named for each reason, and replicas for each node, in answers about nodes
-        /// that leave; the others are counted.
+        /// Ranges that are named for each reason, and replicas for each node, in answers about
+        /// nodes that leave; the others are counted.
         pub departure_named: usize = 100, min 5;
         /// A node that leaves and lost no replica for so long is reported as stalled.
         pub departure_stall: Duration = Duration::from_secs(60), min Duration::from_secs(1);
@@ -120,9 +122,9 @@ crdb_settings::limits! {
         /// Commands of one run of garbage collection on one range, each of which looks at a bounded
         /// number of versions; the next run goes on there.
         pub gc_commands: usize = 20, min 1;
-        /// How long a transaction keeps what it may read from being collected, such as one whose client
-        /// does not take its rows. After that versions are kept for `gc.ttlseconds` alone, and a read
-        /// of what is gone fails.
+        /// How long a transaction keeps what it may read from being collected, such as one whose
+        /// client does not take its rows. After that versions are kept for `gc.ttlseconds` alone,
+        /// and a read of what is gone fails.
         pub gc_open_reads: Duration = Duration::from_secs(3600), min Duration::from_secs(3600);
         /// Bytes of garbage old enough to go beyond which a range is swept at once, ...
         pub gc_garbage_min: u64 = 64 << 10, min 1;
@@ -162,8 +164,8 @@ crdb_settings::limits! {
         pub gossip_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Time for one exchange of gossip.
         pub gossip_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(500);
-        /// How often a node looks whether there are other stores than it told its own, or whether one
-        /// is in another state.
+        /// How often a node looks whether there are other stores than it told its own, or whether
+        /// one is in another state.
         pub stores_look: Duration = Duration::from_millis(50), min Duration::from_millis(10);
         /// Time for another node to tell its SQL sessions.
         pub sessions_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(1);

@@ -90,8 +90,8 @@ pub struct LockOwner {
 pub struct StoreIdent {
     /// UUID of the store, chosen at its first start.
     pub store_uuid: String,
-    /// Version of its cluster, as of when it was last written. Nothing that came with a later one is
-    /// in the store.
+    /// Version of its cluster, as of when it was last written. Nothing that came with a later one
+    /// is in the store.
     pub version: Version,
     /// Cluster and node, once it belongs to one.
     pub member: Option<Member>,

@@ -1,9 +1,9 @@
 //! Cluster settings: which there are, what may stand in them, and what does on this node; and how
 //! a crate names its bounds, see [`limits!`].
 //!
-//! What it is: the registry with names, types, defaults and texts, and [`Settings`], the values as a
-//! node knows them, cheap to read. What it is not: it neither reads nor writes the replicated store
-//! (the SQL layer does, under the system range's setting keys, and every node polls it).
+//! What it is: the registry with names, types, defaults and texts, and [`Settings`], the values as
+//! a node knows them, cheap to read. What it is not: it neither reads nor writes the replicated
+//! store (the SQL layer does, under the system range's setting keys, and every node polls it).
 //!
 //! ```text
 //! SET CLUSTER SETTING -> parse, validate -> replicated key -> poll of every node -> Settings::load
@@ -28,17 +28,16 @@ use std::marker::PhantomData;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use parking_lot::RwLock;
-
 pub use limits::{Bound, LimitError, draw as draw_limit, pairs as limit_pairs};
 pub use networks::Networks;
-pub use registry::{AutoZones, PARTITION_AUTO_ZONES, STRICT_PARTITION_PREFIX};
+use parking_lot::RwLock;
 pub use registry::{
-    CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL, CLOSED_TIMESTAMP_TARGET, CLUSTER_VERSION,
+    AutoZones, CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL, CLOSED_TIMESTAMP_TARGET, CLUSTER_VERSION,
     CONNECTION_MAX_AGE, DECOMMISSION_ALLOW_DEGRADED, FOLLOWER_READS_ENABLED, MAX_BUFFERED_WRITES,
-    PROXY_TRUSTED_CIDRS, READ_COMMITTED_ENABLED, RECOMMISSION_WINDOW, RESULTS_BUFFER_SIZE,
-    SHUTDOWN_CONNECTIONS_TIMEOUT, SHUTDOWN_INITIAL_WAIT, SHUTDOWN_LEASE_TRANSFER_TIMEOUT,
-    SHUTDOWN_TRANSACTIONS_TIMEOUT, SNAPSHOT_MAX_RATE, TIME_UNTIL_STORE_DEAD,
+    PARTITION_AUTO_ZONES, PROXY_TRUSTED_CIDRS, READ_COMMITTED_ENABLED, RECOMMISSION_WINDOW,
+    RESULTS_BUFFER_SIZE, SHUTDOWN_CONNECTIONS_TIMEOUT, SHUTDOWN_INITIAL_WAIT,
+    SHUTDOWN_LEASE_TRANSFER_TIMEOUT, SHUTDOWN_TRANSACTIONS_TIMEOUT, SNAPSHOT_MAX_RATE,
+    STRICT_PARTITION_PREFIX, TIME_UNTIL_STORE_DEAD,
 };
 pub use value::{ByteSize, Kind, ParseError, format_bytes, format_duration, parse_duration};
 pub use version::{ActiveVersion, NoVersion, Version, VersionError};

@@ -175,7 +175,8 @@ settings! {
         "5m0s",
         "the time after which a node that is not heard of counts as dead, and its replicas as lost",
     );
-    /// Bytes of results that are held back, and kept, so that what lost a race can run again unseen.
+    /// Bytes of results that are held back, and kept, so that what lost a race can run again
+    /// unseen.
     RESULTS_BUFFER_SIZE: ByteSize = public(
         "sql.defaults.results_buffer.size",
         Kind::ByteSize { min: 0, max: u64::MAX },

@@ -351,8 +351,8 @@ fn parse_bytes(text: &str) -> Option<u64> {
     scaled(number, unit)
 }
 
-/// The number of bytes in the largest unit that is not larger, such as `512 KiB` or `4.0 MiB`; exact
-/// when that form is, otherwise in bytes.
+/// The number of bytes in the largest unit that is not larger, such as `512 KiB` or `4.0 MiB`;
+/// exact when that form is, otherwise in bytes.
 #[must_use]
 pub fn format_bytes(bytes: u64) -> String {
     for (unit, name) in [(1_u64 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")]

@@ -1,8 +1,8 @@
 //! The version of a cluster: which formats its nodes may write.
 //!
-//! What it is: an ordered number, the versions that this binary can run, and the cell that holds the
-//! one in force. What it is not: the version of a binary, of which several that run the same cluster
-//! versions may be mixed.
+//! What it is: an ordered number, the versions that this binary can run, and the cell that holds
+//! the one in force. What it is not: the version of a binary, of which several that run the same
+//! cluster versions may be mixed.
 //!
 //! ```text
 //! new binary on every node ─▶ SET CLUSTER SETTING version ─▶ replicated setting

@@ -4,7 +4,8 @@
 //! The gateway is a node's: it dies with the node, and what it cannot know it reports as unknown.
 //! So does a client that loses its connection or its patience.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crdb_keys::Timestamp;
 use crdb_kv::SendError;
@@ -13,14 +14,12 @@ use crdb_proto::kv::{
     Request, request, response,
 };
 
-use crate::{
-    event::{Event, Note},
-    exec::Want,
-    history::{Action, MAX_OPS, Op, Value},
-    node::{EPOCH, node_id},
-    plan::MS,
-    world::{Fate, Phase, Seen, World},
-};
+use crate::event::{Event, Note};
+use crate::exec::Want;
+use crate::history::{Action, MAX_OPS, Op, Value};
+use crate::node::{EPOCH, node_id};
+use crate::plan::MS;
+use crate::world::{Fate, Phase, Seen, World};
 
 /// One client.
 #[derive(Debug)]

@@ -1,20 +1,17 @@
 //! What can happen, and in which order.
 
-use std::{cmp::Ordering, sync::Weak};
+use std::cmp::Ordering;
+use std::sync::Weak;
 
 use crdb_keys::Key;
 use crdb_kv::SendError;
-use crdb_proto::{
-    kv::{BatchRequest, BatchResponse},
-    peer::RaftBatch,
-};
+use crdb_proto::kv::{BatchRequest, BatchResponse};
+use crdb_proto::peer::RaftBatch;
 use crdb_raftstore::{Input, SnapshotWork};
 use crdb_storage::MemoryEngine;
 
-use crate::{
-    exec::{Answer, Caller, Slot},
-    snapshot::Transfer,
-};
+use crate::exec::{Answer, Caller, Slot};
+use crate::snapshot::Transfer;
 
 /// Something that happens at a moment of the simulated time.
 pub(crate) enum Event {

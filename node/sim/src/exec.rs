@@ -15,17 +15,13 @@
 //! 1. A task that was woken is polled once, a seeded moment later, and not while its node pauses.
 //! 2. Nothing here reads real time or draws a number that the seed did not give.
 
-use std::{
-    collections::BTreeMap,
-    future::Future,
-    pin::Pin,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicBool, AtomicU64, Ordering},
-    },
-    task::{Context, Poll, Wake, Waker},
-    time::Duration,
-};
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::Duration;
 
 use crdb_kv::TransportError;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
@@ -33,7 +29,9 @@ use crdb_raftstore::Input;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::{event::Note, rng::Rng, serve::Served};
+use crate::event::Note;
+use crate::rng::Rng;
+use crate::serve::Served;
 
 /// What a call comes back with.
 pub(crate) type Answer = Result<BatchResponse, TransportError>;

@@ -1,6 +1,8 @@
 //! The gateway of a node: what its clients speak to, over the simulated network.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
 
 use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, layout};
@@ -14,11 +16,9 @@ use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::{
-    exec::{Hub, Want, nanos},
-    node::{index_of_node, node_id},
-    plan::MS,
-};
+use crate::exec::{Hub, Want, nanos};
+use crate::node::{index_of_node, node_id};
+use crate::plan::MS;
 
 /// The way from one node to all stores.
 pub(crate) struct Port {
@@ -132,8 +132,8 @@ impl Gateway {
         self.sender.cache()
     }
 
-    /// Learns of a changed descriptor; the leader that leads the range writes its meta entry, and tries
-    /// until it is written or there is a newer one.
+    /// Learns of a changed descriptor; the leader that leads the range writes its meta entry, and
+    /// tries until it is written or there is a newer one.
     pub(crate) fn descriptor_changed(&self, descriptor: RangeDescriptor, leader: bool) {
         self.cache().insert(descriptor.clone());
         if !leader {

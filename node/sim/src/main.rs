@@ -1,7 +1,8 @@
 //! `crdb-sim`: runs seeds of the simulator and says which of them fail.
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
-use std::{process::ExitCode, time::Duration};
+use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::Parser;
 use crdb_sim::{Bug, Options, Outcome, run};
@@ -113,8 +114,9 @@ fn add(total: &mut crdb_sim::Stats, outcome: &Outcome) {
     total.txns_unknown += stats.txns_unknown;
 }
 
-/// For each planted bug a seed that found it when somebody looked last. Some take hundreds of seeds, so
-/// this one is tried first; where the simulator has changed since, the search goes on from the start.
+/// For each planted bug a seed that found it when somebody looked last. Some take hundreds of
+/// seeds, so this one is tried first; where the simulator has changed since, the search goes on
+/// from the start.
 const FINDERS: &str = include_str!("../planted.seeds");
 
 fn finder(bug: Bug) -> Option<u64> {

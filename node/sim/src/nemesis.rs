@@ -9,12 +9,10 @@ use crdb_proto::kv::{
     BatchRequest, Request, SplitRequest, TransferLeaseRequest, UnsplitRequest, request,
 };
 
-use crate::{
-    event::Event,
-    node::TOLERABLE,
-    plan::{Flavour, MS},
-    world::{Phase, World},
-};
+use crate::event::Event;
+use crate::node::TOLERABLE;
+use crate::plan::{Flavour, MS};
+use crate::world::{Phase, World};
 
 impl World {
     pub(crate) fn fault(&mut self) {
@@ -281,7 +279,8 @@ impl World {
         self.node(victim).offset = offset;
     }
 
-    /// Has a node leave the cluster, or takes it back. Of three nodes ranges go on with two replicas.
+    /// Has a node leave the cluster, or takes it back. Of three nodes ranges go on with two
+    /// replicas.
     fn move_replicas(&mut self, victim: usize) {
         let alone = self.nodes.len() - usize::from(self.nodes.iter().any(|node| node.lost)) < 3;
         for index in 0..self.nodes.len() {
@@ -290,8 +289,8 @@ impl World {
         }
     }
 
-    /// A disk breaks for good. Each range has three voters where there are nodes enough, of which it may
-    /// lose one; only one is lost in a run.
+    /// A disk breaks for good. Each range has three voters where there are nodes enough, of which
+    /// it may lose one; only one is lost in a run.
     fn lose(&mut self, victim: usize) {
         if self.nodes.len() <= 3 || self.nodes.iter().any(|node| node.lost) {
             return;
@@ -345,8 +344,8 @@ impl World {
                     self.after(cut, Event::CutNow { from: leader, to: follower, until });
                 }
             }
-            // L is supported by A alone, whose clock lies between those of L and B. Then A dies, the
-            // clock of L falls back, and L helps B to lead.
+            // L is supported by A alone, whose clock lies between those of L and B. Then A dies,
+            // the clock of L falls back, and L helps B to lead.
             3 => {
                 for (node, offset) in [(leader, 900 * MS), (a, 450 * MS), (b, 0)] {
                     self.node(node).offset = offset;
@@ -355,8 +354,8 @@ impl World {
                 self.after(ripe, Event::CrashNow { node: a, restart_after: 2_500 * MS });
                 self.after(ripe, Event::SetOffset { node: leader, offset: 0 });
             }
-            // The disk of A stalls while B misses what L writes. Then L and A lose power, and A and B
-            // go on without L: whatever A said before its sync is found out.
+            // The disk of A stalls while B misses what L writes. Then L and A lose power, and A and
+            // B go on without L: whatever A said before its sync is found out.
             4 => {
                 let power = self.rng.within(40 * MS..200 * MS);
                 self.cut_both(leader, b, self.now + power);

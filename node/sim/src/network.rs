@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::{plan::Plan, rng::Rng};
+use crate::plan::Plan;
+use crate::rng::Rng;
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {

@@ -1,22 +1,19 @@
 //! One store with its disk and its clocks.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
-use crdb_keys::{
-    NodeId, StoreId,
-    hlc::{Clock, ManualClock},
-};
+use crdb_keys::hlc::{Clock, ManualClock};
+use crdb_keys::{NodeId, StoreId};
 use crdb_kv::DistSender;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_raftstore::{Input, Mono, Store, StoreConfig, StoreError, StoreHandle};
 use crdb_storage::MemoryEngine;
 
-use crate::{
-    exec::Hub,
-    gateway::{Gateway, Port},
-    plan::{Bug, MS, Options, Plan},
-    serve::Desk,
-};
+use crate::exec::Hub;
+use crate::gateway::{Gateway, Port};
+use crate::plan::{Bug, MS, Options, Plan};
+use crate::serve::Desk;
 
 /// The offset between clocks that the stores tolerate.
 pub(crate) const MAX_OFFSET: Duration = Duration::from_millis(500);

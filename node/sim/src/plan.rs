@@ -6,7 +6,8 @@ use std::time::Duration;
 use crdb_kv::PlantedTxnBug;
 use crdb_raftstore::{Limits, PlantedBug};
 
-use crate::{rng::Rng, txn::work::Habits};
+use crate::rng::Rng;
+use crate::txn::work::Habits;
 
 /// One millisecond, in the nanoseconds of the simulated time.
 pub(crate) const MS: u64 = 1_000_000;
@@ -278,8 +279,8 @@ fn habits(rng: &mut Rng) -> Habits {
     }
 }
 
-/// So small that the few commands of a run fill them: a node that was away for a while finds the log cut and
-/// needs a snapshot, and the entries sent come from the disk.
+/// So small that the few commands of a run fill them: a node that was away for a while finds the
+/// log cut and needs a snapshot, and the entries sent come from the disk.
 fn short_logs() -> Limits {
     Limits {
         log_bytes_stale: 200,

@@ -2,7 +2,8 @@
 
 use std::ops::Range;
 
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
 /// Random numbers under a seed.
 #[derive(Debug)]

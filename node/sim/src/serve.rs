@@ -1,24 +1,21 @@
 //! Requests at a store: driven from one yield point to the next, and watched when they are served.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
+use std::time::Duration;
 
 use crdb_keys::{RangeId, Timestamp};
-use crdb_kv::{
-    PlantedTxnBug, Sender,
-    contention::{self, Site, Waiter},
-};
+use crdb_kv::contention::{self, Site, Waiter};
+use crdb_kv::{PlantedTxnBug, Sender};
 use crdb_proto::kv::{self, BatchRequest, Routing, request};
 use crdb_raftstore::{Input, Mono, Proposal, StoreHandle, YieldPoint};
 use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::{
-    event::Event,
-    exec::{Answer, Caller, Hub, Want, nanos},
-    plan::MS,
-    world::World,
-};
+use crate::event::Event;
+use crate::exec::{Answer, Caller, Hub, Want, nanos};
+use crate::plan::MS;
+use crate::world::World;
 
 /// A request that a store served.
 #[derive(Debug)]

@@ -6,12 +6,10 @@ use crdb_keys::{RangeId, ReplicaId};
 use crdb_raftstore::{Input, SnapshotReceiver, SnapshotRequest, SnapshotStream, SnapshotWork};
 use crdb_storage::MemoryEngine;
 
-use crate::{
-    event::Event,
-    node::{index_of, store_id},
-    plan::MS,
-    world::{Phase, World},
-};
+use crate::event::Event;
+use crate::node::{index_of, store_id};
+use crate::plan::MS;
+use crate::world::{Phase, World};
 
 /// A snapshot that one store sends to another.
 pub(crate) struct Transfer {

@@ -1,27 +1,22 @@
 //! What must hold when all faults are over.
 
-use std::{
-    collections::{BTreeMap, btree_map::Entry},
-    ops::ControlFlow,
-};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use crdb_keys::{
-    RangeId, Span, StoreId, Timestamp,
-    layout::{self, RangeLocal},
-    pretty::{Escaped, Pretty, PrettySpan},
-};
+use crdb_keys::layout::{self, RangeLocal};
+use crdb_keys::pretty::{Escaped, Pretty, PrettySpan};
+use crdb_keys::{RangeId, Span, StoreId, Timestamp};
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 use crdb_raftstore::{RangeStatus, check_stats};
 use crdb_storage::{Engine as _, Family, MemoryEngine, MemorySnapshot, Reader as _, mvcc};
 use prost::Message as _;
 
-use crate::{
-    client::parse,
-    history,
-    node::{Node, index_of},
-    world::{Fate, Phase, World},
-};
+use crate::client::parse;
+use crate::history;
+use crate::node::{Node, index_of};
+use crate::world::{Fate, Phase, World};
 
 /// What one replica has and the other has not.
 fn difference(a: &[(Bytes, Bytes)], b: &[(Bytes, Bytes)]) -> String {
@@ -177,7 +172,8 @@ impl World {
         if self.phase == Phase::Forming { Ok(()) } else { self.check_meta(&descriptors) }
     }
 
-    /// A replica that begins to vote has what the range holds: the voter that it replaces may be gone at once.
+    /// A replica that begins to vote has what the range holds: the voter that it replaces may be
+    /// gone at once.
     pub(crate) fn check_new_voters(&self, range: &RangeDescriptor) -> Result<(), String> {
         let id = RangeId(range.range_id);
         let began = range.replicas.iter().filter(|it| it.r#type() == ReplicaType::VoterIncoming);

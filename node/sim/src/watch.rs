@@ -3,14 +3,12 @@
 use crdb_allocator::{StoreInfo, StoreStatus};
 use crdb_raftstore::Input;
 
-use crate::{
-    client::Client,
-    event::Event,
-    node::Node,
-    plan::MS,
-    txn::drive::TxnClientState,
-    world::{Phase, World},
-};
+use crate::client::Client;
+use crate::event::Event;
+use crate::node::Node;
+use crate::plan::MS;
+use crate::txn::drive::TxnClientState;
+use crate::world::{Phase, World};
 
 /// Without operations for so long every store has published what it applied.
 const QUIET: u64 = 500 * MS;

@@ -1,11 +1,9 @@
 //! The run of one seed: what happens when, and what every event does.
 
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, BTreeSet, BinaryHeap},
-    panic::{AssertUnwindSafe, catch_unwind},
-    sync::Arc,
-};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 
 use crdb_keys::{Key, RangeId, Timestamp, layout};
 use crdb_raftstore::{DescriptorChange, Input, Outputs, RangeCount, Store};
@@ -13,19 +11,19 @@ use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::{
-    client::Client,
-    event::{Event, Note, Scheduled},
-    exec::{Caller, Hub, Tasks, Want},
-    history::Op,
-    network::Network,
-    node::{Node, TOLERABLE, index_of, store_id},
-    oracle::Oracle,
-    plan::{MS, Options, Plan},
-    rng::Rng,
-    txn::{drive::TxnClientState, log::Log, work::Keys},
-    verdict,
-};
+use crate::client::Client;
+use crate::event::{Event, Note, Scheduled};
+use crate::exec::{Caller, Hub, Tasks, Want};
+use crate::history::Op;
+use crate::network::Network;
+use crate::node::{Node, TOLERABLE, index_of, store_id};
+use crate::oracle::Oracle;
+use crate::plan::{MS, Options, Plan};
+use crate::rng::Rng;
+use crate::txn::drive::TxnClientState;
+use crate::txn::log::Log;
+use crate::txn::work::Keys;
+use crate::verdict;
 
 /// How a run went.
 #[derive(Clone, Debug)]

@@ -241,8 +241,8 @@ impl Kv {
         self.send_timed(batch, read_at, deadline).await.map(|(reply, _)| reply)
     }
 
-    /// The same; says also at which time reads were served, if any were. It holds for all of them if
-    /// they are of one range.
+    /// The same; says also at which time reads were served, if any were. It holds for all of them
+    /// if they are of one range.
     pub(crate) async fn send_timed(
         &self,
         batch: Batch,

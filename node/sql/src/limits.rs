@@ -1,5 +1,5 @@
-//! The bounds of the SQL layer: at how many rows, bytes or tries a statement stops, waits, goes on in
-//! another request, or is refused.
+//! The bounds of the SQL layer: at how many rows, bytes or tries a statement stops, waits, goes on
+//! in another request, or is refused.
 //!
 //! What users meet as a refusal (the size of a row, of a key, of a list) is a promise of the
 //! product: its least value is that of production, so that no draw of a test moves it. All others
@@ -11,8 +11,8 @@ use std::time::Duration;
 crdb_settings::limits! {
     /// Bounds of the SQL layer of a node.
     pub struct Limits {
-        /// Bytes of rows that one statement may hold; more is 53200. Of a node with more memory for SQL
-        /// than a few times that it may hold a part, see `memory_part`.
+        /// Bytes of rows that one statement may hold; more is 53200. Of a node with more memory for
+        /// SQL than a few times that it may hold a part, see `memory_part`.
         pub memory_bytes: usize = 64 << 20, min 1 << 20;
         /// One statement may hold all memory for SQL of its node divided by this.
         pub memory_part: usize = 4, min 1;
@@ -39,15 +39,15 @@ crdb_settings::limits! {
         /// a list that alone is longer, and whose length is known only when the statement runs, is
         /// 54000.
         pub points: usize = 200_000, min 200_000;
-        /// Listed values and ranges of the partitions of one table, those of a subpartition once for
-        /// each value of its parents; more is 54000.
+        /// Listed values and ranges of the partitions of one table, those of a subpartition once
+        /// for each value of its parents; more is 54000.
         pub partition_spans: usize = 4096, min 4096;
         /// Bytes of one line of a COPY; more is 54000. Bytes are twice as long in text.
         pub copy_line_bytes: usize = 48 << 20, min 48 << 20;
         /// Bytes of the descriptors that one step of a schema change writes; more is 54000.
         pub schema_change_bytes: usize = 8 << 20, min 8 << 20;
-        /// The least `range_max_bytes` of a zone configuration; less is 23514. Tests of splits by size
-        /// go below.
+        /// The least `range_max_bytes` of a zone configuration; less is 23514. Tests of splits by
+        /// size go below.
         pub range_max_bytes_min: u64 = 64 << 20, min 1;
 
         /// Rows that an operator hands on at once.
@@ -72,8 +72,9 @@ crdb_settings::limits! {
         /// Bytes of rows that one request should find, going by the rows before.
         pub lookup_bytes: usize = 4 << 20, min 1;
 
-        /// How long a statement or a commit waits for the liveness record of its node to be valid again
-        /// before it fails: on a busy machine the record may lapse although nobody is cut off.
+        /// How long a statement or a commit waits for the liveness record of its node to be valid
+        /// again before it fails: on a busy machine the record may lapse although nobody is cut
+        /// off.
         pub liveness_wait: Duration = Duration::from_secs(10), min Duration::ZERO;
         /// Pause between two looks at the record meanwhile.
         pub liveness_pause: Duration = Duration::from_millis(50), min Duration::from_millis(1);
@@ -81,11 +82,12 @@ crdb_settings::limits! {
         pub retries: u32 = 10, min 0;
         /// Steps of a transaction that may run again by itself; beyond, a conflict is 40001.
         pub log_steps: usize = 1000, min 0;
-        /// Bytes of the trees and parameters of these steps, about; beyond, a conflict is 40001. (What
-        /// of their answers is kept is a setting of the cluster.)
+        /// Bytes of the trees and parameters of these steps, about; beyond, a conflict is 40001.
+        /// (What of their answers is kept is a setting of the cluster.)
         pub log_bytes: usize = 16 << 20, min 0;
 
-        /// New rows from which on a large transaction sends them at once instead of looking them up.
+        /// New rows from which on a large transaction sends them at once instead of looking them
+        /// up.
         pub sent_unread_rows: usize = 100, min 20;
 
         /// Rows of one INSERT of a COPY.
@@ -149,8 +151,8 @@ crdb_settings::limits! {
         /// Bytes of a text whose plan is kept: longer ones are rarely sent twice, and their trees
         /// are large.
         pub plan_text_bytes: usize = 4 << 10, min 0;
-        /// Bytes of the texts whose plans are kept, in each of two generations; trees and plans take
-        /// up to some hundred times that.
+        /// Bytes of the texts whose plans are kept, in each of two generations; trees and plans
+        /// take up to some hundred times that.
         pub plan_cache_bytes: usize = 256 << 10, min 0;
     }
 }

@@ -1,9 +1,10 @@
 //! The memory that statements hold: an account for each, which draws on that of its session and of
 //! its node.
 //!
-//! What it is: numbers. The caller that holds rows says how many bytes they are before it takes more, and is
-//! refused with 53200 where that is too much. What it is not: it allocates nothing, and does not see
-//! what nobody accounts for (syntax trees, one batch on its way between two operators).
+//! What it is: numbers. The caller that holds rows says how many bytes they are before it takes
+//! more, and is refused with 53200 where that is too much. What it is not: it allocates nothing,
+//! and does not see what nobody accounts for (syntax trees, one batch on its way between two
+//! operators).
 //!
 //! ```text
 //! Account (a statement, at most its share) ─▶ SessionMemory (for the lists) ─▶ NodeMemory (the limit)
@@ -105,8 +106,8 @@ impl Account {
         self.taken == 0
     }
 
-    /// Says how many bytes are held now. Fails if they are more than the statement may hold, or than
-    /// the node has left.
+    /// Says how many bytes are held now. Fails if they are more than the statement may hold, or
+    /// than the node has left.
     pub(crate) fn cover(&mut self, held: usize) -> Result<()> {
         if held > self.share {
             return Err(out_of_memory(self.share));

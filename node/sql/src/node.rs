@@ -151,8 +151,8 @@ impl SqlNode {
         self.auto_retries.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Shows the way to the sessions of the other nodes. Before, the node believes that it is alone;
-    /// after the first, further calls change nothing.
+    /// Shows the way to the sessions of the other nodes. Before, the node believes that it is
+    /// alone; after the first, further calls change nothing.
     pub fn connect_peers(&self, peers: Arc<dyn SqlPeers>) {
         drop(self.peers.set(peers));
     }
@@ -173,8 +173,8 @@ impl SqlNode {
         self.activity.cancel(target)
     }
 
-    /// Passes the request of a client to cancel a statement on to the node of its session; false when
-    /// nothing came of it.
+    /// Passes the request of a client to cancel a statement on to the node of its session; false
+    /// when nothing came of it.
     pub async fn cancel_elsewhere(&self, node: u32, process_id: i32, secret: Bytes) -> bool {
         let node = NodeId(node);
         let Some(peers) = self.peers().filter(|peers| peers.nodes().contains(&node)) else {

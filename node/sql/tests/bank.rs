@@ -1,6 +1,6 @@
 //! Clients of several gateways move money between accounts in transactions of several statements,
-//! computing on their side, while others add it all up. Whatever runs again by itself, what a client
-//! was told in a transaction that committed was so.
+//! computing on their side, while others add it all up. Whatever runs again by itself, what a
+//! client was told in a transaction that committed was so.
 
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 #![expect(clippy::print_stdout, reason = "a failed seed is to be known")]

@@ -1,5 +1,5 @@
-//! Bounds that users meet: what is too large is refused with the bound and the row, and what is only
-//! large in all needs no memory for all of it.
+//! Bounds that users meet: what is too large is refused with the bound and the row, and what is
+//! only large in all needs no memory for all of it.
 
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 

@@ -1,4 +1,5 @@
-//! Statements that mean harm: too long, too deep, too large. Each is answered, none ends the process.
+//! Statements that mean harm: too long, too deep, too large. Each is answered, none ends the
+//! process.
 
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 

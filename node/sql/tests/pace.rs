@@ -72,8 +72,8 @@ fn session_with_rows(cluster: &Cluster) -> Session {
     session
 }
 
-/// Runs a statement to its end, whose flag is raised at a turn of others: how it ended, and after how
-/// many turns.
+/// Runs a statement to its end, whose flag is raised at a turn of others: how it ended, and after
+/// how many turns.
 fn turns(
     session: &mut Session,
     sql: &str,

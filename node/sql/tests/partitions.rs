@@ -1,5 +1,5 @@
-//! Partitioned tables: they answer like plain ones, their declared key stays unique under races, and
-//! their zone configurations compile to the right spans.
+//! Partitioned tables: they answer like plain ones, their declared key stays unique under races,
+//! and their zone configurations compile to the right spans.
 
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 

@@ -1,5 +1,5 @@
-//! Zone configurations beside schema changes, interleaved by seeds: none outlives its table, and none
-//! that was acknowledged is lost.
+//! Zone configurations beside schema changes, interleaved by seeds: none outlives its table, and
+//! none that was acknowledged is lost.
 
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 

@@ -24,16 +24,15 @@ mod error;
 mod front;
 mod source;
 
+use ast::{Expr, Statement};
 pub use convert::is_reserved;
 pub use error::{ParseError, ParseErrorKind};
-
-use ast::{Expr, Statement};
 
 /// How deep expressions and queries may nest.
 pub const MAX_DEPTH: usize = 200;
 
-/// How many words, numbers and signs a text may have; each string counts as one. What is made of them
-/// takes some hundred times their bytes.
+/// How many words, numbers and signs a text may have; each string counts as one. What is made of
+/// them takes some hundred times their bytes.
 pub const MAX_TOKENS: usize = 1_000_000;
 
 /// One statement with its source.

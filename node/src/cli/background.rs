@@ -3,8 +3,8 @@
 //!
 //! The child's stdout is a pipe to the parent. The child's notices go to the stderr they share
 //! until the child detaches: it then writes one line to the pipe and turns both streams to
-//! /dev/null, or to a file in its log directory, so that the process that waits for the parent's output to
-//! end does not wait for the node.
+//! /dev/null, or to a file in its log directory, so that the process that waits for the parent's
+//! output to end does not wait for the node.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Write as _};

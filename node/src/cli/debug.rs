@@ -1,5 +1,5 @@
-//! The commands of `crdb debug`: what somebody looks at who wants to know why a cluster is not as it
-//! should be.
+//! The commands of `crdb debug`: what somebody looks at who wants to know why a cluster is not as
+//! it should be.
 
 use std::process::ExitCode;
 

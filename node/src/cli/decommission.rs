@@ -184,8 +184,8 @@ impl Talk {
         answer.await.map_err(|status| self.failure(&status))
     }
 
-    /// The preflight, once the ranges have the replicas that they are getting at this moment: the last
-    /// good copy of one may be on a node that leaves.
+    /// The preflight, once the ranges have the replicas that they are getting at this moment: the
+    /// last good copy of one may be on a node that leaves.
     async fn settled_preflight(
         &self,
         strict: bool,
@@ -329,8 +329,8 @@ async fn watch(
     }
 }
 
-/// Has the nodes confirm that they hold no leases and are not ready for clients. Those they have may
-/// stay: they are served through the other nodes.
+/// Has the nodes confirm that they hold no leases and are not ready for clients. Those they have
+/// may stay: they are served through the other nodes.
 async fn confirm_drained(talk: &Talk, rows: &[NodeDeparture]) {
     for row in rows.iter().filter(|row| row.membership() == Membership::Decommissioning) {
         let node = row.node_id;

@@ -1,5 +1,5 @@
-//! How much memory this process may use: that of the machine, or less where a control group, such as
-//! that of a container, has a limit.
+//! How much memory this process may use: that of the machine, or less where a control group, such
+//! as that of a container, has a limit.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,5 @@
-//! The commands of `crdb node`; here `ls` and `status`: what a cluster looks like to the node asked.
+//! The commands of `crdb node`; here `ls` and `status`: what a cluster looks like to the node
+//! asked.
 
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};

@@ -8,7 +8,8 @@
 //! since the last sync. A write or sync that fails poisons the engine for good, because what
 //! reached the disk is then unknown: it is never repeated.
 
-use std::{fmt, ops::ControlFlow};
+use std::fmt;
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
 

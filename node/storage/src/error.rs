@@ -35,8 +35,8 @@ pub enum Error {
         /// What the engine said.
         message: String,
     },
-    /// Files beside the store, which it is to take in, could not be written or read. The store itself
-    /// is as it was.
+    /// Files beside the store, which it is to take in, could not be written or read. The store
+    /// itself is as it was.
     #[error("cannot use the files at {}: {message}", .path.display())]
     Files {
         /// The file, or its directory.

@@ -1,8 +1,8 @@
 //! Spans of the store that are replaced as a whole, by entries written into files beside it first.
 //!
 //! What it is: how much data comes in without passing the write-ahead log, the memory of the
-//! engine, or the thread that writes the log. What it is not: atomic over several families; the caller that
-//! needs that keeps a record of its own and repeats [`Engine::ingest`] after a crash.
+//! engine, or the thread that writes the log. What it is not: atomic over several families; the
+//! caller that needs that keeps a record of its own and repeats [`Engine::ingest`] after a crash.
 //!
 //! ```text
 //! SpanWriter: put, put, ... ─▶ files `id` ─ finish: synced ─▶ ingest(id, family) ─▶ remove_files(id)

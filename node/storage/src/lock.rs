@@ -21,17 +21,14 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use crdb_keys::{Key, Span, Timestamp, encoding, pretty::Pretty};
-use crdb_proto::{
-    CheckKnown as _,
-    kv::{Intent, TxnRecord},
-};
+use crdb_keys::pretty::Pretty;
+use crdb_keys::{Key, Span, Timestamp, encoding};
+use crdb_proto::CheckKnown as _;
+use crdb_proto::kv::{Intent, TxnRecord};
 use prost::Message as _;
 
-use crate::{
-    Error, Family, Reader, WriteBatch,
-    mvcc::{self, Direction},
-};
+use crate::mvcc::{self, Direction};
+use crate::{Error, Family, Reader, WriteBatch};
 
 const INTENT: u8 = 0x01;
 const RECORD: u8 = 0x02;

@@ -4,21 +4,17 @@
 //! batches between them. [`MemoryEngine::crash`] drops those batches, or keeps a prefix, as a log
 //! with checksummed records does.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    ops::{Bound, ControlFlow},
-    sync::Arc,
-};
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use crate::{
-    Engine, Error, Family, Reader, Sync, WriteBatch,
-    batch::Op,
-    engine::Visitor,
-    ingest::{FamilySpan, SpanFiles},
-};
+use crate::batch::Op;
+use crate::engine::Visitor;
+use crate::ingest::{FamilySpan, SpanFiles};
+use crate::{Engine, Error, Family, Reader, Sync, WriteBatch};
 
 type Map = BTreeMap<Bytes, Bytes>;
 

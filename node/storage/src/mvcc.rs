@@ -18,7 +18,8 @@
 use std::ops::ControlFlow;
 
 use bytes::{Bytes, BytesMut};
-use crdb_keys::{Key, Span, Timestamp, encoding, pretty::Pretty};
+use crdb_keys::pretty::Pretty;
+use crdb_keys::{Key, Span, Timestamp, encoding};
 
 use crate::{Error, Family, Reader, WriteBatch};
 
@@ -61,8 +62,8 @@ pub fn decode_version_key(engine_key: &[u8]) -> Result<(Key, Timestamp), Error> 
     Ok((key.into(), timestamp))
 }
 
-/// The engine keys, in [`Family::State`] and [`Family::Lock`], of all keys from `start` up to, not including, `end`, with an
-/// empty `end` for the one key `start`.
+/// The engine keys, in [`Family::State`] and [`Family::Lock`], of all keys from `start` up to, not
+/// including, `end`, with an empty `end` for the one key `start`.
 #[must_use]
 pub fn engine_span(span: &Span) -> (Bytes, Bytes) {
     let bound = |key: &[u8]| {

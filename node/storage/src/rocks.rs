@@ -10,11 +10,9 @@
 
 mod files;
 
-use std::{
-    ops::ControlFlow,
-    path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
-};
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use rocksdb::{
@@ -24,9 +22,10 @@ use rocksdb::{
 };
 
 pub use self::files::RocksFiles;
-use crate::{
-    Engine, Error, Family, Reader, Sync, WriteBatch, batch::Op, engine::Visitor, mvcc::VERSION_LEN,
-};
+use crate::batch::Op;
+use crate::engine::Visitor;
+use crate::mvcc::VERSION_LEN;
+use crate::{Engine, Error, Family, Reader, Sync, WriteBatch};
 
 const MIB: usize = 1 << 20;
 
@@ -37,8 +36,8 @@ const LARGE_INTENT: u64 = 1 << 10;
 const REMOVALS_WINDOW: usize = 512;
 
 /// Files in the first level of a family at which RocksDB slows all writes, the raft log and with it
-/// the leases of all ranges; at twice as many it stops them. Every snapshot adds such a file, so its
-/// default of 20 is reached within seconds of a decommission. Snapshots wait long before this.
+/// the leases of all ranges; at twice as many it stops them. Every snapshot adds such a file, so
+/// its default of 20 is reached within seconds of a decommission. Snapshots wait long before this.
 const LEVEL0_SLOWDOWN: i32 = 100;
 
 /// What of the engine a node may set.
@@ -147,7 +146,8 @@ impl RocksEngine {
         ])
     }
 
-    /// The files of all families that wait for their first compaction. Each read has to ask them all.
+    /// The files of all families that wait for their first compaction. Each read has to ask them
+    /// all.
     pub fn level0_files(&self) -> Result<u64, Error> {
         self.sum(&["rocksdb.num-files-at-level0"])
     }
@@ -216,8 +216,8 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     table.set_format_version(6);
 
     let mut cf = Options::default();
-    // The last level as well: a tighter one there cost a third of all processor time of a large load, as
-    // files had to be written again which could have been moved down as they were.
+    // The last level as well: a tighter one there cost a third of all processor time of a large
+    // load, as files had to be written again which could have been moved down as they were.
     cf.set_compression_type(DBCompressionType::Lz4);
     cf.set_level_compaction_dynamic_level_bytes(true);
     cf.set_level_zero_slowdown_writes_trigger(LEVEL0_SLOWDOWN);
@@ -243,8 +243,8 @@ fn family_options(family: Family, cache: &Cache) -> Options {
         Family::Lock | Family::Local => {
             cf.set_write_buffer_size(16 * MIB);
             // One family that has no buffer left stops the writes of all: the log and with it the
-            // heartbeats of all ranges. The size for all families only begins a flush: a disk that lags
-            // can have all of them full, which are 704 MiB.
+            // heartbeats of all ranges. The size for all families only begins a flush: a disk that
+            // lags can have all of them full, which are 704 MiB.
             cf.set_max_write_buffer_number(8);
             table.set_bloom_filter(10.0, false);
         }
@@ -252,9 +252,9 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     if family == Family::Lock {
         // Intents go soon after they came: files of many removals, which reads would step over one
         // by one, are compacted at once, and only those. Large values stand beside the files, where
-        // compactions leave them alone: they were written seven times otherwise. The file of such values
-        // goes with the last of them; to gather what is left of the oldest files, as RocksDB can, would
-        // write a quarter of a large transaction again with each compaction.
+        // compactions leave them alone: they were written seven times otherwise. The file of such
+        // values goes with the last of them; to gather what is left of the oldest files, as RocksDB
+        // can, would write a quarter of a large transaction again with each compaction.
         cf.add_compact_on_deletion_collector_factory(REMOVALS_WINDOW, REMOVALS_WINDOW / 4, 0.25);
         cf.set_enable_blob_files(true);
         cf.set_min_blob_size(LARGE_INTENT);

@@ -1,8 +1,8 @@
 //! Finds where a range is cut into two of about the same size.
 //!
-//! What it is: a walk over the versions of a span, page by page, that adds up bytes until it comes to
-//! the start of a row near the place asked for. What it is not: it reads no intents, so the caller that asks
-//! leaves them out of the bytes too; and it cuts nothing.
+//! What it is: a walk over the versions of a span, page by page, that adds up bytes until it comes
+//! to the start of a row near the place asked for. What it is not: it reads no intents, so the
+//! caller that asks leaves them out of the bytes too; and it cuts nothing.
 //!
 //! Invariants:
 //! 1. The key found starts a row, so no row, and no key with its versions, is on both sides.

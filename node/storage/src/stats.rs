@@ -14,9 +14,9 @@
 //! Records of transactions do not count.
 //!
 //! Invariants:
-//! 1. What [`Evaluated::stats`](crate::evaluate::Evaluated::stats) says of a batch is the difference
-//!    of the counts after and before it, whatever versions others add or collect at the same time:
-//!    a latch is held on each key whose first version comes or whose last one goes.
+//! 1. What [`Evaluated::stats`](crate::evaluate::Evaluated::stats) says of a batch is the
+//!    difference of the counts after and before it, whatever versions others add or collect at the
+//!    same time: a latch is held on each key whose first version comes or whose last one goes.
 
 use std::ops::{Add, AddAssign, ControlFlow, Sub};
 
@@ -25,11 +25,9 @@ use crdb_keys::Span;
 use crdb_proto::kv;
 use prost::Message;
 
-use crate::{
-    Error, Family, Reader,
-    lock::{self, LockKey},
-    mvcc::{self, VERSION_LEN, Version},
-};
+use crate::lock::{self, LockKey};
+use crate::mvcc::{self, VERSION_LEN, Version};
+use crate::{Error, Family, Reader};
 
 /// Counts and bytes of a span, or what something changes of them.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]

@@ -1,5 +1,5 @@
-//! The zone configurations of a cluster: who inherits from whom, how one is changed, and what stores
-//! make of all.
+//! The zone configurations of a cluster: who inherits from whom, how one is changed, and what
+//! stores make of all.
 
 use std::collections::BTreeMap;
 
@@ -81,8 +81,8 @@ pub enum ZoneChange {
     Set(Vec<(Field, Option<FieldValue>)>),
     /// Sets these fields, and has the object inherit all others.
     Replace(Vec<(Field, FieldValue)>),
-    /// Sets the fields that a YAML document names. It changes what applies now, so that it may name one
-    /// of two fields that are set together only.
+    /// Sets the fields that a YAML document names. It changes what applies now, so that it may name
+    /// one of two fields that are set together only.
     Yaml(String),
     /// Has the object inherit every field, or takes a built-in zone back to its first values.
     Default,
@@ -235,7 +235,8 @@ impl ZoneConfigs {
         Ok(())
     }
 
-    /// What stores go by: the configurations of the disjoint `spans`, and `RANGE default` elsewhere.
+    /// What stores go by: the configurations of the disjoint `spans`, and `RANGE default`
+    /// elsewhere.
     #[must_use]
     pub fn span_configs(&self, spans: impl IntoIterator<Item = (Span, ZonePath)>) -> SpanConfigs {
         // Many spans share one zone.
@@ -250,7 +251,8 @@ impl ZoneConfigs {
     #[must_use]
     pub fn compiled(&self, path: &ZonePath) -> SpanConfig {
         let asked_for = |id: u64| self.0.get(&id).is_some_and(|own| own.num_replicas.is_some());
-        // The number of replicas is that of the first object somebody told one, or that is built in.
+        // The number of replicas is that of the first object somebody told one, or that is built
+        // in.
         let source = path.0.iter().copied().find(|id| asked_for(*id) || built_in(*id).is_some());
         let unasked = source.filter(|id| !asked_for(*id));
         self.whole(path).span_config(unasked.and_then(lacks_below))

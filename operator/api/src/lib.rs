@@ -23,7 +23,6 @@ use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     CustomResourceDefinition, JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 use kube::CustomResourceExt as _;
-
 pub use v1alpha1::{CrdbCluster, CrdbClusterSpec, CrdbClusterStatus};
 
 /// API group of every custom resource of this product.

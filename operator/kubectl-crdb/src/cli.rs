@@ -242,7 +242,8 @@ pub(crate) struct DecommissionArgs {
     /// Add a new node first
     #[arg(long)]
     pub(crate) replace: bool,
-    /// Stop when the node is empty: finalize-decommission ends its membership, recommission takes it back
+    /// Stop when the node is empty: finalize-decommission ends its membership, recommission takes
+    /// it back
     #[arg(long)]
     pub(crate) hold: bool,
     /// The node is lost and never returns

@@ -1,8 +1,8 @@
 //! Changes the spec of a cluster by one patch.
 //!
 //! The patch holds only if the object is still the one that was read: two commands at the same time
-//! both come to their end, and neither undoes the other. A field that a deployment tool keeps is left
-//! alone, since the tool would undo the change.
+//! both come to their end, and neither undoes the other. A field that a deployment tool keeps is
+//! left alone, since the tool would undo the change.
 
 use std::io::{IsTerminal as _, Write as _};
 
@@ -21,8 +21,8 @@ const ATTEMPTS: usize = 10;
 /// Field managers, by the beginnings of their names, that bring objects back to what files say.
 const DEPLOYERS: [&str; 5] = ["argocd", "kustomize-controller", "helm-controller", "helm", "fleet"];
 
-/// Patches a cluster with the operations that `change` makes for it as it is now; returns it as it is
-/// then. No operations change nothing.
+/// Patches a cluster with the operations that `change` makes for it as it is now; returns it as it
+/// is then. No operations change nothing.
 pub(crate) async fn patch(
     found: &mut Found,
     changing: &Changing,

@@ -3,8 +3,8 @@
 //! It reads custom resources and forwards ports with the rights of whoever calls it; it runs no
 //! command in any pod. What it changes is the spec of a cluster; the operator does the work.
 //!
-//! Flow: flags ([`cli`]) → one cluster ([`cluster`]) → text ([`status`], [`nodes`], [`why`]), a shell
-//! over a forwarded port ([`sql`]), or one patch ([`edit`]) and a look at what comes of it
+//! Flow: flags ([`cli`]) → one cluster ([`cluster`]) → text ([`status`], [`nodes`], [`why`]), a
+//! shell over a forwarded port ([`sql`]), or one patch ([`edit`]) and a look at what comes of it
 //! ([`departure`], [`scale`], [`restart`], [`maintenance`]). Rendering is pure.
 //!
 //! Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused, 4 not done in time.

@@ -7,9 +7,9 @@ use crdb_api::v1alpha1::{Liveness, Membership, NodeRow};
 
 use crate::cli::{Common, NodesArgs};
 use crate::failure::Failure;
-use crate::output::{self, Output};
+use crate::output::{self, Output, print_cluster};
 use crate::style::{self, Palette, Tone};
-use crate::{cluster, output::print_cluster, progress};
+use crate::{cluster, progress};
 
 /// The row of the node that a user names: `node-2`, `n2`, `2`, or the name of its pod or slot.
 pub(crate) fn named<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a NodeRow, Failure> {

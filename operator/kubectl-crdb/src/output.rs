@@ -6,9 +6,8 @@ use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
 use futures::StreamExt as _;
-use kube::runtime::WatchStreamExt as _;
-use kube::runtime::watcher;
 use kube::runtime::watcher::{Config, Event};
+use kube::runtime::{WatchStreamExt as _, watcher};
 use serde::Serialize;
 
 use crate::cluster::Found;

@@ -1,6 +1,7 @@
 //! Shows how far nodes are on their way out, until they are there.
 //!
-//! On a terminal the lines are written anew in place; elsewhere each line is written when it changes.
+//! On a terminal the lines are written anew in place; elsewhere each line is written when it
+//! changes.
 
 use std::io::{IsTerminal as _, Write as _};
 use std::pin::pin;
@@ -10,9 +11,8 @@ use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{DecommissionState, DecommissionStatus};
 use futures::StreamExt as _;
 use kube::ResourceExt as _;
-use kube::runtime::WatchStreamExt as _;
-use kube::runtime::watcher;
 use kube::runtime::watcher::{Config, Event};
+use kube::runtime::{WatchStreamExt as _, watcher};
 
 use crate::cli::Changing;
 use crate::cluster::Found;

@@ -101,8 +101,8 @@ where
     Ok(())
 }
 
-/// Writes an object; if what somebody else put into it contradicts that, as another port of the same
-/// name does, the whole object is replaced.
+/// Writes an object; if what somebody else put into it contradicts that, as another port of the
+/// same name does, the whole object is replaced.
 async fn mend<K>(client: &Client, namespace: &str, object: &K) -> Result<(), kube::Error>
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
@@ -305,8 +305,8 @@ pub(crate) async fn mark_volume(
     write(client, namespace, &claim).await
 }
 
-/// Contradicts the kubelet that calls a pod ready, so that no client is led there. A kubelet that lives says
-/// so again within seconds, if that is how it is.
+/// Contradicts the kubelet that calls a pod ready, so that no client is led there. A kubelet that
+/// lives says so again within seconds, if that is how it is.
 pub(crate) async fn call_unready(
     client: &Client,
     namespace: &str,

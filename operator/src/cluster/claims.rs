@@ -1,4 +1,5 @@
-//! Makes volume claims anew that ask for what they cannot have, once the spec asks for something else.
+//! Makes volume claims anew that ask for what they cannot have, once the spec asks for something
+//! else.
 //!
 //! Pure. Only before the cluster is initialized, when no claim holds data:
 //!
@@ -7,7 +8,8 @@
 //! a claim that is older than its StatefulSet and was never bound    is deleted with its pod, and made anew
 //! ```
 //!
-//! Invariant: a claim that ever had a volume is never chosen, and looked at once more before it goes.
+//! Invariant: a claim that ever had a volume is never chosen, and looked at once more before it
+//! goes.
 
 use crdb_api::v1alpha1::{CrdbClusterStatus, OperationType, Storage};
 
@@ -52,8 +54,8 @@ pub(super) fn plan_claims(
     }
 }
 
-/// Whether a StatefulSet asks for another volume than the spec does. A size that cannot be compared is no
-/// reason to make anything anew.
+/// Whether a StatefulSet asks for another volume than the spec does. A size that cannot be compared
+/// is no reason to make anything anew.
 fn differs(claim: Option<&ClaimTemplate>, storage: &Storage) -> bool {
     let Some(claim) = claim else { return !storage.ephemeral };
     let sizes = claim.bytes.zip(quantity::bytes(&storage.data.size.0));

@@ -130,8 +130,8 @@ impl Context {
         self.unavailable.get_or_insert(key, Instant::now()).elapsed()
     }
 
-    /// Publishes an event. Each has a recorder of its own: one that remembers the last would count this
-    /// as its repetition, with the old note, whomever that speaks of.
+    /// Publishes an event. Each has a recorder of its own: one that remembers the last would count
+    /// this as its repetition, with the old note, whomever that speaks of.
     pub(super) async fn publish(&self, event: &Event, about: &ObjectReference) {
         let recorder = Recorder::new(self.client.clone(), self.reporter.clone());
         if let Err(error) = recorder.publish(event, about).await {

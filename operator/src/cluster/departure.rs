@@ -11,8 +11,8 @@
 //! Invariants:
 //! 1. at most `maxParallel` nodes move replicas at a time, all in one zone. A node that is blocked,
 //!    stalled or waits to be finalized holds up no other;
-//! 2. a slot is removed only when its volume is marked as that of a node that left, so that no later
-//!    pass takes it for a member's;
+//! 2. a slot is removed only when its volume is marked as that of a node that left, so that no
+//!    later pass takes it for a member's;
 //! 3. a volume is deleted only if the policy said so when its node left, and says so now.
 
 use std::collections::BTreeSet;

@@ -1,9 +1,10 @@
-//! Does the one step that was planned and recorded. No choices are made here, but what cannot be taken
-//! back is looked at once more: the picture that the plan rests on may be old.
+//! Does the one step that was planned and recorded. No choices are made here, but what cannot be
+//! taken back is looked at once more: the picture that the plan rests on may be old.
 //!
 //! Invariants:
 //! 1. a StatefulSet is deleted only when the database, asked at this moment, says that its node is
-//!    decommissioned and has no replica, or that it has no such node, and that no other has joined there;
+//!    decommissioned and has no replica, or that it has no such node, and that no other has joined
+//!    there;
 //! 2. a volume claim is deleted only when besides that the claim, read at this moment, is marked as
 //!    that node's, nothing runs on it, and it does not change before it is gone.
 
@@ -113,8 +114,8 @@ impl Hands<'_> {
         all
     }
 
-    /// Takes a pod down if the disruption budget has room for it; if it has not, the next pass tries
-    /// again.
+    /// Takes a pod down if the disruption budget has room for it; if it has not, the next pass
+    /// tries again.
     async fn evict(&self, name: &str, uid: &str) -> Result<(), ExecuteError> {
         let seen = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
         let delete = DeleteParams { preconditions: Some(seen), ..DeleteParams::default() };
@@ -150,8 +151,8 @@ impl Hands<'_> {
         locks::has_left(node_id, membership, progress.replicas).map_err(ExecuteError::Outdated)
     }
 
-    /// Has the database say that it has no node in a slot but the one that left. Before it is initialized there
-    /// is none.
+    /// Has the database say that it has no node in a slot but the one that left. Before it is
+    /// initialized there is none.
     async fn check_vacant(&self, slot: &SlotName, left: Option<u32>) -> Result<(), ExecuteError> {
         if self.observed.speaker().is_none() {
             return Ok(());
@@ -207,7 +208,8 @@ impl Hands<'_> {
         let members = self.admin.members(&self.speaker()?).await?;
         locks::is_disposable(&found, uid, (node_id, store_uuid), &members)
             .map_err(ExecuteError::Outdated)?;
-        // The last question: a node can be taken back as long as its process lives, and none does now.
+        // The last question: a node can be taken back as long as its process lives, and none does
+        // now.
         self.check_left(node_id).await?;
         tracing::info!(claim = name, uid, node_id, "deleting the volume of a node that left");
         let seen =

@@ -1,7 +1,7 @@
 //! What is looked at once more before something goes that cannot be brought back.
 //!
-//! Pure. The picture that a plan rests on may be old: a pass that deletes reads anew, and these judge what was
-//! read.
+//! Pure. The picture that a plan rests on may be old: a pass that deletes reads anew, and these
+//! judge what was read.
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::Membership;
@@ -16,8 +16,8 @@ pub(super) fn has_left(node_id: u32, membership: Membership, replicas: u64) -> R
     Err(format!("n{node_id} is {} and has {replicas} replicas", membership.as_str()))
 }
 
-/// Whether no member has the place of a slot, but for `left`: of that one it is known that it has left, also
-/// while the nodes still tell of it as a member.
+/// Whether no member has the place of a slot, but for `left`: of that one it is known that it has
+/// left, also while the nodes still tell of it as a member.
 pub(super) fn is_vacant(
     slot: &SlotName,
     left: Option<u32>,
@@ -32,8 +32,8 @@ pub(super) fn is_vacant(
     here.map_or(Ok(()), |node| Err(format!("n{} has joined in {slot}", node.node_id)))
 }
 
-/// Whether a claim is the one that was seen, marked as the volume of a node that left, and meant to be
-/// deleted with it.
+/// Whether a claim is the one that was seen, marked as the volume of a node that left, and meant to
+/// be deleted with it.
 pub(super) fn is_disposable(
     claim: &VolumeView,
     uid: &str,

@@ -1,6 +1,7 @@
 //! Tells nodes that are lost from nodes that are down.
 //!
-//! Pure. The database says for how long it has not heard of a node, Kubernetes why it may not come back:
+//! Pure. The database says for how long it has not heard of a node, Kubernetes why it may not come
+//! back:
 //!
 //! ```text
 //! volume    another node has its place, or its claim is gone or has lost its volume: the data is gone
@@ -10,10 +11,12 @@
 //! What it is not: a judge of processes that end again and again. A new node would end as they do.
 //!
 //! Invariants:
-//! 1. a node that is given up has been away for the whole grace period, as a database says of which more than
-//!    half of the nodes are alive. Whether ranges can do without it is judged as for any node that leaves;
+//! 1. a node that is given up has been away for the whole grace period, as a database says of which
+//!    more than half of the nodes are alive. Whether ranges can do without it is judged as for any
+//!    node that leaves;
 //! 2. a node that spec.maintenance names is expected back;
-//! 3. a node that was given up and has begun to leave goes on, also if it returns: another one has its place.
+//! 3. a node that was given up and has begun to leave goes on, also if it returns: another one has
+//!    its place.
 
 use std::time::Duration;
 
@@ -147,9 +150,9 @@ fn is_in_maintenance(desired: &Desired, view: &ClusterView, node: &MemberView) -
     entries.any(|it| it.node_id == node.node_id && it.cluster_id == view.cluster_id)
 }
 
-/// Whether a node is away and may come back, so that a pool with too many nodes keeps another one for it. Once
-/// the grace period is over it is the first to go there, whatever the policy says of replacements: it needs
-/// none.
+/// Whether a node is away and may come back, so that a pool with too many nodes keeps another one
+/// for it. Once the grace period is over it is the first to go there, whatever the policy says of
+/// replacements: it needs none.
 pub(super) fn may_return(desired: &Desired, view: &ClusterView, node: &MemberView) -> bool {
     let grace = Duration::from_secs(u64::from(desired.spec.node_loss.grace_seconds));
     let expected = node.away < grace || view.is_outage() || is_in_maintenance(desired, view, node);
@@ -159,8 +162,8 @@ pub(super) fn may_return(desired: &Desired, view: &ClusterView, node: &MemberVie
 /// What stands around the scheduler's words in the message of a loss.
 const SCHEDULER: (&str, &str) = ("no machine fits its pod (", "); ");
 
-/// What a message says of lost nodes without the scheduler's words, which change with each machine that comes
-/// or goes.
+/// What a message says of lost nodes without the scheduler's words, which change with each machine
+/// that comes or goes.
 pub(super) fn without_scheduler(message: &str) -> String {
     let mut parts = message.split(SCHEDULER.0);
     let first = parts.next().unwrap_or_default().to_owned();
@@ -168,8 +171,8 @@ pub(super) fn without_scheduler(message: &str) -> String {
     first + &rest.collect::<String>()
 }
 
-/// Pods that Kubernetes leads clients to although the database has not heard of their nodes, with their
-/// UIDs. A kubelet that knows better says so within seconds.
+/// Pods that Kubernetes leads clients to although the database has not heard of their nodes, with
+/// their UIDs. A kubelet that knows better says so within seconds.
 pub(super) fn unheard(observed: &Observed) -> Vec<(SlotName, String)> {
     let Some(view) = observed.view().filter(|view| !view.is_outage()) else { return Vec::new() };
     let silent = |slot: &SlotName| {

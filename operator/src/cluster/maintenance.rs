@@ -1,13 +1,13 @@
-//! Has nodes rest that spec.maintenance names: they give their leases and clients away, and keep their
-//! data and their votes.
+//! Has nodes rest that spec.maintenance names: they give their leases and clients away, and keep
+//! their data and their votes.
 //!
-//! Pure. The database holds a drain for a limited time only, so that a node serves again when nobody
-//! renews it; each pass does, for those in `drained`.
+//! Pure. The database holds a drain for a limited time only, so that a node serves again when
+//! nobody renews it; each pass does, for those in `drained`.
 //!
 //! Invariants:
 //! 1. a node begins to drain only while every node is alive and every range has its replicas;
-//! 2. a drain that somebody else ordered is neither renewed nor ended, nor is that of a node that is
-//!    down: it begins anew when the node is back.
+//! 2. a drain that somebody else ordered is neither renewed nor ended, nor is that of a node that
+//!    is down: it begins anew when the node is back.
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership};

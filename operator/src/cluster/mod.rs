@@ -11,8 +11,8 @@
 //!
 //! Invariants:
 //! 1. a pass assumes nothing about why it runs and nothing about the pass before;
-//! 2. a disruptive step is in `status.operation` before it is done, and the object of the cluster is then
-//!    still the one that was read, so a stale pass stops there;
+//! 2. a disruptive step is in `status.operation` before it is done, and the object of the cluster
+//!    is then still the one that was read, so a stale pass stops there;
 //! 3. before a step is done, the Lease is read once more: only the leader does steps;
 //! 4. a pass that must wait returns: nothing sleeps in here;
 //! 5. whatever keeps a cluster from being worked on is told in its status, not in logs alone.
@@ -49,6 +49,9 @@ mod simulation;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use build::OperatorIdentity;
+use controller::Verdicts;
+pub(crate) use controller::{Context, Table, run};
 use crdb_api::v1alpha1::{CrdbCluster, CrdbClusterStatus, Reconcile};
 use crdb_api::{conditions, keys};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -56,19 +59,15 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::runtime::controller::Action;
 use kube::runtime::events::{Event, EventType};
 use kube::{Resource as _, ResourceExt as _};
-use serde_json::json;
-use tokio::time::Instant;
-
-pub(crate) use build::OperatorIdentity;
-pub(crate) use controller::{Context, Table, run};
-
-use crate::fault::FaultPoint;
-use controller::Verdicts;
 use observe::Subject;
 use observed::Observed;
 use plan::{Plan, Step};
+use serde_json::json;
 use status::Applied;
+use tokio::time::Instant;
 use validate::Desired;
+
+use crate::fault::FaultPoint;
 
 /// Wait after a name conflict: the other object may be on its way out.
 const CONFLICT_RECHECK: Duration = Duration::from_secs(5);
@@ -274,8 +273,8 @@ async fn bring_about(
     Ok(applied)
 }
 
-/// Asks the database whether nodes can leave and how far others are. Of nodes that nobody wants to leave
-/// an answer of a moment ago will do.
+/// Asks the database whether nodes can leave and how far others are. Of nodes that nobody wants to
+/// leave an answer of a moment ago will do.
 async fn ask_departures(ctx: &Context, desired: &Desired, draft: &Plan, observed: &mut Observed) {
     if draft.halt.is_some() || !draft.initialized {
         return;
@@ -297,8 +296,8 @@ async fn ask_departures(ctx: &Context, desired: &Desired, draft: &Plan, observed
     observed.ignore_stalls_after(now().0.as_second() - patience);
 }
 
-/// Marks volumes, takes pods out of the Services whose nodes are silent, records the step and does it. A
-/// step that fails is returned beside: the status is written all the same.
+/// Marks volumes, takes pods out of the Services whose nodes are silent, records the step and does
+/// it. A step that fails is returned beside: the status is written all the same.
 async fn act(
     ctx: &Context,
     api: &Api<CrdbCluster>,

@@ -1,7 +1,7 @@
 //! Events of a change of status: transitions only, never per-pass chatter.
 //!
-//! One for each situation, and only about those concerned: a node that dies is told of by its own row, not
-//! by each condition that follows from it.
+//! One for each situation, and only about those concerned: a node that dies is told of by its own
+//! row, not by each condition that follows from it.
 
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{

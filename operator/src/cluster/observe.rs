@@ -219,9 +219,9 @@ fn claim_template(set: &StatefulSet) -> Option<ClaimTemplate> {
     })
 }
 
-/// Whether the kubelet of a pod's machine is silent. It looks after its pods every ten seconds: that one
-/// whose containers it called ready is not Ready, it would contradict; and one that had to end by now, it
-/// would have ended.
+/// Whether the kubelet of a pod's machine is silent. It looks after its pods every ten seconds:
+/// that one whose containers it called ready is not Ready, it would contradict; and one that had to
+/// end by now, it would have ended.
 fn is_unattended(pod: &Pod, conditions: &[PodCondition], now: &Time) -> bool {
     let find = |type_: &str, status: &str| {
         conditions.iter().find(|found| found.type_ == type_ && found.status == status)
@@ -276,8 +276,8 @@ async fn ask_nodes(
     futures::stream::iter(asked.collect::<Vec<_>>()).buffer_unordered(ASKED_AT_ONCE).collect().await
 }
 
-/// Nodes up to whose number it is asked for each whether it could leave; of a larger cluster only for
-/// those that are to. Every question is one to all ranges.
+/// Nodes up to whose number it is asked for each whether it could leave; of a larger cluster only
+/// for those that are to. Every question is one to all ranges.
 const JUDGED_MAX: usize = 16;
 
 /// The nodes to ask the database about, for the departures of a first plan.

@@ -59,8 +59,8 @@ pub(crate) struct Observed {
 }
 
 impl Observed {
-    /// Has the marks of volumes tell who left, where nodes have started too lately to know. When all started at
-    /// once, those that left long ago would get their slots back otherwise.
+    /// Has the marks of volumes tell who left, where nodes have started too lately to know. When
+    /// all started at once, those that left long ago would get their slots back otherwise.
     pub(crate) fn recall_who_left(&mut self) {
         let left =
             self.volumes.values().map(|volume| &volume.mark).filter(|mark| {
@@ -90,9 +90,9 @@ impl Observed {
         self.speaker().map(|(_, view)| view)
     }
 
-    /// The node that speaks for all, and the cluster as it sees it. A node that stays knows more than
-    /// one that leaves, and than one that has left, to which the others do not talk any more. Of those
-    /// that stay it is the one that sees the most living nodes; ties go to the first slot.
+    /// The node that speaks for all, and the cluster as it sees it. A node that stays knows more
+    /// than one that leaves, and than one that has left, to which the others do not talk any more.
+    /// Of those that stay it is the one that sees the most living nodes; ties go to the first slot.
     pub(crate) fn speaker(&self) -> Option<(&SlotName, &ClusterView)> {
         let all = self.answers.values().filter_map(Answer::view).flat_map(|view| &view.nodes);
         let (mut leaving, mut gone) = (BTreeSet::new(), BTreeSet::new());
@@ -204,8 +204,8 @@ pub(crate) struct PodView {
     pub(crate) steady: bool,
     /// Whether the pod is being deleted.
     pub(crate) terminating: bool,
-    /// Whether the kubelet of its machine is silent: it lets others contradict it, or has not ended the pod
-    /// in time.
+    /// Whether the kubelet of its machine is silent: it lets others contradict it, or has not ended
+    /// the pod in time.
     pub(crate) unattended: bool,
     /// What keeps it from running.
     pub(crate) trouble: Option<Trouble>,
@@ -326,8 +326,8 @@ impl ClusterView {
         self.nodes.iter().filter(|node| node.liveness == Liveness::Live).count()
     }
 
-    /// Whether half of the members or more are away: that is no loss of single nodes, and who is left
-    /// cannot judge who is lost.
+    /// Whether half of the members or more are away: that is no loss of single nodes, and who is
+    /// left cannot judge who is lost.
     pub(crate) fn is_outage(&self) -> bool {
         let members = self.nodes.iter().filter(|n| n.membership != Membership::Decommissioned);
         let (away, all) = members.fold((0, 0), |(away, all), node| {

@@ -1,8 +1,8 @@
 //! Decides what one pass does: which slots exist, who the cluster is, and at most one step.
 //!
 //! Pure and deterministic: `plan(desired, status, observed, fresh id)`; the pass executes what is
-//! planned without choosing, and the next pass plans anew. How long something has been so is part of what
-//! was observed.
+//! planned without choosing, and the next pass plans anew. How long something has been so is part
+//! of what was observed.
 //!
 //! ```text
 //! identity  -> every volume, node and the status must speak of one cluster id, else halt
@@ -22,7 +22,8 @@
 //! 2. Init is called on one slot only: the slot and its store are recorded before, and neither a
 //!    new store in that slot nor another slot is ever initialized in its place;
 //! 3. slot numbers rise and are never given out twice, whatever was deleted in between; a number is
-//!    given out when the slot's StatefulSet is written, so a refused write plans the same one again;
+//!    given out when the slot's StatefulSet is written, so a refused write plans the same one
+//!    again;
 //! 4. a running pod is taken down only when the database says that its node has left, when it never
 //!    joined and is not wanted any more, or when a restart was asked for.
 
@@ -64,7 +65,8 @@ pub(crate) struct Plan {
     pub(crate) departures: Vec<Departure>,
     /// Entries of spec.decommission that have no effect, and why.
     pub(crate) ignored: Vec<String>,
-    /// Whether it cannot be told whom an entry of spec.decommission means, so that no slot is added.
+    /// Whether it cannot be told whom an entry of spec.decommission means, so that no slot is
+    /// added.
     pub(crate) unclear: bool,
     /// Highest number given out so far in each pool; a slot that this pass makes counts once its
     /// StatefulSet is written, or each refused write would use up a number.
@@ -256,7 +258,8 @@ fn halted(mut plan: Plan, reason: HaltReason, message: String) -> Plan {
     plan
 }
 
-/// Whether the cluster was bootstrapped. Initialized never turns back; a node or a volume that belongs to a cluster proves it too.
+/// Whether the cluster was bootstrapped. Initialized never turns back; a node or a volume that
+/// belongs to a cluster proves it too.
 pub(crate) fn is_initialized(status: &CrdbClusterStatus, observed: &Observed) -> bool {
     conditions::is_true(&status.conditions, conditions::INITIALIZED)
         || observed.answers.values().any(|answer| answer.view().is_some())

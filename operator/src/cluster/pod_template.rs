@@ -1,8 +1,9 @@
 //! Which fields of a pod users may set in spec.nodeDefaults.podTemplate.
 //!
-//! Whoever may declare a cluster need not be allowed to make pods: the operator makes them, with its own
-//! rights. So only fields are taken that give a pod nothing but what every node has. All others are refused
-//! with their path: host namespaces and paths, privileges, accounts, Secrets, claims of others.
+//! Whoever may declare a cluster need not be allowed to make pods: the operator makes them, with
+//! its own rights. So only fields are taken that give a pod nothing but what every node has. All
+//! others are refused with their path: host namespaces and paths, privileges, accounts, Secrets,
+//! claims of others.
 
 use serde_json::Value;
 
@@ -115,7 +116,8 @@ fn find_in_container(container: &Value, path: &str, found: &mut Vec<String>) {
     }
 }
 
-/// Finds what is not taken at or below a value. `pattern` is its path within what `allowed` speaks of.
+/// Finds what is not taken at or below a value. `pattern` is its path within what `allowed` speaks
+/// of.
 fn find(value: &Value, path: &str, pattern: &str, allowed: &[&str], found: &mut Vec<String>) {
     if allowed.contains(&pattern) {
         return;

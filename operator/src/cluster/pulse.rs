@@ -1,12 +1,13 @@
 //! Between two passes only the database is asked, and only one node of it.
 //!
-//! What changes in Kubernetes calls for a pass by itself. That a node of the database died changes nothing
-//! there for the better part of a minute, and a pass reads and writes too much to be made all the time. So
-//! a pass notes what it saw; when the controller looks again, one question tells whether that still holds.
+//! What changes in Kubernetes calls for a pass by itself. That a node of the database died changes
+//! nothing there for the better part of a minute, and a pass reads and writes too much to be made
+//! all the time. So a pass notes what it saw; when the controller looks again, one question tells
+//! whether that still holds.
 //!
-//! Invariant: a pass is left out only while its time has not come, the cluster's object is the one that was
-//! last seen or written, nothing that belongs to the cluster was touched since the last pass began, and the
-//! database tells the same.
+//! Invariant: a pass is left out only while its time has not come, the cluster's object is the one
+//! that was last seen or written, nothing that belongs to the cluster was touched since the last
+//! pass began, and the database tells the same.
 
 use std::time::Duration;
 

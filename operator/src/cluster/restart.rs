@@ -1,11 +1,11 @@
 //! Restarts every node once when the spec asks for it, one after the other.
 //!
-//! Pure. A pod carries the request that it was made for; one with another request than the spec's is
-//! due.
+//! Pure. A pod carries the request that it was made for; one with another request than the spec's
+//! is due.
 //!
 //! Invariants:
-//! 1. a pod is taken down only while every node is alive, every range has all its replicas, and every
-//!    other pod has been Ready for a while: the loss of one more node then loses nothing;
+//! 1. a pod is taken down only while every node is alive, every range has all its replicas, and
+//!    every other pod has been Ready for a while: the loss of one more node then loses nothing;
 //! 2. repairs and departures go first;
 //! 3. a node that keeps its data in its pod is not restarted: its replicas would be lost.
 

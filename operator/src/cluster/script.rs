@@ -2,14 +2,15 @@
 //! record what is planned, built and reported.
 //!
 //! Commands that set the scene: `declare`, `spec` (a value at a JSON pointer of the object), `pod`,
-//! `answer`, `volume`, `marked` (volumes get the marks that are planned), `written` (StatefulSets ask
-//! for the declared restart), `external`, `ranges`, `liveness`, `membership`, `draining`, `verdict` (whether a node
-//! could leave), `progress` (of one that leaves), `conflict`, `reject` (a refused write), `fail` (a step
-//! that fails), `zones` (what the database tells of zone configurations), `wait` (seconds pass).
+//! `answer`, `volume`, `marked` (volumes get the marks that are planned), `written` (StatefulSets
+//! ask for the declared restart), `external`, `ranges`, `liveness`, `membership`, `draining`,
+//! `verdict` (whether a node could leave), `progress` (of one that leaves), `conflict`, `reject` (a
+//! refused write), `fail` (a step that fails), `zones` (what the database tells of zone
+//! configurations), `wait` (seconds pass).
 //!
-//! Commands that print: `plan` the plan; `pass` the events of a whole pass on the scene, `broken` of one
-//! that the API server ends; `status`, `conditions`, `rows`, `numbers` and `running` the status or a part
-//! of it; `object` a built object; `record` what is written before a step.
+//! Commands that print: `plan` the plan; `pass` the events of a whole pass on the scene, `broken`
+//! of one that the API server ends; `status`, `conditions`, `rows`, `numbers` and `running` the
+//! status or a part of it; `object` a built object; `record` what is written before a step.
 
 mod balancer;
 
@@ -182,8 +183,8 @@ impl Scene {
     }
 
     /// `pod a-1 ready|running|silent|pending|gone|none|image-pull|crash|unschedulable|slotless
-    /// [uid=..] [template=..] [made-from=..] [restart=REQUEST] [new=yes] [told=WORDS]`; of one that is
-    /// silent the machine does not answer
+    /// [uid=..] [template=..] [made-from=..] [restart=REQUEST] [new=yes] [told=WORDS]`; of one that
+    /// is silent the machine does not answer
     fn pod(
         &mut self,
         slot: &str,

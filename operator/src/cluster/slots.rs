@@ -210,8 +210,8 @@ fn listed<'a>(
     listed
 }
 
-/// The slot that a node has or had, and whether no other node has had it since: as the database knows
-/// it, or else as volumes and the status remember it.
+/// The slot that a node has or had, and whether no other node has had it since: as the database
+/// knows it, or else as volumes and the status remember it.
 fn slot_of(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -288,8 +288,8 @@ fn plan_pool(
     }
 }
 
-/// The first `surplus` nodes of a pool, which has so many too many. The living ones among them are needed as
-/// long as others are away.
+/// The first `surplus` nodes of a pool, which has so many too many. The living ones among them are
+/// needed as long as others are away.
 fn surplus_of(
     desired: &Desired,
     observed: &Observed,
@@ -313,14 +313,15 @@ fn named(observed: &Observed, slot: &SlotName) -> String {
     member.map_or_else(|| slot.to_string(), |node| format!("n{} ({slot})", node.node_id))
 }
 
-/// Whether the node of a slot is away and may come back. One that is on its way out is not waited for.
+/// Whether the node of a slot is away and may come back. One that is on its way out is not waited
+/// for.
 fn is_away(desired: &Desired, observed: &Observed, slot: &SlotName) -> bool {
     let member = observed.member(slot).filter(|node| node.membership == Membership::Active);
     observed.view().zip(member).is_some_and(|(view, node)| may_return(desired, view, node))
 }
 
-/// Order in which the nodes of a pool leave when it has too many: a node on the way out goes on, and one that is
-/// away and may come back is the last.
+/// Order in which the nodes of a pool leave when it has too many: a node on the way out goes on,
+/// and one that is away and may come back is the last.
 fn leaves_first(
     desired: &Desired,
     observed: &Observed,
@@ -329,7 +330,8 @@ fn leaves_first(
     let member = observed.member(slot);
     let leaves = member.is_some_and(|node| node.membership == Membership::Decommissioning);
     let pod = observed.slots.get(slot).and_then(|view| view.pod.as_ref());
-    // The machine of a node that is silent may have called its pod ready, and nobody contradicted yet.
+    // The machine of a node that is silent may have called its pod ready, and nobody contradicted
+    // yet.
     let silent = member.is_some_and(|node| node.liveness != Liveness::Live);
     let ready = pod.is_some_and(|pod| pod.ready) && !silent;
     let ranks =

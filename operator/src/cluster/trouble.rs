@@ -1,5 +1,5 @@
-//! Reads from a pod what keeps its node from running, so that whoever can mend it hears what it is: the
-//! image, the flag, the memory.
+//! Reads from a pod what keeps its node from running, so that whoever can mend it hears what it is:
+//! the image, the flag, the memory.
 
 use k8s_openapi::api::core::v1::{
     Container, ContainerState, ContainerStateTerminated, ContainerStatus, Pod,
@@ -82,7 +82,8 @@ fn ended(declared: Option<&Container>, end: &ContainerStateTerminated) -> Troubl
     Trouble { kind: TroubleKind::CrashLoop, message }
 }
 
-/// The line of a log that says why a process ended: the first that begins with `error`, or the last.
+/// The line of a log that says why a process ended: the first that begins with `error`, or the
+/// last.
 fn said(log: &str) -> Option<String> {
     let lines = || log.lines().map(str::trim).filter(|line| !line.is_empty());
     let error = lines().find(|line| line.get(..5).is_some_and(|w| w.eq_ignore_ascii_case("error")));

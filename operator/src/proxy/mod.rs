@@ -25,13 +25,12 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use crdb_api::names::{HTTP_PORT, PROXY_STATS_PORT, SQL_PORT};
 use crdb_balancer::{Endpoint, Locality, Proxy};
+use program::Program;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-
-use program::Program;
 
 /// Time between two looks at the endpoints file, or at the sessions of a draining proxy.
 const POLL: Duration = Duration::from_millis(250);

@@ -1,10 +1,11 @@
 //! `pgbench` on three nodes beside PostgreSQL with two standbys, and what a transaction costs in
-//! rounds of consensus and syncs. `cargo xtask bench --pgbench` builds optimised programs and runs it.
+//! rounds of consensus and syncs. `cargo xtask bench --pgbench` builds optimised programs and runs
+//! it.
 //!
 //! Both systems run on this machine, one measured after the other, in turns; the other one is idle
-//! meanwhile. Servers and clients share the processors, so transactions per second say less than the
-//! processor time of the servers for each transaction. A commit of PostgreSQL waits for one of its
-//! standbys, as a commit of ours waits for one of two followers; nothing is unsynced in either.
+//! meanwhile. Servers and clients share the processors, so transactions per second say less than
+//! the processor time of the servers for each transaction. A commit of PostgreSQL waits for one of
+//! its standbys, as a commit of ours waits for one of two followers; nothing is unsynced in either.
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
 mod count;

@@ -7,7 +7,9 @@ use std::sync::LazyLock;
 
 use anyhow::{Result, ensure};
 use futures::SinkExt as _;
-use rand::{Rng as _, SeedableRng as _, distr::Alphanumeric, rngs::StdRng};
+use rand::distr::Alphanumeric;
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 use tokio_postgres::Client;
 
 pub(crate) const VALUE_BYTES: i64 = 4096;

@@ -1,7 +1,7 @@
 //! Clients at all gateways that insert rows on a fixed schedule.
 //!
-//! The load is an open loop: a statement's latency counts from the moment when it was due, so a stall
-//! is not hidden by clients that wait. A client whose session ends goes on at the next node.
+//! The load is an open loop: a statement's latency counts from the moment when it was due, so a
+//! stall is not hidden by clients that wait. A client whose session ends goes on at the next node.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;

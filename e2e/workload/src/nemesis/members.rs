@@ -39,8 +39,8 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    /// Has a node leave and takes it back: half-way, at times after another node was killed, or when
-    /// it is decommissioned.
+    /// Has a node leave and takes it back: half-way, at times after another node was killed, or
+    /// when it is decommissioned.
     pub(super) async fn depart(&mut self, deadline: Instant) -> Result<()> {
         let (id, asked) = (self.any_node() + 1, self.any_node());
         let whole = self.rng.random_bool(0.5);

@@ -40,7 +40,8 @@ impl fmt::Display for Shown<'_> {
     }
 }
 
-/// The rows that differ, the first few, and how many there are; nothing if all are as they should be.
+/// The rows that differ, the first few, and how many there are; nothing if all are as they should
+/// be.
 pub(super) fn differences(expected: &Table, keys: Keys, seen: &[Seen]) -> Option<String> {
     let mut differences = Vec::new();
     let mut found: BTreeMap<i64, &Seen> = BTreeMap::new();

@@ -1,8 +1,9 @@
-//! Draws the transactions of a stream: what is done depends on the seed and on what the table holds.
+//! Draws the transactions of a stream: what is done depends on the seed and on what the table
+//! holds.
 //!
 //! Sizes are drawn by scale, so that each run crosses the bounds of the database from both sides:
-//! few short rows, thousands of them, megabytes of middling values, single rows of several MiB, many
-//! statements of one row each.
+//! few short rows, thousands of them, megabytes of middling values, single rows of several MiB,
+//! many statements of one row each.
 //!
 //! Invariants:
 //! 1. After a statement that has to fail comes ROLLBACK or ROLLBACK TO SAVEPOINT.

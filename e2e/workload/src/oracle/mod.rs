@@ -1,10 +1,10 @@
-//! An oracle for whole statements: streams of random transactions, run against a database and against
-//! a simple model of one, which have to agree after each.
+//! An oracle for whole statements: streams of random transactions, run against a database and
+//! against a simple model of one, which have to agree after each.
 //!
-//! What it is not: a checker of histories. A stream owns its table, so that its transactions come one
-//! after the other and there is one right answer to each; what concurrent transactions may see of each
-//! other is for the other workloads to say. Beside the streams a reader at any node sees each of
-//! their states whole, and none that is older than what was acknowledged.
+//! What it is not: a checker of histories. A stream owns its table, so that its transactions come
+//! one after the other and there is one right answer to each; what concurrent transactions may see
+//! of each other is for the other workloads to say. Beside the streams a reader at any node sees
+//! each of their states whole, and none that is older than what was acknowledged.
 //!
 //! ```text
 //! generate   transactions by seed, sizes across the bounds     statement   what is asked, and its SQL
@@ -16,7 +16,8 @@
 //! 1. What is run depends on the seed and on what the table holds, on nothing else.
 //! 2. A transaction fails as a whole, and only for a reason that a fault explains; one of unknown
 //!    outcome is there as a whole or not at all.
-//! 3. A run in which too few transactions ended, or none had a statement of some kind, is no evidence.
+//! 3. A run in which too few transactions ended, or none had a statement of some kind, is no
+//!    evidence.
 
 mod compare;
 mod generate;
@@ -30,7 +31,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use compare::States;
+use generate::{NUMBERS, Script};
 use parking_lot::Mutex;
+use statement::Dialect;
+use stream::Stream;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -42,11 +47,6 @@ use crate::run::{Course, Plan, Target, arrange, suffer};
 use crate::session::{Failure, Row, Session, Style};
 use crate::verdict::Verdict;
 use crate::workload;
-
-use compare::States;
-use generate::{NUMBERS, Script};
-use statement::Dialect;
-use stream::Stream;
 
 /// What people call it.
 pub const NAME: &str = "oracle";
@@ -66,8 +66,8 @@ impl SqlState {
     const RESTART: &str = "40001";
     /// Its outcome is unknown.
     const UNKNOWN: &str = "40003";
-    /// What nodes say that are killed, cut off or paused, or that are too small: no range, no node, no
-    /// time, no memory, no agreement on a table.
+    /// What nodes say that are killed, cut off or paused, or that are too small: no range, no node,
+    /// no time, no memory, no agreement on a table.
     const FAULTY: [&str; 7] = ["57P01", "57P03", "57014", "58000", "08006", "53200", "55P03"];
 }
 
@@ -320,8 +320,8 @@ mod tests {
     use super::model::Table;
     use super::statement::Keys;
 
-    /// What a database shows after a transaction that took it from one table to another, if it writes
-    /// no more than so many bytes of it.
+    /// What a database shows after a transaction that took it from one table to another, if it
+    /// writes no more than so many bytes of it.
     fn lossy(before: &Table, after: &Table, most: usize) -> Vec<Seen> {
         let mut rows = before.rows().clone();
         rows.retain(|k, _| after.rows().contains_key(k));

@@ -1,5 +1,5 @@
-//! One stream: a session that runs the transactions of a generator on a table of its own, and compares
-//! the table with the model after each.
+//! One stream: a session that runs the transactions of a generator on a table of its own, and
+//! compares the table with the model after each.
 //!
 //! ```text
 //! script ──> attempt ──> committed / rolled back ──> compare ──> next
@@ -24,8 +24,8 @@ use super::statement::{Dialect, Keys, Sql, contents_of, summary_of};
 use super::{Shared, SqlState};
 use crate::session::{Failure, Row, Session, Style};
 
-/// A transaction that has not ended by then is given up. It writes thousands of rows, in half of the runs
-/// each by itself, and the machine may be busy with other tests.
+/// A transaction that has not ended by then is given up. It writes thousands of rows, in half of
+/// the runs each by itself, and the machine may be busy with other tests.
 const ATTEMPT: Duration = Duration::from_secs(300);
 /// So often a transaction is run that has to be run again.
 const ATTEMPTS: u32 = 12;

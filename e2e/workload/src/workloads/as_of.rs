@@ -3,10 +3,10 @@
 //! Times are exact, or bounds that leave the time to the server; such a read may be served by any
 //! replica that has enough, however close to the present the bound is.
 //!
-//! Checked: reads of a set as of one timestamp all see the same; a later timestamp sees no less; what
-//! was acknowledged before a timestamp is seen there, and what was asked for only after it is not,
-//! save for the largest difference that clocks may have. The server reads as of the time that was
-//! asked for, or no earlier than the bound.
+//! Checked: reads of a set as of one timestamp all see the same; a later timestamp sees no less;
+//! what was acknowledged before a timestamp is seen there, and what was asked for only after it is
+//! not, save for the largest difference that clocks may have. The server reads as of the time that
+//! was asked for, or no earlier than the bound.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};

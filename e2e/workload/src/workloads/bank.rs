@@ -1,8 +1,8 @@
 //! Transfers between accounts in several ranges.
 //!
-//! Checked: every read sees all accounts, none in debt, with the same sum; and in the end each account
-//! that no transfer of unknown outcome touched holds exactly what the transfers made of it, so that a
-//! transfer applied twice, or half, is found although the sum is right.
+//! Checked: every read sees all accounts, none in debt, with the same sum; and in the end each
+//! account that no transfer of unknown outcome touched holds exactly what the transfers made of it,
+//! so that a transfer applied twice, or half, is found although the sum is right.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -19,8 +19,8 @@ use crate::workload::{Padding, Table, Workload};
 const ACCOUNTS: i64 = 12;
 const EACH: i64 = 100;
 
-/// Transfers of this amount lock the payer first, all others the account with the lower number: some
-/// run into a deadlock, but its resolution is not all that a run shows.
+/// Transfers of this amount lock the payer first, all others the account with the lower number:
+/// some run into a deadlock, but its resolution is not all that a run shows.
 const DISORDERLY: i64 = 1;
 
 /// A call.

@@ -1,9 +1,9 @@
 //! Rows written by many processes, read together in one transaction.
 //!
-//! Looked for: a read that sees a row but not another one that was acknowledged before the first was
-//! begun. Serializability does not forbid it, only strict serializability across keys would, which is
-//! not promised: the number of such inversions is information, not a verdict. What is checked is
-//! that a read misses nothing that was acknowledged before the read itself began.
+//! Looked for: a read that sees a row but not another one that was acknowledged before the first
+//! was begun. Serializability does not forbid it, only strict serializability across keys would,
+//! which is not promised: the number of such inversions is information, not a verdict. What is
+//! checked is that a read misses nothing that was acknowledged before the read itself began.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -1,9 +1,9 @@
 //! Pairs of transactions that each look for any row of a pair and insert one if there is none.
 //!
 //! Checked: of each pair one commits at most: the other would have seen its row (anomaly G2 of
-//! Adya, write skew over predicates). One row of the pair is in one table, the other in another. Both
-//! of every other pair write a row to a third table as well, so that they commit over several ranges;
-//! it is there if and only if the row of the pair is.
+//! Adya, write skew over predicates). One row of the pair is in one table, the other in another.
+//! Both of every other pair write a row to a third table as well, so that they commit over several
+//! ranges; it is there if and only if the row of the pair is.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};

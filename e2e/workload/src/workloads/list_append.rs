@@ -3,12 +3,12 @@
 //! The dependencies of the transactions are inferred from the lists that were read; a history is
 //! serializable if they have no cycle. Whether it is strictly serializable is told as information.
 //!
-//! Some appends are taken back by a savepoint before the transaction goes on, some of them after they
-//! were cancelled while they waited. Nobody may ever read them.
+//! Some appends are taken back by a savepoint before the transaction goes on, some of them after
+//! they were cancelled while they waited. Nobody may ever read them.
 //!
-//! Lists are few, so that most transactions conflict. An append locks its list until the transaction
-//! ends: most transactions take their locks in one order, because a deadlock stops all that wait for
-//! its lists until it is found, and a run would show little else.
+//! Lists are few, so that most transactions conflict. An append locks its list until the
+//! transaction ends: most transactions take their locks in one order, because a deadlock stops all
+//! that wait for its lists until it is found, and a run would show little else.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! Counters that clients advance: read the highest value, insert the next.
 //!
-//! Checked for each counter: committed values are 1, 2, 3 and so on, none twice; what was acknowledged
-//! is there in the end and what failed is not; an addition that began after another was acknowledged
-//! got a higher value. Rows have keys of their own, so only isolation, no constraint, prevents a value
-//! from coming twice.
+//! Checked for each counter: committed values are 1, 2, 3 and so on, none twice; what was
+//! acknowledged is there in the end and what failed is not; an addition that began after another
+//! was acknowledged got a higher value. Rows have keys of their own, so only isolation, no
+//! constraint, prevents a value from coming twice.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -1,4 +1,5 @@
-//! A process writes rows one after the other into several tables; a reader looks for the last first.
+//! A process writes rows one after the other into several tables; a reader looks for the last
+//! first.
 //!
 //! Checked: a reader that sees a row sees, later, the rows that the same process wrote before it.
 

@@ -8,8 +8,8 @@ use serde_json::Value;
 
 use crate::text::{none, root};
 
-/// Which crates of ours each may depend on directly. Those under `node/` stand in layers: one may use
-/// every crate below it, never one above.
+/// Which crates of ours each may depend on directly. Those under `node/` stand in layers: one may
+/// use every crate below it, never one above.
 const LAYERS: &[&[&str]] = &[
     &["crdb-keys", "crdb-proto", "crdb-settings"],
     &["crdb-storage", "crdb-concurrency", "crdb-liveness", "crdb-allocator"],

@@ -121,8 +121,8 @@ fn no_tabs_and_no_trailing_spaces() {
     none("no tabs, no spaces at the end of a line", &offences);
 }
 
-/// Where the `resume` of an answer may be named: in the code that makes it, continues from it, or wraps it in a
-/// type that has to be looked at.
+/// Where the `resume` of an answer may be named: in the code that makes it, continues from it, or
+/// wraps it in a type that has to be looked at.
 const GOES_ON: &[&str] = &[
     "node/storage/src/",
     "node/kv/src/split.rs",

@@ -1,6 +1,8 @@
 //! Runs the golden scripts of the allocator.
 
-use std::{error::Error, fmt::Write as _, path::Path};
+use std::error::Error;
+use std::fmt::Write as _;
+use std::path::Path;
 
 use crdb_keys::NodeId;
 use test_each_file::test_each_path;
@@ -244,7 +246,8 @@ impl goldenscript::Runner for World {
                     self.progress.caught_up.insert(parse_store(store)?);
                 }
             }
-            // config replicas=5 all/+region:eu,-zone:a 1/+zone:b "voters 2/+zone:c" "lease all/+zone:c"
+            // config replicas=5 all/+region:eu,-zone:a 1/+zone:b "voters 2/+zone:c" "lease
+            // all/+zone:c"
             "config" => self.config = parse_config(&mut args)?,
             // From now on ranges may move without need.
             "balance" => self.progress.may_balance = true,

@@ -16,7 +16,8 @@ pub(super) struct Lock {
     /// Its place among all locks, by age.
     pub(super) order: u64,
     pub(super) since_nanos: u64,
-    /// Its transaction is known to have committed: its intent is a version to a reader that only reads.
+    /// Its transaction is known to have committed: its intent is a version to a reader that only
+    /// reads.
     pub(super) committed: bool,
 }
 

@@ -12,31 +12,32 @@
 //!
 //! A request that finds a key in its way gets a ticket and stands in the queue of that key, by
 //! ticket, until nothing is in its way there. Then it goes through all its keys again, its place
-//! kept: those behind it wait for it until it is done, so a lock that is released goes to the request that
-//! waited longest. A request stands in one queue at a time: where it does not wait, it claims
-//! nothing, and requests for several keys do not block each other in a circle.
+//! kept: those behind it wait for it until it is done, so a lock that is released goes to the
+//! request that waited longest. A request stands in one queue at a time: where it does not wait, it
+//! claims nothing, and requests for several keys do not block each other in a circle.
 //!
 //! Reads that do not lock wait for intents alone, those at or below the timestamp up to which
 //! they would see them, unless the transaction is known to have committed. Nobody waits for them.
 //!
 //! Invariants:
 //! 1. (I4) No two transactions hold a key, unless both share it.
-//! 2. (I5) A key has at most one intent; the transaction that holds the lock of a key that has an intent is the
-//!    transaction of that intent.
+//! 2. (I5) A key has at most one intent; the transaction that holds the lock of a key that has an
+//!    intent is the transaction of that intent.
 //! 3. Of two requests that wait at a key and conflict, the one with the smaller ticket goes first,
 //!    unless the transaction of the other holds the key already.
-//! 4. A request waits only while there is somebody to wait for: a request that takes away the last thing in
-//!    its way is told its ticket.
+//! 4. A request waits only while there is somebody to wait for: a request that takes away the last
+//!    thing in its way is told its ticket.
 //! 5. No more than [`Limits::lock_waiters_max`] requests wait: a request that asks first looks at
 //!    [`LockTable::is_crowded`].
-//! 6. No more than [`Limits::locks_max`] locks are known. The oldest is forgotten for a new one: an unreplicated
-//!    lock is advisory, an intent is met again.
+//! 6. No more than [`Limits::locks_max`] locks are known. The oldest is forgotten for a new one: an
+//!    unreplicated lock is advisory, an intent is met again.
 
 mod key;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque, btree_map::Entry};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -186,7 +187,8 @@ impl LockTable {
         self.by_age.len()
     }
 
-    /// The first thing in the way of `request`; a request that has a `ticket` passes those that came later.
+    /// The first thing in the way of `request`; a request that has a `ticket` passes those that
+    /// came later.
     #[must_use]
     pub fn check(
         &self,
@@ -306,8 +308,8 @@ impl LockTable {
     }
 
     /// Notes that a transaction has committed, and when: reads pass its intents from now on, as
-    /// [`LockTable::committed_at`] tells them what these are. Answers which requests may go. To be called with
-    /// what its record says, never with what a missing record may mean.
+    /// [`LockTable::committed_at`] tells them what these are. Answers which requests may go. To be
+    /// called with what its record says, never with what a missing record may mean.
     pub fn commit(&mut self, txn_id: &Bytes, at: Timestamp) -> Vec<LockTicket> {
         if self.committed.contains_key(txn_id) {
             return Vec::new();
@@ -334,8 +336,8 @@ impl LockTable {
         free
     }
 
-    /// Whether an intent is part of what is known to have committed. One above the commit came late, and
-    /// a request that meets it has it cleaned away.
+    /// Whether an intent is part of what is known to have committed. One above the commit came
+    /// late, and a request that meets it has it cleaned away.
     fn has_committed(&self, txn: &TxnMeta) -> bool {
         self.committed_at(&txn.id).is_some_and(|at| key::timestamp(txn) <= at)
     }
@@ -366,7 +368,8 @@ impl LockTable {
                 return self.settle(key);
             }
             gone.extend(state.intent.take());
-            // A request that writes has passed the lock table, or a lock was forgotten: the intent counts.
+            // A request that writes has passed the lock table, or a lock was forgotten: the intent
+            // counts.
             gone.extend(state.locks.extract_if(.., |lock| lock.txn.id != txn.id));
         }
         gone.iter().for_each(|lock| self.unnote(key, lock));
@@ -401,8 +404,8 @@ impl LockTable {
         free
     }
 
-    /// Removes everything in `span`, or in the whole range. A request that waited there may go, and is
-    /// answered.
+    /// Removes everything in `span`, or in the whole range. A request that waited there may go, and
+    /// is answered.
     pub fn clear(&mut self, span: Option<&Span>) -> Vec<LockTicket> {
         let inside = |key: &Key| span.is_none_or(|span| span.contains_key(key));
         let keys: Vec<Key> = self.keys.keys().filter(|key| inside(key)).cloned().collect();
@@ -524,8 +527,8 @@ impl LockTable {
         self.settle(&key)
     }
 
-    /// Follows each change of a key: answers which requests may go now, and drops the key if nobody holds it
-    /// or waits.
+    /// Follows each change of a key: answers which requests may go now, and drops the key if nobody
+    /// holds it or waits.
     fn settle(&mut self, key: &Key) -> Vec<LockTicket> {
         let Some(state) = self.keys.get(key) else { return Vec::new() };
         if state.is_empty() {

@@ -1,6 +1,9 @@
 //! The lock table by scripts.
 
-use std::{collections::BTreeMap, error::Error, fmt::Write as _, path::Path};
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::fmt::Write as _;
+use std::path::Path;
 
 use bytes::Bytes;
 use crdb_keys::{Key, Span, Timestamp};
@@ -47,8 +50,10 @@ fn span(text: &str) -> Span {
 
 /// * `request NAME [txn] r=SPAN@TS s=SPAN x=SPAN...` looks for what is in the way, and queues up;
 /// * `retry NAME` does so again, `done NAME` leaves;
-/// * `lock TXN KEY [shared]`, `intent TXN KEY TS`, `commit TXN TS`, `release TXN [SPAN]`, `clear [SPAN]`;
-/// * `limit N` starts a table of N locks, `list`, `export [SPAN] [bytes=N]`, `import` show and move it.
+/// * `lock TXN KEY [shared]`, `intent TXN KEY TS`, `commit TXN TS`, `release TXN [SPAN]`, `clear
+///   [SPAN]`;
+/// * `limit N` starts a table of N locks, `list`, `export [SPAN] [bytes=N]`, `import` show and move
+///   it.
 ///
 /// Each says which requests may go because of it.
 #[derive(Default)]

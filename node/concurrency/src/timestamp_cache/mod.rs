@@ -31,11 +31,9 @@ mod summary;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::{BTreeMap, HashMap},
-    hash::{BuildHasherDefault, Hasher},
-    ops::Bound,
-};
+use std::collections::{BTreeMap, HashMap};
+use std::hash::{BuildHasherDefault, Hasher};
+use std::ops::Bound;
 
 use bytes::Bytes;
 use crdb_keys::{Key, Span, Timestamp};
@@ -97,7 +95,8 @@ impl Hasher for HashOfKey {
 }
 
 /// The hash under which a key is kept. Part of the summary that stores exchange: it must not
-/// change. Not meant to withstand an attacker who looks for collisions; these only make answers too high.
+/// change. Not meant to withstand an attacker who looks for collisions; these only make answers too
+/// high.
 fn hash(key: &[u8]) -> u64 {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     let mix = |hash: u64, word: u64| {
@@ -201,8 +200,8 @@ impl Generation {
 /// The reads of one range.
 #[derive(Debug)]
 pub struct TimestampCache {
-    /// Everything may have been read up to here; at that very timestamp by this reader alone, if one
-    /// is named: what a transaction read must not keep it from writing once it is forgotten.
+    /// Everything may have been read up to here; at that very timestamp by this reader alone, if
+    /// one is named: what a transaction read must not keep it from writing once it is forgotten.
     low_water: Mark,
     current: Generation,
     old: Generation,

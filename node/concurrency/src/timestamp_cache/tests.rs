@@ -1,6 +1,8 @@
 //! The timestamp cache by scripts.
 
-use std::{error::Error, fmt::Write as _, path::Path};
+use std::error::Error;
+use std::fmt::Write as _;
+use std::path::Path;
 
 use crdb_keys::{Span, Timestamp};
 use goldenscript::Command;

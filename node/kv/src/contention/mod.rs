@@ -27,10 +27,12 @@
 //!
 //! Invariants:
 //! 1. An evaluation is polled with a reading of the clock taken after its last return.
-//! 2. A request that waits for a lease, or with a deadline for a lock, looks again in time, woken or not.
+//! 2. A request that waits for a lease, or with a deadline for a lock, looks again in time, woken
+//!    or not.
 //! 3. An intent is resolved only as the record of its transaction says once that has ended.
-//! 4. A push is under way only while the evaluation waits for a lock, or has ended. It may hold or await latches
-//!    itself: one that nobody polls would stand in the way of the very request it was made for.
+//! 4. A push is under way only while the evaluation waits for a lock, or has ended. It may hold or
+//!    await latches itself: one that nobody polls would stand in the way of the very request it was
+//!    made for.
 
 mod metrics;
 mod push;
@@ -227,7 +229,8 @@ impl<'a> Beside<'a> {
         }
     }
 
-    /// Whether `response` is to a request that does not wait for a lock, and its holder is gone by now.
+    /// Whether `response` is to a request that does not wait for a lock, and its holder is gone by
+    /// now.
     async fn has_ended(&mut self, response: &BatchResponse) -> bool {
         let Some(error) = &response.error else { return false };
         let Some(kv::error::Kind::LockConflict(conflict)) = &error.kind else { return false };

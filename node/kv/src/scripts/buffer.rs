@@ -6,7 +6,8 @@ use std::error::Error as StdError;
 use std::fmt::Write as _;
 use std::path::Path;
 
-use crdb_proto::kv::{KeyValue, Request, ScanRequest, ScanResponse, Span, request::Kind};
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::{KeyValue, Request, ScanRequest, ScanResponse, Span};
 use goldenscript::Command;
 use test_each_file::test_each_path;
 

@@ -1,6 +1,7 @@
-//! `start [intents] [held=T] write=T [present=T] [deadline=T]`, `present T [deadline=T]`, then events: `committed T`, `staged T highest=T`,
-//! `refreshed yes|no|failed`, `failed cross-range|retry=T|late=T|ambiguous|unavailable|aborted|conflict|duplicate`,
-//! `learned committed=T|aborted|nothing`. Each prints the next step.
+//! `start [intents] [held=T] write=T [present=T] [deadline=T]`, `present T [deadline=T]`, then
+//! events: `committed T`, `staged T highest=T`, `refreshed yes|no|failed`, `failed
+//! cross-range|retry=T|late=T|ambiguous|unavailable|aborted|conflict|duplicate`, `learned
+//! committed=T|aborted|nothing`. Each prints the next step.
 
 use std::path::Path;
 

@@ -7,10 +7,12 @@ use std::fmt::Write as _;
 use std::path::Path;
 
 use bytes::Bytes;
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::response::Kind as Answer;
 use crdb_proto::kv::{
     BatchRequest, EndTxnRequest, GetRequest, GetResponse, KeyValue, PutRequest, Request,
     ResolveIntentRequest, ResolveIntentResponse, Response, ScanRequest, ScanResponse, Span,
-    TxnMeta, ValidateRequest, ValidateResponse, request::Kind, response::Kind as Answer,
+    TxnMeta, ValidateRequest, ValidateResponse,
 };
 use goldenscript::Command;
 use test_each_file::test_each_path;

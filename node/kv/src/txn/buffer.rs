@@ -63,8 +63,8 @@ impl Entry {
     }
 }
 
-/// A copy of a key to be kept. The key itself may be a slice of an answer with a thousand rows, which
-/// would stay in memory with it.
+/// A copy of a key to be kept. The key itself may be a slice of an answer with a thousand rows,
+/// which would stay in memory with it.
 pub(super) fn own(key: &Bytes) -> Bytes {
     Bytes::copy_from_slice(key)
 }

@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use crdb_keys::{NodeId, Timestamp, hlc::Clock};
+use crdb_keys::hlc::Clock;
+use crdb_keys::{NodeId, Timestamp};
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use futures::future::BoxFuture;
 
@@ -106,8 +107,8 @@ impl TxnClient {
     }
 
     /// From now on transactions refuse writes with [`TxnError::BufferFull`](super::TxnError) once
-    /// they buffer this many bytes; the write that reaches the bound is taken. A bound below that of
-    /// production stays.
+    /// they buffer this many bytes; the write that reaches the bound is taken. A bound below that
+    /// of production stays.
     pub fn set_max_buffered_writes(&self, bytes: usize) {
         let limit = self.limits().buffer_bytes;
         let lowered = limit < Limits::default().buffer_bytes;

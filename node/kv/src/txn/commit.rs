@@ -8,7 +8,6 @@ use crdb_proto::kv::{
     BatchHeader, BatchRequest, EndTxnAction, EndTxnRequest, EndTxnResponse, GetRequest, Isolation,
     LockStrength, Request, Savepoints, TxnStatus, WaitPolicy, request, response,
 };
-
 use crdb_storage::evaluate::RECORD_WINDOW;
 use prost::Message as _;
 
@@ -110,7 +109,8 @@ impl Txn {
     }
 
     /// The error, unless it may come of own writes that are gone: those of a transaction that was
-    /// aborted, which is the error then. One that has committed did not fail, whatever was answered.
+    /// aborted, which is the error then. One that has committed did not fail, whatever was
+    /// answered.
     async fn unless_aborted(&self, error: TxnError) -> TxnError {
         if !matches!(error, TxnError::Duplicate { .. }) || !self.footprint.has_intents() {
             return error;
@@ -280,8 +280,8 @@ impl Txn {
                     Ok(same) => Event::Refreshed(same),
                     Err(error) => Event::NotRefreshed(error),
                 },
-                // What was pushed twice would be pushed again: behind a refresh that takes longer than
-                // ranges wait before they close a timestamp. What is laid stays where it is.
+                // What was pushed twice would be pushed again: behind a refresh that takes longer
+                // than ranges wait before they close a timestamp. What is laid stays where it is.
                 Step::Stage
                     if !self.buffer.is_empty()
                         && (pushed >= 2 || self.is_too_large() || self.writes_over_laid()) =>
@@ -323,8 +323,8 @@ impl Txn {
         }
     }
 
-    /// Whether a STAGING record would have to list more than it may, or too much work is at stake: a
-    /// record that is sent with writes cannot be sent again when it was late for its deadline.
+    /// Whether a STAGING record would have to list more than it may, or too much work is at stake:
+    /// a record that is sent with writes cannot be sent again when it was late for its deadline.
     fn is_too_large(&self) -> bool {
         let limits = self.client.limits();
         self.buffer.len() > limits.in_flight_keys
@@ -343,8 +343,8 @@ impl Txn {
     }
 
     /// Waits until nobody else has a lock on what is written, and locks it: all at once, so that
-    /// a transaction that waits here holds up nobody. Giving it up has no effect but that the locks may be there,
-    /// until the transaction ends.
+    /// a transaction that waits here holds up nobody. Giving it up has no effect but that the locks
+    /// may be there, until the transaction ends.
     pub async fn lock_writes(&mut self) -> Result<(), TxnError> {
         self.check_writable()?;
         let keys: Vec<Bytes> = self.buffer.keys().cloned().collect();
@@ -365,7 +365,8 @@ impl Txn {
         let batch = BatchRequest { header: Some(header), requests };
         let given_up = std::mem::replace(&mut self.unanswered, true);
         match self.client.sender().send(batch).await {
-            // Too old for a version that came meanwhile, it has that lock; the commit sees to the rest.
+            // Too old for a version that came meanwhile, it has that lock; the commit sees to the
+            // rest.
             Ok(_) | Err(SendError::WriteTooOld { .. }) => {
                 self.unanswered = given_up;
                 Ok(())
@@ -472,8 +473,8 @@ impl Txn {
 
     /// Asks the record what became of the commit that began at `started`; `None` if it cannot be
     /// asked. Later than [`RECORD_WINDOW`] after that, as when this process was stopped meanwhile,
-    /// that there is no record does not say any more that the transaction was aborted: somebody else
-    /// may have cleaned up after its commit.
+    /// that there is no record does not say any more that the transaction was aborted: somebody
+    /// else may have cleaned up after its commit.
     pub(super) async fn learn(&self, started: Timestamp) -> Option<Option<Timestamp>> {
         for _ in 0..self.client.limits().questions {
             match recovery::outcome(&**self.client.sender(), &self.meta, self.client.limits()).await

@@ -15,10 +15,11 @@
 //!           Done(Parallel)                 Refresh ─▶ Commit ─▶ Done(Explicit)
 //! ```
 //!
-//! A step in one range that was found to be late for its deadline had no effect. It is taken again as
-//! long as the deadline that holds by now allows it: a batch may wait on a busy machine for longer
-//! than the lease that the deadline comes from lasts, while that lease is renewed. A `Stage` of
-//! several ranges is not: the record may be there, and where one of them was late all that it lists.
+//! A step in one range that was found to be late for its deadline had no effect. It is taken again
+//! as long as the deadline that holds by now allows it: a batch may wait on a busy machine for
+//! longer than the lease that the deadline comes from lasts, while that lease is renewed. A `Stage`
+//! of several ranges is not: the record may be there, and where one of them was late all that it
+//! lists.
 //!
 //! Before every step that fixes a timestamp, what was read is refreshed to it. When that has to be
 //! and the timestamp is well in the past, it is refreshed to the present: what asks for a timestamp
@@ -26,8 +27,8 @@
 //! commit that went no further than asked would be asked again each time. A step whose fate is
 //! unknown is followed by `Learn`, never by itself; a one-phase commit leaves nothing to learn
 //! from. So is whatever ends a commit behind a `Stage` that failed after another one did: the first
-//! may have laid the very intents that the second could not, while the record of the second is there.
-//! All of it is found then, and the transaction that finds it finishes the commit.
+//! may have laid the very intents that the second could not, while the record of the second is
+//! there. All of it is found then, and the transaction that finds it finishes the commit.
 //!
 //! Invariants:
 //! 1. `Done` follows only a step that made the commit durable at a timestamp at which all reads

@@ -24,8 +24,8 @@ use super::refresh::Refresher;
 use super::types::{ReadOptions, RetryCause, SavepointId, TxnError, TxnOptions};
 use crate::{PlantedTxnBug, SendError, recovery};
 
-/// A transaction that leaves something at a leaseholder sooner than this after it began need not say
-/// when that was: others give it longer to be heard of.
+/// A transaction that leaves something at a leaseholder sooner than this after it began need not
+/// say when that was: others give it longer to be heard of.
 const TOLD_AFTER: Duration = Duration::from_secs(1);
 /// Why a transaction has to end whose writes are gone.
 const ABORTED: &str = "ABORT_REASON_ABORTED_RECORD_FOUND";
@@ -70,8 +70,8 @@ pub struct Txn {
     pub(super) footprint: Footprint,
     /// There may be locks on what is neither written nor validated.
     pub(super) stray_locks: bool,
-    /// A request that locks or writes was sent, and was not answered in full; if it was given up, it
-    /// may come to its locks, or lay its intents, all the same.
+    /// A request that locks or writes was sent, and was not answered in full; if it was given up,
+    /// it may come to its locks, or lay its intents, all the same.
     pub(super) unanswered: bool,
     /// Set once it has left something at a leaseholder.
     pub(super) alive: Option<Arc<Alive>>,
@@ -183,8 +183,8 @@ impl Txn {
         millis(self.lock_timeout)
     }
 
-    /// Nothing is read or committed later than `lease` lasts, which is looked at anew for each batch: a
-    /// transaction may outlast it as long as it is renewed, and waits for that.
+    /// Nothing is read or committed later than `lease` lasts, which is looked at anew for each
+    /// batch: a transaction may outlast it as long as it is renewed, and waits for that.
     pub fn bind_to_lease(&mut self, lease: Arc<dyn Lease>) {
         self.leases.bind(lease);
     }
@@ -383,8 +383,8 @@ impl Txn {
     }
 
     /// Fails if the transaction was aborted, so that what was read just now may lack own writes.
-    /// The transaction that aborts it leaves a record that says so for as long as it could make one itself, and
-    /// removes its intents afterwards.
+    /// The transaction that aborts it leaves a record that says so for as long as it could make one
+    /// itself, and removes its intents afterwards.
     async fn check_intents_stay(&self) -> Result<(), TxnError> {
         let answer = recovery::query(&**self.client.sender(), &self.meta).await?;
         match answer.record.map(|record| record.status()) {
@@ -551,7 +551,8 @@ impl Txn {
         Ok(true)
     }
 
-    /// Sends validations up to `timestamp`, again where they were late for a deadline that moved on.
+    /// Sends validations up to `timestamp`, again where they were late for a deadline that moved
+    /// on.
     async fn validate(
         &self,
         requests: Vec<Request>,

@@ -15,8 +15,8 @@
 //!    goes on there for a moment, and what it locks or writes nobody would clean up.
 //! 4. Nothing is cleaned up after an ambiguous commit: a request that meets its intents finds out.
 //!
-//! A step that fails ends the work: a request that meets what is left asks the record and goes on, and the
-//! record itself, with what nobody meets, is collected hours later.
+//! A step that fails ends the work: a request that meets what is left asks the record and goes on,
+//! and the record itself, with what nobody meets, is collected hours later.
 
 use std::sync::atomic::Ordering;
 
@@ -24,7 +24,6 @@ use crdb_keys::Timestamp;
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, EndTxnAction, EndTxnRequest, Request, TxnMeta, request,
 };
-
 use prost::Message as _;
 
 use super::client::TxnClient;

@@ -1,8 +1,9 @@
 //! Where a transaction left something at the leaseholders: locks and intents.
 //!
-//! Keys with intents are known one by one up to a bound of bytes. Beyond it neighbours are merged into
-//! few spans ([`Footprint::condense`]), of which it is no longer known how many intents there should
-//! be: a read over them asks the record whether the transaction was aborted ([`Footprint::is_vague`]).
+//! Keys with intents are known one by one up to a bound of bytes. Beyond it neighbours are merged
+//! into few spans ([`Footprint::condense`]), of which it is no longer known how many intents there
+//! should be: a read over them asks the record whether the transaction was aborted
+//! ([`Footprint::is_vague`]).
 //!
 //! Invariants:
 //! 1. A place is noted before the request that leaves something there is sent, so that whatever

@@ -4,7 +4,8 @@
 //! Short transactions never do, and have no record for it.
 //!
 //! Invariants:
-//! 1. A transaction has one heartbeat under way at most, and so there are no more than transactions.
+//! 1. A transaction has one heartbeat under way at most, and so there are no more than
+//!    transactions.
 //! 2. No heartbeat waits for another one: a record out of reach takes as long as a call may take,
 //!    which is longer than a transaction may be silent.
 

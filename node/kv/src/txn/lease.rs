@@ -9,8 +9,8 @@ use futures::future::BoxFuture;
 use super::committer::Event;
 use crate::SendError;
 
-/// A time up to which a transaction may read and commit, which the caller that gives it moves on while the
-/// transaction runs.
+/// A time up to which a transaction may read and commit, which the caller that gives it moves on
+/// while the transaction runs.
 pub trait Lease: Send + Sync + 'static {
     /// Nothing is read or committed later than this, as of now.
     fn until(&self) -> Timestamp;

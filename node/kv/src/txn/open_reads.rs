@@ -3,7 +3,8 @@
 //! Garbage collection keeps what they can see. A transaction counts from its begin, or from the
 //! time in the past it reads at; its later snapshots are not below.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crdb_keys::Timestamp;
 use parking_lot::Mutex;

@@ -156,8 +156,8 @@ pub enum TxnError {
         /// Which range, and why.
         message: String,
     },
-    /// A request was dropped before its answer came, so that what the transaction has written is not
-    /// known: run it again from its start (SQLSTATE 40001).
+    /// A request was dropped before its answer came, so that what the transaction has written is
+    /// not known: run it again from its start (SQLSTATE 40001).
     #[error("{what} was given up halfway")]
     GivenUp {
         /// Which request.

@@ -3,19 +3,18 @@
 use std::ops::ControlFlow;
 
 use crdb_keys::{Key, Span};
-use crdb_proto::kv::{
-    self, BatchRequest, BatchResponse, LockStrength, Response, TxnStatus, error::Kind as ErrorKind,
-    request::Kind as Request, response::Kind as Answer,
-};
-use crdb_storage::{Engine, Reader, lock, mvcc::Direction};
+use crdb_proto::kv::error::Kind as ErrorKind;
+use crdb_proto::kv::request::Kind as Request;
+use crdb_proto::kv::response::Kind as Answer;
+use crdb_proto::kv::{self, BatchRequest, BatchResponse, LockStrength, Response, TxnStatus};
+use crdb_storage::mvcc::Direction;
+use crdb_storage::{Engine, Reader, lock};
 
 use super::{Chosen, Evaluation};
-use crate::{
-    admin,
-    config::Mono,
-    handle::{ReplicaHandle, StoreHandle},
-    io::ProposalResult,
-};
+use crate::admin;
+use crate::config::Mono;
+use crate::handle::{ReplicaHandle, StoreHandle};
+use crate::io::ProposalResult;
 
 /// Whether all requests of `batch` are about the lock table. Such batches are not evaluated.
 pub(super) fn is_about_locks(batch: &BatchRequest) -> bool {

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use crdb_concurrency::{LockGuard, WriteGuard};
 use crdb_keys::{Key, Span};
-use crdb_proto::kv::{self, BatchRequest, LockStrength, error::Kind as ErrorKind};
+use crdb_proto::kv::error::Kind as ErrorKind;
+use crdb_proto::kv::{self, BatchRequest, LockStrength};
 
 use super::wants;
-use crate::{
-    handle::{LatchGuard, ReplicaHandle},
-    io::ProposalResult,
-};
+use crate::handle::{LatchGuard, ReplicaHandle};
+use crate::io::ProposalResult;
 
 /// What an evaluation holds from the choice of its timestamps on.
 #[derive(Debug)]

@@ -1,21 +1,17 @@
 //! The way through the lock table: what is in the way of a request, and the wait for it.
 
-use std::{task::Waker, time::Duration};
+use std::task::Waker;
+use std::time::Duration;
 
 use crdb_concurrency::{LockGuard, LockRequest, Sequenced};
 use crdb_keys::Key;
 use crdb_proto::kv::{BatchHeader, TxnMeta, WaitPolicy};
 use crdb_storage::Engine;
 
-use super::{
-    Evaluation, Progress, Stage, YieldPoint, done,
-    held::{Hold, LockChanges},
-    wants,
-};
-use crate::{
-    config::Mono,
-    handle::{LatchGuard, ReplicaHandle},
-};
+use super::held::{Hold, LockChanges};
+use super::{Evaluation, Progress, Stage, YieldPoint, done, wants};
+use crate::config::Mono;
+use crate::handle::{LatchGuard, ReplicaHandle};
 
 impl<E: Engine> Evaluation<E> {
     /// Asks the lock table, under the latches.

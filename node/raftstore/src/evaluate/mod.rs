@@ -27,8 +27,8 @@
 //! a batch speaks of. A write outside of a transaction, or one that commits at once, gets the
 //! clock's present: it is above every timestamp this leaseholder ever served, and the lease bounds
 //! keep it above those that others served. An intent, and a commit at a given timestamp, may be
-//! lower: they go above what the timestamp cache and the write tracker say, or fail. Everything up to
-//! the start of the lease counts as read, unless the lease before handed its reads on.
+//! lower: they go above what the timestamp cache and the write tracker say, or fail. Everything up
+//! to the start of the lease counts as read, unless the lease before handed its reads on.
 //!
 //! ```text
 //!          (lease start)    closed         reads of others       clock
@@ -66,36 +66,26 @@ mod locking;
 mod timestamps;
 mod wants;
 
-pub use self::wants::ends_waits;
-
-use std::{
-    sync::{Arc, atomic::Ordering},
-    task::Waker,
-};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Waker;
 
 use crdb_concurrency::{LockGuard, LockWait};
 use crdb_keys::{Key, RangeId, Span, Timestamp};
-use crdb_proto::kv::{
-    self, BatchHeader, BatchRequest, BatchResponse, Response, TxnMeta, error::Kind as ErrorKind,
-};
-use crdb_storage::{
-    Engine,
-    evaluate::{self, Access, EvalError, Evaluated},
-};
+use crdb_proto::kv::error::Kind as ErrorKind;
+use crdb_proto::kv::{self, BatchHeader, BatchRequest, BatchResponse, Response, TxnMeta};
+use crdb_storage::Engine;
+use crdb_storage::evaluate::{self, Access, EvalError, Evaluated};
 
 pub(crate) use self::held::Held;
-use self::{
-    held::{Hold, LockChanges},
-    wants::Writes,
-};
-use crate::{
-    admin,
-    config::{Mono, PlantedBug},
-    follower, gc,
-    handle::{Completion, CompletionSlot, LatchGuard, ReplicaHandle, StoreHandle},
-    io::{Effect, Proposal},
-    lease::Serving,
-};
+use self::held::{Hold, LockChanges};
+use self::wants::Writes;
+pub use self::wants::ends_waits;
+use crate::config::{Mono, PlantedBug};
+use crate::handle::{Completion, CompletionSlot, LatchGuard, ReplicaHandle, StoreHandle};
+use crate::io::{Effect, Proposal};
+use crate::lease::Serving;
+use crate::{admin, follower, gc};
 
 /// Where an evaluation lets others run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,24 +4,17 @@ use std::task::Waker;
 
 use crdb_concurrency::ReaderId;
 use crdb_keys::Timestamp;
-use crdb_proto::{
-    CheckKnown as _,
-    kv::{self, LockStrength, TxnStatus, error::Kind as ErrorKind, request},
-};
-use crdb_storage::{
-    Engine,
-    evaluate::{self, At, EvalArgs, EvalError, Evaluated, ServedRead},
-};
+use crdb_proto::CheckKnown as _;
+use crdb_proto::kv::error::Kind as ErrorKind;
+use crdb_proto::kv::{self, LockStrength, TxnStatus, request};
+use crdb_storage::Engine;
+use crdb_storage::evaluate::{self, At, EvalArgs, EvalError, Evaluated, ServedRead};
 
-use super::{
-    Chosen, Evaluation, Progress, Stage, YieldPoint,
-    held::Hold,
-    wants::{self, Writes},
-};
-use crate::{
-    config::Mono,
-    handle::{LatchGuard, ReplicaHandle},
-};
+use super::held::Hold;
+use super::wants::{self, Writes};
+use super::{Chosen, Evaluation, Progress, Stage, YieldPoint};
+use crate::config::Mono;
+use crate::handle::{LatchGuard, ReplicaHandle};
 
 impl<E: Engine> Evaluation<E> {
     /// The timestamp of the reads, if the sender names one.
@@ -136,7 +129,8 @@ impl<E: Engine> Evaluation<E> {
         evaluate::evaluate(snapshot, &self.request, &args)
     }
 
-    /// A request that has intents resolved says how their transaction ended: reads need not wait until all are.
+    /// A request that has intents resolved says how their transaction ended: reads need not wait
+    /// until all are.
     fn learn_commits(&self, replica: &ReplicaHandle) {
         for request in &self.request.requests {
             if let Some(request::Kind::ResolveIntent(resolve)) = &request.kind

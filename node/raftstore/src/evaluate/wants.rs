@@ -2,7 +2,8 @@
 
 use crdb_concurrency::{LockRequest, LockUse};
 use crdb_keys::{Key, Span, Timestamp};
-use crdb_proto::kv::{BatchRequest, LockStrength, request::Kind};
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::{BatchRequest, LockStrength};
 use crdb_storage::evaluate;
 
 /// How the versions and intents that a batch writes get their timestamp.
@@ -154,8 +155,8 @@ fn exclusive(key: &Key) -> (Span, LockUse) {
     (Span::point(key.clone()), LockUse::Exclusive)
 }
 
-/// The largest timestamp that the batch speaks of: the clock goes past it, so that a reader that reads
-/// the present later reads above it.
+/// The largest timestamp that the batch speaks of: the clock goes past it, so that a reader that
+/// reads the present later reads above it.
 pub(super) fn latest_timestamp(batch: &BatchRequest) -> Timestamp {
     let header = batch.header.as_ref();
     let of_header = header.into_iter().flat_map(|header| {

@@ -1,28 +1,28 @@
 //! Committed entries take effect.
 //!
 //! `apply` adds the effects of entries to the store's apply batch; `applied` runs once the batch
-//! is written, shows them to the evaluations and answers the request that waits. The batch is not synced: after
-//! a crash the log gives the same entries again, and the applied index in the same batch tells
-//! which.
+//! is written, shows them to the evaluations and answers the request that waits. The batch is not
+//! synced: after a crash the log gives the same entries again, and the applied index in the same
+//! batch tells which.
 //!
 //! Whether a command takes effect depends on the replicated state alone, so every replica decides
 //! alike.
 
 use bytes::Bytes;
-use crdb_keys::{ReplicaId, Timestamp, layout::RangeLocal};
-use crdb_proto::{CheckKnown as _, kv::RangeDescriptor};
+use crdb_keys::layout::RangeLocal;
+use crdb_keys::{ReplicaId, Timestamp};
+use crdb_proto::CheckKnown as _;
+use crdb_proto::kv::RangeDescriptor;
 use crdb_storage::{Engine, WriteBatch};
 use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType};
 
 use super::{Ctx, Pending, Replica, fatal};
-use crate::{
-    command::{Command, Kind},
-    handover::{Handed, Handover},
-    io::{DescriptorChange, ProposalResult, StoreError},
-    record::{self, ConfState, RecordError},
-};
+use crate::command::{Command, Kind};
+use crate::handover::{Handed, Handover};
+use crate::io::{DescriptorChange, ProposalResult, StoreError};
+use crate::record::{self, ConfState, RecordError};
 
 /// What applying entries leaves to do once the batch is written.
 #[derive(Debug, Default)]

@@ -1,5 +1,5 @@
-//! Changes of the replicas, one step at a time. A change names the generation it builds on and is void
-//! if another came first.
+//! Changes of the replicas, one step at a time. A change names the generation it builds on and is
+//! void if another came first.
 
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
@@ -9,7 +9,9 @@ use prost::Message as _;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
 
 use super::{Ctx, Replica};
-use crate::{command::Kind, config::PlantedBug, io::ReplicaChange};
+use crate::command::Kind;
+use crate::config::PlantedBug;
+use crate::io::ReplicaChange;
 
 impl<E: Engine> Replica<E> {
     /// Proposes a change of the replicas, if this replica leads and the change fits.

@@ -5,7 +5,8 @@ use crdb_proto::peer::ClosedTimestamp;
 use crdb_storage::Engine;
 
 use super::{Ctx, Replica};
-use crate::{closed::SideClosed, config::nanos};
+use crate::closed::SideClosed;
+use crate::config::nanos;
 
 impl<E: Engine> Replica<E> {
     /// Closes what can be closed, at a leaseholder whose lease is valid.

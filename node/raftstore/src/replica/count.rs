@@ -7,11 +7,9 @@ use crdb_settings::Version;
 use crdb_storage::{Engine, MvccStats};
 
 use super::{Ctx, Replica};
-use crate::{
-    command::Kind,
-    config::Mono,
-    range_stats::{RangeCount, Recount},
-};
+use crate::command::Kind;
+use crate::config::Mono;
+use crate::range_stats::{RangeCount, Recount};
 
 /// A count that the leader asked for.
 #[derive(Debug)]

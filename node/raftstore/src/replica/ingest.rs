@@ -3,20 +3,19 @@
 //! Once raft has accepted it, the log batch replaces the replica's state in one piece and names the
 //! files with the data. From then on the replica is a follower like any other: it acknowledges,
 //! votes, and writes its log. But it applies nothing, serves no reads, sends no snapshot and does
-//! not campaign until a worker had the engine take the data in. What was committed meanwhile is then
-//! applied from the log.
+//! not campaign until a worker had the engine take the data in. What was committed meanwhile is
+//! then applied from the log.
 
 use crdb_keys::layout::RangeLocal;
 use crdb_storage::{Engine, WriteBatch};
-use raft::{GetEntriesContext, Storage as _, eraftpb::Entry};
+use raft::eraftpb::Entry;
+use raft::{GetEntriesContext, Storage as _};
 
 use super::{Ctx, Replica};
-use crate::{
-    config::PlantedBug,
-    io::StoreError,
-    record,
-    snapshot::{self, Incoming, SnapshotWork},
-};
+use crate::config::PlantedBug;
+use crate::io::StoreError;
+use crate::record;
+use crate::snapshot::{self, Incoming, SnapshotWork};
 
 /// How far a replica is with a snapshot, and with what came behind it.
 #[derive(Debug, Default)]

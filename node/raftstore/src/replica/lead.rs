@@ -6,37 +6,34 @@
 //! 2. at T, the clock's present, "lease ended at T" goes through the log: the next lease starts
 //!    above T and need not wait for the bounds of promises to this one;
 //! 3. raft hands leadership to the target, whose votes are forced and pass every promise;
-//! 4. if that has not happened within [`Limits::transfer_wait`], this replica steps down and campaigns itself, by
-//!    force as well: it never serves again in a term whose lease it ended.
+//! 4. if that has not happened within [`Limits::transfer_wait`], this replica steps down and
+//!    campaigns itself, by force as well: it never serves again in a term whose lease it ended.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Weak},
-    task::Waker,
-    time::Duration,
-};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::task::Waker;
+use std::time::Duration;
 
 use crdb_allocator::StoreInfo;
 use crdb_keys::{ReplicaId, StoreId};
 use crdb_storage::{Engine, MvccStats};
 use prost::Message as _;
-use raft::{
-    ProgressState, SnapshotStatus,
-    eraftpb::{Message, MessageType},
-};
+use raft::eraftpb::{Message, MessageType};
+use raft::{ProgressState, SnapshotStatus};
 
-use super::{Ctx, Replica, apply::Effects, count::Counting, queue::Upkeep};
-use crate::{
-    command::{AcquireLease, Command, EndLease, Kind},
-    config::{Mono, PlantedBug},
-    handle::{Completion, LatchGuard},
-    io::ProposalResult,
-    lease::{Bound, Serving},
-    limits::Limits,
-    outbox::Lane,
-    promise,
-    snapshot::LogHold,
-};
+use super::apply::Effects;
+use super::count::Counting;
+use super::queue::Upkeep;
+use super::{Ctx, Replica};
+use crate::command::{AcquireLease, Command, EndLease, Kind};
+use crate::config::{Mono, PlantedBug};
+use crate::handle::{Completion, LatchGuard};
+use crate::io::ProposalResult;
+use crate::lease::{Bound, Serving};
+use crate::limits::Limits;
+use crate::outbox::Lane;
+use crate::promise;
+use crate::snapshot::LogHold;
 
 #[derive(Debug)]
 enum Stage {
@@ -104,8 +101,8 @@ impl Leadership {
         self.transfer.is_some()
     }
 
-    /// Notes that `replica` needs a snapshot; one for it before is void. The task that sends the new one shares
-    /// what comes back.
+    /// Notes that `replica` needs a snapshot; one for it before is void. The task that sends the
+    /// new one shares what comes back.
     pub(super) fn note_snapshot(&mut self, replica: u64) -> Weak<LogHold> {
         let hold = Arc::new(LogHold::new());
         let shared = Arc::downgrade(&hold);
@@ -119,8 +116,9 @@ impl Leadership {
         self.snapshots.get(&replica)?.hold.as_deref()
     }
 
-    /// Which way an append up to `last` takes to `replica`, which has acknowledged `matched`. It overtakes
-    /// no append before it: the replica would refuse it, and all that it lacks would be sent again.
+    /// Which way an append up to `last` takes to `replica`, which has acknowledged `matched`. It
+    /// overtakes no append before it: the replica would refuse it, and all that it lacks would be
+    /// sent again.
     pub(super) fn lane(&mut self, replica: u64, matched: u64, last: u64, is_large: bool) -> Lane {
         let before = self.bulk.get(&replica).copied().filter(|sent| matched < *sent);
         if is_large || before.is_some() {
@@ -131,8 +129,9 @@ impl Leadership {
         Lane::Prompt
     }
 
-    /// Notes a large probe of `replica`; false if the same one left less than `wait` ago. Raft repeats it
-    /// with each answer to a heartbeat, which overtakes it: a slow connection would carry ten copies.
+    /// Notes a large probe of `replica`; false if the same one left less than `wait` ago. Raft
+    /// repeats it with each answer to a heartbeat, which overtakes it: a slow connection would
+    /// carry ten copies.
     pub(super) fn note_probe(
         &mut self,
         replica: u64,
@@ -209,7 +208,8 @@ impl<E: Engine> Replica<E> {
             self.tracker.clear();
             self.show_role();
             self.refuse_waiting();
-            // The latch of a transfer goes with `led`: a request that waited behind it finds the lease gone.
+            // The latch of a transfer goes with `led`: a request that waited behind it finds the
+            // lease gone.
         }
     }
 
@@ -256,8 +256,8 @@ impl<E: Engine> Replica<E> {
         self.handle.set_serving(serving);
     }
 
-    /// Whether this replica leads without a lease that others keep up: a sole voter hears of nobody, and
-    /// one that nobody answers has to notice that its lease is over.
+    /// Whether this replica leads without a lease that others keep up: a sole voter hears of
+    /// nobody, and one that nobody answers has to notice that its lease is over.
     pub(crate) fn lapses(&self, now: Mono) -> bool {
         let lease = || self.handle.lease.get();
         self.is_leader()
@@ -470,8 +470,8 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// The voter to hand leadership to: the one on `target`, or the one with most of the log, rather
-    /// one that does not have to hand it on at once.
+    /// The voter to hand leadership to: the one on `target`, or the one with most of the log,
+    /// rather one that does not have to hand it on at once.
     fn transfer_target(&self, ctx: &Ctx<'_, E>, target: Option<StoreId>) -> Option<ReplicaId> {
         let own = self.replica_id.get();
         self.applied

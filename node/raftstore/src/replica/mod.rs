@@ -41,34 +41,38 @@ mod split;
 mod tick;
 mod waiting;
 
-use std::{collections::BTreeMap, collections::VecDeque, sync::Arc};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
-use crdb_keys::{RangeId, ReplicaId, StoreId, Timestamp, hlc::Clock, layout::RangeLocal};
-use crdb_proto::{CheckKnown as _, kv::RangeDescriptor};
+use crdb_keys::hlc::Clock;
+use crdb_keys::layout::RangeLocal;
+use crdb_keys::{RangeId, ReplicaId, StoreId, Timestamp};
+use crdb_proto::CheckKnown as _;
+use crdb_proto::kv::RangeDescriptor;
 use crdb_storage::Engine;
 use raft::{RawNode, Ready, StateRole};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
-use self::{ingest::Ingestion, propose::Reserved, queue::Upkeep, waiting::Waiting};
-pub(crate) use self::{
-    lead::Leadership,
-    propose::Pending,
-    receive::{BatchMeta, Refusal, is_vote_request},
-    waiting::Tally,
-};
-use crate::{
-    closed::SideClosed,
-    config::{Mono, PlantedBug, StoreConfig},
-    handle::{Completion, ReplicaHandle, RoleView, StoreHandle},
-    io::{Outputs, StoreError},
-    lease::{Bound, LeaseTracker, SentAt},
-    log::LogStore,
-    logger,
-    outbox::Outbox,
-    promise::Promise,
-    record::{self, AppliedState, RecordError, SnapshotFiles},
-    snapshot::Incoming,
-};
+use self::ingest::Ingestion;
+pub(crate) use self::lead::Leadership;
+pub(crate) use self::propose::Pending;
+use self::propose::Reserved;
+use self::queue::Upkeep;
+pub(crate) use self::receive::{BatchMeta, Refusal, is_vote_request};
+pub(crate) use self::waiting::Tally;
+use self::waiting::Waiting;
+use crate::closed::SideClosed;
+use crate::config::{Mono, PlantedBug, StoreConfig};
+use crate::handle::{Completion, ReplicaHandle, RoleView, StoreHandle};
+use crate::io::{Outputs, StoreError};
+use crate::lease::{Bound, LeaseTracker, SentAt};
+use crate::log::LogStore;
+use crate::logger;
+use crate::outbox::Outbox;
+use crate::promise::Promise;
+use crate::record::{self, AppliedState, RecordError, SnapshotFiles};
+use crate::snapshot::Incoming;
 
 /// What a replica may use of its store during a step.
 pub(crate) struct Ctx<'a, E: Engine> {
@@ -194,7 +198,8 @@ impl<E: Engine> Replica<E> {
         .map_err(fail)?;
         let files: Option<SnapshotFiles> =
             record::read(&shared.engine, range_id, RangeLocal::Applying).map_err(fail)?;
-        // One that had others beside it a moment ago may have served on their promises, which reach further.
+        // One that had others beside it a moment ago may have served on their promises, which reach
+        // further.
         let alone = descriptor.as_ref().is_none_or(|range| range.next_replica_id <= 2);
         let sole = alone && applied.conf.is_sole_voter(replica_id.get());
         let promise = promise(log.hard_state().term, sole);
@@ -273,8 +278,8 @@ impl<E: Engine> Replica<E> {
         self.applied.conf.is_sole_voter(self.replica_id.get())
     }
 
-    /// Whether the replica has applied its own removal. Also one that was started again: a crash may
-    /// come between that and its end.
+    /// Whether the replica has applied its own removal. Also one that was started again: a crash
+    /// may come between that and its end.
     pub(crate) fn is_removed(&self) -> bool {
         self.removed
     }

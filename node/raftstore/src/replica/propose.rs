@@ -5,24 +5,20 @@
 //! never takes effect. Nothing is proposed twice.
 //!
 //! Of a range only so many bytes are on their way. What comes beyond waits, with its latches, until
-//! some of that is applied: each gets its turn, and none is sent away to come again and again. Small
-//! commands pass large ones, see [`waiting`](super::waiting).
+//! some of that is applied: each gets its turn, and none is sent away to come again and again.
+//! Small commands pass large ones, see [`waiting`](super::waiting).
 
 use std::sync::atomic::Ordering;
 
 use crdb_storage::{Engine, MvccStats};
 use prost::Message as _;
 
-use super::{
-    Ctx, Replica,
-    waiting::{Taken, Tally, Urgency},
-};
-use crate::{
-    command::{Command, Kind},
-    evaluate::Held,
-    handle::Completion,
-    io::{Effect, Proposal, ProposalResult},
-};
+use super::waiting::{Taken, Tally, Urgency};
+use super::{Ctx, Replica};
+use crate::command::{Command, Kind};
+use crate::evaluate::Held;
+use crate::handle::Completion;
+use crate::io::{Effect, Proposal, ProposalResult};
 
 /// What a command takes in the log beside its effect, at most.
 const ENVELOPE_BYTES: usize = 256;

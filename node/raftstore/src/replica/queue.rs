@@ -1,8 +1,8 @@
 //! The replicate queue: brings each range to the replicas that it should have.
 //!
 //! It runs at the leaseholder alone. It asks the allocator for the next step, proposes it, and asks
-//! again when the step is applied; nothing is needed between two steps but what is in the replicated
-//! state.
+//! again when the step is applied; nothing is needed between two steps but what is in the
+//! replicated state.
 //!
 //! ```text
 //! a store came, left, filled up; other configurations ─┐
@@ -13,8 +13,8 @@
 //!
 //! Invariants:
 //! 1. A range to which nothing happens costs one look in `queue_scan`.
-//! 2. At most `moves_max` ranges led by a store begin to change their replicas at a time, the most urgent
-//!    first. A range that has begun goes on.
+//! 2. At most `moves_max` ranges led by a store begin to change their replicas at a time, the most
+//!    urgent first. A range that has begun goes on.
 //! 3. Repair comes first: stores are levelled only while hardly anything else moves.
 //! 4. A change of configurations costs a look only for the ranges whose keys it affects.
 //! 5. A range with keys of several configurations is repaired, but not otherwise moved before it is
@@ -30,11 +30,10 @@ use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 use crdb_storage::Engine;
 use raft::ProgressState;
 
-use super::{Ctx, Replica, load::LoadMeter};
-use crate::{
-    config::{Mono, PlantedBug},
-    io::{Look, ProposalResult, ReplicaChange},
-};
+use super::load::LoadMeter;
+use super::{Ctx, Replica};
+use crate::config::{Mono, PlantedBug};
+use crate::io::{Look, ProposalResult, ReplicaChange};
 
 /// What a leader remembers of its looks at the replicas.
 #[derive(Debug, Default)]
@@ -165,7 +164,8 @@ impl<E: Engine> Replica<E> {
         self.change_replicas(ctx, &change);
     }
 
-    /// What the allocator says, but for a change that has to wait for its turn: then also with what.
+    /// What the allocator says, but for a change that has to wait for its turn: then also with
+    /// what.
     fn next_action(
         &self,
         ctx: &mut Ctx<'_, E>,
@@ -249,8 +249,8 @@ impl<E: Engine> Replica<E> {
         let caught_up = |replica: &&ReplicaDescriptor| {
             early
                 || self.raw.raft.prs().get(replica.replica_id).is_some_and(|progress| {
-                    // Behind a snapshot an idle range is not probed again until its next entry, so the
-                    // state alone does not tell; what the replica has acknowledged does.
+                    // Behind a snapshot an idle range is not probed again until its next entry, so
+                    // the state alone does not tell; what the replica has acknowledged does.
                     progress.state != ProgressState::Snapshot
                         && progress.matched > 0
                         && self.is_responsive(ctx, replica.replica_id)

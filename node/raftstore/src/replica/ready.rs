@@ -13,13 +13,11 @@ use raft::ProgressState;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use super::{Ctx, Replica, fatal, is_vote_request};
-use crate::{
-    config::PlantedBug,
-    io::StoreError,
-    outbox::Lane,
-    record::{HardState, RecordError},
-    snapshot::SnapshotRequest,
-};
+use crate::config::PlantedBug;
+use crate::io::StoreError;
+use crate::outbox::Lane;
+use crate::record::{HardState, RecordError};
+use crate::snapshot::SnapshotRequest;
 
 impl<E: Engine> Replica<E> {
     /// Takes what raft has ready; returns whether the batch must be synced for it.
@@ -121,8 +119,8 @@ impl<E: Engine> Replica<E> {
         led.lane(message.to, matched, last, bytes > prompt_bytes_max)
     }
 
-    /// Whether these entries went to the replica a moment ago, and may arrive yet. Should they be lost,
-    /// raft sends them again after the wait.
+    /// Whether these entries went to the replica a moment ago, and may arrive yet. Should they be
+    /// lost, raft sends them again after the wait.
     fn is_on_its_way(&mut self, ctx: &Ctx<'_, E>, message: &Message) -> bool {
         let Some(led) = self.leadership.as_mut() else { return false };
         let progress = self.raw.raft.prs().get(message.to);

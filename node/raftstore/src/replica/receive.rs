@@ -3,18 +3,15 @@
 use crdb_keys::{StoreId, Timestamp};
 use crdb_proto::peer::{LeaseAck, RangeHeartbeat};
 use crdb_storage::Engine;
-use raft::{
-    CAMPAIGN_TRANSFER, StateRole,
-    eraftpb::{Message, MessageType},
-};
+use raft::eraftpb::{Message, MessageType};
+use raft::{CAMPAIGN_TRANSFER, StateRole};
 
-use super::{Ctx, OwedAck, Replica, lead::Leadership};
-use crate::{
-    config::PlantedBug,
-    io::StoreError,
-    lease::{Bound, SentAt},
-    snapshot::Incoming,
-};
+use super::lead::Leadership;
+use super::{Ctx, OwedAck, Replica};
+use crate::config::PlantedBug;
+use crate::io::StoreError;
+use crate::lease::{Bound, SentAt};
+use crate::snapshot::Incoming;
 
 /// What the envelope says about the messages in it.
 #[derive(Clone, Copy, Debug)]
@@ -76,7 +73,8 @@ impl<E: Engine> Replica<E> {
         self.check_message(&message)?;
         self.learn_address(message.from, meta.from);
         self.heard.insert(message.from, ctx.now);
-        // A replica that is to lead now must have its data. The leader goes on when nothing comes of it.
+        // A replica that is to lead now must have its data. The leader goes on when nothing comes
+        // of it.
         if kind == MessageType::MsgTimeoutNow && self.is_ingesting() {
             return Ok(());
         }

@@ -24,23 +24,23 @@
 //!    the right side are those of the left.
 //! 2. A hard state that the right side has here already is not overwritten by an older one.
 
-use crdb_keys::{RangeId, layout::RangeLocal};
+use crdb_keys::RangeId;
+use crdb_keys::layout::RangeLocal;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_storage::{Engine, WriteBatch};
 
-use super::{Ctx, Replica, apply::Effects};
-use crate::{
-    command::Split,
-    io::ProposalResult,
-    lease::Lease,
-    promise::Promise,
-    range_stats::AppliedStats,
-    record::{
-        self, AppliedState, HardState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
-        Tombstone,
-    },
-    snapshot,
+use super::apply::Effects;
+use super::{Ctx, Replica};
+use crate::command::Split;
+use crate::io::ProposalResult;
+use crate::lease::Lease;
+use crate::promise::Promise;
+use crate::range_stats::AppliedStats;
+use crate::record::{
+    self, AppliedState, HardState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
+    Tombstone,
 };
+use crate::snapshot;
 
 /// Why a command about the descriptor did not take effect.
 pub(super) const MOVED_ON: &str = "the range or its replicas changed at the same time, try again";

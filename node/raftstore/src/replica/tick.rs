@@ -7,7 +7,9 @@ use crdb_storage::{Engine, MvccStats};
 use raft::{Progress, StateRole};
 
 use super::{Ctx, Leadership, Replica, is_recent};
-use crate::{command::Kind, handle::RangeStatus, io::Lookup};
+use crate::command::Kind;
+use crate::handle::RangeStatus;
+use crate::io::Lookup;
 
 impl<E: Engine> Replica<E> {
     /// One tick of the store, the `count`-th.
@@ -29,8 +31,8 @@ impl<E: Engine> Replica<E> {
             if self.is_leader() && due {
                 self.begin_count(ctx);
             }
-            // In a joint configuration the old voters are needed too: a replica that left now might be all of
-            // them.
+            // In a joint configuration the old voters are needed too: a replica that left now might
+            // be all of them.
             if ctx.draining && !self.applied.conf.is_joint() && self.has_transfer_target(ctx) {
                 self.transfer_lease(ctx, None);
             }
@@ -81,8 +83,9 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Has the range asked, wherever it is, whether this replica was removed: the range may have left
-    /// every store that this one knows. Nobody else could have its keys here until that is known.
+    /// Has the range asked, wherever it is, whether this replica was removed: the range may have
+    /// left every store that this one knows. Nobody else could have its keys here until that is
+    /// known.
     fn look_up(&self, ctx: &mut Ctx<'_, E>) {
         let Some(descriptor) = &self.descriptor else { return };
         ctx.outputs
@@ -130,8 +133,8 @@ impl<E: Engine> Replica<E> {
 
     /// Behind which index the log is kept for a replica, if it is. A snapshot under way goes for
     /// nothing without what follows it, so that is kept until the replica has caught up, unless it
-    /// is so much more than the snapshot that another one is as good. Whom a new leader has not heard
-    /// yet may be there all the same.
+    /// is so much more than the snapshot that another one is as good. Whom a new leader has not
+    /// heard yet may be there all the same.
     fn needed(
         &self,
         ctx: &Ctx<'_, E>,
@@ -198,7 +201,8 @@ impl<E: Engine> Replica<E> {
         let (mut live, mut whole) = (0, 0);
         for voter in conf.voters.iter().filter(|voter| self.is_responsive(ctx, **voter)) {
             live += 1;
-            // A replica that needs a snapshot has not all that was written: losing another may lose it.
+            // A replica that needs a snapshot has not all that was written: losing another may lose
+            // it.
             whole += usize::from(!led.is_some_and(|led| led.is_cut_off(*voter)));
         }
         (live, self.upkeep.conformance.is_under_replicated(whole) || conf.is_joint())

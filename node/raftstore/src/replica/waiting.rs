@@ -10,8 +10,8 @@
 //!
 //! Without the first two a heartbeat of a transaction would stand behind all that a bulk load wrote
 //! before it, for longer than others take the transaction for alive. None of the three can keep
-//! another out: each has room of its own. What passes uses no more than the reserve, so that the log
-//! never holds more than its room and the reserve, and one command.
+//! another out: each has room of its own. What passes uses no more than the reserve, so that the
+//! log never holds more than its room and the reserve, and one command.
 //!
 //! Passing is safe, because the order in which proposals come to the scheduler means nothing:
 //!
@@ -24,18 +24,12 @@
 //!    appended meanwhile. Truncations and changes of the replicas have always been.
 //! 3. Whether the lease of its evaluation is still in force is asked again when its turn comes.
 
-use std::{
-    collections::VecDeque,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-};
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::{
-    io::{Proposal, ProposalResult},
-    limits::Limits,
-};
+use crate::io::{Proposal, ProposalResult};
+use crate::limits::Limits;
 
 /// Counts bytes in use: each taker's until it is dropped.
 #[derive(Clone, Debug, Default)]

@@ -2,22 +2,19 @@
 
 use std::sync::atomic::Ordering::SeqCst;
 
-use crdb_keys::{RangeId, ReplicaId, StoreId, layout::RangeLocal};
-use crdb_proto::{
-    CheckKnown as _,
-    kv::RangeDescriptor,
-    peer::{SnapshotFrame, SnapshotHeader},
-};
+use crdb_keys::layout::RangeLocal;
+use crdb_keys::{RangeId, ReplicaId, StoreId};
+use crdb_proto::CheckKnown as _;
+use crdb_proto::kv::RangeDescriptor;
+use crdb_proto::peer::{SnapshotFrame, SnapshotHeader};
 use crdb_storage::{Engine, SpanWriter, WriteBatch};
 use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb;
 
 use super::{SnapshotError, checksum, data_family, data_spans};
-use crate::{
-    handle::StoreHandle,
-    record::{self, AppliedState, ReplicaRecord, SnapshotFiles, SnapshotState},
-};
+use crate::handle::StoreHandle;
+use crate::record::{self, AppliedState, ReplicaRecord, SnapshotFiles, SnapshotState};
 
 impl<E: Engine> StoreHandle<E> {
     /// Begins to write down a snapshot from the store `from`.

@@ -1,30 +1,24 @@
 //! Reading a range for another store.
 
-use std::{
-    ops::ControlFlow,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicU64, Ordering::SeqCst},
-    },
-};
+use std::ops::ControlFlow;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::SeqCst;
+use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
-use crdb_keys::{RangeId, ReplicaId, StoreId, layout::RangeLocal};
-use crdb_proto::{
-    kv::RangeDescriptor,
-    peer::{SnapshotEntry, SnapshotFrame, SnapshotHeader},
-};
+use crdb_keys::layout::RangeLocal;
+use crdb_keys::{RangeId, ReplicaId, StoreId};
+use crdb_proto::kv::RangeDescriptor;
+use crdb_proto::peer::{SnapshotEntry, SnapshotFrame, SnapshotHeader};
 use crdb_storage::{Engine, FamilySpan, Reader as _};
 use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb;
 
 use super::{SnapshotError, checksum, data_spans};
-use crate::{
-    admin,
-    handle::StoreHandle,
-    record::{self, AppliedState, RecordError, SnapshotFiles, SnapshotState},
-};
+use crate::admin;
+use crate::handle::StoreHandle;
+use crate::record::{self, AppliedState, RecordError, SnapshotFiles, SnapshotState};
 
 /// Behind which index a leader keeps its log for a snapshot, shared with the task that sends it.
 #[derive(Debug)]
@@ -51,8 +45,8 @@ impl LogHold {
     }
 }
 
-/// A snapshot that raft asks for. A worker begins it by [`StoreHandle::begin_snapshot`] when there is
-/// room, and tells the store the end by [`Input::SnapshotReport`](crate::Input::SnapshotReport),
+/// A snapshot that raft asks for. A worker begins it by [`StoreHandle::begin_snapshot`] when there
+/// is room, and tells the store the end by [`Input::SnapshotReport`](crate::Input::SnapshotReport),
 /// whatever it is.
 pub struct SnapshotRequest {
     /// Store to send it to.
@@ -158,8 +152,8 @@ impl<E: Engine> StoreHandle<E> {
         admin::approximate_bytes(&self.shared.engine, &replica.descriptor()).unwrap_or(0)
     }
 
-    /// Freezes the range and builds the header of the snapshot for the caller that asked for it. From here on
-    /// the leader keeps the log that the receiver needs next.
+    /// Freezes the range and builds the header of the snapshot for the caller that asked for it.
+    /// From here on the leader keeps the log that the receiver needs next.
     pub fn begin_snapshot(
         &self,
         request: SnapshotRequest,

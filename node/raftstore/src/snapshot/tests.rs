@@ -3,19 +3,16 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_keys::{
-    NodeId, RangeId, ReplicaId, StoreId, Timestamp, hlc::Clock, hlc::ManualClock,
-    layout::RangeLocal,
-};
+use crdb_keys::hlc::{Clock, ManualClock};
+use crdb_keys::layout::RangeLocal;
+use crdb_keys::{NodeId, RangeId, ReplicaId, StoreId, Timestamp};
 use crdb_proto::peer::{SnapshotFrame, SnapshotHeader};
 use crdb_storage::{Engine as _, MemoryEngine, Sync};
 use raft::eraftpb;
 
 use super::*;
-use crate::{
-    StoreConfig, StoreHandle,
-    record::{self, AppliedState},
-};
+use crate::record::{self, AppliedState};
+use crate::{StoreConfig, StoreHandle};
 
 const RANGE: RangeId = RangeId(4);
 

@@ -8,8 +8,8 @@ use crdb_storage::{Engine, Family};
 use super::DATA_FAMILIES;
 use crate::io::Input;
 
-/// Work on the files of a snapshot, which would take a step of the store too long: a worker does it,
-/// part by part.
+/// Work on the files of a snapshot, which would take a step of the store too long: a worker does
+/// it, part by part.
 #[derive(Debug)]
 pub struct SnapshotWork<E: Engine> {
     engine: EngineOf<E>,

@@ -8,32 +8,28 @@
 #![allow(dead_code, reason = "each test binary uses its own part")]
 #![allow(unreachable_pub, reason = "shared by the test binaries of this folder")]
 
-use std::{
-    collections::{BTreeMap, BTreeSet, VecDeque},
-    ops::ControlFlow,
-    sync::Arc,
-    task::Waker,
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_allocator::{StoreInfo, StoreStatus};
-use crdb_keys::{
-    NodeId, RangeId, StoreId, Timestamp,
-    hlc::{Clock, ManualClock},
-    layout,
+use crdb_keys::hlc::{Clock, ManualClock};
+use crdb_keys::{NodeId, RangeId, StoreId, Timestamp, layout};
+use crdb_proto::kv::{
+    self, BatchHeader, BatchRequest, BatchResponse, RangeDescriptor, Request, request,
 };
-use crdb_proto::{
-    kv::{self, BatchHeader, BatchRequest, BatchResponse, RangeDescriptor, Request, request},
-    peer::RaftBatch,
-};
+use crdb_proto::peer::RaftBatch;
 use crdb_raftstore::{
     DescriptorChange, Evaluation, Input, LockWait, Mono, Outputs, Progress, RangeStatus,
     ReceivedSnapshot, ReplicaChange, SnapshotError, SnapshotRequest, SnapshotSend, SnapshotWork,
     Store, StoreConfig, StoreHandle, check_stats,
 };
 use crdb_storage::{Engine as _, MemoryEngine};
-use rand::{Rng as _, SeedableRng as _, rngs::StdRng};
+use rand::rngs::StdRng;
+use rand::{Rng as _, SeedableRng as _};
 
 /// Wall time at which every test begins.
 const EPOCH_NANOS: u64 = 1_700_000_000_000_000_000;
@@ -538,7 +534,8 @@ impl Cluster {
             .find(|id| self.handle(*id).holds_lease(RangeId(range), self.now))
     }
 
-    /// The range that holds the row `name` by the newest descriptor, and the node that may serve it.
+    /// The range that holds the row `name` by the newest descriptor, and the node that may serve
+    /// it.
     pub fn owner(&self, name: &str) -> Option<(RangeDescriptor, u32)> {
         let up = self.nodes.iter().filter(|(_, node)| node.store.is_some());
         let known = up.filter_map(|(id, _)| self.handle(*id).descriptor_of(&key(name)));

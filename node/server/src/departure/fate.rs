@@ -10,8 +10,8 @@ use crdb_keys::{NodeId, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 use crdb_sql::RangeInfo;
 
-/// Fewer voters than this are fewer than anybody wants: there the number does not follow that of the
-/// nodes without a word.
+/// Fewer voters than this are fewer than anybody wants: there the number does not follow that of
+/// the nodes without a word.
 const VOTERS_MIN: usize = 3;
 
 /// Stores and configurations before and after some nodes left.
@@ -166,8 +166,8 @@ impl<'a> Picture<'a> {
         if wanted >= VOTERS_MIN || wanted >= replica_target(&range, self.stores, config) {
             return self.whole(&range, config, terms);
         }
-        // One that is alone because of its constraints was meant to be near, not to be safe. One that
-        // was alone before is no worse off while there is another node for it.
+        // One that is alone because of its constraints was meant to be near, not to be safe. One
+        // that was alone before is no worse off while there is another node for it.
         let constrained = self.staying().any(|store| !config.allows_voter(store));
         let leaves = stay.len() < range.replicas.len();
         let live = self.staying().filter(|store| store.status == StoreStatus::Live).count();

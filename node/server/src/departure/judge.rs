@@ -123,8 +123,8 @@ mod tests {
 
     use super::*;
 
-    /// Stores by their node: `3` lives, `3?` is silent, `3!` is dead, `3-` leaves already; `3eu` is in
-    /// that region.
+    /// Stores by their node: `3` lives, `3?` is silent, `3!` is dead, `3-` leaves already; `3eu` is
+    /// in that region.
     fn stores(text: &str) -> Vec<StoreInfo> {
         let store = |word: &str| {
             let digits = word.trim_end_matches(|c: char| !c.is_ascii_digit());
@@ -145,7 +145,8 @@ mod tests {
         text.split(' ').map(store).collect()
     }
 
-    /// Ranges from 1 on, by the nodes of their voters; `3*` has a learner; `x` in front: it is silent.
+    /// Ranges from 1 on, by the nodes of their voters; `3*` has a learner; `x` in front: it is
+    /// silent.
     fn ranges(text: &str) -> Vec<RangeInfo> {
         let range = |(range_id, text): (u64, &str)| {
             let (silent, text) = text.strip_prefix('x').map_or((false, text), |rest| (true, rest));

@@ -1,13 +1,13 @@
-//! What becomes of ranges when nodes leave the cluster. Pure: the caller that asks brings the ranges, the stores
-//! and the time.
+//! What becomes of ranges when nodes leave the cluster. Pure: the caller that asks brings the
+//! ranges, the stores and the time.
 //!
 //! ```text
 //! ranges, stores ──▶ Picture::fate of a range ──▶ judge: may the nodes leave?   (before they do)
 //!                                            └──▶ what is in the way of a replica   (while they do)
 //! ```
 //!
-//! What it is not: it moves nothing. The replicate queue of the stores does, by the same functions of
-//! the allocator that are asked here.
+//! What it is not: it moves nothing. The replicate queue of the stores does, by the same functions
+//! of the allocator that are asked here.
 
 mod fate;
 mod judge;

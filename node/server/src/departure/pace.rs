@@ -34,8 +34,8 @@ pub(crate) struct Observed {
 }
 
 impl Pace {
-    /// Takes in that at `now` a node held so many replicas and bytes, in the departure that began with
-    /// `generation`.
+    /// Takes in that at `now` a node held so many replicas and bytes, in the departure that began
+    /// with `generation`.
     pub(crate) fn observe(
         &mut self,
         node: NodeId,

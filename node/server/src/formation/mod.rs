@@ -399,8 +399,8 @@ impl Formation {
         }
     }
 
-    /// Ends the attempt, whose time is over. The caller that called `init` is told; the automatic way begins
-    /// anew.
+    /// Ends the attempt, whose time is over. The caller that called `init` is told; the automatic
+    /// way begins anew.
     fn too_slow(&mut self, now: Duration) -> Vec<Action> {
         let manual = self.attempt.as_ref().is_some_and(|attempt| attempt.manual);
         self.fail(now);

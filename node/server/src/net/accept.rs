@@ -2,8 +2,8 @@
 //!
 //! A gRPC client opens with [`HTTP2_PREFACE`]; a PostgreSQL client opens with the length of its
 //! first packet, whose high byte is zero because that packet is at most 10,000 bytes long; a TLS
-//! client opens with 0x16. The bytes are only peeked at: the task that takes the connection sees all of
-//! it.
+//! client opens with 0x16. The bytes are only peeked at: the task that takes the connection sees
+//! all of it.
 //!
 //! A trusted proxy may put one PROXY header in front, which is consumed; the same rules then apply
 //! to the bytes behind it.
@@ -13,12 +13,11 @@
 //! its [`Admission`]: an HTTP/2 connection gives it back when its preface is complete (from then on
 //! the server's pings bound it), a SQL connection when its startup packet is.
 
-use std::fmt;
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fmt, io};
 
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};

@@ -6,8 +6,8 @@
 //!                        lapsed, or withdrawn ─▶ serves again
 //! ```
 //!
-//! It lapses, so that the caller that ordered it and is gone leaves no node behind that does nothing. What it is
-//! not: the graceful stop of [`drain`], which ends the process.
+//! It lapses, so that the caller that ordered it and is gone leaves no node behind that does
+//! nothing. What it is not: the graceful stop of [`drain`], which ends the process.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -101,7 +101,8 @@ impl Shared {
         let sql = &self.member()?.sql;
         let set = sql.set_cluster_setting(&request.name, request.value.as_deref()).await;
         set.map_err(|error| match error.code.0 {
-            // Only the caller that asks can mend these: no such setting, no such value, not available.
+            // Only the caller that asks can mend these: no such setting, no such value, not
+            // available.
             "42704" | "22023" | "0A000" => invalid(&error.message),
             _ => Status::unavailable(error.to_string()),
         })?;

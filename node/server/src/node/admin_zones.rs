@@ -1,10 +1,10 @@
 //! The admin calls about zone configurations. They lower to the code of ALTER ... CONFIGURE ZONE.
 
+use crdb_proto::admin::zone_target::Target;
 use crdb_proto::admin::{
     ConformanceRequest, ConformanceResponse, DeleteZoneConfigRequest, DeleteZoneConfigResponse,
     SetZoneConfigRequest, SetZoneConfigResponse, ZoneConfigReport, ZoneConfigsRequest,
     ZoneConfigsResponse, ZoneConformance, ZoneIndex, ZonePartition, ZoneTable, ZoneTarget,
-    zone_target::Target,
 };
 use crdb_sql::SqlError;
 use crdb_sql::catalog::{ZoneAuthor, ZoneName, ZoneReport};

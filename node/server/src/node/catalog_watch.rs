@@ -107,8 +107,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Hands the zone configurations to the store, and to the tasks that go by them; returns the version
-/// of the catalog that they are of.
+/// Hands the zone configurations to the store, and to the tasks that go by them; returns the
+/// version of the catalog that they are of.
 fn tell_span_configs(shared: &Shared, running: &Running) -> u64 {
     let Some(catalog) = running.sql.catalog().latest() else { return 0 };
     let configs = Arc::new(catalog.span_configs());

@@ -1,9 +1,9 @@
 //! Notices a disk that is slow to take the log in, and a data directory that is gone.
 //!
-//! While a write of the log hangs, the store says nothing, so its leases lapse and other nodes take them.
-//! A disk that hangs again and again would get them back each time: this is what it is for. The store
-//! then gives its leases away, takes no replicas, and the node is not ready, until the disk has been well
-//! for a while.
+//! While a write of the log hangs, the store says nothing, so its leases lapse and other nodes take
+//! them. A disk that hangs again and again would get them back each time: this is what it is for.
+//! The store then gives its leases away, takes no replicas, and the node is not ready, until the
+//! disk has been well for a while.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};

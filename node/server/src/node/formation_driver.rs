@@ -265,8 +265,8 @@ pub(crate) fn first_member(shared: &Shared, cluster_id: String) -> Member {
     Member { cluster_id, node_id, bootstrap: Some(Bootstrap { reserved }) }
 }
 
-/// Writes the `STORE` file if `still_allowed` when it is about to take effect. From then on the node
-/// may write what came with the cluster's `version`.
+/// Writes the `STORE` file if `still_allowed` when it is about to take effect. From then on the
+/// node may write what came with the cluster's `version`.
 pub(crate) fn save(
     shared: &Shared,
     member: &Member,

@@ -147,8 +147,8 @@ fn pause(limits: &Limits, configs: &SpanConfigs) -> Duration {
     (shortest / 10).min(limits.gc_pause_max).max(limits.gc_pause_min)
 }
 
-/// How long versions in `range` are kept. Until it is split where its configuration ends it may hold
-/// keys of several, and none of them loses a version too early.
+/// How long versions in `range` are kept. Until it is split where its configuration ends it may
+/// hold keys of several, and none of them loses a version too early.
 fn kept_for(configs: &SpanConfigs, range: &RangeStatus) -> Duration {
     let (start, end) = (&range.descriptor.start_key, &range.descriptor.end_key);
     let span = Span::new(start.clone(), end.clone());

@@ -25,7 +25,8 @@ use super::formation_driver::learn;
 use super::shared::Shared;
 use crate::address::Address;
 use crate::clock::elapsed;
-use crate::peer::{PeerBook as _, dial_any, hello::hello, one_shot};
+use crate::peer::hello::hello;
+use crate::peer::{PeerBook as _, dial_any, one_shot};
 use crate::status_detail::{
     CALLER_IS_ADDRESSEE, OTHER_CLUSTER, OTHER_STORE, OTHER_VERSION, REMOVED, detail,
 };

@@ -16,9 +16,8 @@ use crdb_proto::admin::{
     SetZoneConfigResponse, SettingsRequest, SettingsResponse, UndrainRequest, UndrainResponse,
     ZoneConfigsRequest, ZoneConfigsResponse,
 };
-use crdb_proto::kv::{
-    BatchRequest, BatchResponse, Error, NodeDescriptor, Unavailable, error::Kind,
-};
+use crdb_proto::kv::error::Kind;
+use crdb_proto::kv::{BatchRequest, BatchResponse, Error, NodeDescriptor, Unavailable};
 use crdb_proto::peer::{
     GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
     PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,

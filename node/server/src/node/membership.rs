@@ -111,8 +111,8 @@ struct Order<'a> {
 }
 
 impl Order<'_> {
-    /// Carries it out, all of it or nothing; returns what is stored then. The nodes write their records
-    /// all the time, so it is tried up to `attempts` times.
+    /// Carries it out, all of it or nothing; returns what is stored then. The nodes write their
+    /// records all the time, so it is tried up to `attempts` times.
     async fn carry_out(
         &self,
         sender: &dyn Sender,
@@ -262,8 +262,8 @@ impl Shared {
         Ok(DecommissionResponse { generation: members.generation })
     }
 
-    /// A decommissioned node comes back only as the process that it was: asked itself, as its record
-    /// says for a while longer that it lives.
+    /// A decommissioned node comes back only as the process that it was: asked itself, as its
+    /// record says for a while longer that it lives.
     async fn check_processes(
         &self,
         members: &Members,

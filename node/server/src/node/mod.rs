@@ -47,17 +47,23 @@ mod transport;
 mod twin;
 mod vital;
 
-use std::fmt;
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use std::{fmt, io};
 
+pub use clock_guard::{ClockAstray, ClockOffsets};
+pub use config::{HttpAddress, NodeConfig, StartMode};
 use crdb_keys::NodeId;
 use crdb_settings::{ActiveVersion, Settings, Version, VersionError};
+use disk_watch::DiskWatch;
+use io_runtime::IoRuntime;
+pub use listeners::Advertised;
+use listeners::Listeners;
 use parking_lot::Mutex;
+use shared::{Phase, Shared};
+use store_thread::StoreThread;
 use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, watch};
@@ -66,10 +72,6 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 use uuid::Uuid;
-
-pub use clock_guard::{ClockAstray, ClockOffsets};
-pub use config::{HttpAddress, NodeConfig, StartMode};
-pub use listeners::Advertised;
 
 use crate::address::Address;
 use crate::admin::AdminService;
@@ -82,11 +84,6 @@ use crate::net::accept::{Accepts, Bounds, Destinations, accept_loop};
 use crate::net::bind::{AddressLock, BindError};
 use crate::peer::{KvStreams, PeerService};
 use crate::store_file::{LockOwner, Member, StoreDir, StoreDirError, StoreIdent};
-use disk_watch::DiskWatch;
-use io_runtime::IoRuntime;
-use listeners::Listeners;
-use shared::{Phase, Shared};
-use store_thread::StoreThread;
 
 /// How often a start that is being waited for is looked at.
 const SETTLE_TICK: Duration = Duration::from_millis(50);
@@ -337,10 +334,10 @@ impl Node {
         }
     }
 
-    /// Waits until the node and the others of its `--join` serve and every range has its replicas, so
-    /// that any one of them may fail, or until that cannot be before something else
-    /// happens: another node has to start, or somebody has to call `init`. Also returns when the
-    /// node cannot go on.
+    /// Waits until the node and the others of its `--join` serve and every range has its replicas,
+    /// so that any one of them may fail, or until that cannot be before something else happens:
+    /// another node has to start, or somebody has to call `init`. Also returns when the node cannot
+    /// go on.
     pub async fn settled(&self) {
         settle(&self.shared).await;
     }
@@ -358,8 +355,8 @@ impl Node {
         }
     }
 
-    /// Waits until an administrator wants the process to end. Without somebody who waits here, no such
-    /// order is taken.
+    /// Waits until an administrator wants the process to end. Without somebody who waits here, no
+    /// such order is taken.
     pub async fn ordered_to_stop(&self) {
         let mut orders = self.shared.stop_orders.subscribe();
         // The other end lives as long as the node.

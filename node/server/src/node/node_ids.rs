@@ -97,12 +97,13 @@ fn bad_counter() -> SendError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::clock::hybrid;
-    use crate::store_file::Bootstrap;
     use crdb_kv::local::LocalSender;
     use crdb_proto::kv::{BatchRequest, BatchResponse};
     use futures::future::{BoxFuture, try_join_all};
+
+    use super::*;
+    use crate::clock::hybrid;
+    use crate::store_file::Bootstrap;
 
     async fn cluster(node_id: u32, reserved: &[&str]) -> LocalSender {
         let sender = LocalSender::new(hybrid(std::time::Duration::from_millis(500)));

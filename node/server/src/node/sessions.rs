@@ -1,11 +1,12 @@
-//! What the SQL layer asks of the other nodes: after their sessions, to cancel something there, and to
-//! take on a catalog version. Each time on a connection made for it, as nobody asks often.
+//! What the SQL layer asks of the other nodes: after their sessions, to cancel something there, and
+//! to take on a catalog version. Each time on a connection made for it, as nobody asks often.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use crdb_allocator::StoreInfo;
-use crdb_keys::{NodeId, Timestamp, hlc::Clock};
+use crdb_keys::hlc::Clock;
+use crdb_keys::{NodeId, Timestamp};
 use crdb_proto::admin::NodeStatus;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::peer_client::PeerClient;
@@ -24,7 +25,8 @@ use super::shared::{DiskStore, Shared};
 use crate::clock::elapsed;
 use crate::cluster_view::ClusterView;
 use crate::limits::Limits;
-use crate::peer::{Identity, PeerBook as _, hello::hello, one_shot};
+use crate::peer::hello::hello;
+use crate::peer::{Identity, PeerBook as _, one_shot};
 
 /// Asks other nodes.
 pub(crate) struct NodeSqlPeers {

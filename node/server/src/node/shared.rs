@@ -1,9 +1,8 @@
 //! What all parts of a running node share.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use crdb_allocator::SpanConfigs;
 use crdb_keys::hlc::Clock;

@@ -77,8 +77,8 @@ impl SnapshotSender {
         }
     }
 
-    /// Sends a snapshot when there is room. One for which there is not even room to wait is reported
-    /// as lost, and asked for again.
+    /// Sends a snapshot when there is room. One for which there is not even room to wait is
+    /// reported as lost, and asked for again.
     pub(crate) fn send(&self, request: SnapshotRequest) {
         let (range_id, to_replica) = (request.range_id, request.to_replica);
         let inbox = Arc::clone(&self.inbox);
@@ -127,7 +127,8 @@ impl SnapshotSender {
     }
 }
 
-/// Reads a range on a thread that may wait for the disk, a few frames ahead of the task that takes them.
+/// Reads a range on a thread that may wait for the disk, a few frames ahead of the task that takes
+/// them.
 fn read(
     shared: &Shared,
     store: DiskStore,
@@ -213,8 +214,8 @@ pub(super) async fn take_in(
     SnapshotResult { accepted: written.is_ok(), message: written.err().unwrap_or_default() }
 }
 
-/// Holds a snapshot back while the engine has not digested those before it, but not for so long that
-/// its sender gives up: a repair is worth a slower store.
+/// Holds a snapshot back while the engine has not digested those before it, but not for so long
+/// that its sender gives up: a repair is worth a slower store.
 async fn wait_for_compactions(shared: &Shared) {
     let (Some(running), limits) = (shared.running.get(), shared.limits()) else { return };
     let until = Instant::now() + limits.snapshot_stall / 2;

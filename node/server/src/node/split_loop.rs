@@ -55,8 +55,8 @@ struct Tries {
 }
 
 impl Tries {
-    /// Whether a range of this `generation` that holds so many `bytes` may be split at `now`. What it
-    /// could not be split by before may be there once it has grown by a quarter.
+    /// Whether a range of this `generation` that holds so many `bytes` may be split at `now`. What
+    /// it could not be split by before may be there once it has grown by a quarter.
     fn may(&mut self, generation: u64, bytes: u64, now: Duration) -> bool {
         if self.generation != generation || bytes / 5 > self.bytes / 4 {
             *self = Self { generation, bytes, ..Self::default() };
@@ -95,8 +95,9 @@ fn due(range: &RangeStatus, configs: &SpanConfigs, limits: &Limits) -> Option<Cu
     if !keys.is_empty() {
         return Some(Cut::At(keys));
     }
-    // Without intents, which the search does not see: the middle of both together can be behind the last
-    // version, and a range would lose a few rows at its end, again and again. They become versions soon.
+    // Without intents, which the search does not see: the middle of both together can be behind the
+    // last version, and a range would lose a few rows at its end, again and again. They become
+    // versions soon.
     let (bytes, most) =
         (range.stats.version_bytes(), configs.at(&descriptor.start_key).range_max_bytes);
     // What a range holds is only about right until it was counted after the last split. Of a range

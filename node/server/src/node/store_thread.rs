@@ -6,8 +6,8 @@
 //!
 //! Bulk are large proposals and the batches of peers that are not marked as prompt. All else goes
 //! first, in its order: heartbeats, votes and acknowledgements must not wait behind hundreds of
-//! megabytes. Batches may overtake each other as the store's outbox says; proposals, because each holds
-//! its latches until it is decided.
+//! megabytes. Batches may overtake each other as the store's outbox says; proposals, because each
+//! holds its latches until it is decided.
 //!
 //! Bound: raft batches beyond a number, or a number of bytes, are dropped, as the network may drop
 //! them; bulk never fills the room of what is prompt. The number of proposals is bounded by the
@@ -59,8 +59,8 @@ struct Queue {
 }
 
 impl Queue {
-    /// Moves what waits into `step`, in order, as long as there is something `left` of its bytes, and the
-    /// first whatever its size.
+    /// Moves what waits into `step`, in order, as long as there is something `left` of its bytes,
+    /// and the first whatever its size.
     fn take(&mut self, step: &mut Vec<Input>, left: &mut usize) {
         let mut first = true;
         while let Some((_, bytes)) = self.inputs.front()

@@ -1,9 +1,10 @@
 //! Looks whether another process runs on a copy of the store, before the store is opened again.
 //!
-//! Two processes that are one node vote twice, and a copy has forgotten what the node acknowledged since
-//! it was made. The liveness record ends one of them, but only once both take part, and that may be the
-//! one with all of the data. So a process that starts on a used store first asks where the node was before, and where
-//! others know it to be. Where nobody answers, the node counts as stopped.
+//! Two processes that are one node vote twice, and a copy has forgotten what the node acknowledged
+//! since it was made. The liveness record ends one of them, but only once both take part, and that
+//! may be the one with all of the data. So a process that starts on a used store first asks where
+//! the node was before, and where others know it to be. Where nobody answers, the node counts as
+//! stopped.
 
 use std::collections::BTreeSet;
 

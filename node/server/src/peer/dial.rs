@@ -1,15 +1,15 @@
 //! Connections to peers.
 //!
-//! Every address that a name stands for is tried; see [`names`](super::names) for how it is looked up.
+//! Every address that a name stands for is tried; see [`names`](super::names) for how it is looked
+//! up.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Status};
-
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::peer::peer_client::PeerClient;
+use tonic::transport::{Channel, Endpoint};
+use tonic::{Code, Status};
 
 pub(super) use super::names::resolve;
 use crate::limits::Limits;

@@ -18,7 +18,8 @@ use std::time::Duration;
 
 use crdb_keys::NodeId;
 use crdb_kv::TransportError;
-use crdb_proto::kv::{BatchRequest, BatchResponse, Error, Invalid, error::Kind};
+use crdb_proto::kv::error::Kind;
+use crdb_proto::kv::{BatchRequest, BatchResponse, Error, Invalid};
 use crdb_proto::peer::KvFrame;
 use parking_lot::Mutex;
 use prost::Message as _;

@@ -2,11 +2,12 @@
 //!
 //! Five kinds of connection a pair of nodes, so that bulk never delays heartbeats: one stream of
 //! raft batches that are prompt, one of those with large entries, one of key-value batches that are
-//! small in both directions, one of all others, and one connection for each snapshot. All are gRPC; a stream opens with a [`Hello`](crdb_proto::peer::Hello), and whoever is not its
-//! addressee refuses, because a balancer may have answered in the addressee's place.
+//! small in both directions, one of all others, and one connection for each snapshot. All are gRPC;
+//! a stream opens with a [`Hello`](crdb_proto::peer::Hello), and whoever is not its addressee
+//! refuses, because a balancer may have answered in the addressee's place.
 //!
-//! A decommissioned node is fenced: its raft messages and snapshots are refused, also on a stream that
-//! was open before. Its key-value batches are served, as it may have SQL clients.
+//! A decommissioned node is fenced: its raft messages and snapshots are refused, also on a stream
+//! that was open before. Its key-value batches are served, as it may have SQL clients.
 //!
 //! Bounds: every queue has a length. A full raft queue drops batches (raft repeats itself), a full
 //! key-value queue answers that the batch was not sent.
@@ -22,11 +23,6 @@ mod snapshot;
 #[cfg(test)]
 mod tests;
 
-pub use dial::{admin_call, dial_any, one_shot, one_shot_any, one_shot_each};
-pub use links::PeerLinks;
-pub use service::{KvStreams, PeerService};
-pub use snapshot::SnapshotLink;
-
 use std::sync::Arc;
 
 use crdb_keys::{NodeId, RangeId, StoreId};
@@ -38,7 +34,11 @@ use crdb_proto::peer::{
 };
 use crdb_settings::ActiveVersion;
 use crdb_sql::Target;
+pub use dial::{admin_call, dial_any, one_shot, one_shot_any, one_shot_each};
 use futures::future::BoxFuture;
+pub use links::PeerLinks;
+pub use service::{KvStreams, PeerService};
+pub use snapshot::SnapshotLink;
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -80,7 +80,8 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// UUID of the store a node is known by.
     fn known_store(&self, node: NodeId) -> Option<String>;
 
-    /// That a node was decommissioned, if it was: neither raft messages nor snapshots of it are taken.
+    /// That a node was decommissioned, if it was: neither raft messages nor snapshots of it are
+    /// taken.
     fn removed(&self, node: NodeId) -> Option<Removed>;
 
     /// Takes in a batch of raft messages; never blocks.
@@ -124,8 +125,8 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Cancels a statement or a session of this node; false when nothing of that id is here.
     fn cancel_sql(&self, target: Target) -> bool;
 
-    /// Interrupts the statement of a session of this node, if the secret that the wire protocol told its
-    /// client is right.
+    /// Interrupts the statement of a session of this node, if the secret that the wire protocol
+    /// told its client is right.
     fn cancel_backend(&self, process_id: i32, secret: &[u8]) -> bool;
 
     /// Takes on a catalog version; returns once the liveness record says so, or after a while.

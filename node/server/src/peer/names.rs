@@ -1,8 +1,8 @@
 //! Look-ups of names.
 //!
-//! The system's resolver keeps a thread until it knows, and where a name server is silent that takes ten
-//! seconds and more. Names of nodes that are gone are looked up again and again; were each time a thread,
-//! they would soon have all of them, and nobody could find the nodes that live.
+//! The system's resolver keeps a thread until it knows, and where a name server is silent that
+//! takes ten seconds and more. Names of nodes that are gone are looked up again and again; were
+//! each time a thread, they would soon have all of them, and nobody could find the nodes that live.
 //!
 //! ```text
 //! caller ─▶ is the latest look-up of the name under way, or failed just now?   yes ─▶ its outcome
@@ -28,8 +28,8 @@ use crate::limits::Limits;
 /// The addresses of a name, or why there are none.
 type Found = Result<Vec<SocketAddr>, String>;
 
-/// The names that were looked up. There are no more of them than nodes have ever advertised, and than
-/// `--join` lists.
+/// The names that were looked up. There are no more of them than nodes have ever advertised, and
+/// than `--join` lists.
 #[derive(Debug, Default)]
 struct Names(Mutex<HashMap<String, Name>>);
 
@@ -59,8 +59,8 @@ impl Order {
 }
 
 impl Names {
-    /// The outcome of the latest look-up of `name`. If it is time for another one at `now`, `look_up` is
-    /// told to make it.
+    /// The outcome of the latest look-up of `name`. If it is time for another one at `now`,
+    /// `look_up` is told to make it.
     fn find(
         &self,
         name: &str,

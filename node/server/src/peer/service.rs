@@ -5,10 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_keys::{NodeId, RangeId, StoreId, layout};
-use crdb_proto::kv::{
-    Ambiguous, BatchRequest, BatchResponse, Error, Invalid, Unavailable, error::Kind,
-    request::Kind as Request,
-};
+use crdb_proto::kv::error::Kind;
+use crdb_proto::kv::request::Kind as Request;
+use crdb_proto::kv::{Ambiguous, BatchRequest, BatchResponse, Error, Invalid, Unavailable};
 use crdb_proto::peer::peer_server::{Peer, PeerServer};
 use crdb_proto::peer::{
     AdoptCatalogRequest, AdoptCatalogResponse, CancelSqlRequest, CancelSqlResponse, GossipMessage,
@@ -145,8 +144,9 @@ pub struct KvStreams {
 }
 
 impl KvStreams {
-    /// Refuses new streams, asks the peers to end theirs, and waits until they have. A stream that is
-    /// simply cut leaves the outcome of each write on it unknown, even of one that was never read.
+    /// Refuses new streams, asks the peers to end theirs, and waits until they have. A stream that
+    /// is simply cut leaves the outcome of each write on it unknown, even of one that was never
+    /// read.
     pub async fn close(&self) {
         self.closing.cancel();
         self.open.close();

@@ -199,7 +199,8 @@ impl ResultText {
         }
     }
 
-    /// Ends a result that an error cut off: closes what is open, and counts no rows where none came.
+    /// Ends a result that an error cut off: closes what is open, and counts no rows where none
+    /// came.
     #[must_use]
     pub fn end_early(self) -> String {
         match self.format {

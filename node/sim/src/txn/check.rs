@@ -8,7 +8,8 @@
 //! What must hold:
 //! 1. A committed transaction left each of its writes at its timestamp, a failed one none, one of
 //!    unknown outcome all or none. Nothing else was written.
-//! 2. An insert that took effect found nothing, and a transaction that took effect always found its own writes.
+//! 2. An insert that took effect found nothing, and a transaction that took effect always found its
+//!    own writes.
 //! 3. Each read saw the newest version of others at or below the timestamp of its snapshot; if the
 //!    transaction took effect, under SERIALIZABLE (else for what it locked, if it wrote), also at
 //!    or below the timestamp of its commit.

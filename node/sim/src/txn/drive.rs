@@ -1,36 +1,25 @@
 //! The clients of transactions in the world: when they begin, how they are cut short, and what
 //! must hold when all is over.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    ops::ControlFlow,
-    sync::Arc,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_keys::{
-    Key, Span, Timestamp, layout,
-    pretty::{Escaped, Pretty},
-};
+use crdb_keys::pretty::{Escaped, Pretty};
+use crdb_keys::{Key, Span, Timestamp, layout};
 use crdb_kv::clean_up_after;
 use crdb_proto::kv::{Intent, TxnRecord, TxnStatus};
-use crdb_storage::{
-    Engine as _, Family, Reader as _,
-    lock::{self, LockKey},
-    mvcc,
-};
+use crdb_storage::lock::{self, LockKey};
+use crdb_storage::{Engine as _, Family, Reader as _, mvcc};
 use prost::Message as _;
 
-use super::{
-    check::{State, check},
-    work::{Job, number},
-};
-use crate::{
-    event::Event,
-    node::Node,
-    plan::MS,
-    world::{Phase, World},
-};
+use super::check::{State, check};
+use super::work::{Job, number};
+use crate::event::Event;
+use crate::node::Node;
+use crate::plan::MS;
+use crate::world::{Phase, World};
 
 /// One client of transactions.
 #[derive(Debug, Default)]
@@ -216,10 +205,10 @@ impl World {
         Ok(())
     }
 
-    /// Does what a node does with records that nobody has cared for in two hours. A coordinator gives
-    /// a clean-up up when it cannot get through, and nobody reads the keys afterwards: the record is
-    /// what the intents are found by. Those of transactions that failed have none, and the sweep has
-    /// met them.
+    /// Does what a node does with records that nobody has cared for in two hours. A coordinator
+    /// gives a clean-up up when it cannot get through, and nobody reads the keys afterwards: the
+    /// record is what the intents are found by. Those of transactions that failed have none, and
+    /// the sweep has met them.
     pub(crate) fn collect_abandoned(&mut self) -> Result<(), String> {
         let mut abandoned = Vec::new();
         for node in &self.nodes {

@@ -65,7 +65,8 @@ pub(crate) struct Attempt {
     pub(crate) tried: BTreeSet<u64>,
     /// Those of them that were inserted: the key did not exist.
     pub(crate) inserted: BTreeSet<u64>,
-    /// It did not find what it had written itself, as happens to a transaction that was aborted: it must fail.
+    /// It did not find what it had written itself, as happens to a transaction that was aborted: it
+    /// must fail.
     pub(crate) lost_own: Option<String>,
 }
 

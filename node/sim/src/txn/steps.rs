@@ -1,6 +1,7 @@
 //! The statements of a transaction, drawn at random, and what becomes of their answers.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_kv::{ReadOptions, RetryCause, TxnError};
@@ -8,10 +9,8 @@ use crdb_proto::kv::{
     GetRequest, LockStrength, Request, Response, ScanRequest, WaitPolicy, request, response,
 };
 
-use super::{
-    log::{KeyId, Kind, Read},
-    work::{Course, Job, Stop, number},
-};
+use super::log::{KeyId, Kind, Read};
+use super::work::{Course, Job, Stop, number};
 use crate::plan::MS;
 
 /// Times a client runs a statement under READ COMMITTED again.
@@ -291,7 +290,8 @@ impl Job {
                 return Ok(());
             }
             let key = crdb_keys::pretty::Pretty(&self.keys.key(key)).to_string();
-            // The transaction that aborts a transaction takes its writes away before it hears of it.
+            // The transaction that aborts a transaction takes its writes away before it hears of
+            // it.
             let lost = format!("it wrote {own:?} to {key} and read {value:?} there");
             self.log.lock().with(course.attempt, |attempt| attempt.lost_own = Some(lost));
             return Ok(());

@@ -4,10 +4,13 @@
 //! The client is a task of the gateway's process. It may die at any await, as a session does whose
 //! node crashes; what it noted until then is all that is known of it.
 
-use std::{collections::BTreeMap, pin::pin, sync::Arc};
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_keys::{Key, Timestamp, hlc::Clock};
+use crdb_keys::hlc::Clock;
+use crdb_keys::{Key, Timestamp};
 use crdb_kv::{
     AsOf, CommitInfo, CommitOutcome, ReadOptions, SavepointId, SendError, Txn, TxnClient, TxnError,
     TxnOptions,
@@ -19,12 +22,10 @@ use futures::future::{Either, select};
 use parking_lot::Mutex;
 
 use super::log::{Ending, KeyId, Kind, Log};
-use crate::{
-    event::Note,
-    exec::{Hub, Want},
-    plan::MS,
-    rng::Rng,
-};
+use crate::event::Note;
+use crate::exec::{Hub, Want};
+use crate::plan::MS;
+use crate::rng::Rng;
 
 /// What every account holds before anybody wrote to it.
 pub(crate) const OPENING_BALANCE: i64 = 100;
@@ -380,8 +381,8 @@ impl Job {
         }
     }
 
-    /// Commits. Lost while its commit is under way, nobody knows what became of the transaction; lost
-    /// while it waits for locks first, it must not take effect.
+    /// Commits. Lost while its commit is under way, nobody knows what became of the transaction;
+    /// lost while it waits for locks first, it must not take effect.
     async fn commit_unless_stopped(&self, course: &mut Course) -> Result<CommitInfo, TxnError> {
         let log = |ending| self.log.lock().with(course.attempt, |attempt| attempt.ending = ending);
         loop {

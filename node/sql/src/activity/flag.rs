@@ -18,8 +18,8 @@ const SESSION: u8 = 4;
 /// Its time is over, while a write of it was on its way: nothing else is begun.
 const OVERDUE: u8 = 8;
 
-/// Asks a session to stop its statement, or to end. Clones share one flag. Any number of callers may
-/// raise it; one task, that of the session, waits for it.
+/// Asks a session to stop its statement, or to end. Clones share one flag. Any number of callers
+/// may raise it; one task, that of the session, waits for it.
 #[derive(Clone, Debug, Default)]
 pub struct CancelFlag(Arc<Shared>);
 

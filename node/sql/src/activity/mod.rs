@@ -3,8 +3,8 @@
 //! What it is: the registry of a node's sessions, what each says of its statement and its
 //! transaction, the lists made of it (SHOW SESSIONS, QUERIES, TRANSACTIONS and the tables of
 //! `crdb_internal`), and the way of a CANCEL to the node that an id belongs to. What it is not: it
-//! stops nothing by itself (the task that runs the statement watches the session's [`CancelFlag`]), and it
-//! knows no socket ([`SqlPeers`] does).
+//! stops nothing by itself (the task that runs the statement watches the session's [`CancelFlag`]),
+//! and it knows no socket ([`SqlPeers`] does).
 //!
 //! ```text
 //! Session ── Seat ──▶ Entry { who, State } ◀── Registry ◀── list, cancel ◀── SHOW, CANCEL here
@@ -35,15 +35,14 @@ use crdb_proto::admin::NodeStatus;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::{SqlSession, SqlStatement, SqlTransaction};
 use crdb_sqlfront::Parsed;
-use futures::future::BoxFuture;
-use parking_lot::Mutex;
-
-use crate::memory::{NodeMemory, SessionMemory};
-
 pub use flag::CancelFlag;
+use futures::future::BoxFuture;
 pub(crate) use list::{
     QUERIES, SESSIONS, TRANSACTIONS, columns as show_columns, rows as show_rows, table_rows,
 };
+use parking_lot::Mutex;
+
+use crate::memory::{NodeMemory, SessionMemory};
 
 /// The way to the SQL layers of the other nodes.
 pub trait SqlPeers: Send + Sync + 'static {
@@ -58,8 +57,8 @@ pub trait SqlPeers: Send + Sync + 'static {
     /// [`Self::sessions`] does, and then it is unknown.
     fn cancel(&self, node: NodeId, target: Target) -> BoxFuture<'_, Result<bool, String>>;
 
-    /// Interrupts the statement of a session of a node, by what the wire protocol told its client. Fails
-    /// as [`Self::sessions`] does.
+    /// Interrupts the statement of a session of a node, by what the wire protocol told its client.
+    /// Fails as [`Self::sessions`] does.
     fn cancel_backend(
         &self,
         node: NodeId,

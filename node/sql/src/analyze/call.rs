@@ -254,7 +254,8 @@ impl Analyzer<'_> {
         let no = || undefined(name, &types);
         let (kind, takes, result): (SrfKind, Vec<SqlType>, SqlType) = match kind {
             SrfKind::Series => {
-                // The step of a series of numbers may make it one of fractions; an interval is none of them.
+                // The step of a series of numbers may make it one of fractions; an interval is none
+                // of them.
                 let numbers = types.iter().filter(|ty| ty.category() != Category::Timespan);
                 let numbers: Vec<SqlType> = numbers.copied().collect();
                 numbers.get(1).ok_or_else(no)?;

@@ -24,8 +24,8 @@ impl Analyzer<'_> {
         mut exprs: Vec<&mut Expr>,
     ) -> Result<Stage> {
         let mut plan = stage.plan;
-        // Correlated subqueries may only read grouped columns; so their value is the same in a group
-        // and can be computed before grouping, as one more key.
+        // Correlated subqueries may only read grouped columns; so their value is the same in a
+        // group and can be computed before grouping, as one more key.
         let mut lifted: Vec<Expr> = Vec::new();
         for e in &mut exprs {
             lift_correlated(e, groups, scope, &mut lifted)?;

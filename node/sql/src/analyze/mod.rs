@@ -20,7 +20,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
-
 pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
 use types::coerce;

@@ -57,8 +57,8 @@ fn shows_param(plan: &Plan, column: usize) -> bool {
     }
 }
 
-/// The type of an output column of unknown type: that of the parameter it shows, which is `wanted` if
-/// nothing else says, otherwise text.
+/// The type of an output column of unknown type: that of the parameter it shows, which is `wanted`
+/// if nothing else says, otherwise text.
 fn settle_params(
     params: &mut [Option<SqlType>],
     plan: &Plan,
@@ -167,8 +167,8 @@ impl Analyzer<'_> {
         Ok(true)
     }
 
-    /// One query of a WITH clause. It runs once, also if it is read several times, where that makes a
-    /// difference: if chance has a say in it, or if it locks rows.
+    /// One query of a WITH clause. It runs once, also if it is read several times, where that makes
+    /// a difference: if chance has a say in it, or if it locks rows.
     fn with_query(&mut self, query: &ast::Query, alias: &ast::TableAlias) -> Result<Cte> {
         let known: Vec<bool> = self.frames.iter().map(|frame| frame.correlated).collect();
         self.frames.iter_mut().for_each(|frame| frame.correlated = false);

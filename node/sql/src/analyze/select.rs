@@ -318,8 +318,8 @@ impl Analyzer<'_> {
     }
 }
 
-/// Lets the functions that yield rows do so, behind rows of `width` columns; columns take their place in
-/// the expressions. Those among the arguments of others come first.
+/// Lets the functions that yield rows do so, behind rows of `width` columns; columns take their
+/// place in the expressions. Those among the arguments of others come first.
 pub(super) fn expand_sets(mut plan: Plan, mut width: usize, exprs: &mut [Expr]) -> Result<Plan> {
     loop {
         let mut calls = Vec::new();

@@ -1,5 +1,5 @@
-//! Subqueries in expressions, and how they leave them: those that read nothing from outside run once
-//! before the statement's rows (slots), the others run for each row (Apply).
+//! Subqueries in expressions, and how they leave them: those that read nothing from outside run
+//! once before the statement's rows (slots), the others run for each row (Apply).
 
 use std::sync::Arc;
 
@@ -244,8 +244,8 @@ impl Analyzer<'_> {
     }
 }
 
-/// Adds to what must be true that a condition is, or is not. What may turn out otherwise the next time
-/// it is evaluated says nothing.
+/// Adds to what must be true that a condition is, or is not. What may turn out otherwise the next
+/// time it is evaluated says nothing.
 fn also(so_far: Option<Expr>, condition: &Expr, is_true: bool) -> Option<Expr> {
     if volatile(condition) {
         return so_far;

@@ -50,8 +50,8 @@ impl SqlNode {
 }
 
 impl Placement {
-    /// Adds to `change` the zone configurations for the new partitions of `table`, and removes those
-    /// of the partitions that it no longer has. Returns the notices.
+    /// Adds to `change` the zone configurations for the new partitions of `table`, and removes
+    /// those of the partitions that it no longer has. Returns the notices.
     pub(super) fn apply(
         &self,
         snapshot: &Snapshot,

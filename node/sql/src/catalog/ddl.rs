@@ -141,8 +141,8 @@ impl Catalog {
         Err(retry_error("too many concurrent schema changes"))
     }
 
-    /// Writes a change unless the catalog moved on. An answer that is lost is settled by reading the
-    /// record again: it names the changes that took effect.
+    /// Writes a change unless the catalog moved on. An answer that is lost is settled by reading
+    /// the record again: it names the changes that took effect.
     async fn publish(&self, snapshot: Arc<Snapshot>, change: Change, mark: u64) -> Result<bool> {
         self.check_size(&change)?;
         let record = snapshot.record.successor(mark, change.next_id).encode();
@@ -214,8 +214,8 @@ impl Catalog {
         Duration::from_nanos(self.clock.wall_nanos().saturating_sub(started))
     }
 
-    /// Pauses between two looks at what is waited for since `started`, longer the longer that is: who
-    /// has waited for half a minute need not look fifty times a second.
+    /// Pauses between two looks at what is waited for since `started`, longer the longer that is:
+    /// who has waited for half a minute need not look fifty times a second.
     async fn pause(&self, started: u64) {
         let pause = self.limits.schema_change_pause.max(self.since(started) / 16);
         self.timer.sleep(pause).await;

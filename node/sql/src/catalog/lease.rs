@@ -1,8 +1,8 @@
-//! Until when what was read of the catalog may be used: as long as the node's liveness record is valid,
-//! since schema changes wait for nodes whose record is.
+//! Until when what was read of the catalog may be used: as long as the node's liveness record is
+//! valid, since schema changes wait for nodes whose record is.
 //!
-//! On a busy machine a record may lapse although nobody is cut off. Then what runs waits for the next
-//! one, and goes on by what it has read if that is still so:
+//! On a busy machine a record may lapse although nobody is cut off. Then what runs waits for the
+//! next one, and goes on by what it has read if that is still so:
 //!
 //! ```text
 //! record 1 ──────────┤ lapsed              ┌ record 2, which says that version v is in use
@@ -10,12 +10,12 @@
 //!                                          └─ the catalog is read: still v
 //! ```
 //!
-//! Why that is safe. Others may have gone on without this node from the lapse on, until record 2 was
-//! written. Had they changed anything the version would be another one. A node that changes something later
-//! finds record 2, and waits for the statement as if the record had never lapsed.
+//! Why that is safe. Others may have gone on without this node from the lapse on, until record 2
+//! was written. Had they changed anything the version would be another one. A node that changes
+//! something later finds record 2, and waits for the statement as if the record had never lapsed.
 //!
-//! Invariant: a lease that lapsed is renewed only if all that is bound to it uses the version that the
-//! catalog has.
+//! Invariant: a lease that lapsed is renewed only if all that is bound to it uses the version that
+//! the catalog has.
 
 use std::fmt;
 use std::sync::Arc;
@@ -108,9 +108,9 @@ impl crdb_kv::Lease for Lease {
 }
 
 impl State {
-    /// Has the current snapshot, and all that runs on it, go on under the present liveness record. Not
-    /// if the catalog, which was read under it and is `data`, is another one by now, nor if something
-    /// that still runs on an older version would go on as well.
+    /// Has the current snapshot, and all that runs on it, go on under the present liveness record.
+    /// Not if the catalog, which was read under it and is `data`, is another one by now, nor if
+    /// something that still runs on an older version would go on as well.
     pub(super) fn carry_over(&mut self, data: &Arc<CatalogData>) -> bool {
         let Some(current) = &self.current else { return false };
         let lease = &current.lease;

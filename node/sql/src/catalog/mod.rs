@@ -1,10 +1,10 @@
 //! The catalog: databases and tables, their versions, and how they change under running statements.
 //!
 //! What it is: a cached snapshot of all descriptors at one catalog version, the account of which
-//! versions statements of this node still use, the versions of the past that are read (`past`), and the
-//! schema changes (`ddl`). What it is not: it
-//! does not watch anything by itself; the server calls [`Catalog::adopt_latest`] every 250 ms and
-//! writes [`Catalog::min_version_in_use`] into the node's liveness record.
+//! versions statements of this node still use, the versions of the past that are read (`past`), and
+//! the schema changes (`ddl`). What it is not: it does not watch anything by itself; the server
+//! calls [`Catalog::adopt_latest`] every 250 ms and writes [`Catalog::min_version_in_use`] into the
+//! node's liveness record.
 //!
 //! A schema change is a chain of catalog versions. The next version of a descriptor is published
 //! only when every node that may still act uses the version of the step before or a later one:
@@ -21,10 +21,10 @@
 //!    changes of the catalog are in one order.
 //! 2. A statement pins one snapshot from its first look-up to its last batch; the oldest pinned
 //!    version is what the node reports.
-//! 3. A snapshot may be used only under a liveness record: its deadline is that record's expiration.
-//!    Once a record has lapsed the deadline moves again only when the catalog, read under the next
-//!    record, is still that of the snapshot. A node that was counted out thus cannot write by an
-//!    outdated catalog after it came back, see `lease`.
+//! 3. A snapshot may be used only under a liveness record: its deadline is that record's
+//!    expiration. Once a record has lapsed the deadline moves again only when the catalog, read
+//!    under the next record, is still that of the snapshot. A node that was counted out thus cannot
+//!    write by an outdated catalog after it came back, see `lease`.
 //! 4. While a table is offline no statement touches its rows; so no row of the old index is written
 //!    after, and none is lost or comes back by, the switch to the new index.
 
@@ -45,19 +45,19 @@ mod zones;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 
+pub use bootstrap::{DEFAULT_DATABASE, FIRST_USER_ID, bootstrap};
 use bytes::Bytes;
 use crdb_allocator::SpanConfigs;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{Timestamp, layout};
 use crdb_proto::kv::KeyValue;
 use crdb_zoneconfig::{ZoneConfig, ZoneConfigs};
-use parking_lot::Mutex;
-
-pub use bootstrap::{DEFAULT_DATABASE, FIRST_USER_ID, bootstrap};
 pub use desc::{
     ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, KeyColumn, TableDesc,
     VersionRecord,
 };
+use lease::Lease;
+use parking_lot::Mutex;
 pub use partition::Partitioning;
 pub use zone_history::ZoneAuthor;
 pub use zone_object::ZoneName;
@@ -68,7 +68,6 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, Kv, Reply, sql};
 use crate::limits::Limits;
 use crate::node::Timer;
-use lease::Lease;
 
 /// All descriptors at one catalog version.
 #[derive(Debug)]
@@ -319,8 +318,8 @@ impl Catalog {
         self.state.lock().current.as_ref().map_or(0, |s| s.version())
     }
 
-    /// The snapshot a statement runs on. Hold it until the statement's last batch has returned. Waits
-    /// for a liveness record that has lapsed to be valid again.
+    /// The snapshot a statement runs on. Hold it until the statement's last batch has returned.
+    /// Waits for a liveness record that has lapsed to be valid again.
     pub async fn pin(&self) -> Result<Arc<Snapshot>> {
         if let Some(snapshot) = self.usable() {
             return Ok(snapshot);

@@ -1,7 +1,7 @@
 //! The partitions of a primary index: names for parts of its key space.
 //!
-//! What it is: the part of a table descriptor that lists the partitions, and the mapping from keys to
-//! partitions. What it is not: a partition moves no data. A zone configuration on it does.
+//! What it is: the part of a table descriptor that lists the partitions, and the mapping from keys
+//! to partitions. What it is not: a partition moves no data. A zone configuration on it does.
 //!
 //! When the partition columns do not lead the declared primary key, they are *implicit*: the stored
 //! key is the implicit columns followed by the declared key.
@@ -13,8 +13,8 @@
 //! ```
 //!
 //! Invariants:
-//! 1. Every row of an implicitly partitioned table begins with one of the listed prefixes. Reading a
-//!    declared key under each of them therefore finds its row, or proves that there is none.
+//! 1. Every row of an implicitly partitioned table begins with one of the listed prefixes. Reading
+//!    a declared key under each of them therefore finds its row, or proves that there is none.
 //! 2. The spans of two partitions are disjoint, or one lies within the other; the inner one wins.
 //! 3. A partition keeps its id, and so its zone configuration, as long as its name stays in the
 //!    table. Ids are never reused.

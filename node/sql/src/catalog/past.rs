@@ -12,7 +12,8 @@
 //! ```
 //!
 //! Invariants:
-//! 1. Versions only rise: what was the newest version at two timestamps was so all the time between.
+//! 1. Versions only rise: what was the newest version at two timestamps was so all the time
+//!    between.
 //! 2. A table that was being truncated, or got a new primary key, had its old rows until the step
 //!    that brought it back: at that time it is read as before. Such a version gets a number of its
 //!    own, so that no statement of the present takes a plan that was made for it.

@@ -1,8 +1,9 @@
 //! ALTER TABLE ... ADD PRIMARY KEY and PARTITION BY: changes of the primary index.
 //!
-//! New partitions over the same stored key take one catalog version. If the listed values of implicit
-//! columns change, the table goes offline first, so that no statement checks uniqueness against the
-//! old list or writes a removed value. If the stored key changes, the rows move to a new index:
+//! New partitions over the same stored key take one catalog version. If the listed values of
+//! implicit columns change, the table goes offline first, so that no statement checks uniqueness
+//! against the old list or writes a removed value. If the stored key changes, the rows move to a
+//! new index:
 //!
 //! ```text
 //! v+1 offline, rewriting = new index; wait
@@ -245,8 +246,8 @@ impl SqlNode {
         Ok(notices)
     }
 
-    /// Takes a table whose rows are being copied back to its old index, if it still is in that state
-    /// and `chosen` agrees.
+    /// Takes a table whose rows are being copied back to its old index, if it still is in that
+    /// state and `chosen` agrees.
     pub(crate) async fn give_up_rewriting(
         &self,
         table: u64,

@@ -54,7 +54,8 @@ impl Topology {
         self.members().all(|node| node.locality_inferred)
     }
 
-    /// A warning if the constraints of `target` leave it fewer nodes than it needs for its replicas.
+    /// A warning if the constraints of `target` leave it fewer nodes than it needs for its
+    /// replicas.
     pub(crate) fn shortage(&self, target: &str, config: &ZoneConfig) -> Option<String> {
         let sets = config.constraints.iter().flatten();
         sets.filter(|set| !set.constraints.is_empty()).find_map(|set| {

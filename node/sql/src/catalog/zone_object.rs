@@ -1,5 +1,5 @@
-//! The objects that can have a zone configuration: their names, what they inherit from, and the keys
-//! that each of them governs.
+//! The objects that can have a zone configuration: their names, what they inherit from, and the
+//! keys that each of them governs.
 //!
 //! ```text
 //! RANGE default ◀─ DATABASE ◀─ TABLE ◀─ INDEX ◀─ PARTITION
@@ -255,8 +255,8 @@ impl CatalogData {
         self.databases.values().find(|database| database.id == table.database)
     }
 
-    /// The keys that `RANGE default` does not govern, as sorted and disjoint spans, each with the path
-    /// of the object whose configuration does.
+    /// The keys that `RANGE default` does not govern, as sorted and disjoint spans, each with the
+    /// path of the object whose configuration does.
     #[must_use]
     pub fn zone_spans(&self) -> Vec<(Span, ZonePath)> {
         let named = |zone: NamedZone| Some((zone.span()?, ZonePath::named(zone)));

@@ -1,4 +1,5 @@
-//! Changes of zone configurations: each one version of the catalog, so that every node hears at once.
+//! Changes of zone configurations: each one version of the catalog, so that every node hears at
+//! once.
 //!
 //! Unlike a schema change it waits for nobody: a statement that began before reads and writes the
 //! same rows in the same places.
@@ -66,8 +67,8 @@ impl SqlNode {
     /// Changes the zone configuration of the object `name`. False if there was nothing to discard.
     ///
     /// # Errors
-    /// There is no such object, the configuration would break a rule, or the catalog cannot be read or
-    /// written.
+    /// There is no such object, the configuration would break a rule, or the catalog cannot be read
+    /// or written.
     pub async fn change_zone_config(
         &self,
         name: &ZoneName,

@@ -1,8 +1,8 @@
 //! COPY: rows as lines of text, read and written.
 //!
-//! What it is: the two forms of lines, TEXT and CSV, cut out of a stream that comes in pieces of any
-//! size, and made of rows. What it is not: it writes nothing (`session::copy` turns rows into INSERTs
-//! of the transaction) and speaks no protocol.
+//! What it is: the two forms of lines, TEXT and CSV, cut out of a stream that comes in pieces of
+//! any size, and made of rows. What it is not: it writes nothing (`session::copy` turns rows into
+//! INSERTs of the transaction) and speaks no protocol.
 //!
 //! ```text
 //! pieces -> Lines (where a record ends) -> fields (text or csv, unescaped) -> values by column type

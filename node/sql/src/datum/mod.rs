@@ -16,11 +16,10 @@ use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use jiff::tz::TimeZone;
-
 pub use decimal::Decimal;
 pub(crate) use decimal::{overflow as numeric_overflow, pow10};
 pub use interval::Interval;
+use jiff::tz::TimeZone;
 pub use json::Json;
 pub(crate) use text::{format_float, parse_bool, push_hex};
 

@@ -1,8 +1,8 @@
 //! How rows become keys and values.
 //!
 //! Key: `/Table/<id>/<index>/<key columns>/0`. Value: a version byte, then for each column that is
-//! not NULL its id as the difference to the one before, a type tag and a payload. A key column is in
-//! the value too when its key does not hold it exactly (`1.0` and `1.00` are one key).
+//! not NULL its id as the difference to the one before, a type tag and a payload. A key column is
+//! in the value too when its key does not hold it exactly (`1.0` and `1.00` are one key).
 //!
 //! Invariants:
 //! 1. Keys sort like the values of their columns, NULL first (last where descending), and no key of

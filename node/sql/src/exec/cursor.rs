@@ -1,8 +1,8 @@
 //! A query that runs piece by piece, for a session that does other things in between.
 //!
 //! What it is: the operators of one query with all that they read, as one future that stops behind
-//! each batch of rows. What it is not: it has no transaction. It is lent that of its session while it
-//! computes, and everybody else of the session may use it in between.
+//! each batch of rows. What it is not: it has no transaction. It is lent that of its session while
+//! it computes, and everybody else of the session may use it in between.
 //!
 //! ```text
 //! Session::next ── the transaction ──▶ desk ──▶ operators pull, scans read
@@ -10,8 +10,8 @@
 //! ```
 //!
 //! Invariants:
-//! 1. When no call of [`Cursor::next`] runs, the transaction is where it was lent from; also after a
-//!    call that was given up halfway, and then the query is over.
+//! 1. When no call of [`Cursor::next`] runs, the transaction is where it was lent from; also after
+//!    a call that was given up halfway, and then the query is over.
 //! 2. Between two calls the query holds the state of its operators and no batch.
 
 use std::future::poll_fn;

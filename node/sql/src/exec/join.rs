@@ -15,8 +15,9 @@ pub(crate) struct JoinOp<'p> {
     left: Op<'p>,
     right: Op<'p>,
     built: Option<Built>,
-    /// Which of the join's keys are the leading key columns of the right side, where only the partners
-    /// of each batch of the left side are read: a scan that locks must not touch other rows.
+    /// Which of the join's keys are the leading key columns of the right side, where only the
+    /// partners of each batch of the left side are read: a scan that locks must not touch other
+    /// rows.
     lookup: Option<KeyLookup>,
     /// Memory that the partners of the last batch hold, in bytes.
     held: usize,

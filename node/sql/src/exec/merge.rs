@@ -1,5 +1,5 @@
-//! Joins of two sides that come in the order of what is compared: they are read side by side, and of
-//! the right one no more is held than the rows that are equal to one of the left.
+//! Joins of two sides that come in the order of what is compared: they are read side by side, and
+//! of the right one no more is held than the rows that are equal to one of the left.
 
 use std::cmp::Ordering;
 

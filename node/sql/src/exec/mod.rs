@@ -22,7 +22,6 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_keys::Span;
-
 pub(crate) use cursor::{Baggage, Batch, Cursor};
 pub(crate) use op::Op;
 pub(crate) use txn::{StatementTxn, commit};
@@ -50,8 +49,8 @@ pub(crate) struct ExecCtx<'a> {
     pub(crate) pace: Pace<'a>,
     outer: Vec<Row>,
     slots: Vec<SlotValue>,
-    /// Bytes that are held. An operator that goes back to what was held before need not tell the account, which
-    /// follows with what is held next.
+    /// Bytes that are held. An operator that goes back to what was held before need not tell the
+    /// account, which follows with what is held next.
     memory: usize,
     account: Account,
     /// Rows of correlated subqueries that may be asked for again, and their bytes.
@@ -62,8 +61,8 @@ pub(crate) struct ExecCtx<'a> {
     shared_bytes: usize,
     /// Of the table that the statement writes to.
     lookups: Lookups,
-    /// New rows of that table were not looked up, and are not held for the error of one that exists:
-    /// its key says which it is.
+    /// New rows of that table were not looked up, and are not held for the error of one that
+    /// exists: its key says which it is.
     unseen: bool,
 }
 

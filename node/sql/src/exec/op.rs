@@ -432,8 +432,8 @@ async fn apply(ctx: &mut ExecCtx<'_>, row: Row, items: &[ApplyItem]) -> Result<R
     Ok(row)
 }
 
-/// Evaluates for the row that a subquery runs for: it reads the row itself, not the rows around it, and
-/// behind it what came `before` the subquery.
+/// Evaluates for the row that a subquery runs for: it reads the row itself, not the rows around it,
+/// and behind it what came `before` the subquery.
 fn beside<T>(
     ctx: &ExecCtx<'_>,
     before: &[Datum],

@@ -169,8 +169,9 @@ impl<'a> StatementTxn<'a> {
     }
 }
 
-/// Commits. `flag` is raised while what is sent may take effect, but not while the transaction waits
-/// for the locks of others. The outer error is that of a statement cancelled before its commit.
+/// Commits. `flag` is raised while what is sent may take effect, but not while the transaction
+/// waits for the locks of others. The outer error is that of a statement cancelled before its
+/// commit.
 pub(crate) async fn commit(
     kv: &mut crdb_kv::Txn,
     flag: &WriteFlag,
@@ -185,8 +186,8 @@ pub(crate) async fn commit(
         let locked = match outcome {
             Ok(CommitOutcome::Committed(_)) => return Ok(Ok(())),
             Ok(CommitOutcome::Blocked) => {
-                // Nobody is there to end the wait of a statement that was to stop while the flag was
-                // up.
+                // Nobody is there to end the wait of a statement that was to stop while the flag
+                // was up.
                 cancel.check()?;
                 kv.lock_writes().await
             }

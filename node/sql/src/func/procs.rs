@@ -1,5 +1,5 @@
-//! The functions as `pg_proc` and the type `regproc` know them: those that read and write values of a
-//! type, which drivers look for by name, and the library.
+//! The functions as `pg_proc` and the type `regproc` know them: those that read and write values of
+//! a type, which drivers look for by name, and the library.
 //!
 //! The names are PostgreSQL's, the object ids are ours.
 

@@ -26,8 +26,9 @@ pub(crate) const POSTGRES_VERSION: &str = "14.0";
 /// The version of CockroachDB by whose dialect clients should go.
 pub(crate) const CRDB_VERSION: &str = "v25.2.0";
 
-/// What `version()` says. Drivers and frameworks read it: those for CockroachDB look for its name, its
-/// edition and a version of three numbers at the start, others for `PostgreSQL` and a version anywhere.
+/// What `version()` says. Drivers and frameworks read it: those for CockroachDB look for its name,
+/// its edition and a version of three numbers at the start, others for `PostgreSQL` and a version
+/// anywhere.
 pub(crate) fn version_text(build_tag: &str) -> String {
     format!(
         "CockroachDB CCL {CRDB_VERSION} (crdb {build_tag}, compatible with PostgreSQL \

@@ -1,8 +1,8 @@
 //! Which keys of a table a condition allows: spans from equalities, lists and ranges on a prefix of
 //! the primary key.
 //!
-//! In an implicitly partitioned table, a condition on the declared key alone *fans out*: it yields its
-//! spans once under each listed value of the implicit columns.
+//! In an implicitly partitioned table, a condition on the declared key alone *fans out*: it yields
+//! its spans once under each listed value of the implicit columns.
 
 use crdb_keys::{Key, Span, encoding as prim, layout};
 
@@ -91,8 +91,8 @@ fn atom(condition: &Expr, column: usize) -> Option<Atom> {
 impl Constraint {
     /// Takes what it can from conditions; those it covers wholly are removed from the list. A list
     /// with which more than `most` keys would be named is left to be tested on the rows. So is what
-    /// a subquery's list and those behind it say: [`Constraint::spans`] leaves them out if that list
-    /// turns out to be long.
+    /// a subquery's list and those behind it say: [`Constraint::spans`] leaves them out if that
+    /// list turns out to be long.
     pub(crate) fn extract(table: &TableDesc, most: usize, conditions: &mut Vec<Expr>) -> Self {
         if !table.is_implicitly_partitioned() {
             return Self::on_key(&table.key, most, conditions);
@@ -332,8 +332,8 @@ impl KeyLookup {
         })
     }
 
-    /// Spans that contain the rows matching any of `values`: the whole table if a fan-out would name
-    /// more keys than the scan allows.
+    /// Spans that contain the rows matching any of `values`: the whole table if a fan-out would
+    /// name more keys than the scan allows.
     pub(crate) fn spans<'v>(
         &self,
         scan: &Scan,

@@ -146,8 +146,8 @@ impl Plan {
         }
     }
 
-    /// Whether rows in which expressions are equal follow each other; without expressions, rows that
-    /// are equal as a whole.
+    /// Whether rows in which expressions are equal follow each other; without expressions, rows
+    /// that are equal as a whole.
     pub(crate) fn is_grouped(&self, on: Option<&[Expr]>) -> bool {
         self.grouped_order(on).is_some()
     }
@@ -167,8 +167,8 @@ impl Plan {
 impl Join {
     /// The columns that are compared, if both sides come in their order.
     pub(crate) fn merge_keys(&self) -> Option<Vec<MergeKey>> {
-        // A table whose rows are locked is not read from end to end: each row of the other side looks for
-        // its own. They come in the order of the left side, as they would here.
+        // A table whose rows are locked is not read from end to end: each row of the other side
+        // looks for its own. They come in the order of the left side, as they would here.
         let locks = |side: &Plan| matches!(side, Plan::Scan(scan) if scan.lock.is_some());
         let as_left = matches!(self.kind, JoinKind::Inner | JoinKind::Left);
         if as_left && (locks(&self.left) || locks(&self.right)) {

@@ -94,9 +94,9 @@ enum Next {
     Larger,
 }
 
-/// What follows a page, which may have ended anywhere: a range has bounds of its own. A key may have
-/// several holders, and its last ones be cut off: it is left to the next page; if it is alone in
-/// this one, to a larger one, unless that has no more than the page `before`.
+/// What follows a page, which may have ended anywhere: a range has bounds of its own. A key may
+/// have several holders, and its last ones be cut off: it is left to the next page; if it is alone
+/// in this one, to a larger one, unless that has no more than the page `before`.
 fn next_page(locks: &mut Vec<LockInfo>, before: usize) -> Next {
     let Some(last) = locks.last().map(|lock| lock.key.clone()) else { return Next::End };
     if locks.first().is_some_and(|first| first.key < last) {

@@ -1,8 +1,8 @@
 //! Ranges as operators of the database see them: where they start and end, who holds them.
 //!
 //! What it is: the list of ranges with what their leaseholders say of them, and its two faces, SHOW
-//! RANGES and `crdb_internal.ranges`. What it is not: it changes no range (`session::{ranges, relocate}`
-//! ask for that) and it does not place replicas.
+//! RANGES and `crdb_internal.ranges`. What it is not: it changes no range (`session::{ranges,
+//! relocate}` ask for that) and it does not place replicas.
 //!
 //! ```text
 //! meta entries (hints) -> RangeStatus at each start key -> gaps between answers asked for again
@@ -26,9 +26,8 @@ use crdb_kv::SendError;
 use crdb_proto::kv::{self, RangeDescriptor, RangeStatusResponse, request, response};
 use futures::FutureExt as _;
 use futures::stream::{self, StreamExt as _};
-use prost::Message as _;
-
 pub(crate) use keys::pretty;
+use prost::Message as _;
 
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql, to_sql_error};

@@ -39,8 +39,8 @@ impl Session {
         }
     }
 
-    /// The time in the past that a statement is going to read at if it runs as things are now; which
-    /// catalog it is prepared by.
+    /// The time in the past that a statement is going to read at if it runs as things are now;
+    /// which catalog it is prepared by.
     pub(super) async fn prepared_as_of(&mut self, statement: &Statement) -> Result<Option<AsOf>> {
         if let Some(as_of) = self.txn_as_of() {
             return Ok(Some(as_of));

@@ -5,7 +5,8 @@
 //! whether a plan still holds; the caller that takes one compares the catalog's version.
 //!
 //! Two generations: a text that is used moves into the young one; when that is full it becomes the
-//! old one, and the old one goes. So what is used stays, and texts that differ each time pass through.
+//! old one, and the old one goes. So what is used stays, and texts that differ each time pass
+//! through.
 //!
 //! Invariants:
 //! 1. A statement is found only under the same text, the same types given for its parameters and

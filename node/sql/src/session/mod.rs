@@ -32,19 +32,19 @@ pub(crate) mod zones;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdb_kv::AsOf;
-use crdb_settings::RESULTS_BUFFER_SIZE;
-use crdb_sqlfront::ast::{self, Statement};
-use parking_lot::Mutex;
-
 pub use api::{
     Column, Effect, ExecResult, HeldMemory, Notice, Prepared, SessionArgs, Severity, WriteFlag,
 };
 pub(crate) use as_of::{FOLLOWER_READ_LAG, logical_text};
 pub use copy::{CopyIn, CopyLines, CopyListed, CopyOut};
+use crdb_kv::AsOf;
+use crdb_settings::RESULTS_BUFFER_SIZE;
+use crdb_sqlfront::ast::{self, Statement};
+use parking_lot::Mutex;
 pub use results::{Answer, Rest};
 pub(crate) use show::{key_list, show_columns, show_rows};
 pub use txn::TransactionStatus;
+use txn::{Modes, Open};
 pub(crate) use vars::Vars;
 
 use crate::activity::{Busy, CancelFlag, Seat, Text, Who, shown_id};
@@ -56,7 +56,6 @@ use crate::func::version_text;
 use crate::memory::SessionMemory;
 use crate::node::SqlNode;
 use crate::plan::{PlanSettings, StatementPlan};
-use txn::{Modes, Open};
 
 /// What analysis and evaluation know of a session.
 #[derive(Clone)]
@@ -73,7 +72,8 @@ pub(crate) struct SessionInfo {
     pub(crate) statement_micros: i64,
     /// The transaction, for the variables that show it.
     pub(crate) shown: Shown,
-    /// What the statement sets by `set_config`; the session takes it over once the statement is done.
+    /// What the statement sets by `set_config`; the session takes it over once the statement is
+    /// done.
     pub(crate) changes: Arc<Mutex<Vec<VarChange>>>,
 }
 
@@ -212,7 +212,8 @@ impl Session {
         }
     }
 
-    /// Learns the names of relations as they are now, which parameters of the type `regclass` are read by.
+    /// Learns the names of relations as they are now, which parameters of the type `regclass` are
+    /// read by.
     pub async fn learn_names(&mut self) -> Result<Arc<Snapshot>> {
         let snapshot = self.info.node.catalog().pin().await?;
         self.info.format.catalog = Some(snapshot.data());
@@ -363,8 +364,8 @@ impl Session {
     }
 
     /// Runs a statement, and holds its result whole. `last` says that the implicit transaction, of
-    /// which it is the only or the last statement, commits with it; otherwise [`Self::finish`] commits
-    /// later. It means nothing after BEGIN.
+    /// which it is the only or the last statement, commits with it; otherwise [`Self::finish`]
+    /// commits later. It means nothing after BEGIN.
     ///
     /// Dropping the future stops it; see [`Self::write_flag`] before doing so, and call
     /// [`Self::fail`] after.
@@ -378,8 +379,8 @@ impl Session {
         self.answer_within(prepared, params, cancel, last, usize::MAX).await?.whole()
     }
 
-    /// The same for a client, which gets the first rows of a large result while the others are still
-    /// to be read. [`Self::finish`] commits behind them, whatever `last` says.
+    /// The same for a client, which gets the first rows of a large result while the others are
+    /// still to be read. [`Self::finish`] commits behind them, whatever `last` says.
     pub async fn answer(
         &mut self,
         prepared: &Arc<Prepared>,
@@ -391,7 +392,8 @@ impl Session {
         self.answer_within(prepared, params, cancel, last, buffer).await
     }
 
-    /// Bytes of results that a transaction keeps, so that it can run again unseen after it lost a race.
+    /// Bytes of results that a transaction keeps, so that it can run again unseen after it lost a
+    /// race.
     fn results_buffer(&self) -> usize {
         let setting = self.info.node.settings.get(RESULTS_BUFFER_SIZE);
         usize::try_from(setting.0).unwrap_or(usize::MAX)
@@ -499,7 +501,8 @@ impl Session {
             self.open(self.defaults, false);
         }
         self.set_as_of(as_of)?;
-        // What the implicit transaction has written is committed before the client sees the last rows.
+        // What the implicit transaction has written is committed before the client sees the last
+        // rows.
         let commits = last && self.is_unfinished();
         let buffer = if commits && self.has_written() { usize::MAX } else { buffer };
         let ran = Box::pin(self.run_in_transaction(prepared, params, cancel, buffer)).await?;

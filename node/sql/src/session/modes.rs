@@ -142,7 +142,8 @@ impl Session {
         Ok(self.allowed(modes))
     }
 
-    /// The modes that are served where these are asked for: a cluster may do without READ COMMITTED.
+    /// The modes that are served where these are asked for: a cluster may do without READ
+    /// COMMITTED.
     pub(super) fn allowed(&self, mut modes: Modes) -> Modes {
         if modes.isolation == Isolation::ReadCommitted
             && !self.info.node.settings.get(READ_COMMITTED_ENABLED)

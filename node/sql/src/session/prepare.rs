@@ -158,8 +158,8 @@ impl Session {
         self.plan_of(prepared, cancel, self.txn_as_of()).await.map(drop)
     }
 
-    /// Keeps a statement for a session that sends the same text: one that is prepared now and is all there
-    /// is in the text.
+    /// Keeps a statement for a session that sends the same text: one that is prepared now and is
+    /// all there is in the text.
     pub fn keep(&self, text: &str, param_oids: &[u32], prepared: &Arc<Prepared>) {
         // The time that it reads at is another one at each execution, and so may be the catalog.
         if matches!(&prepared.parsed.statement, Statement::Query(query) if query.as_of.is_some()) {

@@ -186,8 +186,8 @@ async fn move_replica(
     Ok(format!("not done yet, and getting no further: {why}"))
 }
 
-/// Has the leaseholder of the range at a key level the stores with it, until there is nothing to gain
-/// or something is in the way.
+/// Has the leaseholder of the range at a key level the stores with it, until there is nothing to
+/// gain or something is in the way.
 async fn level_range(node: &SqlNode, key: Key, cancel: &CancelFlag) -> Result<()> {
     let mut before = None;
     for _ in 0..node.limits.relocation_looks {

@@ -1,5 +1,5 @@
-//! Results that are larger than what is held back: their first rows go to the client while the query
-//! still runs.
+//! Results that are larger than what is held back: their first rows go to the client while the
+//! query still runs.
 //!
 //! ```text
 //! answer ─▶ Cursor fills the results buffer ─┬─ it ended: Answer::Whole, which can run again unseen
@@ -8,15 +8,16 @@
 //! ```
 //!
 //! A query goes on as one of its transaction, beside others and beside further statements: what is
-//! left of it belongs to the caller that asks for the rows, and the transaction knows of it. A query that was
-//! alone in its transaction becomes an implicit transaction, which ends with [`Session::finish`].
+//! left of it belongs to the caller that asks for the rows, and the transaction knows of it. A
+//! query that was alone in its transaction becomes an implicit transaction, which ends with
+//! [`Session::finish`].
 //!
 //! Invariants:
 //! 1. A result is what there was when its statement began. Before the transaction writes, takes
 //!    something back, or (under READ COMMITTED) begins another statement, what is left is read and
 //!    held.
-//! 2. Once rows have gone that are not in the log of the transaction, it never runs again by itself:
-//!    a race it loses then is the client's to repeat.
+//! 2. Once rows have gone that are not in the log of the transaction, it never runs again by
+//!    itself: a race it loses then is the client's to repeat.
 //! 3. When the transaction ends, or fails, its open results end with it, and their memory is free.
 
 use std::collections::VecDeque;
@@ -88,8 +89,8 @@ impl Rest {
         self.waiting = None;
     }
 
-    /// Ends when the time of the statement is over, with the error that ends it. The task that waits for the
-    /// client to take the rows watches it.
+    /// Ends when the time of the statement is over, with the error that ends it. The task that
+    /// waits for the client to take the rows watches it.
     #[must_use]
     pub fn overdue(&self) -> BoxFuture<'static, SqlError> {
         match &self.waiting {

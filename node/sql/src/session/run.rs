@@ -334,8 +334,8 @@ impl Session {
         open.note(step);
     }
 
-    /// Pins the catalog, that of a time in the past if it is read, and makes a plan for it if the one
-    /// at hand is of another version.
+    /// Pins the catalog, that of a time in the past if it is read, and makes a plan for it if the
+    /// one at hand is of another version.
     pub(super) async fn plan_of(
         &mut self,
         prepared: &Prepared,

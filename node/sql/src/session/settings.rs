@@ -114,8 +114,8 @@ pub(super) async fn set(
 }
 
 impl SqlNode {
-    /// Gives a cluster setting a value, or without one its default. Not for the version of the cluster,
-    /// which SET CLUSTER SETTING raises step by step.
+    /// Gives a cluster setting a value, or without one its default. Not for the version of the
+    /// cluster, which SET CLUSTER SETTING raises step by step.
     pub async fn set_cluster_setting(&self, name: &str, value: Option<&str>) -> Result<()> {
         let setting = setting(name)?;
         if setting.kind == Kind::Version {

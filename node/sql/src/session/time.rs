@@ -41,8 +41,8 @@ impl Session {
         [statement, transaction].into_iter().flatten().min_by_key(|(limit, _)| *limit)
     }
 
-    /// How long a write may wait for a lock once it is on its way, when nobody stops it any more: no
-    /// longer than the statement may take. Zero: as long as it takes.
+    /// How long a write may wait for a lock once it is on its way, when nobody stops it any more:
+    /// no longer than the statement may take. Zero: as long as it takes.
     pub(super) fn write_patience(&self) -> Duration {
         let limit = self.time_limit().map(|(limit, _)| limit.max(Duration::from_millis(1)));
         let lock = Some(self.lock_timeout).filter(|timeout| !timeout.is_zero());

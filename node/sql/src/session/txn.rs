@@ -230,8 +230,8 @@ impl Open {
     }
 
     /// The catalog version that the transaction last used, if a table has gone offline since. That
-    /// schema change waits for the transaction, which must therefore not wait for the table; until it
-    /// ends, the old version stays valid.
+    /// schema change waits for the transaction, which must therefore not wait for the table; until
+    /// it ends, the old version stays valid.
     pub(super) fn awaited_pin(&self, newest: &Snapshot) -> Option<Arc<Snapshot>> {
         let last = self.pins.last().filter(|last| last.version() < newest.version())?;
         let was_public = |id| last.table_by_id(id).is_some_and(|it| it.state == DescState::Public);
@@ -279,8 +279,8 @@ impl Open {
         self.savepoints.clear();
     }
 
-    /// Forgets all but that it was begun with the restart savepoint. Returns the settings to go back
-    /// to.
+    /// Forgets all but that it was begun with the restart savepoint. Returns the settings to go
+    /// back to.
     pub(super) fn start_over(&mut self) -> Vars {
         self.log = Some(Log::default());
         self.doomed = None;

@@ -295,7 +295,8 @@ impl Session {
         self.set_variable(name, value)
     }
 
-    /// Takes over what the statement has set by `set_config`; returns what the client is to be told.
+    /// Takes over what the statement has set by `set_config`; returns what the client is to be
+    /// told.
     pub(super) async fn take_changes(&mut self) -> Result<Vec<(String, String)>> {
         let changes = std::mem::take(&mut *self.info.changes.lock());
         let mut told = Vec::new();

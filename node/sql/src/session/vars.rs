@@ -18,7 +18,8 @@ enum Kind {
     Size,
     Zone,
     OneOf(&'static [&'static str]),
-    /// The form of dates, of which only ISO is written, and the order of their parts where it is open.
+    /// The form of dates, of which only ISO is written, and the order of their parts where it is
+    /// open.
     DateStyle,
     /// Can be read only.
     Fixed,
@@ -112,8 +113,8 @@ const VARIABLES: &[Variable] = &[
     var("transaction_timeout", "0", Kind::Duration),
 ];
 
-/// What clients of PostgreSQL set about its planner, its memory and its programs. Nothing here goes by
-/// them; each takes the values that it has there.
+/// What clients of PostgreSQL set about its planner, its memory and its programs. Nothing here goes
+/// by them; each takes the values that it has there.
 const WITHOUT_EFFECT: &[Variable] = &[
     var("array_nulls", "on", Kind::OneOf(&["on"])),
     var("backslash_quote", "safe_encoding", Kind::OneOf(&["safe_encoding", "on", "off"])),

@@ -166,8 +166,8 @@ fn text(value: impl Into<Arc<str>>) -> Datum {
     Datum::text(value)
 }
 
-/// The row of SHOW ZONE CONFIGURATION FROM: the whole configuration, under the name of the object that
-/// has one.
+/// The row of SHOW ZONE CONFIGURATION FROM: the whole configuration, under the name of the object
+/// that has one.
 pub(super) fn row(info: &SessionInfo, catalog: &CatalogData, target: &ZoneTarget) -> Result<Row> {
     let object = object(info, catalog, target)?;
     let governing = object.governing(catalog);

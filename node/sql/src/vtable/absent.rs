@@ -1,5 +1,5 @@
-//! The tables of `pg_catalog` and `information_schema` about what a database here never has: their being
-//! empty is the answer.
+//! The tables of `pg_catalog` and `information_schema` about what a database here never has: their
+//! being empty is the answer.
 //!
 //! When a feature comes, its table moves to where its rows are computed.
 

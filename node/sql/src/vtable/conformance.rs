@@ -1,7 +1,8 @@
 //! The tables about conformance and residency. Each read is a fresh check of the whole cluster.
 
 use crdb_proto::admin::{ResidencyVerdict, ZoneConformance};
-use crdb_zoneconfig::{residency::METHOD, split_zone_id};
+use crdb_zoneconfig::residency::METHOD;
+use crdb_zoneconfig::split_zone_id;
 use futures::FutureExt as _;
 
 use super::{Rows, VirtualTable, int, text};

@@ -1,5 +1,6 @@
-//! Virtual tables: `pg_catalog` and `information_schema`, computed from the catalog of the statement,
-//! and `crdb_internal`, which also asks ranges and nodes; the tables of the database `system`.
+//! Virtual tables: `pg_catalog` and `information_schema`, computed from the catalog of the
+//! statement, and `crdb_internal`, which also asks ranges and nodes; the tables of the database
+//! `system`.
 
 mod absent;
 mod conformance;
@@ -15,7 +16,6 @@ use std::sync::Arc;
 
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready};
-
 pub(crate) use pg_catalog::{index_definition, indexed_table};
 
 use crate::catalog::{CatalogData, TableDesc};

@@ -1,4 +1,5 @@
-//! The tables of the database `system`: what the cluster keeps for itself, where people look for it.
+//! The tables of the database `system`: what the cluster keeps for itself, where people look for
+//! it.
 
 use crdb_keys::layout;
 use crdb_proto::kv::Event;

@@ -10,8 +10,8 @@
 //! Invariants:
 //! 1. [`Pos`] counts characters from the start of the whole submitted string, from 1, which is what
 //!    the `P` field of an error wants; 0 means unknown.
-//! 2. The tree's depth is bounded by [`crate::MAX_DEPTH`], chains of `AND` and of `OR` are balanced,
-//!    so recursive passes over it are safe on an ordinary thread stack.
+//! 2. The tree's depth is bounded by [`crate::MAX_DEPTH`], chains of `AND` and of `OR` are
+//!    balanced, so recursive passes over it are safe on an ordinary thread stack.
 //! 3. `Display` of an expression is SQL that parses to the same expression.
 
 mod admin;

@@ -16,13 +16,12 @@ mod reserved;
 mod table;
 mod types;
 
-pub use reserved::is_reserved;
-pub(crate) use table::feature;
-
 use std::collections::HashMap;
 
+pub use reserved::is_reserved;
 use sqlparser::ast as sp;
 use sqlparser::tokenizer::Location;
+pub(crate) use table::feature;
 
 use crate::MAX_DEPTH;
 use crate::ast::{ColumnRef, Ident, Locking, ObjectName, Pos, Show};

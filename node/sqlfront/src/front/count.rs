@@ -1,9 +1,9 @@
 //! How many tokens a text has, about, told without making them.
 //!
-//! A token costs some hundred bytes until its statement is planned, a byte of a literal one: so texts
-//! are bounded by their tokens before anything is made of them. Strings, quoted names and comments
-//! count as one token each. Where this reads a text otherwise than the tokenizer does, the count is
-//! off, and nothing else.
+//! A token costs some hundred bytes until its statement is planned, a byte of a literal one: so
+//! texts are bounded by their tokens before anything is made of them. Strings, quoted names and
+//! comments count as one token each. Where this reads a text otherwise than the tokenizer does, the
+//! count is off, and nothing else.
 
 /// Counts the tokens of a text, up to `most`.
 pub(super) fn tokens(text: &str, most: usize) -> usize {

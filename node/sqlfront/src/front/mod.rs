@@ -13,6 +13,8 @@ mod show;
 mod unavailable;
 mod zone;
 
+use cursor::Cursor;
+
 use crate::Parsed;
 use crate::ast::{
     CreateDatabase, DropBehavior, DropDatabase, DropTable, Explain, Expr, Maintenance, Statement,
@@ -21,7 +23,6 @@ use crate::ast::{
 use crate::convert::Result;
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::{Source, StatementTokens};
-use cursor::Cursor;
 
 /// A stack segment for statements whose tree could be deep before its depth is known.
 const DEEP_STACK_BYTES: usize = 64 << 20;

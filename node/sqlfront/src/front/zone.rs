@@ -12,7 +12,8 @@ pub(super) fn follows(cursor: &Cursor<'_>, offset: usize) -> bool {
     cursor.peek_nth_word(offset).as_deref() == Some("CONFIGURE")
 }
 
-/// Parses whose configuration is meant, from `RANGE`, `DATABASE`, `TABLE`, `INDEX` or `PARTITION` on.
+/// Parses whose configuration is meant, from `RANGE`, `DATABASE`, `TABLE`, `INDEX` or `PARTITION`
+/// on.
 pub(super) fn target(cursor: &mut Cursor<'_>) -> Result<ZoneTarget> {
     if cursor.eat_word("RANGE") {
         return Ok(ZoneTarget::Range(cursor.any_ident()?));

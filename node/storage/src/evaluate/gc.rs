@@ -3,30 +3,29 @@
 //! Of each key the newest version at or below the threshold stays, since reads at the threshold
 //! see it, and all above it. What is older goes. If the version that would stay is a tombstone it
 //! hides nothing once the older ones are gone, and goes with the last of them, never before; or, if
-//! no version is left then, with a later command. Nobody waits for a collection but where a key goes
-//! as a whole: whoever writes it at the same time counts it as one that is there. So the caller hears
-//! of such keys, and names them in the next request, which has their latches.
+//! no version is left then, with a later command. Nobody waits for a collection but where a key
+//! goes as a whole: whoever writes it at the same time counts it as one that is there. So the
+//! caller hears of such keys, and names them in the next request, which has their latches.
 //!
 //! Intents are not touched. Records go only where their absence says the same: those of
 //! transactions that were aborted, or given up, and are too old to make a record again. A COMMITTED
 //! record says what its absence does not, and a STAGING one may: those that nobody seems to care
-//! for any more are told to the caller, which resolves the intents first and removes the record then.
+//! for any more are told to the caller, which resolves the intents first and removes the record
+//! then.
 
-use std::{collections::BTreeSet, ops::ControlFlow, time::Duration};
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::{Key, Span, Timestamp, encoding};
 use crdb_proto::kv::{self, TxnStatus};
 
-use super::{
-    EvalError, Evaluation, check_span, invalid,
-    record::{EXPIRES_AFTER, RECORD_WINDOW, after},
-};
-use crate::{
-    Family, Limits, MvccStats, Reader,
-    lock::{self, Lock},
-    mvcc::{self, Direction},
-};
+use super::record::{EXPIRES_AFTER, RECORD_WINDOW, after};
+use super::{EvalError, Evaluation, check_span, invalid};
+use crate::lock::{self, Lock};
+use crate::mvcc::{self, Direction};
+use crate::{Family, Limits, MvccStats, Reader};
 
 /// Silence after which nobody will clean up after a transaction. A record is made within
 /// [`RECORD_WINDOW`] after the begin, and says when its coordinator was heard of last, with the

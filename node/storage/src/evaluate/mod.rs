@@ -43,19 +43,19 @@ mod spans;
 mod validate;
 mod write;
 
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
+use std::fmt;
 
 use bytes::Bytes;
 pub use crdb_keys::Access;
-use crdb_keys::{Key, Span, Timestamp, pretty::Pretty};
+use crdb_keys::pretty::Pretty;
+use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::kv::{self, BatchRequest, error, request, response};
 
+pub use self::gc::ABANDONED_AFTER;
+pub use self::record::{EXPIRES_AFTER, RECORD_WINDOW};
+pub use self::spans::{is_read_only, latch_spans, out_of_bounds};
 use self::write::Written;
-pub use self::{
-    gc::ABANDONED_AFTER,
-    record::{EXPIRES_AFTER, RECORD_WINDOW},
-    spans::{is_read_only, latch_spans, out_of_bounds},
-};
 use crate::{Error, Limits, MvccStats, Reader, WriteBatch};
 
 const TXN_ID_LEN: usize = 16;
@@ -343,7 +343,8 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             if self.blocking.len() >= self.args.limits.intents_met {
                 break;
             }
-            // A request that has to wait anyway hears of newer versions afterwards, when there may be more.
+            // A request that has to wait anyway hears of newer versions afterwards, when there may
+            // be more.
             if self.blocking.is_empty() {
                 self.check_newer()?;
             }

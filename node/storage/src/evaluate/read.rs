@@ -1,10 +1,10 @@
 //! Reads: single keys and scans.
 //!
 //! A scan merges three sources: the versions, the intents of its span, and what the batch itself
-//! has written. Most spans hold no intents: so the versions are read first, up to where a bound stops
-//! the scan, and then only so far is looked for intents, which costs as much as was removed there in
-//! the last while. Where there are some that matter, that part is read again, merged with them, page
-//! by page of intents.
+//! has written. Most spans hold no intents: so the versions are read first, up to where a bound
+//! stops the scan, and then only so far is looked for intents, which costs as much as was removed
+//! there in the last while. Where there are some that matter, that part is read again, merged with
+//! them, page by page of intents.
 //!
 //! What a read does about a version or intent at `t` that it did not write:
 //!
@@ -24,19 +24,19 @@
 //! A locking read that leaves out locked rows leaves out those with such an intent, and does not
 //! look at their versions.
 
-use std::{collections::BTreeMap, iter::Peekable, ops::ControlFlow};
+use std::collections::BTreeMap;
+use std::iter::Peekable;
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use crdb_keys::{Key, Span, Timestamp, encoding};
 use crdb_proto::kv::{self, LockStrength};
 
-use super::{
-    EvalError, Evaluation, Newer, arena::Arena, check_key, check_span, invalid, write::Written,
-};
-use crate::{
-    Reader, lock,
-    mvcc::{self, Direction},
-};
+use super::arena::Arena;
+use super::write::Written;
+use super::{EvalError, Evaluation, Newer, check_key, check_span, invalid};
+use crate::mvcc::{self, Direction};
+use crate::{Reader, lock};
 
 /// What a merged scan finds at a key.
 pub(super) enum Seen<'a> {
@@ -316,8 +316,8 @@ impl<R: Reader> Evaluation<'_, R> {
         }
     }
 
-    /// When the transaction of an intent committed, if that is known. An intent above that is none of
-    /// what committed: it came late, and is cleaned away.
+    /// When the transaction of an intent committed, if that is known. An intent above that is none
+    /// of what committed: it came late, and is cleaned away.
     pub(super) fn committed_at(&self, holder: &kv::TxnMeta) -> Option<Timestamp> {
         let written = holder.write_timestamp.map(Timestamp::from).unwrap_or_default();
         (self.args.committed)(&holder.id).filter(|at| written <= *at)
@@ -332,8 +332,8 @@ impl<R: Reader> Evaluation<'_, R> {
             if holder.write_timestamp.is_some_and(|at| Timestamp::from(at) > ceiling) {
                 return None;
             }
-            // What is certain of versions is not of intents: no clock here may have reached the time of
-            // the commit, which is noted only as the intents go.
+            // What is certain of versions is not of intents: no clock here may have reached the
+            // time of the commit, which is noted only as the intents go.
             if let Some(at) = self.committed_at(&holder) {
                 return (at <= ceiling).then_some(Above::Version(at, value));
             }

@@ -10,15 +10,15 @@
 //! ```
 //!
 //! A record that is missing is made only within [`RECORD_WINDOW`] after its transaction began.
-//! Until then a request that finds none and wants the transaction out of the way writes an ABORTED one,
-//! and nobody removes that; afterwards the transaction cannot end well any more, record or not.
-//! So an abort is never forgotten while it matters.
+//! Until then a request that finds none and wants the transaction out of the way writes an ABORTED
+//! one, and nobody removes that; afterwards the transaction cannot end well any more, record or
+//! not. So an abort is never forgotten while it matters.
 //!
-//! Nor is a commit. A reader that meets an intent and no record takes the transaction for one that has not
-//! committed, and in the end removes the intent; there is nothing else to go by. So a COMMITTED
-//! record lists where intents may be, and stays until whoever wants it removed shows that none is
-//! left in any of those spans: what the ranges said is done, not what was asked of them. A request
-//! to remove it that does not cover the list hears what is left, and removes nothing.
+//! Nor is a commit. A reader that meets an intent and no record takes the transaction for one that
+//! has not committed, and in the end removes the intent; there is nothing else to go by. So a
+//! COMMITTED record lists where intents may be, and stays until whoever wants it removed shows that
+//! none is left in any of those spans: what the ranges said is done, not what was asked of them. A
+//! request to remove it that does not cover the list hears what is left, and removes nothing.
 
 use std::time::Duration;
 
@@ -26,9 +26,8 @@ use bytes::Bytes;
 use crdb_keys::{Key, Timestamp};
 use crdb_proto::kv::{self, EndTxnAction, TxnMeta, TxnRecord, TxnStatus, error};
 
-use super::{
-    EvalError, Evaluation, TXN_ID_LEN, covered::Covered, failed, invalid, retry, write_timestamp,
-};
+use super::covered::Covered;
+use super::{EvalError, Evaluation, TXN_ID_LEN, failed, invalid, retry, write_timestamp};
 use crate::{Reader, lock};
 
 /// A request may abort a transaction that holds it up and was silent for this long.
@@ -92,7 +91,8 @@ impl<R: Reader> Evaluation<'_, R> {
             )));
         }
         let record = if action == EndTxnAction::EndCommit {
-            // The transaction that commits is alive: its record is not taken for an abandoned one right away.
+            // The transaction that commits is alive: its record is not taken for an abandoned one
+            // right away.
             let last_heartbeat = heard_of(record.as_ref(), self.args.now);
             let committed = ended(meta, TxnStatus::Committed, end.intents.clone(), record);
             TxnRecord { last_heartbeat, ..committed }

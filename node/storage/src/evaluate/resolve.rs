@@ -7,19 +7,19 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use crdb_keys::{Key, Span, Timestamp, encoding, pretty::Pretty};
+use crdb_keys::pretty::Pretty;
+use crdb_keys::{Key, Span, Timestamp, encoding};
 use crdb_proto::kv::{self, TxnStatus};
 use prost::Message as _;
 
+use super::write::sequence;
 use super::{
     EvalError, Evaluation, ServedRead, TXN_ID_LEN, Writes, check_key, check_span_or_point, invalid,
-    write::sequence, write_timestamp,
+    write_timestamp,
 };
-use crate::{
-    MvccStats, Reader, lock,
-    mvcc::{self, Direction},
-    stats::Newest,
-};
+use crate::mvcc::{self, Direction};
+use crate::stats::Newest;
+use crate::{MvccStats, Reader, lock};
 
 type Intents = Vec<(Key, kv::Intent)>;
 

@@ -1,6 +1,7 @@
 //! What a batch touches, as far as its requests tell.
 
-use crdb_keys::{Access, Key, Span, pretty::Pretty};
+use crdb_keys::pretty::Pretty;
+use crdb_keys::{Access, Key, Span};
 use crdb_proto::kv::{self, BatchRequest, error, request};
 
 use super::kv_error;
@@ -83,8 +84,8 @@ pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
             Kind::QueryLocks(query) => {
                 spans.push((Span::new(query.start.clone(), query.end.clone()), Access::Read));
             }
-            // Removes nothing that a read which is allowed may see: it need not wait for anybody, but
-            // for the requests that write the keys that it removes as a whole.
+            // Removes nothing that a read which is allowed may see: it need not wait for anybody,
+            // but for the requests that write the keys that it removes as a whole.
             Kind::Gc(gc) => {
                 spans.push((Span::point(gc.start.clone()), Access::Read));
                 spans.extend(gc.bare.iter().map(|key| (Span::point(key.clone()), Access::Write)));

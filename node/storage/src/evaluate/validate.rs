@@ -1,16 +1,16 @@
 //! The proof that earlier reads still hold: nobody wrote to their spans since.
 
-use std::{collections::BTreeMap, ops::ControlFlow};
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use crdb_keys::{Key, Span, Timestamp, pretty::Pretty};
+use crdb_keys::pretty::Pretty;
+use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::kv::{self, error};
 
 use super::{EvalError, Evaluation, Writes, check_key, check_span, failed, invalid};
-use crate::{
-    Reader, lock,
-    mvcc::{self, Direction},
-};
+use crate::mvcc::{self, Direction};
+use crate::{Reader, lock};
 
 impl<R: Reader> Evaluation<'_, R> {
     /// Proves that nobody wrote to spans between an earlier read and the present one, or, in a

@@ -9,20 +9,18 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use crdb_keys::{Key, Timestamp, pretty::Pretty};
+use crdb_keys::pretty::Pretty;
+use crdb_keys::{Key, Timestamp};
 use crdb_proto::kv::{self, error};
 use prost::Message as _;
 
+use super::read::{Above, Seen};
 use super::{
-    EvalError, Evaluation, Writes, check_key, check_span, failed, invalid,
-    read::{Above, Seen},
-    write_timestamp,
+    EvalError, Evaluation, Writes, check_key, check_span, failed, invalid, write_timestamp,
 };
-use crate::{
-    MvccStats, Reader, lock,
-    mvcc::{self, Direction, Version},
-    stats::Newest,
-};
+use crate::mvcc::{self, Direction, Version};
+use crate::stats::Newest;
+use crate::{MvccStats, Reader, lock};
 
 /// What a batch has written to a key.
 pub(super) struct Written {

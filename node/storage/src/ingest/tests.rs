@@ -1,6 +1,7 @@
 //! The same for the engine in memory and the one on disk.
 
-use std::{ops::ControlFlow, path::Path};
+use std::ops::ControlFlow;
+use std::path::Path;
 
 use tempfile::TempDir;
 

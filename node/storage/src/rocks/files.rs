@@ -7,22 +7,18 @@
 //! The store gets a link to each file, never the file itself: until the files are removed, a crash
 //! finds all of them and the ingestion can be done again.
 
-use std::{
-    fs::{self, File},
-    io,
-    path::{Path, PathBuf},
-    sync::OnceLock,
-};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
 use rocksdb::{
     Cache, DBCompressionType, FlushOptions, IngestExternalFileOptions, Options, SstFileWriter,
 };
 
 use super::{MIB, RocksEngine, family_options};
-use crate::{
-    Error, Family,
-    ingest::{FamilySpan, SpanFiles},
-};
+use crate::ingest::{FamilySpan, SpanFiles};
+use crate::{Error, Family};
 
 /// Where the files are, in the directory of the store; RocksDB leaves alone what it did not make.
 const DIRECTORY: &str = "ingest";
@@ -46,8 +42,8 @@ struct OpenFile {
     bytes: usize,
 }
 
-/// How files of `family` are written: as RocksDB writes its own, but with quick compression. Others are
-/// served meanwhile, and a compaction may pack the data tighter later.
+/// How files of `family` are written: as RocksDB writes its own, but with quick compression. Others
+/// are served meanwhile, and a compaction may pack the data tighter later.
 fn options(family: Family) -> &'static Options {
     static ALL: OnceLock<[Options; Family::ALL.len()]> = OnceLock::new();
     let all = ALL.get_or_init(|| {

@@ -17,13 +17,11 @@
 mod requests;
 mod show;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    error::Error as StdError,
-    fmt::Write as _,
-    ops::ControlFlow,
-    path::Path,
-};
+use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error as StdError;
+use std::fmt::Write as _;
+use std::ops::ControlFlow;
+use std::path::Path;
 
 use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv;
@@ -31,12 +29,12 @@ use goldenscript::{ArgumentConsumer, Command};
 use test_each_file::test_each_path;
 
 use self::requests::{Txns, timestamp as parse_timestamp};
+use crate::evaluate::{self, At, EvalArgs, EvalError, Evaluated};
+use crate::lock::{self, Lock};
+use crate::mvcc::{self, Direction};
 use crate::{
     Engine, Error, Family, Limits, MemoryEngine, Reader, RocksEngine, RocksOptions, Sync,
     WriteBatch,
-    evaluate::{self, At, EvalArgs, EvalError, Evaluated},
-    lock::{self, Lock},
-    mvcc::{self, Direction},
 };
 
 test_each_path! { in "node/storage/src/testscripts/shared" as in_memory => in_memory }

@@ -13,11 +13,13 @@
 //! | `resolve K[-END] TXN committed@TS` or `aborted` | `max=N` |
 //! | `revert K[-END] SEQ`, `remove ANCHOR TXN`, `gc K END TS` | `max=N` |
 
-use std::{collections::BTreeMap, error::Error as StdError};
+use std::collections::BTreeMap;
+use std::error::Error as StdError;
 
 use bytes::Bytes;
 use crdb_keys::Timestamp;
-use crdb_proto::kv::{self, request::Kind};
+use crdb_proto::kv::request::Kind;
+use crdb_proto::kv::{self};
 
 type Parsed<T> = Result<T, Box<dyn StdError>>;
 

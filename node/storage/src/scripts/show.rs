@@ -1,7 +1,9 @@
 //! What the scripts print of answers and state.
 
-use crdb_keys::{Span, Timestamp, pretty::Escaped};
-use crdb_proto::kv::{self, error, response::Kind as Answer};
+use crdb_keys::pretty::Escaped;
+use crdb_keys::{Span, Timestamp};
+use crdb_proto::kv::response::Kind as Answer;
+use crdb_proto::kv::{self, error};
 
 use super::requests::Txns;
 use crate::evaluate::{Evaluated, ServedRead};

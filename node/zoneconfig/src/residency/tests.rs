@@ -1,6 +1,8 @@
 //! Runs the golden scripts of the residency history: one zone in one range, times in seconds.
 
-use std::{error::Error, fmt::Write as _, path::Path};
+use std::error::Error;
+use std::fmt::Write as _;
+use std::path::Path;
 
 use crdb_keys::NodeId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};

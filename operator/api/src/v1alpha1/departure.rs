@@ -12,8 +12,8 @@ pub struct NodeDecommission {
     #[serde(rename = "nodeID")]
     #[schemars(range(min = 1))]
     pub node_id: u32,
-    /// Id of the cluster that the node belongs to, status.clusterID. An entry for another cluster is
-    /// ignored, so that a manifest that is used again removes no node of the new cluster.
+    /// Id of the cluster that the node belongs to, status.clusterID. An entry for another cluster
+    /// is ignored, so that a manifest that is used again removes no node of the new cluster.
     #[serde(rename = "clusterID")]
     #[schemars(length(min = 1, max = 36))]
     pub cluster_id: String,
@@ -21,15 +21,15 @@ pub struct NodeDecommission {
     #[serde(default, rename = "storeUUID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 36))]
     pub store_uuid: Option<String>,
-    /// Live, or Dead for a node that never returns. A node that is down is not removed as Live: it may
-    /// come back.
+    /// Live, or Dead for a node that never returns. A node that is down is not removed as Live: it
+    /// may come back.
     #[serde(default)]
     pub source: DepartureSource,
     /// Adds a new node to the pool first. Without it the place stays empty.
     #[serde(default)]
     pub replace: bool,
-    /// Automatic, or Manual: the node stays, empty, until this is set to Automatic, and can be taken
-    /// back all the while.
+    /// Automatic, or Manual: the node stays, empty, until this is set to Automatic, and can be
+    /// taken back all the while.
     #[serde(default)]
     pub finalize: Finalization,
     /// Why, for people.
@@ -107,8 +107,8 @@ pub struct NodeMaintenance {
     #[serde(rename = "nodeID")]
     #[schemars(range(min = 1))]
     pub node_id: u32,
-    /// Id of the cluster that the node belongs to, status.clusterID. An entry for another cluster is
-    /// ignored.
+    /// Id of the cluster that the node belongs to, status.clusterID. An entry for another cluster
+    /// is ignored.
     #[serde(rename = "clusterID")]
     #[schemars(length(min = 1, max = 36))]
     pub cluster_id: String,
@@ -118,14 +118,14 @@ pub struct NodeMaintenance {
     pub reason: Option<String>,
 }
 
-/// What happens when a node is lost: its store is gone, or its machine. A node whose process ends again
-/// and again is not lost.
+/// What happens when a node is lost: its store is gone, or its machine. A node whose process ends
+/// again and again is not lost.
 #[derive(Serialize, Deserialize, KubeSchema, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct NodeLoss {
-    /// Never; WhenVolumeLost, when its data is gone for certain; or Always, also when its machine is gone
-    /// or does not answer. A new node takes the place of a lost one, whose volume is treated as that of
-    /// any node that leaves.
+    /// Never; WhenVolumeLost, when its data is gone for certain; or Always, also when its machine
+    /// is gone or does not answer. A new node takes the place of a lost one, whose volume is
+    /// treated as that of any node that leaves.
     #[serde(default)]
     pub auto_replace: AutoReplace,
     /// How long the database must not have heard of the node before that.

@@ -13,15 +13,12 @@ mod replication;
 mod service;
 mod status;
 
-use kube::{CustomResource, KubeSchema};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
-
 pub use balancer::{LoadBalancer, LoadBalancerStatus, LoadBalancerType, ProxySpec, ZoneEndpoint};
 pub use departure::{
     AutoReplace, DecommissionPolicy, DepartureSource, Finalization, NodeDecommission, NodeLoss,
     NodeMaintenance, VictimRule,
 };
+use kube::{CustomResource, KubeSchema};
 pub use nodes::{
     DataVolume, ExtraArgs, FREE_FLAGS, HostAntiAffinity, NodeDefaults, PodTemplate, Pool,
     RESERVED_FLAGS, Storage, is_reserved_flag,
@@ -30,6 +27,8 @@ pub use replication::{
     ConstraintSet, Database, Partition, Replication, ZONE_ROWS_MAX, ZoneConfig, ZoneSettings,
     ZoneState, ZoneStatus,
 };
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 pub use service::{ExternalTrafficPolicy, NetworkPolicySpec, ServiceType, SqlService};
 pub use status::{
     CrdbClusterStatus, DecommissionState, DecommissionStatus, EndpointsStatus, Liveness,
@@ -170,8 +169,8 @@ pub struct CrdbClusterSpec {
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]
     pub pools: Vec<Pool>,
     /// Nodes that leave the cluster, each a place of its pool that stays empty, or is filled anew
-    /// with replace. Taking an entry back in time keeps the node. `kubectl crdb decommission` writes
-    /// them.
+    /// with replace. Taking an entry back in time keeps the node. `kubectl crdb decommission`
+    /// writes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["nodeID".into()]))]
@@ -179,9 +178,9 @@ pub struct CrdbClusterSpec {
     /// How nodes leave, and which ones leave when a pool shrinks.
     #[serde(default)]
     pub decommission_policy: DecommissionPolicy,
-    /// Nodes that give their leases and clients away, and stay where they are with their data. They serve
-    /// again when their entries are taken out, or shortly after the operator is gone. `kubectl crdb drain`
-    /// writes them.
+    /// Nodes that give their leases and clients away, and stay where they are with their data. They
+    /// serve again when their entries are taken out, or shortly after the operator is gone.
+    /// `kubectl crdb drain` writes them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["nodeID".into()]))]
@@ -381,8 +380,8 @@ pub struct Region {
 #[serde(rename_all = "camelCase")]
 pub struct Upgrade {
     /// Any new text restarts every node once, one after the other, each when all ranges have their
-    /// replicas again. A changed pod template reaches nodes in this way, or when their pods are replaced
-    /// for other reasons. `kubectl crdb restart` writes it.
+    /// replicas again. A changed pod template reaches nodes in this way, or when their pods are
+    /// replaced for other reasons. `kubectl crdb restart` writes it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 63))]
     pub restart_request: String,

@@ -24,8 +24,8 @@ fn size_schema(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-// The generated schema takes any text, so that a typing error shows only when a node is made; and it
-// lets an explicit null stand, which is no quantity.
+// The generated schema takes any text, so that a typing error shows only when a node is made; and
+// it lets an explicit null stand, which is no quantity.
 fn quantity_schema(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "x-kubernetes-int-or-string": true,
@@ -35,8 +35,8 @@ fn quantity_schema(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-// The generated schema repeats the manual of quantities at every place and offers claims, which need
-// a pod that makes them.
+// The generated schema repeats the manual of quantities at every place and offers claims, which
+// need a pod that makes them.
 pub(super) fn resources_schema(generator: &mut SchemaGenerator) -> Schema {
     let quantity = quantity_schema(generator);
     let map = |description: &str| {
@@ -71,8 +71,8 @@ pub struct NodeDefaults {
     /// Flags of `crdb start` added to or taken from those that the operator passes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub extra_args: Option<ExtraArgs>,
-    /// Labels, annotations and pod spec merged over what the operator makes. Fields that would give pods
-    /// more rights than nodes have (host paths, accounts, Secrets, privileges) are refused.
+    /// Labels, annotations and pod spec merged over what the operator makes. Fields that would give
+    /// pods more rights than nodes have (host paths, accounts, Secrets, privileges) are refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pod_template: Option<PodTemplate>,
     /// See [`HostAntiAffinity`], whose comment is the one that the schema shows.
@@ -124,8 +124,8 @@ impl Default for DataVolume {
     }
 }
 
-/// Flags of `crdb start` that users may set, without the dashes. The rules of [`ExtraArgs`] name the same
-/// ones.
+/// Flags of `crdb start` that users may set, without the dashes. The rules of [`ExtraArgs`] name
+/// the same ones.
 pub const FREE_FLAGS: [&str; 4] = ["cache", "max-sql-memory", "max-offset", "logtostderr"];
 
 /// Flags of `crdb start` that belong to the operator, without the dashes; those that begin with
@@ -180,8 +180,8 @@ pub struct ExtraArgs {
 }
 
 /// Labels, annotations and pod spec, in the form of a pod template. Lists of named things, such
-/// as containers and volumes, are merged by name; the node's container is named `crdb`. Fields that would
-/// give pods more rights than nodes have are refused.
+/// as containers and volumes, are merged by name; the node's container is named `crdb`. Fields that
+/// would give pods more rights than nodes have are refused.
 #[derive(Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(transparent)]
 pub struct PodTemplate(
@@ -234,8 +234,8 @@ pub struct Pool {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub zone: Option<String>,
-    /// Number of places for nodes. Entries of decommission leave places empty. When it is lowered, nodes
-    /// that are not ready leave first, then the newest.
+    /// Number of places for nodes. Entries of decommission leave places empty. When it is lowered,
+    /// nodes that are not ready leave first, then the newest.
     #[schemars(range(min = 0, max = 99))]
     pub nodes: u32,
     /// Labels that machines must have besides.

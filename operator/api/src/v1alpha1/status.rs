@@ -301,8 +301,8 @@ pub struct DecommissionStatus {
     /// The same in words, with what it waits for.
     #[serde(default)]
     pub message: String,
-    /// Whether the spec had it leave, and not somebody who asked the database itself. Such a node stays
-    /// when the spec does not ask for it any more.
+    /// Whether the spec had it leave, and not somebody who asked the database itself. Such a node
+    /// stays when the spec does not ask for it any more.
     #[serde(default)]
     pub declared: bool,
     /// Whether it was given up as lost. It leaves then, also if it returns meanwhile.
@@ -329,7 +329,8 @@ pub struct DecommissionStatus {
     pub blockers: Vec<String>,
 }
 
-/// What happens to a node on its way out. The names are reasons of the condition Decommissioning too.
+/// What happens to a node on its way out. The names are reasons of the condition Decommissioning
+/// too.
 #[derive(
     Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord,
 )]

@@ -21,12 +21,11 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+pub(crate) use slot::revision;
 
 use super::observed::Kind;
 use super::plan::Plan;
 use super::validate::Desired;
-
-pub(crate) use slot::revision;
 
 /// Name of the main container in the pod of a node or a proxy.
 pub(crate) const CONTAINER: &str = "crdb";

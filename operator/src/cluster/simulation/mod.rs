@@ -1,20 +1,21 @@
-//! Whatever a user wants while something is under way, and wherever the operator ends, the same end is
-//! reached and no replica is lost.
+//! Whatever a user wants while something is under way, and wherever the operator ends, the same end
+//! is reached and no replica is lost.
 //!
-//! A world in memory ([`world`]) runs under the operator's own decisions ([`pass`]): every intent of the
-//! matrix comes at every point of every situation, and the process ends at every point behind it. What this
-//! cannot show, calls to a real API server, is for the tests of tier `operator`.
+//! A world in memory ([`world`]) runs under the operator's own decisions ([`pass`]): every intent
+//! of the matrix comes at every point of every situation, and the process ends at every point
+//! behind it. What this cannot show, calls to a real API server, is for the tests of tier
+//! `operator`.
 
 mod pass;
 mod world;
 
+use crdb_api::conditions;
 use crdb_api::v1alpha1::{
-    CrdbCluster, Finalization, Membership, NodeDecommission, Reconcile, VolumePolicy,
+    CrdbCluster, DepartureSource, Finalization, Membership, NodeDecommission, Reconcile,
+    VolumePolicy,
 };
-use crdb_api::{conditions, v1alpha1::DepartureSource};
-use serde_json::json;
-
 use pass::{Ended, Run};
+use serde_json::json;
 use world::World;
 
 /// Nodes that are declared.
@@ -245,8 +246,8 @@ impl World {
     }
 }
 
-/// Every intent at points of a situation, and the end of the operator at points behind one: at so many of them
-/// in each cell, evenly spread, or at all.
+/// Every intent at points of a situation, and the end of the operator at points behind one: at so
+/// many of them in each cell, evenly spread, or at all.
 fn every_cell_of(situation: Situation, some: Option<usize>) {
     let spread = |points: usize| {
         let stride = some.map_or(1, |some| points.div_ceil(some).max(1));
@@ -313,9 +314,9 @@ fn whatever_is_wanted_at_any_moment() {
     all.into_iter().for_each(|situation| every_cell_of(situation, None));
 }
 
-/// A node that had left is taken back by the database itself, and the nodes go on to tell the operator from
-/// memory that it has left. A pass that asks once more what is stored deletes nothing; without that, a volume with
-/// replicas goes.
+/// A node that had left is taken back by the database itself, and the nodes go on to tell the
+/// operator from memory that it has left. A pass that asks once more what is stored deletes
+/// nothing; without that, a volume with replicas goes.
 #[test]
 fn an_old_picture_costs_a_volume_only_without_another_look() {
     let begun = Situation::Removal.begin();

@@ -1,7 +1,8 @@
-//! The operator's pass over a [`World`], as `cluster::work` does it: the same plan, record, locks and status.
+//! The operator's pass over a [`World`], as `cluster::work` does it: the same plan, record, locks
+//! and status.
 //!
-//! There is a point before and behind each write and each call. At any of them the process may end, or the
-//! user change the spec.
+//! There is a point before and behind each write and each call. At any of them the process may end,
+//! or the user change the spec.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;

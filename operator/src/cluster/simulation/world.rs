@@ -362,8 +362,8 @@ impl World {
         self.pods.remove(&node.slot);
     }
 
-    /// Makes a node a member again that had left, as the database does while its process lives. It is given
-    /// replicas to level the stores.
+    /// Makes a node a member again that had left, as the database does while its process lives. It
+    /// is given replicas to level the stores.
     pub(super) fn take_back(&mut self, id: u32) {
         if !self.is_live(&id) {
             return;

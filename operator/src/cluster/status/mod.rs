@@ -21,12 +21,11 @@ use crdb_api::v1alpha1::{
     RangeStatus, Reconcile, VersionStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+pub(crate) use operation::record;
 
 use super::observed::{ClusterView, MemberView, Observed, PodView};
 use super::plan::{self, HaltReason, Plan, Step};
 use super::validate::Desired;
-
-pub(crate) use operation::record;
 
 /// Rows that are kept; more would make the object too large.
 const NODE_ROWS_MAX: usize = 100;
@@ -312,7 +311,8 @@ impl Pass<'_> {
         ]
     }
 
-    /// While not all nodes are ready, the reason is what is wrong: it is what a list of clusters shows.
+    /// While not all nodes are ready, the reason is what is wrong: it is what a list of clusters
+    /// shows.
     fn ready(&self, ready: u32, wanted: u32, degraded: &Verdict) -> Verdict {
         let text = format!("{ready} of {wanted} nodes are ready");
         let all = State::from(ready == wanted && wanted > 0);

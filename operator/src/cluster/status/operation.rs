@@ -1,4 +1,5 @@
-//! The one disruptive step in a status: written before it is done, and kept until it has come about.
+//! The one disruptive step in a status: written before it is done, and kept until it has come
+//! about.
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
@@ -94,9 +95,9 @@ pub(crate) fn record(
     (recorded != *status).then_some(recorded)
 }
 
-/// Notes why a node leaves. A pass that finds it on its way out must know: one that the spec does not want to leave any
-/// more is taken back, one that was given up never is, and one that somebody else sent away is left alone. The
-/// operation alone cannot tell, as a repair may take its place.
+/// Notes why a node leaves. A pass that finds it on its way out must know: one that the spec does
+/// not want to leave any more is taken back, one that was given up never is, and one that somebody
+/// else sent away is left alone. The operation alone cannot tell, as a repair may take its place.
 fn note(rows: &mut Vec<NodeRow>, departure: &Departure) {
     let noted = DecommissionStatus::from(departure);
     if let Some(row) = rows.iter_mut().find(|row| row.node_id == departure.node_id) {

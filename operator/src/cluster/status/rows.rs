@@ -18,8 +18,8 @@ pub(super) fn keep_departures(rows: &mut [NodeRow], before: &[NodeRow]) {
     }
 }
 
-/// Leaves so many rows at most. Those of nodes that left long ago go first, then the last of those that
-/// stay: a node that is on the way out has to be remembered.
+/// Leaves so many rows at most. Those of nodes that left long ago go first, then the last of those
+/// that stay: a node that is on the way out has to be remembered.
 pub(super) fn cut(rows: &mut Vec<NodeRow>, most: usize) {
     let mut surplus = rows.len().saturating_sub(most);
     rows.retain(|row| {
@@ -66,8 +66,8 @@ impl Pass<'_> {
         rows
     }
 
-    /// Nodes report at different moments, so that a lease which moved in between is counted twice. When there
-    /// are more leases than ranges, the numbers of before stand.
+    /// Nodes report at different moments, so that a lease which moved in between is counted twice.
+    /// When there are more leases than ranges, the numbers of before stand.
     pub(super) fn count_leases_once(&self, rows: &mut [NodeRow]) {
         let Some(total) = self.ranges().map(|ranges| ranges.total) else { return };
         if rows.iter().map(|row| row.leases).sum::<u64>() <= total {
@@ -126,8 +126,8 @@ impl Pass<'_> {
         row.liveness = node.liveness;
         row.membership = Some(node.membership);
         row.draining = node.draining;
-        // Remembered from before the order until it is over, so that a node that was told to rest by us is
-        // told to serve again.
+        // Remembered from before the order until it is over, so that a node that was told to rest
+        // by us is told to serve again.
         let operation = self.before.operation.as_ref();
         let ordered = operation.is_some_and(|operation| {
             operation.type_ == OperationType::Drain && operation.node_id == row.node_id

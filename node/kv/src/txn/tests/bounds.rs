@@ -201,8 +201,8 @@ async fn a_large_part_is_taken_back_to_a_savepoint() {
     assert_eq!(all(&world.other).await, expected);
 }
 
-/// Small writes over many large ones of the same transaction, which count for the size of a command,
-/// too: more than one takes.
+/// Small writes over many large ones of the same transaction, which count for the size of a
+/// command, too: more than one takes.
 #[tokio::test]
 async fn large_writes_are_written_over_in_as_many_commands_as_they_need() {
     for (flushed, upserted) in [(false, false), (true, false), (false, true)] {

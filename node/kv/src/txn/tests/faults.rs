@@ -252,7 +252,8 @@ async fn a_transaction_that_says_nothing_loses_its_locks_and_intents() {
 
 /// The records that are left.
 fn records(world: &World) -> Vec<crdb_proto::kv::TxnRecord> {
-    use crdb_storage::{Engine as _, lock, mvcc::Direction};
+    use crdb_storage::mvcc::Direction;
+    use crdb_storage::{Engine as _, lock};
     let mut records = Vec::new();
     let all = crdb_keys::Span::new(Bytes::new(), Bytes::from_static(&[0xfe; 8]));
     let snapshot = world.local.engine().snapshot();
@@ -370,7 +371,8 @@ async fn a_commit_that_fails_as_it_is_staged_anew_is_not_reported_lost_and_finis
     });
     let mut txn = client.begin(TxnOptions::default());
     assert_eq!(value(&mut txn, "b").await.unwrap(), None);
-    // A reader that reads this later moves the record up, and so what was read has to be read again.
+    // A reader that reads this later moves the record up, and so what was read has to be read
+    // again.
     assert_eq!(world.read("a").await, None);
     txn.put(key("a"), "new".into()).unwrap();
     txn.put(key("z"), "new".into()).unwrap();

@@ -151,8 +151,8 @@ async fn delete_pieces(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<Write
     Ok(outcome)
 }
 
-/// Whether a query goes over one table from end to end, and so never meets what was done to the rows
-/// it has yielded. What else it reads (the subqueries that are run once) it has read before.
+/// Whether a query goes over one table from end to end, and so never meets what was done to the
+/// rows it has yielded. What else it reads (the subqueries that are run once) it has read before.
 fn goes_once(ctx: &ExecCtx<'_>, query: &QueryPlan) -> Result<bool> {
     let mut plan = &query.root;
     while let Plan::Filter { input, .. } | Plan::Limit { input, .. } = plan {

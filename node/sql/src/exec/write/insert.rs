@@ -51,9 +51,9 @@ fn comes_in_pieces(plan: &InsertPlan) -> bool {
     !matches!(plan.query.root, Plan::Values(_)) && apart(&plan.query.root, plan.table.id)
 }
 
-/// Inserts the rows of a query as they come, so that they need not be held together. They are looked
-/// up unless the commit says the same: it does for a statement that is alone, if its rows are few
-/// and held till then, or if a key is enough to name a row that exists.
+/// Inserts the rows of a query as they come, so that they need not be held together. They are
+/// looked up unless the commit says the same: it does for a statement that is alone, if its rows
+/// are few and held till then, or if a key is enough to name a row that exists.
 async fn insert_pieces(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
     ctx.run_slots(&plan.query).await?;
     let mut query = Op::new(&plan.query.root);

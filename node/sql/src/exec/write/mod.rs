@@ -19,8 +19,10 @@ mod unique;
 use std::collections::HashSet;
 
 use bytes::Bytes;
+pub(crate) use change::{run_delete, run_update};
 use crdb_keys::Key;
 use crdb_proto::kv::LockStrength;
+pub(crate) use insert::run_insert;
 
 use super::ExecCtx;
 use crate::catalog::TableDesc;
@@ -34,9 +36,6 @@ use crate::expr::Expr;
 use crate::kv::{Batch, CONFLICT};
 use crate::plan::RowLock;
 
-pub(crate) use change::{run_delete, run_update};
-pub(crate) use insert::run_insert;
-
 /// What a statement that writes did.
 #[derive(Default)]
 pub(crate) struct WriteOutcome {
@@ -48,8 +47,8 @@ pub(crate) struct WriteOutcome {
     pub(crate) unproven: Vec<Row>,
 }
 
-/// Commits the transaction of a statement that is alone in it. `unproven` are rows of the table that
-/// must be new.
+/// Commits the transaction of a statement that is alone in it. `unproven` are rows of the table
+/// that must be new.
 pub(crate) async fn commit_alone(
     ctx: &mut ExecCtx<'_>,
     table: Option<&TableDesc>,
@@ -81,7 +80,8 @@ async fn insert_rows(
     rows: &[Row],
     look: bool,
 ) -> Result<()> {
-    // What a transaction reads, its commit has to read again, with the intents that lie there by then.
+    // What a transaction reads, its commit has to read again, with the intents that lie there by
+    // then.
     let sends = look
         && rows.len() >= ctx.limits.sent_unread_rows
         && !table.is_implicitly_partitioned()

@@ -1,8 +1,9 @@
 //! Uniqueness of the declared primary key.
 //!
-//! In an implicitly partitioned table, two rows with the same declared key may have different stored
-//! keys, so their writes do not conflict. A statement that introduces a declared key therefore first
-//! reads it under every listed prefix, and locks each of these keys even if it is absent.
+//! In an implicitly partitioned table, two rows with the same declared key may have different
+//! stored keys, so their writes do not conflict. A statement that introduces a declared key
+//! therefore first reads it under every listed prefix, and locks each of these keys even if it is
+//! absent.
 //!
 //! ```text
 //! INSERT (id 7, region 'eu')    lock "eu"/7, lock "us"/7 ─▶ both absent ─▶ write "eu"/7
@@ -10,9 +11,9 @@
 //! ```
 //!
 //! Invariants:
-//! 1. Of two transactions that introduce the same declared key, each has read the key that the other
-//!    writes. The commit validates locking reads at every isolation level, so at most one of them
-//!    commits, even if a leaseholder loses its locks.
+//! 1. Of two transactions that introduce the same declared key, each has read the key that the
+//!    other writes. The commit validates locking reads at every isolation level, so at most one of
+//!    them commits, even if a leaseholder loses its locks.
 //! 2. All transactions that use a table agree on its listed prefixes: they change only while the
 //!    table is offline (`catalog::rekey`).
 //! 3. Only a key that `unique_rowid()` or `gen_random_uuid()` has just generated skips the check.
@@ -29,7 +30,8 @@ use crate::encoding::encode_declared_key;
 use crate::error::Result;
 use crate::exec::ExecCtx;
 
-/// Bytes that two rows share exactly if their declared keys are equal. `key` is the row's stored key.
+/// Bytes that two rows share exactly if their declared keys are equal. `key` is the row's stored
+/// key.
 pub(super) fn identity(table: &TableDesc, key: &Key, row: &[Datum]) -> Key {
     if table.is_implicitly_partitioned() { encode_declared_key(table, row) } else { key.clone() }
 }

@@ -1,7 +1,8 @@
 //! I13: a collection never removes a version that a read at or above its threshold sees; once it
 //! is through, nothing is left that no such read sees.
 
-use std::{collections::BTreeMap, ops::ControlFlow};
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 use crdb_keys::encoding;
 use proptest::prelude::*;

@@ -1,6 +1,7 @@
 //! A key that was written often costs its readers no more than another: they seek past its history.
 
-use std::{cell::Cell, ops::ControlFlow};
+use std::cell::Cell;
+use std::ops::ControlFlow;
 
 use super::*;
 use crate::{Family, Visitor, mvcc};

@@ -3,15 +3,14 @@
 //! The model knows what each request must answer, who must wait for whom and at which timestamp
 //! an intent stands; after each step the whole state is compared.
 
-use std::{collections::BTreeMap, ops::ControlFlow};
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 use proptest::prelude::*;
 
 use super::*;
-use crate::{
-    lock::Lock,
-    mvcc::{self, Direction},
-};
+use crate::lock::Lock;
+use crate::mvcc::{self, Direction};
 
 const KEYS: usize = 4;
 const TXNS: u8 = 3;

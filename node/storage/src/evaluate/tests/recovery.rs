@@ -1,4 +1,5 @@
-//! I6 and I7: a parallel commit and the transactions that come across it, in every order of their steps.
+//! I6 and I7: a parallel commit and the transactions that come across it, in every order of their
+//! steps.
 //!
 //! A coordinator sends two writes and the staging of its record side by side, and goes on by what
 //! comes back; it may stop for good at any step. A pusher meets the transaction, finds out whether
@@ -6,10 +7,8 @@
 //! later. Every state that can come about is gone on from in every way; each end
 //! is looked at.
 
-use std::{
-    collections::BTreeMap,
-    ops::{ControlFlow, Deref, DerefMut},
-};
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Deref, DerefMut};
 
 use super::*;
 use crate::{Family, mvcc};
