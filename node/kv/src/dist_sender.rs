@@ -21,18 +21,18 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crdb_keys::NodeId;
-use crdb_proto::CheckKnown as _;
 use crdb_proto::kv::error::Kind;
 use crdb_proto::kv::{
-    self, BatchHeader, BatchRequest, BatchResponse, GetRequest, RangeDescriptor, Request, request,
+    BatchHeader, BatchRequest, BatchResponse, GetRequest, RangeDescriptor, Request, request,
 };
+use crdb_proto::{CheckKnown as _, kv};
 use futures::future::BoxFuture;
 use futures::stream::{FuturesUnordered, Stream};
 
 #[cfg(feature = "planted-bugs")]
 use crate::PlantedTxnBug;
 use crate::range_cache::{CachedRange, RangeCache, holds_replica};
-use crate::span::{BatchSpan, has_writes};
+use crate::span::BatchSpan;
 use crate::split::{forget_rest, is_whole};
 use crate::{Life, Limits, SendError, Sender, Transport, TransportError};
 
@@ -236,7 +236,7 @@ impl DistSender {
 
     /// Sends a batch to the range that holds it, which may answer a part.
     pub(crate) async fn route_once(&self, batch: &mut BatchRequest) -> Result<Routed, SendError> {
-        let writes = has_writes(batch);
+        let writes = batch.has_writes();
         let mut locks = LockPatience::new(batch, self.config.timeout / 2);
         let nearest = !writes && batch.header.as_ref().is_some_and(is_nearest);
         let give_up = self.transport.elapsed() + self.config.timeout;

@@ -1,5 +1,6 @@
 //! The keys a batch touches.
 
+use crdb_proto::Place;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{self, BatchRequest, RangeDescriptor};
 
@@ -24,38 +25,19 @@ impl<'a> BatchSpan<'a> {
             let Some(kind) = &request.kind else {
                 return Err(invalid("a request of the batch has no kind"));
             };
-            match kind {
-                Kind::Get(r) => Self::point(&mut span, &r.key),
-                Kind::Put(r) => Self::point(&mut span, &r.key),
-                Kind::ConditionalPut(r) => Self::point(&mut span, &r.key),
-                Kind::Delete(r) => Self::point(&mut span, &r.key),
-                Kind::Increment(r) => Self::point(&mut span, &r.key),
-                Kind::Scan(r) => Self::range(&mut span, &r.start, &r.end)?,
-                Kind::DeleteRange(r) => Self::range(&mut span, &r.start, &r.end)?,
-                Kind::Validate(r) => {
-                    for s in &r.spans {
+            match kind.place() {
+                Place::Point(key) => Self::point(&mut span, key),
+                Place::Span(start, end) => Self::range(&mut span, start, end)?,
+                Place::Spans(spans) => {
+                    for s in spans {
                         Self::any(&mut span, &s.start, &s.end)?;
                     }
                 }
-                Kind::EndTxn(_) | Kind::HeartbeatTxn(_) => {
+                Place::Record(txn) => Self::point(&mut span, anchor(txn)?),
+                Place::OwnRecord => {
                     let txn = batch.header.as_ref().and_then(|header| header.txn.as_ref());
                     Self::point(&mut span, anchor(txn)?);
                 }
-                Kind::PushTxn(r) => Self::point(&mut span, anchor(r.pushee.as_ref())?),
-                Kind::QueryTxn(r) => Self::point(&mut span, anchor(r.txn.as_ref())?),
-                Kind::RecoverTxn(r) => Self::point(&mut span, anchor(r.txn.as_ref())?),
-                Kind::QueryIntent(r) => Self::point(&mut span, &r.key),
-                Kind::RemoveTxnRecord(r) => Self::point(&mut span, &r.anchor),
-                Kind::ResolveIntent(r) => Self::any(&mut span, &r.start, &r.end)?,
-                Kind::RevertIntent(r) => Self::any(&mut span, &r.start, &r.end)?,
-                Kind::ReleaseLocks(r) => Self::any(&mut span, &r.start, &r.end)?,
-                Kind::Gc(r) => Self::range(&mut span, &r.start, &r.end)?,
-                Kind::QueryLocks(r) => Self::range(&mut span, &r.start, &r.end)?,
-                Kind::Split(r) => Self::point(&mut span, &r.key),
-                Kind::Unsplit(r) => Self::point(&mut span, &r.key),
-                Kind::TransferLease(r) => Self::point(&mut span, &r.key),
-                Kind::RangeStatus(r) => Self::point(&mut span, &r.key),
-                Kind::Enqueue(r) => Self::point(&mut span, &r.key),
             }
         }
         span.ok_or_else(|| invalid("the batch names no key"))
@@ -96,42 +78,6 @@ impl<'a> BatchSpan<'a> {
     pub(crate) fn ends_within(&self, range: &RangeDescriptor) -> bool {
         *self.last < *range.end_key && *self.end <= *range.end_key
     }
-}
-
-/// Whether the batch writes, so that a lost answer leaves its fate unknown.
-pub(crate) fn has_writes(batch: &BatchRequest) -> bool {
-    batch.requests.iter().any(|request| match &request.kind {
-        Some(
-            Kind::Get(_)
-            | Kind::Scan(_)
-            | Kind::Validate(_)
-            | Kind::QueryTxn(_)
-            | Kind::QueryIntent(_)
-            | Kind::ReleaseLocks(_)
-            | Kind::RangeStatus(_)
-            | Kind::Enqueue(_)
-            | Kind::QueryLocks(_),
-        )
-        | None => false,
-        Some(
-            Kind::Put(_)
-            | Kind::ConditionalPut(_)
-            | Kind::Delete(_)
-            | Kind::DeleteRange(_)
-            | Kind::Increment(_)
-            | Kind::EndTxn(_)
-            | Kind::HeartbeatTxn(_)
-            | Kind::PushTxn(_)
-            | Kind::RecoverTxn(_)
-            | Kind::ResolveIntent(_)
-            | Kind::RevertIntent(_)
-            | Kind::RemoveTxnRecord(_)
-            | Kind::Gc(_)
-            | Kind::Split(_)
-            | Kind::Unsplit(_)
-            | Kind::TransferLease(_),
-        ) => true,
-    })
 }
 
 /// Where the record of a transaction is.

@@ -21,6 +21,7 @@
 //! 4. A round that gets nothing done is the last one: [`Split::progress`] says so.
 
 use bytes::Bytes;
+use crdb_proto::Place;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::response::Kind as Answer;
 use crdb_proto::kv::{self, BatchRequest, Request, Response, ScanResponse, Span, response};
@@ -245,43 +246,21 @@ fn is_bounded(kind: &Kind) -> bool {
 }
 
 fn shape(kind: &Kind, anchor: &Bytes) -> Shape {
-    let anchor_of =
-        |txn: &Option<kv::TxnMeta>| txn.as_ref().map(|t| t.anchor.clone()).unwrap_or_default();
-    let span = |start: &Bytes, end: &Bytes| Span { start: start.clone(), end: end.clone() };
-    let ranged = |start: &Bytes, end: &Bytes, reverse: bool| {
-        if end.is_empty() {
-            Shape::Point(start.clone())
-        } else if is_bounded(kind) {
-            Shape::Stepwise { left: span(start, end), reverse }
-        } else {
-            Shape::Spans(vec![span(start, end)])
+    match kind.place() {
+        Place::Point(key) => Shape::Point(key.clone()),
+        Place::OwnRecord => Shape::Point(anchor.clone()),
+        Place::Record(txn) => Shape::Point(txn.map(|txn| txn.anchor.clone()).unwrap_or_default()),
+        Place::Spans(spans) => Shape::Spans(spans.to_vec()),
+        Place::Span(start, end) if end.is_empty() => Shape::Point(start.clone()),
+        Place::Span(start, end) => {
+            let left = Span { start: start.clone(), end: end.clone() };
+            let reverse = matches!(kind, Kind::Scan(scan) if scan.reverse);
+            if is_bounded(kind) {
+                Shape::Stepwise { left, reverse }
+            } else {
+                Shape::Spans(vec![left])
+            }
         }
-    };
-    match kind {
-        Kind::Get(r) => Shape::Point(r.key.clone()),
-        Kind::Put(r) => Shape::Point(r.key.clone()),
-        Kind::ConditionalPut(r) => Shape::Point(r.key.clone()),
-        Kind::Delete(r) => Shape::Point(r.key.clone()),
-        Kind::Increment(r) => Shape::Point(r.key.clone()),
-        Kind::QueryIntent(r) => Shape::Point(r.key.clone()),
-        Kind::RemoveTxnRecord(r) => Shape::Point(r.anchor.clone()),
-        Kind::EndTxn(_) | Kind::HeartbeatTxn(_) => Shape::Point(anchor.clone()),
-        Kind::PushTxn(r) => Shape::Point(anchor_of(&r.pushee)),
-        Kind::QueryTxn(r) => Shape::Point(anchor_of(&r.txn)),
-        Kind::RecoverTxn(r) => Shape::Point(anchor_of(&r.txn)),
-        Kind::Split(r) => Shape::Point(r.key.clone()),
-        Kind::Unsplit(r) => Shape::Point(r.key.clone()),
-        Kind::TransferLease(r) => Shape::Point(r.key.clone()),
-        Kind::RangeStatus(r) => Shape::Point(r.key.clone()),
-        Kind::Enqueue(r) => Shape::Point(r.key.clone()),
-        Kind::Validate(r) => Shape::Spans(r.spans.clone()),
-        Kind::Scan(r) => ranged(&r.start, &r.end, r.reverse),
-        Kind::DeleteRange(r) => ranged(&r.start, &r.end, false),
-        Kind::ResolveIntent(r) => ranged(&r.start, &r.end, false),
-        Kind::RevertIntent(r) => ranged(&r.start, &r.end, false),
-        Kind::ReleaseLocks(r) => ranged(&r.start, &r.end, false),
-        Kind::Gc(r) => ranged(&r.start, &r.end, false),
-        Kind::QueryLocks(r) => ranged(&r.start, &r.end, false),
     }
 }
 

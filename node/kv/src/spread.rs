@@ -17,10 +17,10 @@
 use crdb_keys::Timestamp;
 use crdb_proto::kv::{BatchHeader, BatchRequest, BatchResponse, Response, request};
 use futures::future::BoxFuture;
-use futures::stream::{self, StreamExt as _};
+use futures::stream;
+use futures::stream::StreamExt as _;
 
 use crate::dist_sender::{DistSender, Routed};
-use crate::span::has_writes;
 use crate::split::{Borders, ONE_RANGE, Piece, Split, Want};
 use crate::{CachedRange, SendError, Sender as _};
 
@@ -82,7 +82,7 @@ impl DistSender {
         batch: BatchRequest,
         header: &mut BatchHeader,
     ) -> Result<BatchResponse, SendError> {
-        let writes = has_writes(&batch);
+        let writes = batch.has_writes();
         let reads = batch.requests.iter().any(|request| {
             matches!(request.kind, Some(request::Kind::Get(_) | request::Kind::Scan(_)))
         });
@@ -100,7 +100,7 @@ impl DistSender {
         range: &CachedRange,
         response: BatchResponse,
     ) -> Result<BatchResponse, SendError> {
-        let writes = has_writes(&batch);
+        let writes = batch.has_writes();
         let mut split = Split::new(batch.clone());
         let pieces = split.cut(vec![borders_of(range)]);
         let [piece] = pieces.as_slice() else { return Err(partial(writes)) };

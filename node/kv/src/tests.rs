@@ -81,7 +81,7 @@ impl Transport for Script {
         batch: BatchRequest,
         life: Life,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
-        let write = crate::span::has_writes(&batch);
+        let write = batch.has_writes();
         self.sent.lock().push((node.get(), write));
         let behaviour = self.nodes.lock().get(&node.get()).cloned().unwrap_or(Behaviour::Refuses);
         Box::pin(async move {

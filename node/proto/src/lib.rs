@@ -42,5 +42,7 @@ pub use crdb::peer::v1 as peer;
 
 mod convert;
 mod known;
+mod shape;
 
 pub use known::{CheckKnown, UnknownValue};
+pub use shape::{Effect, Place};

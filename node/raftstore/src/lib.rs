@@ -65,7 +65,7 @@ mod store;
 
 pub use config::{Mono, PlantedBug, StoreConfig, Timing};
 pub use crdb_concurrency::LockWait;
-pub use evaluate::{Evaluation, Progress, YieldPoint, ends_waits};
+pub use evaluate::{Evaluation, Progress, YieldPoint};
 pub use handle::{LeaseView, RangeStatus, StoreCounts, StoreHandle};
 pub use io::{
     DescriptorChange, Input, Lookup, Outputs, Proposal, ProposalResult, ReplicaChange, StoreError,

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crdb_keys::{RangeId, Timestamp};
 use crdb_kv::contention::{self, Site, Waiter};
 use crdb_kv::{PlantedTxnBug, Sender};
+use crdb_proto::Effect;
 use crdb_proto::kv::{self, BatchRequest, Routing, request};
 use crdb_raftstore::{Input, Mono, Proposal, StoreHandle, YieldPoint};
 use crdb_storage::MemoryEngine;
@@ -155,21 +156,7 @@ enum ServedAs {
 
 impl ServedAs {
     fn of(batch: &BatchRequest) -> Self {
-        use request::Kind;
-        let any = |wanted: fn(&Kind) -> bool| {
-            batch.requests.iter().filter_map(|request| request.kind.as_ref()).any(wanted)
-        };
-        let writes = any(|kind| {
-            matches!(
-                kind,
-                Kind::Put(_)
-                    | Kind::ConditionalPut(_)
-                    | Kind::Delete(_)
-                    | Kind::DeleteRange(_)
-                    | Kind::Increment(_)
-            )
-        });
-        let reads = any(|kind| matches!(kind, Kind::Get(_) | Kind::Scan(_) | Kind::Validate(_)));
+        let (writes, reads) = (batch.has(Effect::WritesRows), batch.has(Effect::ReadsRows));
         let header = batch.header.as_ref();
         let timed = header.is_some_and(|header| header.read_timestamp.is_some());
         let present = header.is_none_or(|header| {

@@ -44,10 +44,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::RangeId;
-use crdb_proto::kv::{self, BatchRequest, BatchResponse, TxnMeta, request};
+use crdb_proto::kv;
+use crdb_proto::kv::{BatchRequest, BatchResponse, TxnMeta, request};
 use crdb_raftstore::{Evaluation, LockWait, Mono, Progress, Proposal, StoreHandle, YieldPoint};
 use crdb_storage::Engine;
-use crdb_storage::evaluate::is_read_only;
 use futures::future::BoxFuture;
 
 use self::metrics::Waiting;
@@ -119,7 +119,7 @@ impl Waiter {
         Self {
             txn: batch.header.as_ref().and_then(|header| header.txn.clone()),
             end: batch.requests.iter().filter_map(end).max().unwrap_or_default(),
-            writes: !is_read_only(batch),
+            writes: batch.has_writes(),
         }
     }
 }

@@ -72,15 +72,15 @@ use std::task::Waker;
 
 use crdb_concurrency::{LockGuard, LockWait};
 use crdb_keys::{Key, RangeId, Span, Timestamp};
+use crdb_proto::kv;
 use crdb_proto::kv::error::Kind as ErrorKind;
-use crdb_proto::kv::{self, BatchHeader, BatchRequest, BatchResponse, Response, TxnMeta};
-use crdb_storage::Engine;
-use crdb_storage::evaluate::{self, Access, EvalError, Evaluated};
+use crdb_proto::kv::{BatchHeader, BatchRequest, BatchResponse, Response, TxnMeta};
+use crdb_storage::evaluate::{Access, EvalError, Evaluated};
+use crdb_storage::{Engine, evaluate};
 
 pub(crate) use self::held::Held;
 use self::held::{Hold, LockChanges};
 use self::wants::Writes;
-pub use self::wants::ends_waits;
 use crate::config::{Mono, PlantedBug};
 use crate::handle::{Completion, CompletionSlot, LatchGuard, ReplicaHandle, StoreHandle};
 use crate::io::{Effect, Proposal};
@@ -190,7 +190,7 @@ impl<E: Engine> std::fmt::Debug for Evaluation<E> {
 
 impl<E: Engine> Evaluation<E> {
     pub(crate) fn new(store: StoreHandle<E>, request: BatchRequest, now: Mono) -> Self {
-        let writes = !evaluate::is_read_only(&request);
+        let writes = request.has_writes();
         let versions = Writes::of(&request);
         let spans = evaluate::latch_spans(&request);
         let give_up = now.after(store.shared.config.limits.lease_wait);
@@ -596,7 +596,7 @@ impl<E: Engine> Evaluation<E> {
             range_id: replica.range_id,
             lease_sequence: chosen.lease_sequence,
             effect,
-            vital: ends_waits(&self.request),
+            vital: self.request.ends_waits(),
             held: Some(Box::new(Held { replica, changes, place, hold })),
             slot: Completion::new(&slot),
         };

@@ -2,6 +2,7 @@
 
 use crdb_concurrency::{LockRequest, LockUse};
 use crdb_keys::{Key, Span, Timestamp};
+use crdb_proto::Effect;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchRequest, LockStrength};
 use crdb_storage::evaluate;
@@ -19,17 +20,7 @@ pub(super) enum Writes {
 
 impl Writes {
     pub(super) fn of(batch: &BatchRequest) -> Self {
-        let writes =
-            batch.requests.iter().filter_map(|request| request.kind.as_ref()).any(|kind| {
-                matches!(
-                    kind,
-                    Kind::Put(_)
-                        | Kind::ConditionalPut(_)
-                        | Kind::Delete(_)
-                        | Kind::DeleteRange(_)
-                        | Kind::Increment(_)
-                )
-            });
+        let writes = batch.has(Effect::WritesRows);
         let header = batch.header.as_ref();
         let txn = header.and_then(|header| header.txn.as_ref());
         let one_phase = header.is_some_and(|header| header.one_phase);
@@ -55,7 +46,7 @@ pub(super) fn locks(batch: &BatchRequest, read: Timestamp) -> LockRequest {
     let uncertain = header.and_then(|header| header.uncertainty_limit).map(Timestamp::from);
     let upto = read.max(uncertain.unwrap_or_default());
     let commits = header.is_some_and(|header| header.one_phase)
-        || header.is_none_or(|header| header.txn.is_none()) && !evaluate::is_read_only(batch);
+        || header.is_none_or(|header| header.txn.is_none()) && batch.has_writes();
     let mut spans = Vec::with_capacity(batch.requests.len());
     for kind in batch.requests.iter().filter_map(|request| request.kind.as_ref()) {
         match kind {
@@ -99,29 +90,6 @@ pub(super) fn locks(batch: &BatchRequest, read: Timestamp) -> LockRequest {
         }
     }
     LockRequest { txn: header.and_then(|header| header.txn.clone()), spans }
-}
-
-/// Whether all that `batch` does is to end what others wait for, or to keep it from being taken for
-/// dead; it waits for no lock itself. Those that wait must not keep it out.
-#[must_use]
-pub fn ends_waits(batch: &BatchRequest) -> bool {
-    batch.requests.iter().all(|request| {
-        matches!(
-            request.kind,
-            Some(
-                Kind::EndTxn(_)
-                    | Kind::HeartbeatTxn(_)
-                    | Kind::PushTxn(_)
-                    | Kind::QueryTxn(_)
-                    | Kind::QueryIntent(_)
-                    | Kind::RecoverTxn(_)
-                    | Kind::ResolveIntent(_)
-                    | Kind::RevertIntent(_)
-                    | Kind::ReleaseLocks(_)
-                    | Kind::RemoveTxnRecord(_)
-            )
-        )
-    })
 }
 
 /// Whether a request of `batch` locks what it reads.

@@ -15,9 +15,7 @@ use crdb_proto::peer::{
     ListSqlSessionsRequest, ListSqlSessionsResponse, PromiseRequest, PromiseResponse, RaftFrame,
     RaftFrameAck, SnapshotFrame, SnapshotResult,
 };
-use crdb_raftstore::ends_waits;
 use crdb_sql::Target;
-use crdb_storage::evaluate::is_read_only;
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::runtime::Handle;
@@ -323,8 +321,8 @@ impl Peer for PeerService {
                     running.give_up(id);
                 }
                 let Some(batch) = request else { continue };
-                let writes = !is_read_only(&batch);
-                let max = limits.batches_max * if ends_waits(&batch) { 2 } else { 1 };
+                let writes = batch.has_writes();
+                let max = limits.batches_max * if batch.ends_waits() { 2 } else { 1 };
                 if !running.has_room(max) {
                     let response = Some(refused(max));
                     let frame = KvFrame { id, response, ..KvFrame::default() };
@@ -456,7 +454,7 @@ mod tests {
         };
         let end = Request::EndTxn(EndTxnRequest::default());
         let get = Request::Get(GetRequest::default());
-        assert!(ends_waits(&batch(vec![end.clone()])));
-        assert!(!ends_waits(&batch(vec![end, get])));
+        assert!(batch(vec![end.clone()]).ends_waits());
+        assert!(!batch(vec![end, get]).ends_waits());
     }
 }

@@ -50,11 +50,12 @@ use bytes::Bytes;
 pub use crdb_keys::Access;
 use crdb_keys::pretty::Pretty;
 use crdb_keys::{Key, Span, Timestamp};
-use crdb_proto::kv::{self, BatchRequest, error, request, response};
+use crdb_proto::kv;
+use crdb_proto::kv::{BatchRequest, error, request, response};
 
 pub use self::gc::ABANDONED_AFTER;
 pub use self::record::{EXPIRES_AFTER, RECORD_WINDOW};
-pub use self::spans::{is_read_only, latch_spans, out_of_bounds};
+pub use self::spans::{latch_spans, out_of_bounds};
 use self::write::Written;
 use crate::{Error, Limits, MvccStats, Reader, WriteBatch};
 
@@ -318,7 +319,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             txn,
             writes,
             read,
-            writing: !is_read_only(batch),
+            writing: batch.has_writes(),
             written: BTreeMap::new(),
             bytes: 0,
             answered: 0,
@@ -438,7 +439,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
     fn check_deadline(&self, batch: &BatchRequest) -> Result<(), EvalError> {
         let Some(deadline) = self.header.deadline else { return Ok(()) };
         let mut kinds = batch.requests.iter().filter_map(|request| request.kind.as_ref());
-        if !kinds.any(has_deadline) {
+        if !kinds.any(request::Kind::has_deadline) {
             return Ok(());
         }
         let would_be = self.out.write_timestamp.map_or(self.read, |write| write.max(self.read));
@@ -490,22 +491,6 @@ impl<'a, R: Reader> Evaluation<'a, R> {
     }
 }
 
-fn has_deadline(kind: &request::Kind) -> bool {
-    use request::Kind;
-    match kind {
-        Kind::Get(_)
-        | Kind::Scan(_)
-        | Kind::Validate(_)
-        | Kind::Put(_)
-        | Kind::ConditionalPut(_)
-        | Kind::Delete(_)
-        | Kind::DeleteRange(_)
-        | Kind::Increment(_) => true,
-        Kind::EndTxn(end) => end.action != kv::EndTxnAction::EndAbort as i32,
-        _ => false,
-    }
-}
-
 /// Refuses what would not see its own effects: intents are resolved or taken back in the batch
 /// itself, which reads and writes look for in the state.
 fn check_mixture(batch: &BatchRequest, header: &kv::BatchHeader) -> Result<(), EvalError> {
@@ -515,7 +500,7 @@ fn check_mixture(batch: &BatchRequest, header: &kv::BatchHeader) -> Result<(), E
     };
     let tidies =
         |kind: &Kind| matches!(kind, Kind::ResolveIntent(_) | Kind::RevertIntent(_) | Kind::Gc(_));
-    if has(tidies) && has(|kind| has_deadline(kind) && !matches!(kind, Kind::EndTxn(_))) {
+    if has(tidies) && has(|kind| kind.has_deadline() && !matches!(kind, Kind::EndTxn(_))) {
         return Err(invalid("a batch reads or writes keys and also resolves intents or collects"));
     }
     if header.one_phase && has(|kind| matches!(kind, Kind::EndTxn(_))) {

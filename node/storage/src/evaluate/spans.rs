@@ -6,25 +6,6 @@ use crdb_proto::kv::{self, BatchRequest, error, request};
 
 use super::kv_error;
 
-/// Whether no request of the batch can write.
-#[must_use]
-pub fn is_read_only(batch: &BatchRequest) -> bool {
-    batch.requests.iter().filter_map(|request| request.kind.as_ref()).all(|kind| {
-        use request::Kind;
-        matches!(
-            kind,
-            Kind::Get(_)
-                | Kind::Scan(_)
-                | Kind::Validate(_)
-                | Kind::QueryTxn(_)
-                | Kind::QueryIntent(_)
-                | Kind::ReleaseLocks(_)
-                | Kind::RangeStatus(_)
-                | Kind::QueryLocks(_)
-        )
-    })
-}
-
 /// The spans a batch touches and how, in the order of its requests.
 #[must_use]
 pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {

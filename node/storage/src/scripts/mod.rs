@@ -29,12 +29,12 @@ use goldenscript::{ArgumentConsumer, Command};
 use test_each_file::test_each_path;
 
 use self::requests::{Txns, timestamp as parse_timestamp};
-use crate::evaluate::{self, At, EvalArgs, EvalError, Evaluated};
-use crate::lock::{self, Lock};
-use crate::mvcc::{self, Direction};
+use crate::evaluate::{At, EvalArgs, EvalError, Evaluated};
+use crate::lock::Lock;
+use crate::mvcc::Direction;
 use crate::{
     Engine, Error, Family, Limits, MemoryEngine, Reader, RocksEngine, RocksOptions, Sync,
-    WriteBatch,
+    WriteBatch, evaluate, lock, mvcc,
 };
 
 test_each_path! { in "node/storage/src/testscripts/shared" as in_memory => in_memory }
@@ -271,7 +271,7 @@ impl<E: Engine> Runner<E> {
             write!(out, "{access:?} {}  ", show::span(&span))?;
         }
         out.truncate(out.trim_end().len());
-        writeln!(out, "{}", if evaluate::is_read_only(&batch) { " (read only)" } else { "" })?;
+        writeln!(out, "{}", if batch.has_writes() { "" } else { " (read only)" })?;
         let args = EvalArgs {
             certain_above,
             now,

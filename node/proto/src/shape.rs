@@ -1,0 +1,124 @@
+//! The shape of each kind of request: what it does, and which keys it is sent to.
+//!
+//! Routing, latching, admission and the simulator all read this one table. A new kind of request
+//! needs a line here and an evaluator. The table says nothing about how a request is evaluated.
+
+use crdb_keys::Key;
+
+use crate::kv::request::Kind;
+use crate::kv::{BatchRequest, EndTxnAction, Span, TxnMeta};
+
+/// What a request does to its range.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effect {
+    /// Reads versions at a timestamp.
+    ReadsRows,
+    /// Writes versions or intents.
+    WritesRows,
+    /// Reads a record or an intent, or releases unreplicated locks.
+    ReadsTxn,
+    /// Changes a record or resolves intents.
+    WritesTxn,
+    /// Asks about the range, or wakes one of its queues.
+    ReadsRange,
+    /// Changes the bounds, the lease or the garbage of the range.
+    WritesRange,
+}
+
+/// The keys that decide which ranges get a request.
+#[derive(Clone, Copy, Debug)]
+pub enum Place<'a> {
+    /// One key.
+    Point(&'a Key),
+    /// The keys from the first up to, and without, the second.
+    Span(&'a Key, &'a Key),
+    /// Several spans; one with an empty end is a single key.
+    Spans(&'a [Span]),
+    /// The record of this transaction.
+    Record(Option<&'a TxnMeta>),
+    /// The record of the transaction that sends the batch.
+    OwnRecord,
+}
+
+impl<'a> Place<'a> {
+    fn span_or_point(start: &'a Key, end: &'a Key) -> Self {
+        if end.is_empty() { Self::Point(start) } else { Self::Span(start, end) }
+    }
+}
+
+impl Kind {
+    #[inline]
+    fn shape(&self) -> (Effect, Place<'_>) {
+        use Effect::{ReadsRange, ReadsRows, ReadsTxn, WritesRange, WritesRows, WritesTxn};
+        match self {
+            Self::Get(r) => (ReadsRows, Place::Point(&r.key)),
+            Self::Scan(r) => (ReadsRows, Place::Span(&r.start, &r.end)),
+            Self::Validate(r) => (ReadsRows, Place::Spans(&r.spans)),
+            Self::Put(r) => (WritesRows, Place::Point(&r.key)),
+            Self::ConditionalPut(r) => (WritesRows, Place::Point(&r.key)),
+            Self::Delete(r) => (WritesRows, Place::Point(&r.key)),
+            Self::DeleteRange(r) => (WritesRows, Place::Span(&r.start, &r.end)),
+            Self::Increment(r) => (WritesRows, Place::Point(&r.key)),
+            Self::QueryTxn(r) => (ReadsTxn, Place::Record(r.txn.as_ref())),
+            Self::QueryIntent(r) => (ReadsTxn, Place::Point(&r.key)),
+            Self::ReleaseLocks(r) => (ReadsTxn, Place::span_or_point(&r.start, &r.end)),
+            Self::EndTxn(_) | Self::HeartbeatTxn(_) => (WritesTxn, Place::OwnRecord),
+            Self::PushTxn(r) => (WritesTxn, Place::Record(r.pushee.as_ref())),
+            Self::RecoverTxn(r) => (WritesTxn, Place::Record(r.txn.as_ref())),
+            Self::RemoveTxnRecord(r) => (WritesTxn, Place::Point(&r.anchor)),
+            Self::ResolveIntent(r) => (WritesTxn, Place::span_or_point(&r.start, &r.end)),
+            Self::RevertIntent(r) => (WritesTxn, Place::span_or_point(&r.start, &r.end)),
+            Self::RangeStatus(r) => (ReadsRange, Place::Point(&r.key)),
+            Self::QueryLocks(r) => (ReadsRange, Place::Span(&r.start, &r.end)),
+            Self::Enqueue(r) => (ReadsRange, Place::Point(&r.key)),
+            Self::Gc(r) => (WritesRange, Place::Span(&r.start, &r.end)),
+            Self::Split(r) => (WritesRange, Place::Point(&r.key)),
+            Self::Unsplit(r) => (WritesRange, Place::Point(&r.key)),
+            Self::TransferLease(r) => (WritesRange, Place::Point(&r.key)),
+        }
+    }
+
+    /// What the request does to its range.
+    #[inline]
+    pub fn effect(&self) -> Effect {
+        self.shape().0
+    }
+
+    /// The keys that the request is sent to.
+    #[inline]
+    pub fn place(&self) -> Place<'_> {
+        self.shape().1
+    }
+
+    /// Whether the deadline of the batch binds the request. Cleaning up is never too late.
+    pub fn has_deadline(&self) -> bool {
+        match self {
+            Self::EndTxn(end) => end.action != EndTxnAction::EndAbort as i32,
+            _ => matches!(self.effect(), Effect::ReadsRows | Effect::WritesRows),
+        }
+    }
+}
+
+impl BatchRequest {
+    fn effects(&self) -> impl Iterator<Item = Effect> {
+        self.requests.iter().filter_map(|request| request.kind.as_ref()).map(Kind::effect)
+    }
+
+    /// Whether any request of the batch has `effect`.
+    pub fn has(&self, effect: Effect) -> bool {
+        self.effects().any(|it| it == effect)
+    }
+
+    /// Whether the batch can change replicated state, so that a lost answer leaves its fate
+    /// unknown.
+    pub fn has_writes(&self) -> bool {
+        self.effects()
+            .any(|it| matches!(it, Effect::WritesRows | Effect::WritesTxn | Effect::WritesRange))
+    }
+
+    /// Whether the batch only concerns records and intents. Such a batch waits for no lock and ends
+    /// the waits of others, so waiters must never keep it out.
+    pub fn ends_waits(&self) -> bool {
+        self.effects().all(|it| matches!(it, Effect::ReadsTxn | Effect::WritesTxn))
+    }
+}
