@@ -81,7 +81,7 @@ impl TxnWaits {
     }
 
     fn life_nanos(&self) -> u64 {
-        u64::try_from(self.limits.txn_wait_life.as_nanos()).unwrap_or(u64::MAX)
+        crdb_keys::nanos(self.limits.txn_wait_life)
     }
 
     /// `pusher` waits for `pushee`, and `dependents` wait for `pusher`.

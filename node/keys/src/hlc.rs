@@ -138,7 +138,8 @@ impl fmt::Debug for Clock {
     }
 }
 
-fn nanos(duration: Duration) -> u64 {
+/// The length of `duration` in nanoseconds; saturates at 584 years.
+pub fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 

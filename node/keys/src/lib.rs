@@ -15,6 +15,7 @@ pub mod pretty;
 mod span;
 mod timestamp;
 
+pub use hlc::nanos;
 pub use id::{NodeId, RangeId, ReplicaId, StoreId};
 pub use span::{Access, Key, Span};
 pub use timestamp::Timestamp;

@@ -26,6 +26,15 @@ impl Span {
         Self { start: key.into(), end: Key::new() }
     }
 
+    /// The span from `start` to `end`, or the key `start` alone if `end` is empty.
+    pub fn or_point(start: &Key, end: &Key) -> Self {
+        if end.is_empty() {
+            Self::point(start.clone())
+        } else {
+            Self::new(start.clone(), end.clone())
+        }
+    }
+
     /// Whether this span is a single key.
     #[must_use]
     pub fn is_point(&self) -> bool {

@@ -173,7 +173,7 @@ impl DistSender {
         if header.uncertainty_limit.is_none() {
             // The leaseholder's clock was read after the batch was sent, and no clock is further
             // ahead of it than this.
-            let offset = u64::try_from(self.config.max_offset.as_nanos()).unwrap_or(u64::MAX);
+            let offset = crdb_keys::nanos(self.config.max_offset);
             let picked = sum.read;
             let wall = picked.wall_nanos.saturating_add(offset);
             header.uncertainty_limit = Some(Timestamp::new(wall, picked.logical).into());

@@ -31,7 +31,7 @@ pub struct Life(Arc<AtomicU64>);
 impl Life {
     /// The call was worked on at `elapsed` of [`Transport::elapsed`].
     pub fn seen(&self, elapsed: Duration) {
-        let nanos = u64::try_from(elapsed.as_nanos()).unwrap_or(u64::MAX);
+        let nanos = crdb_keys::nanos(elapsed);
         self.0.fetch_max(nanos.max(1), Ordering::Relaxed);
     }
 

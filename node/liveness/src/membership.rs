@@ -61,7 +61,7 @@ impl LivenessRecord {
     /// Whether a decommissioned node could still come back at `now`, as far as time goes.
     pub(crate) fn is_within(&self, window: Option<Duration>, now: Timestamp) -> bool {
         window.is_none_or(|window| {
-            let window = u64::try_from(window.as_nanos()).unwrap_or(u64::MAX);
+            let window = crdb_keys::nanos(window);
             now.wall_nanos < self.membership_since_nanos.saturating_add(window)
         })
     }

@@ -42,7 +42,7 @@ pub fn health(record: &LivenessRecord, now: Timestamp, dead_after: Duration) -> 
     if now < record.expiration {
         return Health::Live;
     }
-    let dead_after = u64::try_from(dead_after.as_nanos()).unwrap_or(u64::MAX);
+    let dead_after = crdb_keys::nanos(dead_after);
     if record.membership == Membership::Decommissioned
         || now >= record.expiration.add_nanos(dead_after)
     {
@@ -126,7 +126,7 @@ pub fn heartbeat(
     {
         return Err(HeartbeatError::Removed(removed));
     }
-    let validity = u64::try_from(RECORD_VALIDITY.as_nanos()).unwrap_or(u64::MAX);
+    let validity = crdb_keys::nanos(RECORD_VALIDITY);
     Ok(LivenessRecord {
         node,
         epoch,

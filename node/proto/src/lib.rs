@@ -40,6 +40,7 @@ pub use crdb::kv::v1 as kv;
 #[doc(inline)]
 pub use crdb::peer::v1 as peer;
 
+pub mod abort;
 mod convert;
 mod known;
 mod shape;

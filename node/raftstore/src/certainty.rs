@@ -48,7 +48,7 @@ struct State {
 impl State {
     fn under(&mut self, lease: u64, clock: &Clock) {
         if self.lease != lease {
-            let nanos = u64::try_from(clock.max_offset().as_nanos()).unwrap_or(u64::MAX);
+            let nanos = crdb_keys::nanos(clock.max_offset());
             self.lease = lease;
             self.doubted = self.doubted.max(clock.now().add_nanos(nanos));
         }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdb_keys::{NodeId, StoreId};
+use crdb_keys::{NodeId, StoreId, nanos};
 
 use crate::limits::Limits;
 use crate::settings::StoreSettings;
@@ -35,11 +35,6 @@ impl fmt::Display for Mono {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:03}s", self.0 / 1_000_000_000, self.0 % 1_000_000_000 / 1_000_000)
     }
-}
-
-/// The length of `duration` in nanoseconds; saturates.
-pub(crate) fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// Timing of elections and leases. E, the election timeout, is `tick * election_ticks`.

@@ -20,11 +20,11 @@
 
 use std::collections::BTreeMap;
 
-use crdb_keys::{ReplicaId, Timestamp};
+use crdb_keys::{ReplicaId, Timestamp, nanos};
 use crdb_proto::kv;
 use parking_lot::Mutex;
 
-use crate::config::{Mono, Timing, nanos};
+use crate::config::{Mono, Timing};
 
 /// The right to serve a range, as replicated.
 #[derive(Clone, PartialEq, prost::Message)]

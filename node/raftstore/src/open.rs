@@ -6,23 +6,24 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crdb_keys::hlc::Clock;
-use crdb_keys::layout::{self, RangeLocal};
-use crdb_keys::{Key, NodeId, RangeId, ReplicaId, Span, StoreId, Timestamp};
+use crdb_keys::layout::RangeLocal;
+use crdb_keys::{Key, NodeId, RangeId, ReplicaId, Span, StoreId, Timestamp, layout, nanos};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
-use crdb_storage::{Engine, Family, MemoryEngine, Sync, WriteBatch, mvcc};
+use crdb_storage::{Durability, Engine, Family, MemoryEngine, WriteBatch, mvcc};
 use prost::Message as _;
 
-use crate::config::{Mono, PlantedBug, StoreConfig, nanos};
+use crate::config::{Mono, PlantedBug, StoreConfig};
 use crate::handle::StoreHandle;
 use crate::io::StoreError;
 use crate::lease::Lease;
-use crate::promise::{self, Promise};
+use crate::promise::Promise;
 use crate::range_stats::AppliedStats;
 use crate::record::{
-    self, AppliedState, ConfState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
+    AppliedState, ConfState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
 };
 use crate::replica::{Replica, fatal};
 use crate::store::Store;
+use crate::{promise, record};
 
 impl<E: Engine> Store<E> {
     /// Writes the ranges of a new cluster into an empty store, each with its one replica here, the
@@ -59,14 +60,14 @@ impl<E: Engine> Store<E> {
         let fail = |source| StoreError::Storage { store: store_id, source };
         // Counted before it is written, so that the store is either empty or whole.
         let counted = MemoryEngine::new();
-        counted.write(&data, Sync::No).map_err(fail)?;
+        counted.write(&data, Durability::Buffered).map_err(fail)?;
         let mut batch = WriteBatch::new();
         for (descriptor, span) in &ranges {
             let sums = crdb_storage::count(&counted, span).map_err(fail)?;
             write_first_replica(&mut batch, descriptor, AppliedStats::exact(sums));
         }
         batch.append(data);
-        engine.write(&batch, Sync::Yes).map_err(fail)
+        engine.write(&batch, Durability::Synced).map_err(fail)
     }
 
     /// Opens the store on `engine`. `now` is when the process started, or later.

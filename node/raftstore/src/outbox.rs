@@ -27,13 +27,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use crdb_keys::{RangeId, StoreId};
+use crdb_keys::{RangeId, StoreId, nanos};
 use crdb_proto::peer::{
     ClosedTimestamp, LeaseAck, RaftBatch, RaftMessage, RangeHeartbeat, ReplicaGone, ReplicaProbe,
 };
 use prost::Message as _;
 
-use crate::config::nanos;
 use crate::lease::SentAt;
 use crate::limits::Limits;
 

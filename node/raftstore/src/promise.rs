@@ -18,10 +18,10 @@
 
 use std::collections::BTreeMap;
 
-use crdb_keys::{StoreId, Timestamp};
+use crdb_keys::{StoreId, Timestamp, nanos};
 use raft::eraftpb::Message;
 
-use crate::config::{Mono, StoreConfig, Timing, nanos};
+use crate::config::{Mono, StoreConfig, Timing};
 
 /// Deadline and bound of one replica, and the vote requests that wait for the deadline.
 #[derive(Debug, Default)]

@@ -21,17 +21,18 @@
 use std::sync::Arc;
 
 use crdb_keys::layout::RangeLocal;
-use crdb_keys::{RangeId, Span};
-use crdb_proto::kv::{self, RangeDescriptor};
+use crdb_keys::{RangeId, Span, nanos};
+use crdb_proto::kv;
+use crdb_proto::kv::RangeDescriptor;
 use crdb_storage::{Engine, MvccStats, Reader, SpanCount};
 use prost::Message;
 
-use crate::admin;
-use crate::config::{Mono, nanos};
+use crate::config::Mono;
 use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::io::Input;
 use crate::limits::Limits;
-use crate::record::{self, AppliedState, RecordError};
+use crate::record::{AppliedState, RecordError};
+use crate::{admin, record};
 
 /// The sums of a range.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]

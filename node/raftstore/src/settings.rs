@@ -7,9 +7,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use crdb_keys::nanos;
 use crdb_settings::{ActiveVersion, Version};
-
-use crate::config::nanos;
 
 /// Settings that change while a store runs.
 #[derive(Debug)]

@@ -41,11 +41,11 @@ use std::sync::atomic::Ordering;
 
 use crdb_allocator::{Priority, SpanConfigs, StoreInfo};
 use crdb_keys::hlc::Clock;
-use crdb_keys::{RangeId, Timestamp};
+use crdb_keys::{RangeId, Timestamp, nanos};
 use crdb_proto::peer::RaftBatch;
-use crdb_storage::{Engine, Sync, WriteBatch};
+use crdb_storage::{Durability, Engine, WriteBatch};
 
-use crate::config::{Mono, PlantedBug, StoreConfig, nanos};
+use crate::config::{Mono, PlantedBug, StoreConfig};
 use crate::early_messages::EarlyMessages;
 use crate::handle::StoreHandle;
 use crate::io::{Input, Outputs, StoreError};
@@ -320,7 +320,7 @@ impl<E: Engine> Store<E> {
             // A replica that may vote must not be forgotten: a sole voter that forgot that it no
             // longer is one would elect itself at once.
             let voters = applied.iter().any(|(_, effects)| effects.changes_descriptor());
-            self.write(&batch, if voters { Sync::Yes } else { Sync::No })?;
+            self.write(&batch, if voters { Durability::Synced } else { Durability::Buffered })?;
         }
         for (range, mut effects) in applied {
             for right in std::mem::take(&mut effects.created) {
@@ -356,10 +356,10 @@ impl<E: Engine> Store<E> {
             std::mem::swap(&mut wanted, &mut self.sync_owed);
         }
         let skip = self.config().has(PlantedBug::SkipSync);
-        let sync = if wanted && !skip { Sync::Yes } else { Sync::No };
+        let sync = if wanted && !skip { Durability::Synced } else { Durability::Buffered };
         let batch = std::mem::take(&mut self.log_batch);
         self.write(&batch, sync)?;
-        if matches!(sync, Sync::Yes) {
+        if matches!(sync, Durability::Synced) {
             self.handle.shared.done.log_syncs.fetch_add(1, Ordering::Relaxed);
         }
         self.sync_needed = false;
@@ -379,7 +379,7 @@ impl<E: Engine> Store<E> {
         self.outputs.work.push(work);
     }
 
-    fn write(&self, batch: &WriteBatch, sync: Sync) -> Result<(), StoreError> {
+    fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), StoreError> {
         let shared = &self.handle.shared;
         shared
             .engine

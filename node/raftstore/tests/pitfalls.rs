@@ -12,7 +12,7 @@ use crdb_keys::{NodeId, RangeId, StoreId, Timestamp};
 use crdb_proto::kv::{self, BatchHeader, request};
 use crdb_proto::peer::{RaftBatch, RaftMessage, RangeHeartbeat};
 use crdb_raftstore::{Input, Progress, ReplicaChange, Store, StoreError};
-use crdb_storage::{Engine as _, Family, Reader as _, Sync, WriteBatch};
+use crdb_storage::{Durability, Engine as _, Family, Reader as _, WriteBatch};
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
@@ -557,7 +557,7 @@ fn a_failed_check_stops_the_store() {
     cluster.wait("the same leader", |cluster| cluster.leaseholder(4) == Some(1));
     let mut hole = WriteBatch::new();
     hole.delete(Family::Raft, range_local_key(RangeId(4), RangeLocal::RaftLog(next)));
-    cluster.nodes[&1].engine.write(&hole, Sync::Yes).unwrap();
+    cluster.nodes[&1].engine.write(&hole, Durability::Synced).unwrap();
     cluster.start(3);
     cluster.run(Duration::from_secs(5));
 }

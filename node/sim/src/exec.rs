@@ -23,6 +23,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
+use crdb_keys::nanos;
 use crdb_kv::TransportError;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use crdb_raftstore::Input;
@@ -190,11 +191,6 @@ impl Hub {
         self.want(Want::Call { from, to, batch: Box::new(batch), reply });
         Arrival(slot)
     }
-}
-
-/// Nanoseconds of a duration.
-pub(crate) fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 struct TaskWaker {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_keys::hlc::Clock;
-use crdb_keys::{NodeId, layout};
+use crdb_keys::{NodeId, layout, nanos};
 use crdb_kv::{
     DistSender, DistSenderConfig, Life, Limits, PlantedTxnBug, RangeCache, Sender as _, Sleep,
     Transport, TransportError, TxnClient, TxnClientConfig, ask_range, update_meta,
@@ -16,7 +16,7 @@ use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::exec::{Hub, Want, nanos};
+use crate::exec::{Hub, Want};
 use crate::node::{index_of_node, node_id};
 use crate::plan::MS;
 

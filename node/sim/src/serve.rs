@@ -3,18 +3,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdb_keys::{RangeId, Timestamp};
-use crdb_kv::contention::{self, Site, Waiter};
-use crdb_kv::{PlantedTxnBug, Sender};
-use crdb_proto::Effect;
-use crdb_proto::kv::{self, BatchRequest, Routing, request};
+use crdb_keys::{RangeId, Timestamp, nanos};
+use crdb_kv::contention::{Site, Waiter};
+use crdb_kv::{PlantedTxnBug, Sender, contention};
+use crdb_proto::kv::{BatchRequest, Routing, request};
+use crdb_proto::{Effect, kv};
 use crdb_raftstore::{Input, Mono, Proposal, StoreHandle, YieldPoint};
 use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::event::Event;
-use crate::exec::{Answer, Caller, Hub, Want, nanos};
+use crate::exec::{Answer, Caller, Hub, Want};
 use crate::plan::MS;
 use crate::world::World;
 

@@ -538,7 +538,7 @@ impl World {
         let outputs = store.finish(mono).map_err(|error| format!("finish: {error}"))?;
         node.busy = false;
         let pause = outputs.next_deadline.since(mono);
-        let pause = u64::try_from(pause.as_nanos()).unwrap_or(u64::MAX).min(1_000 * MS);
+        let pause = crdb_keys::nanos(pause).min(1_000 * MS);
         let pause = if node.inputs.is_empty() { pause } else { 0 };
         let delay = pause + self.rng.within(0..MS / 20);
         self.node(index).wake_at = now + delay;

@@ -90,7 +90,7 @@ impl SqlNode {
             changes: &changes,
             previous: previous.map(decode).transpose()?,
             now: self.clock.wall_nanos(),
-            max_offset: u64::try_from(self.clock.max_offset().as_nanos()).unwrap_or(u64::MAX),
+            max_offset: crdb_keys::nanos(self.clock.max_offset()),
             events_max: self.limits.residency_events,
             marks_max: self.limits.residency_marks,
             named: self.limits.ranges_named,

@@ -85,7 +85,7 @@ impl Slice {
 
     /// Takes note of the time. True when the slice is over.
     fn look(&mut self, now: u64, limits: &Limits) -> bool {
-        let slice = u64::try_from(limits.slice.as_nanos()).unwrap_or(u64::MAX);
+        let slice = crdb_keys::nanos(limits.slice);
         // A clock that was set back has nothing to say about the slice: it is over.
         let since = |then| now.checked_sub(then).unwrap_or(u64::MAX);
         self.step = if since(self.looked) < slice / 4 {

@@ -3,9 +3,9 @@
 //! Two engines keep it: RocksDB in a node, and one in memory for tests and the simulator, which
 //! can lose what was not synced. The same scripts run against both.
 //!
-//! Durability: a write is atomic. A write with [`Sync::Yes`] returns when it and every write
-//! before it survives a crash of the machine; without, a crash keeps some prefix of the writes
-//! since the last sync. A write or sync that fails poisons the engine for good, because what
+//! Durability: a write is atomic. A write with [`Durability::Synced`] returns when it and every
+//! write before it survives a crash of the machine; without, a crash keeps some prefix of the
+//! writes since the last sync. A write or sync that fails poisons the engine for good, because what
 //! reached the disk is then unknown: it is never repeated.
 
 use std::fmt;
@@ -69,11 +69,11 @@ impl fmt::Display for Family {
 
 /// Whether a write waits until it survives a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sync {
-    /// Wait.
-    Yes,
-    /// Do not wait.
-    No,
+pub enum Durability {
+    /// The write returns once the log is synced.
+    Synced,
+    /// A crash may lose the write, until a later one is synced.
+    Buffered,
 }
 
 /// Called with each key and value of a scan; `Break` ends it, an error ends it and is returned.
@@ -109,9 +109,9 @@ pub trait Reader {
 }
 
 /// A store of keys in families. Clones share one store.
-pub trait Engine: Reader + Clone + Send + std::marker::Sync + 'static {
+pub trait Engine: Reader + Clone + Send + Sync + 'static {
     /// A state frozen when it was taken; keeps its own hold of the store.
-    type Snapshot: Reader + Send + std::marker::Sync + 'static;
+    type Snapshot: Reader + Send + Sync + 'static;
     /// Files beside the store, whose entries can replace spans of it.
     type Files: SpanFiles;
 
@@ -120,7 +120,7 @@ pub trait Engine: Reader + Clone + Send + std::marker::Sync + 'static {
 
     /// Applies `batch` as a whole. Any error is [`Error::Poisoned`], and so is that of every later
     /// write: the caller stops.
-    fn write(&self, batch: &WriteBatch, sync: Sync) -> Result<(), Error>;
+    fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), Error>;
 
     /// About how many bytes the keys from `start` to `end` take on disk and in memory.
     fn approximate_size(&self, family: Family, start: &[u8], end: &[u8]) -> Result<u64, Error>;

@@ -247,7 +247,7 @@ mod tests {
         let mut batch = WriteBatch::new();
         batch.put(Family::Lock, intent_key(b"a"), "\u{7f}");
         batch.put(Family::Lock, intent_key(b"b"), "");
-        crate::Engine::write(&engine, &batch, crate::Sync::Yes).unwrap();
+        crate::Engine::write(&engine, &batch, crate::Durability::Synced).unwrap();
         let error = get_intent(&engine, b"a").unwrap_err().to_string();
         assert!(error.contains("the intent at /a: "), "{error}");
         let error = get_intent(&engine, b"b").unwrap_err().to_string();

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use crate::batch::Op;
 use crate::engine::Visitor;
 use crate::ingest::{FamilySpan, SpanFiles};
-use crate::{Engine, Error, Family, Reader, Sync, WriteBatch};
+use crate::{Durability, Engine, Error, Family, Reader, WriteBatch};
 
 type Map = BTreeMap<Bytes, Bytes>;
 
@@ -145,7 +145,7 @@ impl Engine for MemoryEngine {
         MemorySnapshot(self.state.lock().current.clone())
     }
 
-    fn write(&self, batch: &WriteBatch, sync: Sync) -> Result<(), Error> {
+    fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), Error> {
         let state = &mut *self.state.lock();
         if let Some(message) = state.fail_next_write.take() {
             state.poisoned.get_or_insert(message);
@@ -155,7 +155,7 @@ impl Engine for MemoryEngine {
         }
         state.current.apply(batch);
         state.unsynced.push_back((batch.clone(), true));
-        if sync == Sync::Yes {
+        if sync == Durability::Synced {
             state.sync();
         }
         Ok(())
@@ -167,7 +167,7 @@ impl Engine for MemoryEngine {
     }
 
     fn flush(&self) -> Result<(), Error> {
-        self.write(&WriteBatch::new(), Sync::Yes)
+        self.write(&WriteBatch::new(), Durability::Synced)
     }
 
     fn create_files(&self, id: u64) -> Result<MemoryFiles, Error> {

@@ -25,7 +25,7 @@ pub use self::files::RocksFiles;
 use crate::batch::Op;
 use crate::engine::Visitor;
 use crate::mvcc::VERSION_LEN;
-use crate::{Engine, Error, Family, Reader, Sync, WriteBatch};
+use crate::{Durability, Engine, Error, Family, Reader, WriteBatch};
 
 const MIB: usize = 1 << 20;
 
@@ -321,16 +321,16 @@ impl Engine for RocksEngine {
         RocksSnapshot { snapshot, inner }
     }
 
-    fn write(&self, batch: &WriteBatch, sync: Sync) -> Result<(), Error> {
+    fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), Error> {
         self.inner.check_poison()?;
         let mut options = WriteOptions::default();
-        options.set_sync(sync == Sync::Yes);
+        options.set_sync(sync == Durability::Synced);
         let encoded = self.inner.encode(batch);
         // A batch without operations is not written, and so not synced either.
         let result = match (encoded.is_empty(), sync) {
             (false, _) => self.inner.db.write_opt(encoded, &options),
-            (true, Sync::Yes) => self.inner.db.flush_wal(true),
-            (true, Sync::No) => Ok(()),
+            (true, Durability::Synced) => self.inner.db.flush_wal(true),
+            (true, Durability::Buffered) => Ok(()),
         };
         result.map_err(|error| self.inner.poison(&error))
     }
@@ -519,7 +519,7 @@ mod tests {
     fn a_store_is_found_again_and_only_once_open() {
         let directory = tempfile::TempDir::new().unwrap();
         let engine = open(directory.path()).unwrap();
-        engine.write(&one("a", "1"), Sync::Yes).unwrap();
+        engine.write(&one("a", "1"), Durability::Synced).unwrap();
         let error = open(directory.path()).err().unwrap();
         assert!(matches!(error, Error::Locked { .. }), "{error}");
         // A snapshot keeps the store open; without it the lock is gone.
@@ -545,7 +545,7 @@ mod tests {
             for at in 0..100_u8 {
                 let mut batch = WriteBatch::new();
                 batch.put(family, vec![at; 16], value.clone());
-                engine.write(&batch, Sync::No).unwrap();
+                engine.write(&batch, Durability::Buffered).unwrap();
             }
         }
     }
@@ -562,7 +562,7 @@ mod tests {
             .set_options_cf(family, &[("level0_file_num_compaction_trigger", "30")])
             .unwrap();
         for _ in 0..25 {
-            engine.write(&one("a", "1"), Sync::No).unwrap();
+            engine.write(&one("a", "1"), Durability::Buffered).unwrap();
             engine.flush().unwrap();
         }
         assert_eq!(engine.level0_files().unwrap(), 25);
@@ -574,7 +574,9 @@ mod tests {
         let directory = tempfile::TempDir::new().unwrap();
         let engine = open(directory.path()).unwrap();
         for at in 0..100 {
-            engine.write(&one(&format!("key-{at:04}"), &"x".repeat(200)), Sync::No).unwrap();
+            engine
+                .write(&one(&format!("key-{at:04}"), &"x".repeat(200)), Durability::Buffered)
+                .unwrap();
         }
         engine.flush().unwrap();
         drop(engine);

@@ -101,7 +101,7 @@ mod tests {
     use crdb_keys::{Timestamp, encoding};
 
     use super::*;
-    use crate::{Engine as _, MemoryEngine, Sync, WriteBatch};
+    use crate::{Durability, Engine as _, MemoryEngine, WriteBatch};
 
     fn row(id: i64) -> Vec<u8> {
         let mut key = layout::index_prefix(104, 1);
@@ -122,7 +122,7 @@ mod tests {
                 }
             }
         }
-        engine.write(&batch, Sync::Yes).unwrap();
+        engine.write(&batch, Durability::Synced).unwrap();
         let mut search = SplitPoint::new(&layout::table_span(104), wanted);
         loop {
             if let ControlFlow::Break(found) = search.advance(&engine, entries).unwrap() {

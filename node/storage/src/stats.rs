@@ -304,7 +304,7 @@ mod tests {
     use crdb_keys::Timestamp;
 
     use super::*;
-    use crate::{Engine as _, MemoryEngine, Sync, WriteBatch};
+    use crate::{Durability, Engine as _, MemoryEngine, WriteBatch};
 
     #[test]
     fn a_count_in_pages_is_the_count_at_once() {
@@ -326,7 +326,7 @@ mod tests {
         let intent = kv::Intent { txn, value: Some("12345".into()), ..kv::Intent::default() };
         lock::put_intent(&mut batch, b"b", &intent);
         lock::put_record(&mut batch, b"b", &[1; 16], &kv::TxnRecord::default());
-        engine.write(&batch, Sync::Yes).unwrap();
+        engine.write(&batch, Durability::Synced).unwrap();
         let span = Span::new("a", "y");
         let whole = count(&engine, &span).unwrap();
         let expected = MvccStats {

@@ -293,7 +293,7 @@ impl LockTable {
         if self.ended.len() >= self.limits.ended_txns_max {
             self.ended.pop_front();
         }
-        let life = u64::try_from(self.limits.ended_txn_life.as_nanos()).unwrap_or(u64::MAX);
+        let life = crdb_keys::nanos(self.limits.ended_txn_life);
         let until = now_nanos.saturating_add(life);
         self.ended.push_back((Bytes::copy_from_slice(txn_id), until));
     }

@@ -5,6 +5,7 @@ use std::future::pending;
 use std::time::Duration;
 
 use bytes::Bytes;
+use crdb_proto::abort;
 use crdb_proto::kv::{
     self, BatchRequest, PushTxnRequest, ReleaseLocksRequest, Request, ResolveIntentRequest,
     TxnMeta, TxnPriority, TxnRecord, TxnStatus, error, request, response,
@@ -205,7 +206,7 @@ fn rank(txn: &TxnMeta) -> u8 {
 }
 
 fn aborted() -> kv::Error {
-    let reason = "ABORT_REASON_PUSHER_ABORTED".to_owned();
+    let reason = abort::PUSHER_ABORTED.to_owned();
     kv::Error {
         message: format!("the transaction was aborted while it waited: {reason}"),
         kind: Some(error::Kind::TxnAborted(kv::TxnAborted { reason })),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::Timestamp;
+use crdb_proto::abort;
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, BatchResponse, GetResponse, Isolation, LockStrength, Request,
     Response, Routing, ScanRequest, ScanResponse, TxnMeta, TxnStatus, request, response,
@@ -27,8 +28,6 @@ use crate::{PlantedTxnBug, SendError, recovery};
 /// A transaction that leaves something at a leaseholder sooner than this after it began need not
 /// say when that was: others give it longer to be heard of.
 const TOLD_AFTER: Duration = Duration::from_secs(1);
-/// Why a transaction has to end whose writes are gone.
-const ABORTED: &str = "ABORT_REASON_ABORTED_RECORD_FOUND";
 
 /// Where a transaction stands.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -402,7 +401,7 @@ impl Txn {
     /// read may lack others, too.
     fn found_aborted(&self) -> TxnError {
         if let Some(alive) = &self.alive {
-            alive.aborted.lock().get_or_insert_with(|| ABORTED.to_owned());
+            alive.aborted.lock().get_or_insert_with(|| abort::RECORD_FOUND.to_owned());
         }
         aborted()
     }
@@ -647,7 +646,7 @@ fn served<'a>(scan: &'a ScanRequest, read: &'a ScanResponse) -> (&'a Bytes, &'a 
 
 /// The transaction was aborted by another one.
 pub(super) fn aborted() -> TxnError {
-    TxnError::Retry { cause: RetryCause::Aborted(ABORTED.to_owned()) }
+    TxnError::Retry { cause: RetryCause::Aborted(abort::RECORD_FOUND.to_owned()) }
 }
 
 fn millis(duration: Duration) -> u64 {
@@ -655,6 +654,6 @@ fn millis(duration: Duration) -> u64 {
 }
 
 pub(super) fn after(timestamp: Timestamp, duration: Duration) -> Timestamp {
-    let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
+    let nanos = crdb_keys::nanos(duration);
     Timestamp::new(timestamp.wall_nanos.saturating_add(nanos), timestamp.logical)
 }

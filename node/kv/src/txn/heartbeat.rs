@@ -14,6 +14,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crdb_keys::Timestamp;
+use crdb_proto::abort;
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, HeartbeatTxnRequest, Request, TxnStatus, request, response,
 };
@@ -70,7 +71,7 @@ async fn beat_once(client: &TxnClient, alive: Arc<Alive>) {
                 && let Some(record) = answer.record
                 && record.status() == TxnStatus::Aborted
             {
-                *alive.aborted.lock() = Some("ABORT_REASON_ABORTED_RECORD_FOUND".to_owned());
+                *alive.aborted.lock() = Some(abort::RECORD_FOUND.to_owned());
             }
         }
         Err(SendError::TxnAborted { reason }) => *alive.aborted.lock() = Some(reason),

@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 
 use crdb_keys::{Key, Span};
+use crdb_proto::abort;
 use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::request::Kind as Request;
 use crdb_proto::kv::response::Kind as Answer;
@@ -34,7 +35,7 @@ pub(super) fn about_locks(
         let Some(Request::QueryLocks(query)) = &request.kind else {
             return Ok(Response::default());
         };
-        let span = span_or_point(&query.start, &query.end);
+        let span = Span::or_point(&query.start, &query.end);
         let (max, mut locks) = (shown_max(query, most), Vec::new());
         lock::scan_intents(reader, &span, Direction::Forward, &mut |key, intent| {
             locks.push(kv::LockInfo {
@@ -72,7 +73,7 @@ pub(super) fn complete<E: Engine>(
                 }
             }
             (Some(Request::ReleaseLocks(release)), answer) => {
-                let span = span_or_point(&release.start, &release.end);
+                let span = Span::or_point(&release.start, &release.end);
                 if release.ended {
                     // First: what asks in between must not get what was just released.
                     replica.locks.end(&release.txn_id, now.0);
@@ -115,7 +116,7 @@ fn add_known_locks(
     max: usize,
     now: Mono,
 ) {
-    let span = span_or_point(&query.start, &query.end);
+    let span = Span::or_point(&query.start, &query.end);
     let known = replica.locks.list(&span, max, now.0);
     locks.retain(|intent| !known.iter().any(|lock| lock.replicated && lock.key == intent.key));
     locks.extend(known);
@@ -129,10 +130,6 @@ fn add_known_locks(
 fn shown_max(query: &kv::QueryLocksRequest, most: usize) -> usize {
     let wanted = usize::try_from(query.max_locks).unwrap_or(usize::MAX);
     if wanted == 0 { most } else { wanted.min(most) }
-}
-
-fn span_or_point(start: &Key, end: &Key) -> Span {
-    if end.is_empty() { Span::point(start.clone()) } else { Span::new(start.clone(), end.clone()) }
 }
 
 impl<E: Engine> Evaluation<E> {
@@ -214,7 +211,7 @@ impl<E: Engine> Evaluation<E> {
 
     /// The transaction ended while its request waited, so nobody hears this.
     pub(super) fn ended(&self) -> BatchResponse {
-        let reason = "ABORT_REASON_CLIENT_REJECT".to_owned();
+        let reason = abort::CLIENT_REJECT.to_owned();
         let message = format!("the transaction has ended: {reason}");
         self.failure(message, ErrorKind::TxnAborted(kv::TxnAborted { reason }))
     }

@@ -1,12 +1,11 @@
 //! Closing timestamps at the leaseholder, and counting what it closed at the others.
 
-use crdb_keys::Timestamp;
+use crdb_keys::{Timestamp, nanos};
 use crdb_proto::peer::ClosedTimestamp;
 use crdb_storage::Engine;
 
 use super::{Ctx, Replica};
 use crate::closed::SideClosed;
-use crate::config::nanos;
 
 impl<E: Engine> Replica<E> {
     /// Closes what can be closed, at a leaseholder whose lease is valid.

@@ -7,7 +7,7 @@ use crdb_keys::hlc::{Clock, ManualClock};
 use crdb_keys::layout::RangeLocal;
 use crdb_keys::{NodeId, RangeId, ReplicaId, StoreId, Timestamp};
 use crdb_proto::peer::{SnapshotFrame, SnapshotHeader};
-use crdb_storage::{Engine as _, MemoryEngine, Sync};
+use crdb_storage::{Durability, Engine as _, MemoryEngine};
 use raft::eraftpb;
 
 use super::*;
@@ -39,7 +39,7 @@ fn snapshot() -> (SnapshotHeader, Vec<SnapshotFrame>) {
         mvcc::put(&mut batch, key.as_bytes(), Timestamp::new(5, 0), Some(b"1"));
     }
     let engine = MemoryEngine::new();
-    engine.write(&batch, Sync::Yes).unwrap();
+    engine.write(&batch, Durability::Synced).unwrap();
     let mut message = eraftpb::Message { from: 1, to: 2, ..eraftpb::Message::default() };
     message.set_msg_type(eraftpb::MessageType::MsgSnapshot);
     let hold = Arc::new(LogHold::new());

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use crdb_keys::nanos;
 use tracing::{info, warn};
 
 use super::NodeError;
@@ -51,10 +52,6 @@ pub(crate) struct DiskWatch {
     hung: AtomicU64,
     /// Whether that has happened too often lately.
     ails: AtomicBool,
-}
-
-fn nanos(at: Duration) -> u64 {
-    u64::try_from(at.as_nanos()).unwrap_or(u64::MAX)
 }
 
 impl DiskWatch {

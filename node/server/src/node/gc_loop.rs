@@ -158,7 +158,7 @@ fn kept_for(configs: &SpanConfigs, range: &RangeStatus) -> Duration {
 /// Below this no open transaction of a live node reads, but for one that is open for very long.
 fn protected(shared: &Shared) -> Timestamp {
     let now = shared.clock.now();
-    let offset = u64::try_from(shared.clock.max_offset().as_nanos()).unwrap_or(u64::MAX);
+    let offset = crdb_keys::nanos(shared.clock.max_offset());
     let own = shared.own_stats();
     let others = shared.view.live_stats(now, elapsed());
     let reported = own.into_iter().chain(others).map(|stats| {
@@ -174,7 +174,7 @@ fn protected_from(
     now: Timestamp,
     most: Duration,
 ) -> Timestamp {
-    let most = u64::try_from(most.as_nanos()).unwrap_or(u64::MAX);
+    let most = crdb_keys::nanos(most);
     let oldest = Timestamp { wall_nanos: now.wall_nanos.saturating_sub(most), logical: 0 };
     reported.min().map_or(Timestamp::ZERO, |reads| reads.max(oldest))
 }
@@ -189,7 +189,7 @@ async fn sweep(
 ) -> Result<(), String> {
     let id = RangeId(range.descriptor.range_id);
     let now = shared.clock.now();
-    let age = u64::try_from(ttl.as_nanos()).unwrap_or(u64::MAX);
+    let age = crdb_keys::nanos(ttl);
     let kept = Timestamp { wall_nanos: now.wall_nanos.saturating_sub(age), logical: 0 };
     let closed = running.store.closed_of(id).unwrap_or_default();
     let known = sweeps.entry(id).or_default();

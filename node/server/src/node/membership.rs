@@ -392,7 +392,7 @@ impl Shared {
         row.bytes_per_second = seen.bytes_per_second;
         row.eta_seconds = seen.eta.map_or(0, |eta| eta.as_secs());
         if seen.unchanged >= limits.departure_stall {
-            let nanos = u64::try_from(seen.unchanged.as_nanos()).unwrap_or(u64::MAX);
+            let nanos = crdb_keys::nanos(seen.unchanged);
             row.stalled_since_nanos = self.clock.wall_nanos().saturating_sub(nanos);
         }
         row

@@ -6,12 +6,17 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use crdb_keys::NodeId;
 use crdb_proto::admin::admin_client::AdminClient;
+use crdb_proto::peer::Hello;
 use crdb_proto::peer::peer_client::PeerClient;
+use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Status};
+use tonic::{Code, Response, Status};
 
 pub(super) use super::names::resolve;
+use super::{Identity, PeerBook, hello};
 use crate::limits::Limits;
 
 /// Connects to one address.
@@ -22,6 +27,45 @@ pub(crate) async fn dial(
     Ok(PeerClient::new(connect(target, limits).await?)
         .max_decoding_message_size(limits.message_bytes_max)
         .max_encoding_message_size(limits.message_bytes_max))
+}
+
+/// Opens a stream to `node`, at the first of its addresses that accepts. `opening` makes the first
+/// frame, and `in_flight` frames may wait to be sent. Returns both directions, or the last problem.
+pub(super) async fn open_stream<Frame, Answers, Call>(
+    node: NodeId,
+    own: &Identity,
+    book: &dyn PeerBook,
+    limits: &Limits,
+    in_flight: usize,
+    opening: impl Fn(Hello) -> Frame,
+    call: impl Fn(PeerClient<Channel>, ReceiverStream<Frame>) -> Call,
+) -> Result<(mpsc::Sender<Frame>, Answers), String>
+where
+    Call: Future<Output = Result<Response<Answers>, Status>>,
+{
+    let peer = book.peer_address(node).ok_or_else(|| format!("no address of {node} is known"))?;
+    let mut problem = format!("{} resolves to no address", peer.address);
+    for target in resolve(&peer.address, limits).await? {
+        let client = match dial(target, limits).await {
+            Ok(client) => client,
+            Err(error) => {
+                problem = error;
+                continue;
+            }
+        };
+        let (frames, outbound) = mpsc::channel(in_flight);
+        // The channel is empty: there is room for one frame.
+        if frames.try_send(opening(hello::hello(own, node, &peer.store_uuid))).is_err() {
+            continue;
+        }
+        let call = call(client, ReceiverStream::new(outbound));
+        match tokio::time::timeout(limits.call_timeout, call).await {
+            Ok(Ok(response)) => return Ok((frames, response.into_inner())),
+            Ok(Err(status)) => problem = format!("{target} refused: {}", status.message()),
+            Err(_) => problem = format!("{target} did not answer"),
+        }
+    }
+    Err(problem)
 }
 
 async fn connect(target: SocketAddr, limits: &Limits) -> Result<Channel, String> {

@@ -29,7 +29,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use super::dial::{dial, resolve};
+use super::dial::{dial, open_stream, resolve};
 use super::{Identity, PeerBook, hello};
 use crate::limits::Limits;
 
@@ -127,31 +127,13 @@ async fn open(
     book: &dyn PeerBook,
     limits: &Limits,
 ) -> Result<Open, String> {
-    let peer = book.peer_address(node).ok_or_else(|| format!("no address of {node} is known"))?;
-    let mut problem = format!("{} resolves to no address", peer.address);
-    for target in resolve(&peer.address, limits).await? {
-        let mut client = match dial(target, limits).await {
-            Ok(client) => client,
-            Err(error) => {
-                problem = error;
-                continue;
-            }
-        };
-        let (frames, outbound) = mpsc::channel(limits.kv_frames_in_flight);
-        let greeting = hello::hello(own, node, &peer.store_uuid);
-        let opening = KvFrame { hello: Some(greeting), ..KvFrame::default() };
-        // The channel is empty: there is room for one frame.
-        if frames.try_send(opening).is_err() {
-            continue;
-        }
-        let call = client.kv(ReceiverStream::new(outbound));
-        match tokio::time::timeout(limits.call_timeout, call).await {
-            Ok(Ok(response)) => return Ok(Open { frames, answers: response.into_inner() }),
-            Ok(Err(status)) => problem = format!("{target} refused: {}", status.message()),
-            Err(_) => problem = format!("{target} did not answer"),
-        }
-    }
-    Err(problem)
+    let opening = |hello| KvFrame { hello: Some(hello), ..KvFrame::default() };
+    let in_flight = limits.kv_frames_in_flight;
+    let opened =
+        open_stream(node, own, book, limits, in_flight, opening, |mut client, frames| async move {
+            client.kv(frames).await
+        });
+    opened.await.map(|(frames, answers)| Open { frames, answers })
 }
 
 /// Sends batches and hands out answers until the stream ends.

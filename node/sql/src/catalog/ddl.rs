@@ -237,7 +237,7 @@ impl Catalog {
             batch.scan(&layout::liveness_record_span(), 0, 0, false);
             let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.whole()?;
             let now = self.clock.now();
-            let offset = u64::try_from(self.clock.max_offset().as_nanos()).unwrap_or(u64::MAX);
+            let offset = crdb_keys::nanos(self.clock.max_offset());
             let mut behind = Vec::new();
             for row in rows {
                 let record = LivenessRecord::decode(&row.value).map_err(|error| {

@@ -14,7 +14,7 @@ impl SqlNode {
     /// server calls it every few seconds on every node; it does nothing when there is nothing.
     pub async fn maintain_catalog(&self) -> Result<()> {
         let now = self.clock.wall_nanos();
-        let take_over = u64::try_from(self.limits.take_over.as_nanos()).unwrap_or(u64::MAX);
+        let take_over = crdb_keys::nanos(self.limits.take_over);
         let stale = |since: u64| since.saturating_add(take_over) < now;
         let (tables, databases, rewriting) = {
             let snapshot = self.catalog().pin().await?;

@@ -212,7 +212,7 @@ impl SqlNode {
 
     /// Says from time to time that the work goes on; fails when it was given up meanwhile.
     async fn renew_rewriting(&self, old: &TableDesc, renewed: &mut u64) -> Result<()> {
-        let renew = u64::try_from(self.limits.rekey_renew.as_nanos()).unwrap_or(u64::MAX);
+        let renew = crdb_keys::nanos(self.limits.rekey_renew);
         if self.clock.wall_nanos().saturating_sub(*renewed) <= renew {
             return Ok(());
         }

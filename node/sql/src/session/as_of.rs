@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crdb_keys::Timestamp;
+use crdb_keys::{Timestamp, nanos};
 use crdb_kv::AsOf;
 use crdb_sqlfront::ast::{Expr, FunctionArgs, Literal, Statement};
 
@@ -23,10 +23,6 @@ fn invalid(message: impl Into<String>) -> SqlError {
         SqlState::INVALID_PARAMETER_VALUE,
         format!("AS OF SYSTEM TIME: {}", message.into()),
     )
-}
-
-fn nanos(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 impl Session {

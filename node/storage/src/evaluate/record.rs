@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::{Key, Timestamp};
+use crdb_proto::abort::{PUSHER_ABORTED, TOO_OLD};
 use crdb_proto::kv::{self, EndTxnAction, TxnMeta, TxnRecord, TxnStatus, error};
 
 use super::covered::Covered;
@@ -35,9 +36,6 @@ pub const EXPIRES_AFTER: Duration = Duration::from_secs(5);
 
 /// How long after its begin a transaction may make its record.
 pub const RECORD_WINDOW: Duration = Duration::from_secs(3600);
-
-const PUSHER_ABORTED: &str = "ABORT_REASON_PUSHER_ABORTED";
-const TOO_OLD: &str = "ABORT_REASON_TOO_OLD";
 
 impl<R: Reader> Evaluation<'_, R> {
     pub(super) fn end_txn(
@@ -284,7 +282,7 @@ fn known_since(txn: &TxnMeta) -> Timestamp {
 }
 
 pub(super) fn after(timestamp: Timestamp, duration: Duration) -> Timestamp {
-    timestamp.add_nanos(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
+    timestamp.add_nanos(crdb_keys::nanos(duration))
 }
 
 fn is_staging(record: &TxnRecord) -> bool {

@@ -54,13 +54,13 @@ pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
             Kind::ResolveIntent(resolve) => {
                 let committed = resolve.status == kv::TxnStatus::Committed as i32;
                 let access = if committed { Access::Resolve } else { Access::Write };
-                spans.push((span_or_point(&resolve.start, &resolve.end), access));
+                spans.push((Span::or_point(&resolve.start, &resolve.end), access));
             }
             Kind::RevertIntent(revert) => {
-                spans.push((span_or_point(&revert.start, &revert.end), Access::Write));
+                spans.push((Span::or_point(&revert.start, &revert.end), Access::Write));
             }
             Kind::ReleaseLocks(release) => {
-                spans.push((span_or_point(&release.start, &release.end), Access::Read));
+                spans.push((Span::or_point(&release.start, &release.end), Access::Read));
             }
             Kind::QueryLocks(query) => {
                 spans.push((Span::new(query.start.clone(), query.end.clone()), Access::Read));
@@ -98,10 +98,6 @@ fn anchor(txn: Option<&kv::TxnMeta>) -> Key {
     txn.map(|txn| txn.anchor.clone()).unwrap_or_default()
 }
 
-fn span_or_point(start: &Key, end: &Key) -> Span {
-    if end.is_empty() { Span::point(start.clone()) } else { Span::new(start.clone(), end.clone()) }
-}
-
 /// The error for a batch that touches keys outside of the range `descriptor`.
 #[must_use]
 pub fn out_of_bounds(batch: &BatchRequest, descriptor: &kv::RangeDescriptor) -> Option<kv::Error> {
@@ -115,7 +111,7 @@ pub fn out_of_bounds(batch: &BatchRequest, descriptor: &kv::RangeDescriptor) -> 
     };
     // The latch of a collection is but its first key; what it removes must be of this range, too.
     let collected = batch.requests.iter().filter_map(|request| match &request.kind {
-        Some(request::Kind::Gc(gc)) => Some(span_or_point(&gc.start, &gc.end)),
+        Some(request::Kind::Gc(gc)) => Some(Span::or_point(&gc.start, &gc.end)),
         _ => None,
     });
     let latched = latch_spans(batch).into_iter().map(|(span, _)| span);

@@ -6,7 +6,7 @@ use std::path::Path;
 use tempfile::TempDir;
 
 use super::*;
-use crate::{MemoryEngine, RocksEngine, RocksOptions, Sync, WriteBatch};
+use crate::{Durability, MemoryEngine, RocksEngine, RocksOptions, WriteBatch};
 
 /// Makes a file of every few entries.
 fn open(path: &Path) -> RocksEngine {
@@ -27,7 +27,7 @@ fn fill(engine: &impl Engine) {
             batch.put(family, key, "old");
         }
     }
-    engine.write(&batch, Sync::Yes).unwrap();
+    engine.write(&batch, Durability::Synced).unwrap();
 }
 
 fn replacement<E: Engine>(engine: &E, id: u64) -> SpanWriter<E::Files> {
@@ -76,7 +76,7 @@ fn replaces_a_family_at_a_time(engine: &impl Engine) {
     let mut batch = WriteBatch::new();
     batch.put(Family::State, "c05", "late");
     batch.delete_range(Family::State, "c06", "c2");
-    engine.write(&batch, Sync::Yes).unwrap();
+    engine.write(&batch, Durability::Synced).unwrap();
     engine.flush().unwrap();
     assert_eq!(dump(engine, Family::State), "a=o c00=n c01=n c02=n c03=n c04=n c05=l d=o");
     assert_eq!(engine.files().unwrap(), [7]);
@@ -134,7 +134,7 @@ fn survives<E: Engine>(engine: E, crash: impl Fn(E) -> E) {
     assert_eq!(dump(&engine, Family::State), OLD);
     let mut lost = WriteBatch::new();
     lost.put(Family::State, "c05", "lost");
-    engine.write(&lost, Sync::No).unwrap();
+    engine.write(&lost, Durability::Buffered).unwrap();
     engine.ingest(3, Family::State).unwrap();
     let engine = crash(engine);
     assert_eq!(dump(&engine, Family::State), state());

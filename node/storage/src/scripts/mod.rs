@@ -33,7 +33,7 @@ use crate::evaluate::{At, EvalArgs, EvalError, Evaluated};
 use crate::lock::Lock;
 use crate::mvcc::Direction;
 use crate::{
-    Engine, Error, Family, Limits, MemoryEngine, Reader, RocksEngine, RocksOptions, Sync,
+    Durability, Engine, Error, Family, Limits, MemoryEngine, Reader, RocksEngine, RocksOptions,
     WriteBatch, evaluate, lock, mvcc,
 };
 
@@ -156,7 +156,11 @@ impl<E: Engine> goldenscript::Runner for Runner<E> {
 
 impl<E: Engine> Runner<E> {
     fn write(&self, args: &mut ArgumentConsumer<'_>) -> Outcome {
-        let sync = if args.take_key("sync") == Some("no") { Sync::No } else { Sync::Yes };
+        let sync = if args.take_key("sync") == Some("no") {
+            Durability::Buffered
+        } else {
+            Durability::Synced
+        };
         let mut batch = WriteBatch::new();
         while let Some(op) = args.next_pos() {
             let words: Vec<String> = op.split(' ').map(ToOwned::to_owned).collect();
@@ -185,7 +189,7 @@ impl<E: Engine> Runner<E> {
         let mut batch = WriteBatch::new();
         let key = next(args)?;
         mvcc::put(&mut batch, key.as_bytes(), at, args.next_pos().map(str::as_bytes));
-        self.engine.write(&batch, Sync::Yes)?;
+        self.engine.write(&batch, Durability::Synced)?;
         Ok(String::new())
     }
 
@@ -318,7 +322,7 @@ impl<E: Engine> Runner<E> {
             }
             // Through the bytes, as a raft command would.
             let batch = WriteBatch::decode(evaluated.batch.encode())?;
-            self.engine.write(&batch, Sync::Yes)?;
+            self.engine.write(&batch, Durability::Synced)?;
         }
         let effects = show::effects(&self.txns, evaluated, read, all);
         if !effects.is_empty() {

@@ -73,7 +73,7 @@ proptest! {
         for ((index, at), value) in &versions {
             mvcc::put(&mut batch, &key(*index), ts(*at), value.as_deref().map(str::as_bytes));
         }
-        engine.write(&batch, Sync::Yes).unwrap();
+        engine.write(&batch, Durability::Synced).unwrap();
         thresholds.sort_unstable();
         for threshold in thresholds {
             let (mut start, end) = all_keys();

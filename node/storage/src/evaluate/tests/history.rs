@@ -67,7 +67,7 @@ fn readers_and_writers_seek_past_a_history() {
     for index in [0, 2] {
         mvcc::put(&mut batch, &key(index), ts(1), Some(b"y"));
     }
-    engine.write(&batch, Sync::Yes).unwrap();
+    engine.write(&batch, Durability::Synced).unwrap();
     let get = request(request::Kind::Get(kv::GetRequest { key: key(1), ..Default::default() }));
     let span = kv::Span { start: key(0), end: key(3) };
     let validate = kv::ValidateRequest { spans: vec![span], since: Some(ts(VERSIONS).into()) };

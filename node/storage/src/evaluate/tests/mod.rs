@@ -9,7 +9,7 @@ mod recovery;
 use std::collections::BTreeSet;
 
 use super::*;
-use crate::{Engine, MemoryEngine, Sync, lock};
+use crate::{Durability, Engine, MemoryEngine, lock};
 
 fn ts(wall: u64) -> Timestamp {
     Timestamp::new(wall, 0)
@@ -53,7 +53,7 @@ fn run(
     let (start, end) = all_keys();
     let count = || crate::count(engine, &Span::new(start.clone(), end.clone())).unwrap();
     let before = count();
-    engine.write(&evaluated.batch, Sync::Yes).unwrap();
+    engine.write(&evaluated.batch, Durability::Synced).unwrap();
     assert_eq!(count() - before, evaluated.stats, "{batch:?}");
     Ok(evaluated)
 }
@@ -156,7 +156,7 @@ fn corrupt_intents_and_records_are_reported() {
     let mut batch = WriteBatch::new();
     batch.put(crate::Family::Lock, lock::intent_key(&key(1)), "\u{7f}");
     batch.put(crate::Family::Lock, lock::record_key(&key(2), &[1; TXN_ID_LEN]), "\u{7f}");
-    engine.write(&batch, Sync::Yes).unwrap();
+    engine.write(&batch, Durability::Synced).unwrap();
     let (start, end) = all_keys();
     let resolve = kv::ResolveIntentRequest {
         start,

@@ -119,7 +119,7 @@ impl World {
 
     fn copy(&self) -> Self {
         let engine = MemoryEngine::new();
-        engine.write(&self.entries(), Sync::Yes).unwrap();
+        engine.write(&self.entries(), Durability::Synced).unwrap();
         Self { engine, actors: self.actors.clone() }
     }
 
