@@ -1,7 +1,6 @@
 //! The keys a batch touches.
 
 use crdb_proto::Place;
-use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{self, BatchRequest, RangeDescriptor};
 
 use crate::SendError;

@@ -21,9 +21,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
-use std::time::Duration;
 
-use crdb_keys::nanos;
 use crdb_kv::TransportError;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use crdb_raftstore::Input;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crdb_keys::{RangeId, Timestamp, nanos};
 use crdb_kv::contention::{Site, Waiter};
 use crdb_kv::{PlantedTxnBug, Sender, contention};
-use crdb_proto::kv::{BatchRequest, Routing, request};
+use crdb_proto::kv::{BatchRequest, Routing};
 use crdb_proto::{Effect, kv};
 use crdb_raftstore::{Input, Mono, Proposal, StoreHandle, YieldPoint};
 use crdb_storage::MemoryEngine;

@@ -132,7 +132,7 @@ const GOES_ON: &[&str] = &[
     "node/kv/src/txn/coordinator.rs",
     "node/kv/src/txn/tests/",
     "node/sql/src/kv.rs",
-    "node/server/src/node/gc_loop.rs",
+    "node/server/src/node/queues/gc.rs",
     "node/sim/src/txn/steps.rs",
 ];
 

@@ -5,7 +5,6 @@ use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::Effect;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchRequest, LockStrength};
-use crdb_storage::evaluate;
 
 /// How the versions and intents that a batch writes get their timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

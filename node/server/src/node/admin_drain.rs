@@ -40,7 +40,7 @@ pub(crate) struct DrainOrder {
 /// Carries orders out, until the node stops.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let Some(running) = shared.running.get() else { return };
-    let mut orders = shared.drain_order.subscribe();
+    let mut orders = shared.leaving.drain_order.subscribe();
     loop {
         tokio::select! {
             () = shared.stop.cancelled() => return,
@@ -53,7 +53,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 drain::end_sessions(&shared).await;
             }
             drain::give_leases_away(&shared).await;
-            shared.drained.store(true, Ordering::Release);
+            shared.leaving.drained.store(true, Ordering::Release);
             std::future::pending::<()>().await;
         };
         tokio::select! {
@@ -61,12 +61,13 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             () = over(&mut orders, order) => {}
             () = work => {}
         }
-        shared.drained.store(false, Ordering::Release);
+        shared.leaving.drained.store(false, Ordering::Release);
         // One that came in this moment stays.
         shared
+            .leaving
             .drain_order
             .send_if_modified(|order| order.take_if(|order| order.until <= elapsed()).is_some());
-        if !shared.draining.load(Ordering::Acquire) {
+        if !shared.leaving.draining.load(Ordering::Acquire) {
             running.inbox.push(Input::Drain(false));
             running.pg.reopen();
         }
@@ -132,15 +133,16 @@ impl Shared {
         }
         let keep_clients = request.keep_clients;
         let until = elapsed().saturating_add(Duration::from_secs(request.ttl_seconds));
-        if self.drain_order.send_replace(Some(DrainOrder { until, keep_clients })).is_none() {
+        if self.leaving.drain_order.send_replace(Some(DrainOrder { until, keep_clients })).is_none()
+        {
             info!(reason = request.reason, "draining, as an administrator ordered");
         }
         let clients = if keep_clients { 0 } else { running.pg.connections() };
         let leases = running.store.counts().leases;
         let nobody = self.view.lease_targets(self.node_id(), self.clock.now(), elapsed()) == 0;
-        let given = self.drained.load(Ordering::Acquire);
+        let given = self.leaving.drained.load(Ordering::Acquire);
         let complete = given && clients == 0 && (leases == 0 || nobody);
-        if complete && request.shutdown && self.stop_orders.send(true).is_err() {
+        if complete && request.shutdown && self.leaving.stop_orders.send(true).is_err() {
             let text = "the process of this node cannot be stopped in this way";
             return Err(status(Code::FailedPrecondition, INVALID_ARGUMENT, text, ""));
         }
@@ -153,7 +155,7 @@ impl Shared {
         request: UndrainRequest,
     ) -> Result<UndrainResponse, Status> {
         if self.is_addressee(request.node, request.forwarded)? {
-            self.drain_order.send_replace(None);
+            self.leaving.drain_order.send_replace(None);
             return Ok(UndrainResponse {});
         }
         let address = self.address_of(request.node)?;

@@ -23,7 +23,7 @@ const POLL: Duration = Duration::from_millis(20);
 
 /// Runs all phases; afterwards nothing but the stop is left.
 pub(crate) async fn drain(shared: &Arc<Shared>) {
-    shared.draining.store(true, Ordering::Release);
+    shared.leaving.draining.store(true, Ordering::Release);
     shared.heartbeat_now.notify_one();
     end_sessions(shared).await;
     give_leases_away(shared).await;

@@ -101,7 +101,7 @@ impl Driver<'_> {
                 Event::Join { peer, answer }
             });
         }
-        let actions = self.shared.formation.lock().tick(now);
+        let actions = self.shared.forming.machine.lock().tick(now);
         self.perform(actions)
     }
 
@@ -138,7 +138,7 @@ impl Driver<'_> {
     }
 
     fn init_failed(&self, refusal: InitRefusal) {
-        if let Some(waiter) = self.shared.init_waiter.lock().take() {
+        if let Some(waiter) = self.shared.forming.init_waiter.lock().take() {
             // The caller that called init may have left meanwhile.
             drop(waiter.send(Err(refusal)));
         }
@@ -153,7 +153,7 @@ impl Driver<'_> {
     ) -> Result<Option<Member>, NodeError> {
         let cluster_id = cluster_id.unwrap_or_else(|| Uuid::new_v4().to_string());
         let member = first_member(self.shared, cluster_id.clone());
-        let formation = &self.shared.formation;
+        let formation = &self.shared.forming.machine;
         let in_time = || formation.lock().may_write(attempt, elapsed());
         // A new cluster has no node that could not read it.
         if !save(self.shared, &member, Version::NEWEST, in_time)? {
@@ -183,7 +183,8 @@ impl Driver<'_> {
                 {
                     info!(%peer, reason = response.reason, "no promise");
                 }
-                let actions = self.shared.formation.lock().on_answer(&attempt, &peer, &answer, now);
+                let actions =
+                    self.shared.forming.machine.lock().on_answer(&attempt, &peer, &answer, now);
                 self.perform(actions)
             }
             Event::Join { peer, answer } => {
@@ -202,14 +203,14 @@ impl Driver<'_> {
 
     fn not_joined(&mut self, peer: &Address, status: &Status, now: Duration) {
         if detail(status).is_some_and(|detail| detail.reason == NOT_INITIALIZED) {
-            self.shared.formation.lock().peer_seen(peer, now);
+            self.shared.forming.machine.lock().peer_seen(peer, now);
             return;
         }
         // It will admit this node in a moment, which `--background` should wait for.
         if detail(status).is_some_and(|detail| detail.reason == STARTING) {
             return;
         }
-        self.shared.formation.lock().peer_silent(peer);
+        self.shared.forming.machine.lock().peer_silent(peer);
         if now > self.complained + COMPLAIN {
             self.complained = now;
             warn!(
@@ -236,7 +237,7 @@ impl Driver<'_> {
         let version = Version::named(response.active_version);
         version.check_own().map_err(NodeError::Version)?;
         save(self.shared, &member, version, || true)?;
-        self.shared.formation.lock().set_member(response.cluster_id.clone());
+        self.shared.forming.machine.lock().set_member(response.cluster_id.clone());
         info!(%peer, cluster_id = response.cluster_id, node = %NodeId(response.node_id), "joined");
         learn(self.shared, response);
         Ok((member, StartStatus::NewNode))

@@ -193,8 +193,8 @@ pub(crate) async fn announce(shared: Arc<Shared>) {
                 return;
             }
         };
-        shared.announced.store(left.is_empty(), Ordering::Release);
-        shared.join_checked.notify_one();
+        shared.forming.announced.store(left.is_empty(), Ordering::Release);
+        shared.forming.join_checked.notify_one();
         if left.is_empty() {
             return;
         }

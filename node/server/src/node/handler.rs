@@ -102,7 +102,7 @@ impl PeerHandler for Shared {
     }
 
     fn promise(&self, request: &PromiseRequest) -> PromiseResponse {
-        let response = self.formation.lock().on_request(request, elapsed());
+        let response = self.forming.machine.lock().on_request(request, elapsed());
         info!(from = request.from_address, promised = response.promised, "asked for a promise");
         response
     }
@@ -238,11 +238,11 @@ impl Shared {
             },
         };
         let (waiter, outcome) = oneshot::channel();
-        let begun = self.formation.lock().init(wanted.clone(), elapsed());
+        let begun = self.forming.machine.lock().init(wanted.clone(), elapsed());
         match begun {
             Ok(actions) => {
-                *self.init_waiter.lock() = Some(waiter);
-                if self.formation_actions.send(actions).await.is_err() {
+                *self.forming.init_waiter.lock() = Some(waiter);
+                if self.forming.actions.send(actions).await.is_err() {
                     return Err(Status::unavailable("the node is stopping"));
                 }
             }

@@ -1,26 +1,18 @@
-//! Keeps the node's liveness record, reads those of the others, and tells the store who is there.
+//! Keeps the node's liveness record, and reads those of the others.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
-use crdb_allocator::StoreInfo;
 use crdb_keys::layout;
 use crdb_kv::SendError;
 use crdb_liveness::{HEARTBEAT_INTERVAL, HeartbeatError, LivenessRecord, Process, heartbeat};
-use crdb_raftstore::Input;
 use crdb_settings::RECOMMISSION_WINDOW;
-use tracing::{debug, info, warn};
+use tracing::{debug, warn};
 
 use super::NodeError;
-use super::handler::warn_if_lapsed;
 use super::kv_client::OwnBatch;
 use super::shared::{Running, Shared};
-use crate::clock::elapsed;
-
-/// How often the store hears of all stores although nothing has changed.
-const STORES_INTERVAL: Duration = Duration::from_secs(1);
 
 struct Heart<'a> {
     shared: &'a Shared,
@@ -123,69 +115,5 @@ impl Heart<'_> {
             }
         }
         Ok(())
-    }
-}
-
-/// Tells the store which stores there are: when that has changed, so that a new node gets replicas
-/// at once, and once a second.
-pub(crate) async fn feed_stores(shared: Arc<Shared>) {
-    let Some(running) = shared.running.get() else { return };
-    let mut ticks = tokio::time::interval(shared.limits().stores_look);
-    let mut told: Vec<StoreInfo> = Vec::new();
-    // Other stores bring news all the time: when the own one was counted is another matter.
-    let mut counted: Option<Duration> = None;
-    loop {
-        tokio::select! {
-            () = shared.stop.cancelled() => return,
-            _ = ticks.tick() => {}
-        }
-        let now = elapsed();
-        let due = counted.is_none_or(|at| now.saturating_sub(at) >= STORES_INTERVAL);
-        if due {
-            counted = Some(now);
-            if let Some(stats) = shared.own_stats() {
-                shared.view.learn_stats(stats);
-            }
-            warn_if_lapsed(&shared);
-        }
-        // Where zone configurations are unknown, replicas would go that somebody asked for.
-        if shared.span_configs.borrow().is_none() {
-            continue;
-        }
-        let stores = shared.view.stores(shared.clock.now(), now);
-        if due || told != stores {
-            running.inbox.push(Input::Stores(stores.clone()));
-            told = stores;
-        }
-    }
-}
-
-/// Finishes what the gateway of a schema change left behind: without it a table whose TRUNCATE lost
-/// its gateway half-way would stay offline.
-pub(crate) async fn keep_catalog(shared: Arc<Shared>) {
-    let Some(running) = shared.running.get() else { return };
-    let mut ticks = tokio::time::interval(shared.limits().catalog_upkeep);
-    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-    loop {
-        tokio::select! {
-            () = shared.stop.cancelled() => return,
-            _ = ticks.tick() => {}
-        }
-        let upkeep = tokio::select! {
-            () = shared.stop.cancelled() => return,
-            upkeep = running.sql.maintain_catalog() => upkeep,
-        };
-        if let Err(error) = upkeep {
-            debug!(%error, "the upkeep of the catalog is tried again");
-        }
-        let raised = tokio::select! {
-            () = shared.stop.cancelled() => return,
-            raised = running.sql.finalize_version() => raised,
-        };
-        match raised {
-            Ok(Some(version)) => info!(%version, "every node can run it: raised the version"),
-            Ok(None) => {}
-            Err(error) => debug!(%error, "the version of the cluster is looked at again"),
-        }
     }
 }

@@ -23,12 +23,12 @@ mod disk_watch;
 mod drain;
 mod events;
 mod formation_driver;
-mod garbage;
-mod gc_loop;
 mod gossip;
 mod handler;
 mod io_runtime;
+mod jobs;
 mod kv_client;
+mod lifecycle;
 mod listeners;
 mod liveness_loop;
 mod membership;
@@ -36,19 +36,19 @@ mod node_ids;
 mod pg;
 #[cfg(feature = "planted-bugs")]
 mod planted;
-mod residency_loop;
+mod queues;
 mod running;
 mod sessions;
 mod shared;
 mod snapshots;
-mod split_loop;
+mod store_feed;
 mod store_thread;
 mod transport;
 mod twin;
 mod vital;
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{fmt, io};
@@ -73,6 +73,7 @@ use tokio_util::task::TaskTracker;
 use tracing::{info, warn};
 use uuid::Uuid;
 
+use self::lifecycle::{Forming, Leaving};
 use crate::address::Address;
 use crate::admin::AdminService;
 use crate::clock::{elapsed, hybrid};
@@ -275,25 +276,17 @@ impl Node {
             version: Arc::new(ActiveVersion::new(ident.version)),
             incarnation,
             identity: OnceLock::new(),
-            formation: Mutex::new(formation),
-            formation_actions: actions,
-            init_waiter: Mutex::new(None),
+            forming: Forming::new(formation, actions),
+            leaving: Leaving::default(),
             view: Arc::new(ClusterView::new(Arc::clone(&settings))),
             settings,
             cache: Arc::default(),
             running: OnceLock::new(),
             phase,
-            settled: AtomicBool::new(false),
-            draining: AtomicBool::new(false),
             disk: DiskWatch::default(),
-            drain_order: watch::Sender::default(),
-            drained: AtomicBool::new(false),
-            stop_orders: watch::Sender::default(),
             heartbeat_now: Notify::new(),
             catalog: Arc::default(),
             span_configs: watch::Sender::default(),
-            announced: AtomicBool::new(false),
-            join_checked: Notify::new(),
             alive_until: AtomicU64::new(0),
             clock_offsets: Mutex::default(),
             departures: Mutex::default(),
@@ -311,7 +304,7 @@ impl Node {
         }
         gossip::recall(&shared);
         if let Some(member) = &ident.member {
-            shared.formation.lock().set_member(member.cluster_id.clone());
+            shared.forming.machine.lock().set_member(member.cluster_id.clone());
         }
         let http_moved = listeners.http_moved.clone();
         let locks = serve(&shared, listeners);
@@ -358,7 +351,7 @@ impl Node {
     /// Waits until an administrator wants the process to end. Without somebody who waits here, no
     /// such order is taken.
     pub async fn ordered_to_stop(&self) {
-        let mut orders = self.shared.stop_orders.subscribe();
+        let mut orders = self.shared.leaving.stop_orders.subscribe();
         // The other end lives as long as the node.
         drop(orders.wait_for(|stop| *stop).await);
     }
@@ -366,7 +359,7 @@ impl Node {
     /// Whether the node belongs to a cluster.
     #[must_use]
     pub fn is_member(&self) -> bool {
-        self.shared.formation.lock().is_member()
+        self.shared.forming.machine.lock().is_member()
     }
 
     /// What to tell the user about the HTTP port, if it is not the one expected.
@@ -454,11 +447,11 @@ async fn settle(shared: &Shared) {
             Phase::Starting => false,
         };
         let (waits, hears_all) = {
-            let formation = shared.formation.lock();
+            let formation = shared.forming.machine.lock();
             (formation.waits_for_others(), formation.hears_all())
         };
         // A client that asks another node right behind the start finds this one there.
-        let whole = || shared.announced.load(Ordering::Acquire) && shared.is_whole(listed);
+        let whole = || shared.forming.announced.load(Ordering::Acquire) && shared.is_whole(listed);
         if waits || (serving && (!hears_all || whole())) {
             return;
         }
@@ -497,7 +490,7 @@ async fn come_up(
         (None, StartMode::SingleNode) => {
             let member = formation_driver::first_member(shared, Uuid::new_v4().to_string());
             formation_driver::save(shared, &member, Version::NEWEST, || true)?;
-            shared.formation.lock().set_member(member.cluster_id.clone());
+            shared.forming.machine.lock().set_member(member.cluster_id.clone());
             (member, StartStatus::NewCluster)
         }
         (None, StartMode::Join { .. }) => {
@@ -510,13 +503,13 @@ async fn come_up(
     }
     let thread = running::start(shared, member).await?;
     *slot.lock() = Some(thread);
-    if let Some(waiter) = shared.init_waiter.lock().take() {
+    if let Some(waiter) = shared.forming.init_waiter.lock().take() {
         // The caller that called init may have left meanwhile.
         drop(waiter.send(Ok(())));
     }
     wait_until_usable(shared).await;
     // A store that strayed into another cluster's `--join` list does not serve at all.
-    shared.join_checked.notified().await;
+    shared.forming.join_checked.notified().await;
     let serving = Serving { cluster_id, node_id, status };
     shared.phase.send_if_modified(|phase| {
         let starting = matches!(phase, Phase::Starting);
@@ -530,7 +523,7 @@ async fn come_up(
         // Balancers may wait until a crash loses nothing, but not for ever: nodes may be missing.
         drop(tokio::time::timeout(shared.limits().settle_patience, settle(shared)).await);
     }
-    shared.settled.store(true, Ordering::Release);
+    shared.forming.settled.store(true, Ordering::Release);
     Ok(())
 }
 

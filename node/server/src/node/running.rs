@@ -28,8 +28,8 @@ use super::snapshots::SnapshotSender;
 use super::store_thread::{Inbox, StoreThread};
 use super::transport::{NodeSite, NodeTransport};
 use super::{
-    NodeError, admin_drain, catalog_watch, disk_watch, formation_driver, gc_loop, gossip,
-    liveness_loop, node_ids, residency_loop, split_loop,
+    NodeError, admin_drain, catalog_watch, disk_watch, formation_driver, gossip, jobs,
+    liveness_loop, node_ids, queues, store_feed,
 };
 use crate::clock::{elapsed, mono};
 use crate::cluster_view::LinkBook;
@@ -337,12 +337,12 @@ fn start_loops(shared: &Arc<Shared>) {
     shared.spawn_prompt("gossip", gossip::run(own()));
     shared.spawn_vital("the announcement", gossip::announce(own()));
     shared.spawn_prompt("the heartbeat", liveness_loop::run(own()));
-    shared.spawn_prompt("the view of the stores", liveness_loop::feed_stores(own()));
+    shared.spawn_prompt("the view of the stores", store_feed::run(own()));
     shared.spawn_vital("the watch over the catalog", catalog_watch::run(own()));
-    shared.spawn_vital("the upkeep of the catalog", liveness_loop::keep_catalog(own()));
-    shared.spawn_vital("the collection of garbage", gc_loop::run(own()));
-    shared.spawn_vital("the splits of ranges", split_loop::run(own()));
-    shared.spawn_vital("the residency history", residency_loop::run(own()));
+    shared.spawn_vital("the upkeep of the catalog", jobs::catalog::run(own()));
+    shared.spawn_vital("the collection of garbage", queues::gc::run(own()));
+    shared.spawn_vital("the splits of ranges", queues::split::run(own()));
+    shared.spawn_vital("the residency history", jobs::residency::run(own()));
     shared.spawn_vital("the descriptor", publish_descriptor(own()));
     shared.spawn_prompt("the watch over the disk", disk_watch::report_stalls(own()));
     shared.spawn_vital("the watch over the files", disk_watch::guard_directory(own()));

@@ -1,7 +1,7 @@
 //! What all parts of a running node share.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use crdb_allocator::SpanConfigs;
@@ -17,17 +17,17 @@ use crdb_sql::SqlNode;
 use crdb_storage::RocksEngine;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{error, info};
 
 use super::NodeError;
-use super::admin_drain::DrainOrder;
 use super::catalog_watch::CatalogWatch;
 use super::clock_guard::ClockOffsets;
 use super::config::NodeConfig;
 use super::disk_watch::DiskWatch;
+use super::lifecycle::{Forming, Leaving};
 use super::listeners::Advertised;
 use super::pg::PgFront;
 use super::store_thread::Inbox;
@@ -35,7 +35,6 @@ use super::transport::NodeSite;
 use crate::clock::elapsed;
 use crate::cluster_view::ClusterView;
 use crate::departure::Pace;
-use crate::formation::{Action, Formation, InitRefusal};
 use crate::limits::Limits;
 use crate::metrics::Metrics;
 use crate::peer::{Identity, KvStreams};
@@ -56,37 +55,22 @@ pub(crate) struct Shared {
     pub(crate) incarnation: u64,
     pub(crate) started_at: Timestamp,
     pub(crate) identity: OnceLock<Identity>,
-    pub(crate) formation: Mutex<Formation>,
-    /// Actions that an `init` call set off, for the task that carries them out.
-    pub(crate) formation_actions: mpsc::Sender<Vec<Action>>,
-    pub(crate) init_waiter: Mutex<Option<oneshot::Sender<Result<(), InitRefusal>>>>,
+    pub(crate) forming: Forming,
+    pub(crate) leaving: Leaving,
     pub(crate) view: Arc<ClusterView>,
     /// The cluster settings, as last read.
     pub(crate) settings: Arc<Settings>,
     pub(crate) cache: Arc<RangeCache>,
     pub(crate) running: OnceLock<Running>,
     pub(crate) phase: watch::Sender<Phase>,
-    /// Whether the ranges of a new cluster have had their replicas, or that took too long.
-    pub(crate) settled: AtomicBool,
-    pub(crate) draining: AtomicBool,
     /// How the disk of the store does.
     pub(crate) disk: DiskWatch,
-    /// The drain that an administrator ordered, see [`super::admin_drain`].
-    pub(crate) drain_order: watch::Sender<Option<DrainOrder>>,
-    /// Whether nothing is left to be given away under that order.
-    pub(crate) drained: AtomicBool,
-    /// Where the process listens for an order to stop, if it does.
-    pub(crate) stop_orders: watch::Sender<bool>,
     /// Asks for a liveness record at once.
     pub(crate) heartbeat_now: Notify,
     /// Where schema changes ask this node to take on their version.
     pub(crate) catalog: Arc<CatalogWatch>,
     /// What ranges should be like, as the catalog says; none before it was read.
     pub(crate) span_configs: watch::Sender<Option<Arc<SpanConfigs>>>,
-    /// Whether each node of `--join` has heard of this one.
-    pub(crate) announced: AtomicBool,
-    /// Told once each node of `--join` was asked, or tried, for the id of its cluster.
-    pub(crate) join_checked: Notify,
     /// Until when the liveness record written last is valid, nanoseconds.
     pub(crate) alive_until: std::sync::atomic::AtomicU64,
     /// The clocks of the other nodes against the own one, as of the last exchange.
@@ -224,7 +208,7 @@ impl Shared {
             .view
             .record(self.node_id())
             .is_some_and(|own| own.membership == Membership::Active);
-        let settled = self.settled.load(Ordering::Acquire);
+        let settled = self.forming.settled.load(Ordering::Acquire);
         let ill = self.disk.is_ill(elapsed(), self.limits());
         serving && alive && stays && settled && !ill && !self.is_draining()
     }
@@ -235,7 +219,7 @@ impl Shared {
     }
 
     pub(crate) fn is_draining(&self) -> bool {
-        self.draining.load(Ordering::Acquire) || self.drain_order.borrow().is_some()
+        self.leaving.draining.load(Ordering::Acquire) || self.leaving.drain_order.borrow().is_some()
     }
 
     /// Notes that the node cannot go on; the first reason counts.

@@ -25,12 +25,11 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use super::dial::{dial, open_stream, resolve};
-use super::{Identity, PeerBook, hello};
+use super::dial::open_stream;
+use super::{Identity, PeerBook};
 use crate::limits::Limits;
 
 /// One batch and where its answer goes.

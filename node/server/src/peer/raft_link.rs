@@ -7,12 +7,11 @@ use crdb_keys::{NodeId, StoreId};
 use crdb_proto::peer::{RaftBatch, RaftFrame};
 use prost::Message as _;
 use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
-use super::dial::{dial, open_stream, resolve};
-use super::{Identity, PeerBook, PeerHandler, hello};
+use super::dial::open_stream;
+use super::{Identity, PeerBook, PeerHandler};
 use crate::limits::Limits;
 
 /// Batches that wait for a connection, bounded by their number and their bytes.

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use crdb_allocator::StoreStatus;
 use tracing::debug;
 
-use super::shared::Shared;
 use crate::clock::elapsed;
+use crate::node::shared::Shared;
 
 /// Checks when configurations change and every `residency_check`, until the node stops.
 pub(crate) async fn run(shared: Arc<Shared>) {

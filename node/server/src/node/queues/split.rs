@@ -31,10 +31,10 @@ use crdb_storage::{Engine as _, SplitPoint};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use tracing::{debug, info};
 
-use super::kv_client::OwnBatch;
-use super::shared::{Running, Shared};
 use crate::clock::elapsed;
 use crate::limits::Limits;
+use crate::node::kv_client::OwnBatch;
+use crate::node::shared::{Running, Shared};
 
 /// Where a range is to be split.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -35,9 +35,9 @@ use crdb_raftstore::RangeStatus;
 use tracing::debug;
 
 use super::garbage::Garbage;
-use super::shared::{Running, Shared};
 use crate::clock::elapsed;
 use crate::limits::Limits;
+use crate::node::shared::{Running, Shared};
 
 /// What is known of a range that was swept.
 #[derive(Clone, Debug, Default)]
