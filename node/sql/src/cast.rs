@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use crate::datum::civil::{Civil, DAY, SECOND};
-use crate::datum::datetime::{
-    self, DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY,
-};
-use crate::datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json};
+use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
+use crate::datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json, datetime};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::{SqlType, TypeSpec};
 

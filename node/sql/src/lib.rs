@@ -24,7 +24,7 @@ mod activity;
 mod analyze;
 mod cast;
 pub mod catalog;
-mod conformance;
+mod context;
 mod copy;
 mod datum;
 mod encoding;
@@ -40,20 +40,26 @@ mod node;
 mod pace;
 mod plan;
 mod ranges;
+mod schema;
 mod session;
 mod stack;
+mod system_names;
+mod tables;
+mod timer;
 mod types;
-mod vtable;
 
-pub use activity::{CancelFlag, SqlPeers, Target};
-pub use conformance::ConformanceReport;
-pub use datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json, Row};
+pub use activity::{CancelFlag, SqlPeers, Target, WriteFlag};
+pub use datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json, RelationNames, Row};
 pub use error::{ErrorFields, Result, SqlError, SqlState};
 pub use limits::Limits;
-pub use node::{SqlNode, SqlNodeConfig, Timer};
+pub use memory::HeldMemory;
+pub use node::{SqlNode, SqlNodeConfig};
+pub use plan::{Column, Prepared};
 pub use ranges::RangeInfo;
+pub use schema::{ConformanceReport, ZoneAuthor, ZoneReport};
 pub use session::{
-    Answer, Column, CopyIn, CopyLines, CopyListed, CopyOut, Effect, ExecResult, HeldMemory, Notice,
-    Prepared, Rest, Session, SessionArgs, Severity, TransactionStatus, WriteFlag,
+    Answer, CopyIn, CopyLines, CopyListed, CopyOut, Effect, ExecResult, Notice, Rest, Session,
+    SessionArgs, Severity, TransactionStatus,
 };
+pub use timer::Timer;
 pub use types::{Category, SqlType, TypeSpec};

@@ -169,6 +169,18 @@ fn beyond_node(limit: usize) -> SqlError {
     )
 }
 
+/// The memory that the rows of a result take: it counts as free once this is dropped.
+#[derive(Clone, Debug, Default)]
+pub struct HeldMemory {
+    _account: Option<Arc<Account>>,
+}
+
+impl HeldMemory {
+    pub(crate) fn of(account: Account) -> Self {
+        Self { _account: (!account.is_empty()).then(|| Arc::new(account)) }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,10 +1,7 @@
 //! What the SQL layer of a node shares between its sessions.
 
-use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::task::Poll;
-use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::hlc::Clock;
@@ -12,36 +9,17 @@ use crdb_keys::{NodeId, Timestamp};
 use crdb_kv::TxnClient;
 use crdb_proto::peer::SqlSession;
 use crdb_settings::Settings;
-use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use crate::activity::{Registry, SqlPeers, Target};
 use crate::catalog::Catalog;
+use crate::expr::{NodeEnv, RandomState};
 use crate::kv::Kv;
 use crate::limits::Limits;
 use crate::memory::{NodeMemory, share};
-use crate::session::cache::PlanCache;
-
-/// Waits on behalf of the SQL layer, which has no timer of its own.
-pub trait Timer: Send + Sync + 'static {
-    /// A future that ends after `duration`.
-    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
-
-    /// A future that ends after all else that is ready has had a turn. This one is right on any
-    /// executor; a runtime may know one that also looks at sockets and timers first.
-    fn yield_now(&self) -> BoxFuture<'static, ()> {
-        let mut again = false;
-        Box::pin(poll_fn(move |cx| match std::mem::replace(&mut again, true) {
-            true => Poll::Ready(()),
-            false => {
-                cx.waker().wake_by_ref();
-                Poll::Pending
-            }
-        }))
-    }
-}
+use crate::plan::cache::PlanCache;
+use crate::timer::Timer;
 
 /// What a node gives its SQL layer.
 pub struct SqlNodeConfig {
@@ -68,10 +46,9 @@ pub struct SqlNodeConfig {
 /// The SQL layer of a node.
 pub struct SqlNode {
     pub(crate) node_id: NodeId,
-    pub(crate) cluster_id: String,
+    pub(crate) env: Arc<NodeEnv>,
     pub(crate) clock: Clock,
     pub(crate) timer: Arc<dyn Timer>,
-    pub(crate) build_tag: String,
     pub(crate) limits: Limits,
     memory: Arc<NodeMemory>,
     pub(crate) settings: Arc<Settings>,
@@ -83,13 +60,6 @@ pub struct SqlNode {
     pub(crate) activity: Arc<Registry>,
     peers: OnceLock<Arc<dyn SqlPeers>>,
     catalog: Catalog,
-    random: Mutex<RandomState>,
-}
-
-struct RandomState {
-    rng: StdRng,
-    /// The last time part of a row id, so that ids of one node rise and never repeat.
-    last_row_id_time: u64,
 }
 
 impl SqlNode {
@@ -102,7 +72,14 @@ impl SqlNode {
         let memory_bytes = share(config.memory_bytes, &config.limits);
         Arc::new(Self {
             node_id: config.node_id,
-            cluster_id: config.cluster_id,
+            env: Arc::new(NodeEnv {
+                node_id: config.node_id,
+                cluster_id: config.cluster_id,
+                clock: clock.clone(),
+                build_tag: config.build_tag,
+                limits: config.limits,
+                random: Mutex::new(RandomState::new(config.seed)),
+            }),
             catalog: Catalog::new(
                 kv.clone(),
                 clock.clone(),
@@ -111,7 +88,6 @@ impl SqlNode {
             ),
             clock,
             timer: config.timer,
-            build_tag: config.build_tag,
             limits: Limits { memory_bytes, ..config.limits },
             settings: config.settings,
             kv,
@@ -121,10 +97,6 @@ impl SqlNode {
             activity: Registry::new(config.node_id, config.limits.shown_bytes, &memory),
             memory,
             peers: OnceLock::new(),
-            random: Mutex::new(RandomState {
-                rng: StdRng::seed_from_u64(config.seed),
-                last_row_id_time: 0,
-            }),
         })
     }
 
@@ -194,29 +166,5 @@ impl SqlNode {
     /// neither read nor write by an outdated catalog.
     pub fn set_liveness_expiration(&self, expiration: Timestamp) {
         self.catalog.set_liveness_expiration(expiration);
-    }
-
-    /// A number that no other call of any node returns: bit 63 zero, 48 bits of time in units of
-    /// ten microseconds, 15 bits of the node.
-    pub(crate) fn unique_row_id(&self) -> i64 {
-        let now = self.clock.wall_nanos() / 10_000;
-        let mut random = self.random.lock();
-        random.last_row_id_time = now.max(random.last_row_id_time + 1);
-        let id = (random.last_row_id_time << 15 | u64::from(self.node_id.get() & 0x7fff))
-            & (u64::MAX >> 1);
-        id.cast_signed()
-    }
-
-    pub(crate) fn random_u64(&self) -> u64 {
-        self.random.lock().rng.random()
-    }
-
-    pub(crate) fn random_f64(&self) -> f64 {
-        self.random.lock().rng.random()
-    }
-
-    pub(crate) fn random_uuid(&self) -> [u8; 16] {
-        let bytes: [u8; 16] = self.random.lock().rng.random();
-        *uuid::Builder::from_random_bytes(bytes).as_uuid().as_bytes()
     }
 }

@@ -6,8 +6,8 @@ use crdb_proto::admin::{
     SetZoneConfigRequest, SetZoneConfigResponse, ZoneConfigReport, ZoneConfigsRequest,
     ZoneConfigsResponse, ZoneConformance, ZoneIndex, ZonePartition, ZoneTable, ZoneTarget,
 };
-use crdb_sql::SqlError;
-use crdb_sql::catalog::{ZoneAuthor, ZoneName, ZoneReport};
+use crdb_sql::catalog::ZoneName;
+use crdb_sql::{SqlError, ZoneAuthor, ZoneReport};
 use crdb_zoneconfig::{NamedZone, ZoneChange, ZoneConfig, residency};
 use tonic::{Code, Status};
 

@@ -2,7 +2,7 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::task::Poll;
 
 use futures::task::AtomicWaker;
@@ -126,5 +126,32 @@ impl CancelFlag {
     /// An error if the statement is to stop, whoever asked.
     pub(crate) fn check(&self) -> Result<()> {
         if self.0.asked.load(Ordering::Acquire) == 0 { Ok(()) } else { Err(self.error()) }
+    }
+}
+
+/// Whether a batch with writes of a session is on its way. While it is, dropping the statement's
+/// future leaves it unknown whether the statement took effect. Clones share one flag.
+#[derive(Clone, Debug, Default)]
+pub struct WriteFlag(Arc<AtomicBool>);
+
+/// Lowers the flag when the batch has returned, or its wait was given up.
+pub(crate) struct WriteGuard<'a>(&'a AtomicBool);
+
+impl WriteFlag {
+    /// Whether a write is in flight.
+    #[must_use]
+    pub fn in_flight(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn raise(&self) -> WriteGuard<'_> {
+        self.0.store(true, Ordering::Release);
+        WriteGuard(&self.0)
+    }
+}
+
+impl Drop for WriteGuard<'_> {
+    fn drop(&mut self) {
+        self.0.store(false, Ordering::Release);
     }
 }

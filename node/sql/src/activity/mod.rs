@@ -22,7 +22,6 @@
 //!    text is the one it was parsed from. Of a long one that is over only the shown part is kept.
 
 mod flag;
-mod list;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,11 +34,8 @@ use crdb_proto::admin::NodeStatus;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::{SqlSession, SqlStatement, SqlTransaction};
 use crdb_sqlfront::Parsed;
-pub use flag::CancelFlag;
+pub use flag::{CancelFlag, WriteFlag};
 use futures::future::BoxFuture;
-pub(crate) use list::{
-    QUERIES, SESSIONS, TRANSACTIONS, columns as show_columns, rows as show_rows, table_rows,
-};
 use parking_lot::Mutex;
 
 use crate::memory::{NodeMemory, SessionMemory};

@@ -7,10 +7,9 @@ use super::{Analyzer, Place, Scope};
 use crate::cast::CastContext;
 use crate::datum::Datum;
 use crate::error::{Result, SqlError, SqlState};
-use crate::expr::{AggCall, Expr, FuncRef, SrfKind, Typed, sets_refused};
-use crate::func::agg::{self, AggKind};
-use crate::func::resolve;
-use crate::plan::SortKey;
+use crate::expr::{AggCall, Expr, FuncRef, SortKey, SrfKind, Typed, sets_refused};
+use crate::func::agg::AggKind;
+use crate::func::{agg, resolve};
 use crate::types::{Category, SqlType, TypeSpec};
 
 /// Functions that only window clauses give a meaning.

@@ -1,6 +1,7 @@
 //! Scalar expressions.
 
-use crdb_sqlfront::ast::{self, BinaryOp, Literal, UnaryOp};
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
 
 use super::call::yields_rows;
 use super::types::{common_type, type_spec};
@@ -130,7 +131,7 @@ impl Analyzer<'_> {
         if !simple || !typed.expr.is_constant() {
             return typed;
         }
-        let ctx = crate::expr::EvalCtx { info: self.info, params: &[], outer: &[], slots: &[] };
+        let ctx = crate::expr::EvalCtx { env: &self.info.env, params: &[], outer: &[], slots: &[] };
         match typed.expr.eval(&ctx, &[]) {
             Ok(value) => Typed { expr: Expr::Const(value), spec: typed.spec },
             Err(_) => typed,

@@ -9,8 +9,8 @@ use super::{Analyzer, Frame, Named, Place, Relation, Scope, ScopeColumn};
 use crate::catalog::TableDesc;
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{CmpOp, Expr, SrfKind, Typed};
-use crate::func::system_names::PUBLIC;
 use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, with_condition};
+use crate::system_names::PUBLIC;
 use crate::types::{SqlType, TypeSpec};
 
 impl Analyzer<'_> {
@@ -98,10 +98,10 @@ impl Analyzer<'_> {
                         (*column).to_owned(),
                         TypeSpec::plain(*ty),
                     );
-                    c.schema = Some((self.info.database.clone(), table.schema.to_owned()));
+                    c.schema = Some((self.info.env.database.clone(), table.schema.to_owned()));
                     c
                 });
-                (Plan::Virtual(table), Scope { columns: columns.collect() })
+                (Plan::Virtual(table.clone()), Scope { columns: columns.collect() })
             }
             Named::Cte(relation) => relation_scope(relation, Some(name.last().value.clone())),
         };
@@ -116,7 +116,7 @@ impl Analyzer<'_> {
 
     /// The rows of a SHOW.
     fn show_source(&mut self, source: &ast::ShowSource) -> Result<(Plan, Scope)> {
-        let columns = crate::session::show_columns(&source.show)?;
+        let columns = (self.info.tables.show_columns)(&source.show)?;
         let named = columns.into_iter().map(|column| {
             ScopeColumn::new(None, column.name, TypeSpec { ty: column.ty, typmod: column.typmod })
         });

@@ -1,6 +1,7 @@
 //! FOR UPDATE and its relatives: which scans of a query lock the rows they yield.
 
-use crdb_sqlfront::ast::{self, LockStrength};
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::LockStrength;
 
 use crate::error::{Result, SqlError, SqlState};
 use crate::plan::{LockWait, Plan, RowLock};

@@ -24,16 +24,14 @@ pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
 use types::coerce;
 
-use crate::catalog::ddl::{TableName, undefined_table};
-use crate::catalog::{CatalogData, DescState, TableDesc};
+use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, undefined_table};
+use crate::context::SessionInfo;
 use crate::datum::Datum;
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{EvalCtx, Expr, Typed};
-use crate::func::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC, SYSTEM};
-use crate::plan::{Plan, SlotPlan, StatementPlan};
-use crate::session::{Column, SessionInfo};
+use crate::plan::{Column, Plan, SlotPlan, StatementPlan};
+use crate::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 use crate::types::{SqlType, TypeSpec};
-use crate::vtable::VirtualTable;
 
 /// The state that says: the table is being truncated, wait for the next version. Never leaves the
 /// session.
@@ -119,7 +117,7 @@ pub(crate) enum Place {
 /// What a name in FROM means.
 enum Named {
     Table(Arc<TableDesc>, String),
-    Virtual(&'static VirtualTable),
+    Virtual(VirtualDesc),
     Cte(Relation),
 }
 
@@ -201,7 +199,7 @@ pub(crate) fn constant(
     if expr.any(&mut |part| matches!(part, Expr::Subquery(_) | Expr::Srf(..))) {
         return Err(SqlError::unsupported("a subquery here").with_position(e.pos().0));
     }
-    expr.eval(&EvalCtx { info, params: &[], outer: &[], slots: &[] }, &[])
+    expr.eval(&EvalCtx { env: &info.env, params: &[], outer: &[], slots: &[] }, &[])
 }
 
 /// The value of an expression that reads nothing, as its own type.
@@ -220,7 +218,7 @@ pub(crate) fn free_constant(
             SqlError::unsupported(format!("a subquery in {place}")).with_position(e.pos().0)
         );
     }
-    expr.eval(&EvalCtx { info, params: &[], outer: &[], slots: &[] }, &[])
+    expr.eval(&EvalCtx { env: &info.env, params: &[], outer: &[], slots: &[] }, &[])
 }
 
 impl Analyzer<'_> {
@@ -335,7 +333,7 @@ impl Analyzer<'_> {
         to: TypeSpec,
         context: crate::cast::CastContext,
     ) -> Result<Expr> {
-        coerce(&mut self.params, &self.info.format, typed, to, context)
+        coerce(&mut self.params, &self.info.env.format, typed, to, context)
     }
 
     fn coerce_implicit(&mut self, typed: Typed, to: SqlType) -> Result<Expr> {
@@ -349,7 +347,7 @@ pub(crate) fn qualify<'n>(
     snapshot: &CatalogData,
     name: &'n ast::ObjectName,
 ) -> Result<(String, Option<&'n str>, &'n str)> {
-    let current = info.database.clone();
+    let current = info.env.database.clone();
     match name.parts.as_slice() {
         [object] => Ok((current, None, &object.value)),
         [first, object] => {
@@ -411,21 +409,15 @@ fn lookup_table(
     let (database, schema, object) = qualify(info, snapshot, name)?;
     let missing = || undefined_table(&shown(name)).with_position(name.pos().0);
     // Unqualified names find the system's tables first, as in PostgreSQL.
-    if schema.is_none_or(|s| s != PUBLIC)
-        && let Some(table) = crate::vtable::find(schema, object)
-    {
+    if let Some(table) = (info.tables.find)(&database, schema, object) {
         return Ok(Named::Virtual(table));
     }
     if schema.is_some_and(|s| s != PUBLIC) {
         return Err(missing());
     }
-    if database == SYSTEM
-        && let Some(table) = crate::vtable::system_table(object)
-    {
-        return Ok(Named::Virtual(table));
-    }
+
     let found = snapshot.database(&database).ok_or_else(missing)?;
-    if schema.is_none() && !info.search_path().any(|s| s == PUBLIC) {
+    if schema.is_none() && !info.env.search_path().any(|s| s == PUBLIC) {
         return Err(missing());
     }
     let table = snapshot.table(found.id, object).ok_or_else(missing)?;

@@ -5,7 +5,8 @@ use std::collections::{BTreeSet, HashSet};
 use bytes::Bytes;
 use crdb_keys::layout;
 use crdb_settings::STRICT_PARTITION_PREFIX;
-use crdb_sqlfront::ast::{self, PartitionValue, PartitionValues};
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::{PartitionValue, PartitionValues};
 use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
 use super::table::{key_column, make_key};
@@ -13,13 +14,13 @@ use super::{Analyzer, Place, Scope};
 use crate::cast::CastContext;
 use crate::catalog::partition::{Partition, Partitioning, Tail, Tuple};
 use crate::catalog::{CatalogData, KeyColumn, TableDesc};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, FormatSettings};
 use crate::encoding::encode_key_datum;
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{EvalCtx, Expr};
 use crate::names::quote_literal;
 use crate::plan::volatile;
-use crate::session::SessionInfo;
 use crate::types::{SqlType, TypeSpec};
 
 /// The session variable that allows implicit columns although the cluster setting forbids them.
@@ -37,7 +38,9 @@ pub(crate) fn partitioned(
     new.partitioning =
         Partitioning { last_id: table.partitioning.last_id, ..Partitioning::default() };
     let Some(by) = by else { return Ok(new) };
-    if !info.node.settings.get(STRICT_PARTITION_PREFIX) || info.variable(ALLOW_IMPLICIT)? == "on" {
+    if !info.node.settings.get(STRICT_PARTITION_PREFIX)
+        || info.env.variable(ALLOW_IMPLICIT)? == "on"
+    {
         add_implicit_columns(&mut new, by)?;
     }
     let mut builder = Builder { info, catalog, old: &table.partitioning, table: new, spans: 0 };
@@ -272,7 +275,7 @@ impl Builder<'_> {
             )),
             _ => error,
         })?;
-        value.eval(&EvalCtx { info: self.info, params: &[], outer: &[], slots: &[] }, &[])
+        value.eval(&EvalCtx { env: &self.info.env, params: &[], outer: &[], slots: &[] }, &[])
     }
 }
 

@@ -9,9 +9,8 @@ use super::types::common_type;
 use super::{Analyzer, Cte, Place, Relation, Scope};
 use crate::cast::CastContext;
 use crate::error::{Result, SqlError, SqlState};
-use crate::expr::{Expr, Typed};
-use crate::plan::{Plan, SetKind, SortKey};
-use crate::session::Column;
+use crate::expr::{Expr, SortKey, Typed};
+use crate::plan::{Column, Plan, SetKind};
 use crate::types::{SqlType, TypeSpec};
 
 /// Gives columns and parameters of unknown type the type text. A parameter that another use gave a

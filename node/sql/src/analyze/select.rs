@@ -6,9 +6,8 @@ use super::call::function_name;
 use super::query::{output_position, sort_key};
 use super::{Analyzer, Place, Relation, Scope};
 use crate::error::{Result, SqlError, SqlState};
-use crate::expr::{Expr, Typed};
-use crate::plan::{Plan, SortKey, push_filter, read_ends, use_columns};
-use crate::session::Column;
+use crate::expr::{Expr, SortKey, Typed};
+use crate::plan::{Column, Plan, push_filter, read_ends, use_columns};
 use crate::types::SqlType;
 
 /// One column of the select list.

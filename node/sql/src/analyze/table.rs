@@ -5,12 +5,13 @@ use crdb_sqlfront::ast;
 use super::types::type_spec;
 use super::{Analyzer, Place, Scope, partitioned, table_name};
 use crate::cast::CastContext;
-use crate::catalog::ddl::NewTable;
-use crate::catalog::{CatalogData, ColumnDesc, DescState, KeyColumn, Partitioning, TableDesc};
+use crate::catalog::{
+    CatalogData, ColumnDesc, DescState, KeyColumn, NewTable, Partitioning, TableDesc,
+};
+use crate::context::SessionInfo;
 use crate::encoding::is_key_type;
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::Expr;
-use crate::session::SessionInfo;
 use crate::types::{SqlType, TypeSpec};
 
 const ROW_ID: &str = "rowid";

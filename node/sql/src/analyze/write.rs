@@ -12,10 +12,9 @@ use crate::datum::Datum;
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{Expr, Typed};
 use crate::plan::{
-    Conflict, DeletePlan, InsertPlan, Plan, QueryPlan, RowLock, StatementPlan, UpdatePlan,
+    Column, Conflict, DeletePlan, InsertPlan, Plan, QueryPlan, RowLock, StatementPlan, UpdatePlan,
     use_columns,
 };
-use crate::session::Column;
 use crate::types::{SqlType, TypeSpec};
 
 type Output = (StatementPlan, Option<Vec<Column>>);

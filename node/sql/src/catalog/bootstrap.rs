@@ -11,7 +11,7 @@ pub const DEFAULT_DATABASE: &str = "defaultdb";
 pub const FIRST_USER_ID: u64 = 104;
 
 /// Parent of the names of databases.
-pub(super) const ROOT: u64 = 0;
+pub(crate) const ROOT: u64 = 0;
 
 /// The keys and values that the bootstrapper writes into the system range.
 #[must_use]

@@ -27,7 +27,7 @@ use futures::future::BoxFuture;
 
 use super::{CatalogData, State};
 use crate::limits::Limits;
-use crate::node::Timer;
+use crate::timer::Timer;
 
 /// A lease that nobody renews any more.
 const ENDED: u64 = 0;

@@ -1,20 +1,10 @@
 //! The catalog: databases and tables, their versions, and how they change under running statements.
 //!
 //! What it is: a cached snapshot of all descriptors at one catalog version, the account of which
-//! versions statements of this node still use, the versions of the past that are read (`past`), and
-//! the schema changes (`ddl`). What it is not: it does not watch anything by itself; the server
-//! calls [`Catalog::adopt_latest`] every 250 ms and writes [`Catalog::min_version_in_use`] into the
-//! node's liveness record.
-//!
-//! A schema change is a chain of catalog versions. The next version of a descriptor is published
-//! only when every node that may still act uses the version of the step before or a later one:
-//!
-//! ```text
-//! CREATE    v+1 public, wait                        (visible everywhere when it returns)
-//! DROP      v+1 dropping, wait; v+2 removed, rows on the garbage list
-//! TRUNCATE  v+1 offline, wait;  v+2 new index, public, old rows on the garbage list
-//! ADD PRIMARY KEY, PARTITION BY  see `rekey`
-//! ```
+//! versions statements of this node still use, and the versions of the past that are read (`past`).
+//! What it is not: it changes nothing (`schema` does), and watches nothing by itself; the server
+//! calls [`Catalog::adopt_latest`] and writes [`Catalog::min_version_in_use`] into the node's
+//! liveness record.
 //!
 //! Invariants:
 //! 1. One key, the version record, is written by every change, conditionally on its old value: all
@@ -28,23 +18,18 @@
 //! 4. While a table is offline no statement touches its rows; so no row of the old index is written
 //!    after, and none is lost or comes back by, the switch to the new index.
 
-mod auto_zones;
 mod bootstrap;
-pub(crate) mod ddl;
 mod desc;
-mod gc;
 mod lease;
 pub(crate) mod partition;
 mod past;
-mod rekey;
-mod topology;
-mod zone_history;
+mod relation;
 mod zone_object;
-mod zones;
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Weak};
 
+pub(crate) use bootstrap::ROOT;
 pub use bootstrap::{DEFAULT_DATABASE, FIRST_USER_ID, bootstrap};
 use bytes::Bytes;
 use crdb_allocator::SpanConfigs;
@@ -59,15 +44,16 @@ pub use desc::{
 use lease::Lease;
 use parking_lot::Mutex;
 pub use partition::Partitioning;
-pub use zone_history::ZoneAuthor;
+pub(crate) use relation::{
+    NewTable, TableName, VirtualDesc, index_definition, index_oid, key_list, undefined_table,
+};
 pub use zone_object::ZoneName;
 pub(crate) use zone_object::ZoneObject;
-pub use zones::ZoneReport;
 
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, Kv, Reply, sql};
 use crate::limits::Limits;
-use crate::node::Timer;
+use crate::timer::Timer;
 
 /// All descriptors at one catalog version.
 #[derive(Debug)]

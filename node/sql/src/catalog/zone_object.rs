@@ -13,12 +13,12 @@ use std::sync::Arc;
 use crdb_keys::{Span, layout};
 use crdb_zoneconfig::{NamedZone, PRIMARY_INDEX_SUBZONE, ZonePath};
 
-use super::ddl::undefined_table;
 use super::partition::Partition;
 use super::{CatalogData, DatabaseDesc, DescState, TableDesc};
+use crate::catalog::undefined_table;
 use crate::error::{Result, SqlError, SqlState};
-use crate::func::system_names::PUBLIC;
 use crate::names::quote_ident;
+use crate::system_names::PUBLIC;
 
 /// What can have a zone configuration.
 #[derive(Clone, Debug)]
@@ -201,7 +201,7 @@ impl ZoneObject {
     }
 
     /// Fails if the object is gone from `catalog`.
-    pub(super) fn check(&self, catalog: &CatalogData) -> Result<()> {
+    pub(crate) fn check(&self, catalog: &CatalogData) -> Result<()> {
         match self {
             Self::Named(_) => Ok(()),
             Self::Database(own) if catalog.databases().any(|it| it.id == own.id) => Ok(()),

@@ -5,9 +5,9 @@ use std::fmt::Write as _;
 use jiff::Timestamp as JiffTimestamp;
 use jiff::tz::{Offset, TimeZone};
 
-use super::DateOrder;
-use super::civil::{self, Civil, DAY, HOUR, MINUTE, SECOND};
+use super::civil::{Civil, DAY, HOUR, MINUTE, SECOND};
 use super::interval::write_fraction;
+use super::{DateOrder, civil};
 use crate::error::{Result, SqlError, SqlState};
 
 /// Days that mean infinity.

@@ -24,7 +24,6 @@ pub use json::Json;
 pub(crate) use text::{format_float, parse_bool, push_hex};
 
 use self::datetime::Reading;
-use crate::catalog::CatalogData;
 use crate::types::SqlType;
 
 /// A row of values.
@@ -90,10 +89,20 @@ pub struct FormatSettings {
     pub(crate) date_order: DateOrder,
     /// Whether intervals are shown as ISO 8601 has them.
     pub(crate) iso_intervals: bool,
-    /// Names of relations, for `regclass`.
-    pub(crate) catalog: Option<Arc<CatalogData>>,
-    /// The database in which those names are looked up.
-    pub(crate) database: String,
+    /// Without them, values of `regclass` and `regproc` are plain numbers.
+    pub(crate) names: Option<Arc<dyn RelationNames>>,
+}
+
+/// Translates between object ids and names, for the text forms of `regclass` and `regproc`.
+pub trait RelationNames: std::fmt::Debug + Send + Sync {
+    /// The id of a relation; `name` may be quoted and qualified as in SQL.
+    fn relation_oid(&self, name: &str) -> Option<u32>;
+    /// The name of a relation, quoted where SQL needs it.
+    fn relation_name(&self, oid: u32) -> Option<String>;
+    /// The id of the first function of a name.
+    fn function_oid(&self, name: &str) -> Option<u32>;
+    /// The name of a function, without its schema.
+    fn function_name(&self, oid: u32) -> Option<String>;
 }
 
 /// In which order a text has month, day and year where it leaves that open, as in `DateStyle`.
@@ -113,8 +122,7 @@ impl Default for FormatSettings {
             now_micros: 0,
             date_order: DateOrder::default(),
             iso_intervals: false,
-            catalog: None,
-            database: String::new(),
+            names: None,
         }
     }
 }

@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use super::{Datum, Decimal, FormatSettings, Interval, array, datetime, json};
 use crate::error::{Result, SqlError, SqlState};
-use crate::func::procs;
-use crate::func::system_names::{schema_name, schema_oid};
+use crate::system_names::{schema_name, schema_oid};
 use crate::types::SqlType;
 
 /// An error for text that is not a literal of its type.
@@ -130,11 +129,14 @@ fn parse_oid(ty: SqlType, text: &str, settings: &FormatSettings) -> Result<u32> 
     if let Ok(oid) = name.parse::<u32>() {
         return Ok(oid);
     }
+    let names = settings.names.as_deref();
     let (found, code, what) = match ty {
         SqlType::Regclass => {
-            (crate::func::relation_oid(settings, name), SqlState::UNDEFINED_TABLE, "relation")
+            (names.and_then(|it| it.relation_oid(name)), SqlState::UNDEFINED_TABLE, "relation")
         }
-        SqlType::Regproc => (procs::oid_of(name), SqlState::UNDEFINED_FUNCTION, "function"),
+        SqlType::Regproc => {
+            (names.and_then(|it| it.function_oid(name)), SqlState::UNDEFINED_FUNCTION, "function")
+        }
         SqlType::Regtype => {
             let lower = name.to_ascii_lowercase();
             let ty = SqlType::from_name(lower.strip_prefix("pg_catalog.").unwrap_or(&lower));
@@ -158,10 +160,11 @@ fn push_display(out: &mut String, value: &impl std::fmt::Display) {
 
 /// Appends an object id, or the name that a `reg` type shows.
 fn push_oid(out: &mut String, oid: u32, ty: SqlType, settings: &FormatSettings) {
+    let names = settings.names.as_deref();
     let name = match ty {
-        SqlType::Regproc => procs::name_of(oid),
+        SqlType::Regproc => names.and_then(|it| it.function_name(oid)),
         SqlType::Regtype => SqlType::from_oid(oid).map(SqlType::format_name),
-        SqlType::Regclass => crate::func::relation_name(settings.catalog.as_deref(), oid),
+        SqlType::Regclass => names.and_then(|it| it.relation_name(oid)),
         SqlType::Regnamespace => schema_name(oid).map(ToOwned::to_owned),
         _ => None,
     };
@@ -332,4 +335,40 @@ pub(crate) fn format_float(value: f64, single: bool, extra: i32) -> String {
     }
     let (whole, fraction) = digits.split_at(whole);
     format!("{sign}{whole}.{fraction}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug)]
+    struct OneTable;
+
+    impl crate::datum::RelationNames for OneTable {
+        fn relation_oid(&self, name: &str) -> Option<u32> {
+            (name == "t").then_some(104)
+        }
+
+        fn relation_name(&self, oid: u32) -> Option<String> {
+            (oid == 104).then(|| "t".to_owned())
+        }
+
+        fn function_oid(&self, _: &str) -> Option<u32> {
+            None
+        }
+
+        fn function_name(&self, _: u32) -> Option<String> {
+            None
+        }
+    }
+
+    #[test]
+    fn a_regclass_is_a_name_where_one_is_known() {
+        let settings = FormatSettings { names: Some(Arc::new(OneTable)), ..Default::default() };
+        let read = |text| Datum::decode_text(SqlType::Regclass, text, &settings);
+        assert_eq!(read("t"), Ok(Datum::Oid(104)));
+        assert_eq!(read("u").unwrap_err().code, SqlState::UNDEFINED_TABLE);
+        let shown = [104, 105].map(|oid| Datum::Oid(oid).to_text(SqlType::Regclass, &settings));
+        assert_eq!(shown, ["t", "105"]);
+    }
 }

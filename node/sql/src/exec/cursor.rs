@@ -24,11 +24,11 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use super::{ExecCtx, Op, StatementTxn, row_memory};
-use crate::activity::CancelFlag;
+use crate::activity::{CancelFlag, WriteFlag};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError};
 use crate::plan::{CachedPlan, StatementPlan};
-use crate::session::{SessionInfo, WriteFlag};
 
 /// What a query takes with it.
 pub(crate) struct Baggage {

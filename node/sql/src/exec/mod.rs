@@ -27,15 +27,15 @@ pub(crate) use op::Op;
 pub(crate) use txn::{StatementTxn, commit};
 pub(crate) use write::{WriteOutcome, commit_alone, run_delete, run_insert, run_update};
 
-use crate::activity::CancelFlag;
+use crate::activity::{CancelFlag, WriteFlag};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{EvalCtx, SlotRows, SlotValue};
 use crate::limits::Limits;
-use crate::memory::{Account, out_of_memory};
+use crate::memory::{Account, HeldMemory, out_of_memory};
 use crate::pace::Pace;
 use crate::plan::{Plan, QueryPlan, SlotKind, SlotPlan};
-use crate::session::{HeldMemory, SessionInfo, WriteFlag};
 
 /// What all operators of a statement share.
 pub(crate) struct ExecCtx<'a> {
@@ -97,7 +97,7 @@ impl<'a> ExecCtx<'a> {
 
     /// What expressions read.
     pub(crate) fn eval(&self) -> EvalCtx<'_> {
-        EvalCtx { info: self.info, params: self.params, outer: &self.outer, slots: &self.slots }
+        EvalCtx { env: &self.info.env, params: self.params, outer: &self.outer, slots: &self.slots }
     }
 
     /// Accounts for memory that is held.

@@ -16,9 +16,9 @@ use super::srf::ProjectSetOp;
 use super::{ExecCtx, column_array, scalar};
 use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError, SqlState};
-use crate::expr::{EvalCtx, Expr, SubqueryKind, quantified};
+use crate::expr::{EvalCtx, Expr, SortKey, SubqueryKind, quantified};
 use crate::limits::Limits;
-use crate::plan::{ApplyItem, Plan, SortKey};
+use crate::plan::{ApplyItem, Plan};
 
 /// An operator that runs.
 pub(crate) enum Op<'p> {
@@ -27,7 +27,7 @@ pub(crate) enum Op<'p> {
     },
     /// Rows that are computed already, or will be by an operator that needs all its input first.
     Rows(std::vec::IntoIter<Row>),
-    Virtual(&'static crate::vtable::VirtualTable),
+    Virtual(&'p crate::catalog::VirtualDesc),
     Show(&'p crdb_sqlfront::ast::Show),
     Scan(Box<ScanOp<'p>>),
     Filter {
@@ -181,11 +181,11 @@ impl<'p> Op<'p> {
                 Ok((!out.is_empty()).then_some(out))
             }
             Self::Virtual(table) => {
-                let rows = table.rows(ctx.info).await?;
+                let rows = (ctx.info.tables.rows)(ctx.info, table).await?;
                 Ok(self.become_rows(rows))
             }
             Self::Show(show) => {
-                let rows = crate::session::show_rows(ctx.info, show).await?;
+                let rows = (ctx.info.tables.show_rows)(ctx.info, show).await?;
                 Ok(self.become_rows(rows))
             }
             Self::Scan(scan) => scan.next(ctx).await,
@@ -445,7 +445,7 @@ fn beside<T>(
         .ok_or_else(|| SqlError::internal("a subquery runs without its row"))?;
     let mut extended = row.clone();
     extended.extend_from_slice(before);
-    let around = EvalCtx { info: ctx.info, params: ctx.params, outer, slots: &ctx.slots };
+    let around = EvalCtx { env: &ctx.info.env, params: ctx.params, outer, slots: &ctx.slots };
     eval(&around, &extended)
 }
 

@@ -7,7 +7,7 @@ use super::op::Op;
 use super::{ExecCtx, row_memory};
 use crate::datum::{Datum, Row};
 use crate::error::Result;
-use crate::plan::SortKey;
+use crate::expr::SortKey;
 
 /// Rows that are sorted in one go: some hundred microseconds.
 const RUN: usize = 1024;

@@ -8,12 +8,11 @@ use crdb_kv::{CommitOutcome, ReadOptions, TxnError};
 use crdb_proto::kv::{LockStrength, WaitPolicy};
 
 use super::cursor::Lent;
-use crate::activity::CancelFlag;
+use crate::activity::{CancelFlag, WriteFlag};
 use crate::catalog::TableDesc;
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, Reply, txn_error};
 use crate::plan::{LockWait, RowLock};
-use crate::session::WriteFlag;
 
 /// What a statement may do with the transaction it belongs to.
 pub(crate) struct StatementTxn<'a> {

@@ -5,11 +5,10 @@ use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use super::{CmpOp, Expr};
+use super::{CmpOp, Env, Expr};
 use crate::cast;
 use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError, SqlState};
-use crate::session::SessionInfo;
 
 /// The result of a subquery that ran before the statement's rows.
 #[derive(Clone, Debug)]
@@ -53,7 +52,7 @@ impl SlotRows {
 /// What an expression reads besides its input row.
 pub(crate) struct EvalCtx<'a> {
     /// The session and the statement's time.
-    pub(crate) info: &'a SessionInfo,
+    pub(crate) env: &'a Env,
     /// Values of `$1`, `$2`, ...
     pub(crate) params: &'a [Datum],
     /// Rows of enclosing queries, the nearest last.
@@ -75,7 +74,7 @@ impl EvalCtx<'_> {
 
 /// Refuses operands from which too large a value would be built.
 fn check_size<'d>(ctx: &EvalCtx<'_>, operands: impl IntoIterator<Item = &'d Datum>) -> Result<()> {
-    let most = ctx.info.node.limits.operand_bytes;
+    let most = ctx.env.node.limits.operand_bytes;
     let mut bytes = 0usize;
     for operand in operands {
         bytes = bytes.saturating_add(operand.memory());

@@ -6,7 +6,8 @@ use std::rc::Rc;
 
 use regex::{Regex, RegexBuilder};
 
-use super::posix::{self, Flags};
+use super::posix;
+use super::posix::Flags;
 use crate::error::{Result, SqlError, SqlState};
 
 /// Compiled patterns of a kind that a thread keeps, and kinds.

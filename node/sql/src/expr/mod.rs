@@ -4,20 +4,24 @@
 //! only computes. They read columns of one input row by position, rows of enclosing queries by
 //! level, parameters, and the results of subqueries that ran before (slots).
 
+mod env;
 mod eval;
 pub(crate) mod like;
 pub(crate) mod posix;
+mod vars;
 mod walk;
 
 use std::sync::Arc;
 
+pub(crate) use env::{Env, NodeEnv, RandomState, Shown, VarChange, backend_pid};
 pub(crate) use eval::{EvalCtx, SlotRows, SlotValue, quantified, sets_refused};
+pub(crate) use vars::Vars;
 
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::func::Builtin;
 use crate::func::agg::AggKind;
-use crate::plan::{Plan, SortKey};
+use crate::plan::Plan;
 use crate::types::{SqlType, TypeSpec};
 
 /// One of the six comparisons.
@@ -276,4 +280,12 @@ impl Typed {
     pub(crate) fn ty(&self) -> SqlType {
         self.spec.ty
     }
+}
+
+/// One key of an order.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct SortKey {
+    pub(crate) expr: Expr,
+    pub(crate) descending: bool,
+    pub(crate) nulls_first: bool,
 }

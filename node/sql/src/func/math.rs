@@ -229,7 +229,7 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("width_bucket", &[FLOAT, FLOAT, FLOAT, INT], S::Int8, |_, a| {
         width_bucket(float_at(a, 0), float_at(a, 1), float_at(a, 2), int_at(a, 3))
     }),
-    Builtin::new("random", &[], S::Float8, |c, _| float(c.info.node.random_f64())).volatile(),
+    Builtin::new("random", &[], S::Float8, |c, _| float(c.env.node.random_f64())).volatile(),
     Builtin::new("greatest", &[Arg::Elem], S::Text, |_, a| {
         Ok(a.iter().filter(|v| !v.is_null()).max().cloned().unwrap_or_default())
     })

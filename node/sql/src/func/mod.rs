@@ -8,7 +8,6 @@ pub(crate) mod procs;
 mod resolve;
 mod string;
 mod system;
-pub(crate) mod system_names;
 #[cfg(test)]
 mod tests;
 mod time;
@@ -20,9 +19,8 @@ use std::sync::{Arc, LazyLock};
 
 pub(crate) use resolve::resolve;
 pub(crate) use string::regexp_split;
-pub(crate) use system::{
-    CRDB_VERSION, POSTGRES_VERSION, relation_name, relation_oid, version_text,
-};
+pub(crate) use system::{CRDB_VERSION, POSTGRES_VERSION, version_text};
+pub(crate) use time::FOLLOWER_READ_LAG;
 
 use crate::cast;
 use crate::datum::{ArrayValue, Datum, Decimal};
@@ -209,5 +207,5 @@ pub(crate) fn cast_datum(
     from: SqlType,
     to: SqlType,
 ) -> Result<Datum> {
-    cast::cast(value, from, to, &ctx.info.format)
+    cast::cast(value, from, to, &ctx.env.format)
 }

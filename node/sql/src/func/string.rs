@@ -23,12 +23,12 @@ fn any_text(ctx: &EvalCtx<'_>, value: &Datum) -> String {
         Datum::Float(_) => S::Float8,
         _ => S::Text,
     };
-    value.to_text(ty, &ctx.info.format)
+    value.to_text(ty, &ctx.env.format)
 }
 
 /// Refuses to build a string that is too long.
 fn check_length(ctx: &EvalCtx<'_>, bytes: usize) -> Result<()> {
-    if bytes <= ctx.info.node.limits.string_bytes {
+    if bytes <= ctx.env.node.limits.string_bytes {
         return Ok(());
     }
     Err(SqlError::new(SqlState::PROGRAM_LIMIT, "requested length too large"))
@@ -286,7 +286,7 @@ fn array_to_string(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         .iter()
         .filter_map(|item| match item {
             Datum::Null => null_text.map(ToOwned::to_owned),
-            item => Some(item.to_text(array.elem, &ctx.info.format)),
+            item => Some(item.to_text(array.elem, &ctx.env.format)),
         })
         .collect();
     let separator = str_at(args, 1);

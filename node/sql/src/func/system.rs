@@ -2,14 +2,12 @@
 
 use md5::{Digest, Md5};
 
-use super::system_names::PUBLIC;
 use super::t::{BOOL, INT, OID, TEXT};
 use super::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at};
-use crate::catalog::CatalogData;
-use crate::datum::{Datum, FormatSettings};
+use crate::datum::Datum;
 use crate::error::{Result, SqlError, SqlState};
-use crate::expr::EvalCtx;
-use crate::session::VarChange;
+use crate::expr::{EvalCtx, VarChange};
+use crate::system_names::PUBLIC;
 use crate::types::{SqlType as S, TypeSpec};
 
 /// MD5 as lower-case hex.
@@ -34,37 +32,6 @@ pub(crate) fn version_text(build_tag: &str) -> String {
         "CockroachDB CCL {CRDB_VERSION} (crdb {build_tag}, compatible with PostgreSQL \
          {POSTGRES_VERSION})"
     )
-}
-
-/// The id of a relation by name, in the current database.
-pub(crate) fn relation_oid(format: &FormatSettings, name: &str) -> Option<u32> {
-    let catalog = format.catalog.as_ref()?;
-    let parts: Vec<String> = name
-        .split('.')
-        .map(|p| match p.strip_prefix('"').and_then(|p| p.strip_suffix('"')) {
-            Some(quoted) => quoted.replace("\"\"", "\""),
-            None => p.trim().to_lowercase(),
-        })
-        .collect();
-    let (schema, relation) = match parts.as_slice() {
-        [relation] => (None, relation),
-        [schema, relation] | [_, schema, relation] => (Some(schema.as_str()), relation),
-        _ => return None,
-    };
-    if schema.is_none_or(|s| s == PUBLIC) {
-        let database = catalog.database(&format.database)?;
-        if let Some(table) = catalog.table(database.id, relation) {
-            return Some(table.oid());
-        }
-    }
-    crate::vtable::oid_of(schema, relation)
-}
-
-/// The name of a relation by id.
-pub(crate) fn relation_name(catalog: Option<&CatalogData>, oid: u32) -> Option<String> {
-    let user = catalog.and_then(|c| c.table_by_id(u64::from(oid)));
-    user.map(|t| crate::names::quote_ident(&t.name))
-        .or_else(|| crate::vtable::name_of(oid).map(ToOwned::to_owned))
 }
 
 fn text(value: impl Into<std::sync::Arc<str>>) -> Result<Datum> {
@@ -143,7 +110,9 @@ fn oid_at(args: &[Datum]) -> u32 {
 
 /// The definition of an index, or of one of its columns.
 fn index_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
-    let Some(table) = crate::vtable::indexed_table(ctx.info, oid_at(args)) else {
+    let Some(table) =
+        ctx.env.catalog.as_ref().and_then(|catalog| catalog.indexed_table(oid_at(args)))
+    else {
         return Datum::Null;
     };
     match usize::try_from(int_at(args, 1)) {
@@ -152,26 +121,26 @@ fn index_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
                 table.declared_key().get(number - 1).and_then(|k| table.columns.get(k.column));
             column.map_or(Datum::Null, |c| Datum::text(crate::names::quote_ident(&c.name)))
         }
-        _ => Datum::text(crate::vtable::index_definition(&ctx.info.database, &table)),
+        _ => Datum::text(crate::catalog::index_definition(&ctx.env.database, table)),
     }
 }
 
 /// The definition of a constraint, of which there are only primary keys.
 fn constraint_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
-    match crate::vtable::indexed_table(ctx.info, oid_at(args)) {
-        Some(table) => Datum::text(format!("PRIMARY KEY ({})", crate::session::key_list(&table))),
+    match ctx.env.catalog.as_ref().and_then(|catalog| catalog.indexed_table(oid_at(args))) {
+        Some(table) => Datum::text(format!("PRIMARY KEY ({})", crate::catalog::key_list(table))),
         None => Datum::Null,
     }
 }
 
 fn current_setting(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let name = str_at(args, 0).to_ascii_lowercase();
-    let changes = ctx.info.changes.lock();
+    let changes = ctx.env.changes.lock();
     let set = changes.iter().rev().find(|change| change.name == name);
     if let Some(value) = set.and_then(|change| change.value.as_deref()) {
         return text(value);
     }
-    match ctx.info.variable(&name) {
+    match ctx.env.variable(&name) {
         Ok(value) => text(value),
         Err(_) if args.len() > 1 && bool_at(args, 1) => Ok(Datum::Null),
         Err(error) => Err(error),
@@ -185,12 +154,12 @@ fn set_config(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     };
     let name = name.to_ascii_lowercase();
     let value = match value.as_str() {
-        Some(value) => Some(ctx.info.vars.check(&name, value)?),
+        Some(value) => Some(ctx.env.vars.check(&name, value)?),
         None => None,
     };
     let shown = text(value.as_deref().unwrap_or_default());
     let local = local.as_bool() == Some(true);
-    ctx.info.changes.lock().push(VarChange { name, value, local });
+    ctx.env.changes.lock().push(VarChange { name, value, local });
     shown
 }
 
@@ -199,7 +168,7 @@ fn named(ctx: &EvalCtx<'_>, ty: S, args: &[Datum]) -> Result<Datum> {
     let name = str_at(args, 0);
     // A number names nothing, though it is converted.
     let is_number = name.trim().parse::<u32>().is_ok();
-    let found = Datum::decode_text(ty, name, &ctx.info.format).ok();
+    let found = Datum::decode_text(ty, name, &ctx.env.format).ok();
     Ok(found.filter(|_| !is_number).unwrap_or_default())
 }
 
@@ -235,7 +204,7 @@ fn signature(args: &[Datum], of_arguments: bool) -> Datum {
 }
 
 fn schemas(ctx: &EvalCtx<'_>, implicit: bool) -> Datum {
-    let mut names: Vec<&str> = ctx.info.search_path().filter(|s| *s == PUBLIC).collect();
+    let mut names: Vec<&str> = ctx.env.search_path().filter(|s| *s == PUBLIC).collect();
     if implicit {
         names.insert(0, "pg_catalog");
     }
@@ -246,25 +215,25 @@ const ARR: Arg = Arg::Arr;
 const ELEM: Arg = Arg::Elem;
 
 pub(super) const TABLE: &[Builtin] = &[
-    Builtin::new("version", &[], S::Text, |c, _| text(version_text(&c.info.node.build_tag)))
+    Builtin::new("version", &[], S::Text, |c, _| text(version_text(&c.env.node.build_tag)))
         .stable(),
     Builtin::new("crdb_internal.node_executable_version", &[], S::Text, |_, _| {
         text(crdb_settings::Version::NEWEST.to_string())
     })
     .stable(),
-    Builtin::new("current_database", &[], S::Name, |c, _| text(c.info.database.as_str())).stable(),
-    Builtin::new("current_catalog", &[], S::Name, |c, _| text(c.info.database.as_str())).stable(),
+    Builtin::new("current_database", &[], S::Name, |c, _| text(c.env.database.as_str())).stable(),
+    Builtin::new("current_catalog", &[], S::Name, |c, _| text(c.env.database.as_str())).stable(),
     Builtin::new("current_schema", &[], S::Name, |c, _| {
-        Ok(c.info.search_path().find(|s| *s == PUBLIC).map_or(Datum::Null, Datum::text))
+        Ok(c.env.search_path().find(|s| *s == PUBLIC).map_or(Datum::Null, Datum::text))
     })
     .stable(),
     Builtin::new("current_schemas", &[BOOL], S::Name, |c, a| Ok(schemas(c, bool_at(a, 0))))
         .returns(Ret::T(S::Array(&S::Name)))
         .stable(),
-    Builtin::new("current_user", &[], S::Name, |c, _| text(c.info.user.as_str())).stable(),
-    Builtin::new("session_user", &[], S::Name, |c, _| text(c.info.user.as_str())).stable(),
-    Builtin::new("current_role", &[], S::Name, |c, _| text(c.info.user.as_str())).stable(),
-    Builtin::new("user", &[], S::Name, |c, _| text(c.info.user.as_str())).stable(),
+    Builtin::new("current_user", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
+    Builtin::new("session_user", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
+    Builtin::new("current_role", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
+    Builtin::new("user", &[], S::Name, |c, _| text(c.env.user.as_str())).stable(),
     Builtin::new("current_setting", &[TEXT], S::Text, current_setting).stable(),
     Builtin::new("current_setting", &[TEXT, BOOL], S::Text, current_setting).stable(),
     Builtin::new("set_config", &[TEXT, TEXT, BOOL], S::Text, set_config).lenient().volatile(),
@@ -281,25 +250,23 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .volatile(),
     Builtin::new("pg_backend_pid", &[], S::Int4, |c, _| {
-        Ok(Datum::Int(i64::from(crate::session::backend_pid(c.info.session_id))))
+        Ok(Datum::Int(i64::from(crate::expr::backend_pid(c.env.session_id))))
     })
     .stable(),
-    Builtin::new("gen_random_uuid", &[], S::Uuid, |c, _| {
-        Ok(Datum::Uuid(c.info.node.random_uuid()))
-    })
-    .volatile(),
+    Builtin::new("gen_random_uuid", &[], S::Uuid, |c, _| Ok(Datum::Uuid(c.env.node.random_uuid())))
+        .volatile(),
     Builtin::new("uuid_generate_v4", &[], S::Uuid, |c, _| {
-        Ok(Datum::Uuid(c.info.node.random_uuid()))
+        Ok(Datum::Uuid(c.env.node.random_uuid()))
     })
     .volatile(),
-    Builtin::new("unique_rowid", &[], S::Int8, |c, _| Ok(Datum::Int(c.info.node.unique_row_id())))
+    Builtin::new("unique_rowid", &[], S::Int8, |c, _| Ok(Datum::Int(c.env.node.unique_row_id())))
         .volatile(),
     Builtin::new("crdb_internal.node_id", &[], S::Int8, |c, _| {
-        Ok(Datum::Int(i64::from(c.info.node.node_id.get())))
+        Ok(Datum::Int(i64::from(c.env.node.node_id.get())))
     })
     .stable(),
     Builtin::new("crdb_internal.cluster_id", &[], S::Uuid, |c, _| {
-        Datum::decode_text(S::Uuid, &c.info.node.cluster_id, &c.info.format)
+        Datum::decode_text(S::Uuid, &c.env.node.cluster_id, &c.env.format)
     })
     .stable(),
     Builtin::new("format_type", &[OID, INT], S::Text, |_, a| format_type(a)).lenient(),

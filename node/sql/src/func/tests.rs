@@ -12,55 +12,23 @@ use futures::future::{BoxFuture, FutureExt as _, ready};
 use super::{Arg, BY_NAME, Builtin, op};
 use crate::cast::{apply_typmod, cast, cast_context};
 use crate::datum::{Datum, Decimal, FormatSettings, Interval, json};
-use crate::expr::EvalCtx;
+use crate::expr::{Env, EvalCtx, NodeEnv, RandomState, Shown, Vars};
 use crate::limits::Limits;
-use crate::node::{SqlNode, SqlNodeConfig, Timer};
-use crate::session::{SessionInfo, Shown, Vars};
 use crate::types::{SqlType as S, TypeSpec};
 
-struct NoTimer;
-
-impl Timer for NoTimer {
-    fn sleep(&self, _: Duration) -> BoxFuture<'static, ()> {
-        ready(()).boxed()
-    }
-}
-
-fn info() -> SessionInfo {
+fn env() -> Env {
     let wall = Arc::new(ManualClock::new(1_704_067_200_000_000_000));
-    let clock = Clock::new(wall, Duration::from_millis(500));
-    let node = SqlNode::new(SqlNodeConfig {
+    let node = NodeEnv {
         node_id: NodeId(1),
         cluster_id: "00000000-0000-4000-8000-000000000001".to_owned(),
-        txns: TxnClient::new(TxnClientConfig {
-            sender: Arc::new(LocalSender::new(clock.clone())),
-            clock,
-            node_id: NodeId(1),
-            seed: 1,
-            limits: crdb_kv::Limits::default(),
-        }),
-        timer: Arc::new(NoTimer),
-        seed: 1,
+        clock: Clock::new(wall, Duration::from_millis(500)),
         build_tag: "v0".to_owned(),
-        memory_bytes: 1 << 30,
         limits: Limits::default(),
-        settings: Arc::default(),
-    });
-    SessionInfo {
-        memory: crate::memory::SessionMemory::new(&crate::memory::NodeMemory::new(1 << 30)),
-        node,
-        user: "root".to_owned(),
-        database: "defaultdb".to_owned(),
-        session_id: u64::MAX,
-        vars: Vars::default(),
-        format: FormatSettings {
-            zone: crate::datum::datetime::parse_zone("America/New_York").unwrap(),
-            ..FormatSettings::default()
-        },
-        statement_micros: 0,
-        shown: Shown::none(),
-        changes: Arc::default(),
-    }
+        random: RandomState::new(1).into(),
+    };
+    let mut env = Env::new(Arc::new(node), "root".to_owned(), u64::MAX, Vars::default());
+    env.format.zone = crate::datum::datetime::parse_zone("America/New_York").unwrap();
+    env
 }
 
 fn numbers(ty: S) -> Vec<Datum> {
@@ -207,8 +175,8 @@ fn show(value: &Datum, ty: S, format: &FormatSettings) {
     assert!(value.is_null() || text.len() < usize::MAX);
 }
 
-fn call(entry: &Builtin, info: &SessionInfo) {
-    let ctx = EvalCtx { info, params: &[], outer: &[], slots: &[] };
+fn call(entry: &Builtin, env: &SessionInfo) {
+    let ctx = EvalCtx { env: &env.env, params: &[], outer: &[], slots: &[] };
     let mut args = entry.args.to_vec();
     if entry.variadic {
         args.extend(args.last().copied());
@@ -225,23 +193,23 @@ fn call(entry: &Builtin, info: &SessionInfo) {
         if let Ok(value) = (entry.f)(&ctx, &args)
             && let super::Ret::T(ty) = entry.ret
         {
-            show(&value, ty, &info.format);
+            show(&value, ty, &env.env.format);
         }
     }
 }
 
 #[test]
 fn functions_take_any_value() {
-    let info = info();
+    let env = env();
     for entry in BY_NAME.values().flatten() {
-        call(entry, &info);
+        call(entry, &env);
     }
 }
 
 #[test]
 fn operators_take_any_value() {
-    let info = info();
-    let ctx = EvalCtx { info: &info, params: &[], outer: &[], slots: &[] };
+    let env = env();
+    let ctx = EvalCtx { env: &env, params: &[], outer: &[], slots: &[] };
     let names = [
         "+", "-", "*", "/", "//", "%", "^", "||", "&", "|", "#", "<<", ">>", "~", "!~*", "->",
         "->>", "#>", "#>>", "@>", "<@", "&&", "?", "?|", "?&", "#-",
@@ -255,7 +223,7 @@ fn operators_take_any_value() {
             found += 1;
             for args in argument_lists(&[extremes(operator.left), extremes(operator.right)], 120) {
                 if let Ok(value) = (operator.f)(&ctx, &args[0], &args[1]) {
-                    show(&value, operator.result, &info.format);
+                    show(&value, operator.result, &env.env.format);
                 }
             }
         }
@@ -271,7 +239,7 @@ fn operators_take_any_value() {
 
 #[test]
 fn casts_take_any_value() {
-    let info = info();
+    let env = env();
     let arrays = [S::Int8, S::Text, S::TimestampTz].iter().filter_map(|t| t.array_of());
     let types: Vec<S> = S::scalars().iter().copied().chain(arrays).collect();
     for (from, to) in types.iter().flat_map(|l| types.iter().map(move |r| (*l, *r))) {
@@ -279,13 +247,13 @@ fn casts_take_any_value() {
             continue;
         }
         for value in extremes(from) {
-            let Ok(cast) = cast(&value, from, to, &info.format) else { continue };
-            show(&cast, to, &info.format);
+            let Ok(cast) = cast(&value, from, to, &env.env.format) else { continue };
+            show(&cast, to, &env.env.format);
             for spec in [TypeSpec::with_length(to, 1), TypeSpec::numeric(3, 2)] {
                 if spec.ty == to
                     && let Ok(fitted) = apply_typmod(cast.clone(), spec, true)
                 {
-                    show(&fitted, to, &info.format);
+                    show(&fitted, to, &env.env.format);
                 }
             }
         }
@@ -294,20 +262,20 @@ fn casts_take_any_value() {
 
 #[test]
 fn parameters_of_any_bytes_are_values_or_errors() {
-    let info = info();
+    let env = env();
     let texts = extremes(S::Text);
     for ty in S::scalars() {
         for all in [*ty].into_iter().chain(ty.array_of()) {
             for text in texts.iter().filter_map(Datum::as_str) {
-                if let Ok(value) = Datum::decode_text(all, text, &info.format) {
-                    show(&value, all, &info.format);
+                if let Ok(value) = Datum::decode_text(all, text, &env.env.format) {
+                    show(&value, all, &env.env.format);
                 }
             }
             for length in 0..40usize {
                 for fill in [0u8, 1, 0x7f, 0x80, 0xff] {
                     let bytes = vec![fill; length];
                     if let Ok(value) = Datum::decode_binary(all, &bytes) {
-                        show(&value, all, &info.format);
+                        show(&value, all, &env.env.format);
                     }
                 }
             }

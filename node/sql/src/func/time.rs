@@ -1,15 +1,18 @@
 //! Dates and times.
 
+use std::time::Duration;
+
 use bigdecimal::num_bigint::BigInt;
+use crdb_keys::Timestamp;
 
 use super::t::{DATE, FLOAT, INT, INTERVAL, TEXT, TIME, TS, TSTZ};
 use super::{Builtin, float_at, int_at, str_at};
 use crate::cast::{from_local, to_local};
-use crate::datum::civil::{self, Civil, DAY, HOUR, MINUTE, SECOND};
+use crate::datum::civil::{Civil, DAY, HOUR, MINUTE, SECOND};
 use crate::datum::datetime::{
-    self, DATE_INFINITY, DATE_NEG_INFINITY, Reading, TS_INFINITY, TS_NEG_INFINITY,
+    DATE_INFINITY, DATE_NEG_INFINITY, Reading, TS_INFINITY, TS_NEG_INFINITY,
 };
-use crate::datum::{Datum, Decimal, Interval};
+use crate::datum::{Datum, Decimal, Interval, civil, datetime};
 use crate::error::{Result, SqlError, SqlState};
 use crate::expr::EvalCtx;
 use crate::types::SqlType as S;
@@ -62,7 +65,7 @@ pub(super) fn add_interval_tz(ctx: &EvalCtx<'_>, utc: i64, interval: Interval) -
     let moved = if interval.months == 0 && interval.days == 0 {
         utc
     } else {
-        from_local(add_interval(to_local(utc, &ctx.info.format), by_days)?, &ctx.info.format)
+        from_local(add_interval(to_local(utc, &ctx.env.format), by_days)?, &ctx.env.format)
     };
     moved.checked_add(interval.micros).and_then(datetime::check_timestamp).ok_or_else(out_of_range)
 }
@@ -244,7 +247,7 @@ fn extract_finite(ctx: &EvalCtx<'_>, unit: &str, args: &[Datum]) -> Result<Decim
             _ => Err(bad_unit(unit, S::Time)),
         },
         Some(Datum::TimestampTz(t)) => {
-            let local = to_local(*t, &ctx.info.format);
+            let local = to_local(*t, &ctx.env.format);
             part(unit, local, *t, Some((local - *t) / SECOND), S::TimestampTz)
         }
         Some(Datum::Date(_)) => {
@@ -267,22 +270,22 @@ fn extract_float(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
 }
 
 fn transaction_now(ctx: &EvalCtx<'_>) -> i64 {
-    ctx.info.format.now_micros
+    ctx.env.format.now_micros
 }
 
 /// The timestamp that the transaction reads at, or would if it began to now.
 fn logical_now(ctx: &EvalCtx<'_>) -> Result<Datum> {
-    let at = ctx.info.shown.read_timestamp.unwrap_or_else(|| ctx.info.node.clock.now());
-    Ok(Datum::decimal(Decimal::parse(&crate::session::logical_text(at))?))
+    let at = ctx.env.shown.read_timestamp.unwrap_or_else(|| ctx.env.node.clock.now());
+    Ok(Datum::decimal(Decimal::parse(&logical_text(at))?))
 }
 
 fn follower_read_timestamp(ctx: &EvalCtx<'_>) -> i64 {
-    let lag = i64::try_from(crate::session::FOLLOWER_READ_LAG.as_micros()).unwrap_or(0);
-    ctx.info.statement_micros - lag
+    let lag = i64::try_from(FOLLOWER_READ_LAG.as_micros()).unwrap_or(0);
+    ctx.env.statement_micros - lag
 }
 
 fn wall_now(ctx: &EvalCtx<'_>) -> i64 {
-    i64::try_from(ctx.info.node.clock.wall_nanos() / 1000).unwrap_or(i64::MAX)
+    i64::try_from(ctx.env.node.clock.wall_nanos() / 1000).unwrap_or(i64::MAX)
 }
 
 fn make_date(args: &[Datum]) -> Result<Datum> {
@@ -321,7 +324,7 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .stable(),
     Builtin::new("statement_timestamp", &[], S::TimestampTz, |c, _| {
-        Ok(Datum::TimestampTz(c.info.statement_micros))
+        Ok(Datum::TimestampTz(c.env.statement_micros))
     })
     .stable(),
     Builtin::new("follower_read_timestamp", &[], S::TimestampTz, |c, _| {
@@ -334,20 +337,20 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .volatile(),
     Builtin::new("current_date", &[], S::Date, |c, _| {
-        let days = c.info.format.local_now().div_euclid(DAY);
+        let days = c.env.format.local_now().div_euclid(DAY);
         Ok(Datum::Date(i32::try_from(days).map_err(|_| out_of_range())?))
     })
     .stable(),
     Builtin::new("current_time", &[], S::Time, |c, _| {
-        Ok(Datum::Time(c.info.format.local_now().rem_euclid(DAY)))
+        Ok(Datum::Time(c.env.format.local_now().rem_euclid(DAY)))
     })
     .stable(),
     Builtin::new("localtime", &[], S::Time, |c, _| {
-        Ok(Datum::Time(c.info.format.local_now().rem_euclid(DAY)))
+        Ok(Datum::Time(c.env.format.local_now().rem_euclid(DAY)))
     })
     .stable(),
     Builtin::new("localtimestamp", &[], S::Timestamp, |c, _| {
-        Ok(Datum::Timestamp(c.info.format.local_now()))
+        Ok(Datum::Timestamp(c.env.format.local_now()))
     })
     .stable(),
     Builtin::new("date_trunc", &[TEXT, TS], S::Timestamp, |_, a| {
@@ -357,11 +360,11 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("date_trunc", &[TEXT, TSTZ], S::TimestampTz, |c, a| {
         let unit = str_at(a, 0).to_ascii_lowercase();
         let utc = micros_at(a, 1);
-        let local = to_local(utc, &c.info.format);
+        let local = to_local(utc, &c.env.format);
         let cut = trunc(&unit, local, S::TimestampTz)?;
         // Within a day the offset stays, also where the clocks were changed and an hour came twice.
         let same_day = !infinite(utc) && DAY_PARTS.contains(&unit.as_str());
-        let utc = if same_day { cut - (local - utc) } else { from_local(cut, &c.info.format) };
+        let utc = if same_day { cut - (local - utc) } else { from_local(cut, &c.env.format) };
         Ok(Datum::TimestampTz(utc))
     })
     .stable(),
@@ -376,7 +379,7 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("date_part", &[TEXT, TIME], S::Float8, extract_float),
     Builtin::new("date_part", &[TEXT, INTERVAL], S::Float8, extract_float),
     Builtin::new("age", &[TSTZ, TSTZ], S::Interval, |c, a| {
-        let local = |i| to_local(micros_at(a, i), &c.info.format);
+        let local = |i| to_local(micros_at(a, i), &c.env.format);
         Ok(Datum::Interval(age(local(0), local(1))?))
     })
     .stable(),
@@ -384,8 +387,8 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(Datum::Interval(age(micros_at(a, 0), micros_at(a, 1))?))
     }),
     Builtin::new("age", &[TSTZ], S::Interval, |c, a| {
-        let midnight = c.info.format.local_now().div_euclid(DAY) * DAY;
-        Ok(Datum::Interval(age(midnight, to_local(micros_at(a, 0), &c.info.format))?))
+        let midnight = c.env.format.local_now().div_euclid(DAY) * DAY;
+        Ok(Datum::Interval(age(midnight, to_local(micros_at(a, 0), &c.env.format))?))
     })
     .stable(),
     Builtin::new("make_date", &[INT, INT, INT], S::Date, |_, a| make_date(a)),
@@ -428,8 +431,8 @@ pub(super) const TABLE: &[Builtin] = &[
     }),
     Builtin::new("to_char", &[TSTZ, TEXT], S::Text, |c, a| {
         let utc = micros_at(a, 0);
-        let offset = datetime::offset_seconds(&c.info.format.zone, utc);
-        let local = to_local(utc, &c.info.format);
+        let offset = datetime::offset_seconds(&c.env.format.zone, utc);
+        let local = to_local(utc, &c.env.format);
         Ok(Datum::text(super::to_char::timestamp(local, Some(offset), str_at(a, 1))?))
     })
     .stable(),
@@ -446,3 +449,11 @@ pub(super) const TABLE: &[Builtin] = &[
         Ok(Datum::Interval(Interval { days, micros: i.micros % DAY, ..i }))
     }),
 ];
+
+/// How far back `follower_read_timestamp()` reads: any replica has everything up to then.
+pub(crate) const FOLLOWER_READ_LAG: Duration = Duration::from_millis(4200);
+
+/// The form that [`hlc`] reads.
+fn logical_text(timestamp: Timestamp) -> String {
+    format!("{}.{:010}", timestamp.wall_nanos, timestamp.logical)
+}

@@ -230,7 +230,7 @@ impl Constraint {
         for part in &self.parts {
             let Some(column) = key.next() else { break };
             let values = part_values(part, ctx)?;
-            let most = ctx.info.node.limits.points;
+            let most = ctx.env.node.limits.points;
             are_tested |= matches!(part, Part::Slot(_));
             if prefixes.len().saturating_mul(values.len()) > most {
                 if are_tested {

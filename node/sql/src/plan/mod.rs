@@ -1,9 +1,11 @@
 //! Plans: trees of operators over rows, as the executor runs them.
 
+pub(crate) mod cache;
 mod constraint;
 mod explain;
 mod extreme;
 mod order;
+mod prepared;
 mod push;
 
 use std::sync::Arc;
@@ -11,23 +13,15 @@ use std::sync::Arc;
 pub(crate) use constraint::{Constraint, KeyLookup, Point};
 pub(crate) use extreme::read_ends;
 pub(crate) use order::MergeKey;
+pub use prepared::{Column, Prepared};
 pub(crate) use push::{push_filter, use_columns, volatile, with_condition};
 
-use crate::catalog::TableDesc;
+use crate::catalog::{TableDesc, VirtualDesc};
 use crate::datum::DateOrder;
 use crate::error::Result;
-use crate::expr::{AggCall, EvalCtx, Expr, SrfKind, SubqueryKind};
+use crate::expr::{AggCall, EvalCtx, Expr, SortKey, SrfKind, SubqueryKind};
 use crate::func::agg::AggKind;
 use crate::types::{SqlType, TypeSpec};
-use crate::vtable::VirtualTable;
-
-/// One key of an order.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct SortKey {
-    pub(crate) expr: Expr,
-    pub(crate) descending: bool,
-    pub(crate) nulls_first: bool,
-}
 
 /// Which rows of a join come out without a partner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -143,7 +137,7 @@ pub(crate) enum Plan {
     Values(Vec<Vec<Expr>>),
     Scan(Box<Scan>),
     /// A table computed from the catalog and the session.
-    Virtual(&'static VirtualTable),
+    Virtual(VirtualDesc),
     /// The rows of a SHOW.
     Show(Arc<crdb_sqlfront::ast::Show>),
     Filter {

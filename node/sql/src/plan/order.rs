@@ -9,8 +9,8 @@
 //! 1. A column's order is that of its values in a key: NULL first, or last where it is descending.
 //!    Values that are equal have equal places, however they are spelled.
 
-use super::{Join, JoinKind, Plan, Scan, SortKey};
-use crate::expr::Expr;
+use super::{Join, JoinKind, Plan, Scan};
+use crate::expr::{Expr, SortKey};
 
 /// A column by which rows are sorted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

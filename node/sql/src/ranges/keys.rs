@@ -24,7 +24,7 @@ fn from_part(key: &[u8], parts: usize) -> String {
 
 /// How the bounds of ranges are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Form {
+pub(crate) enum Form {
     /// Whole keys.
     Whole,
     /// From a table on.
@@ -39,13 +39,13 @@ pub(super) enum Form {
 
 /// Where the range's bounds may coincide with those of a table and its index.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Bounds<'a> {
-    pub(super) table: &'a crdb_keys::Span,
-    pub(super) index: &'a crdb_keys::Span,
+pub(crate) struct Bounds<'a> {
+    pub(crate) table: &'a crdb_keys::Span,
+    pub(crate) index: &'a crdb_keys::Span,
 }
 
 /// The first key of a range.
-pub(super) fn start(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
+pub(crate) fn start(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
     let before = || format!("<before:{}>", pretty(key));
     let (table, index) = (&*bounds.table.start, &*bounds.index.start);
     match form {
@@ -61,7 +61,7 @@ pub(super) fn start(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
 }
 
 /// The first key behind a range.
-pub(super) fn end(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
+pub(crate) fn end(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
     let after = || format!("<after:{}>", pretty(key));
     let (table, index) = (&*bounds.table.end, &*bounds.index.end);
     match form {
@@ -78,7 +78,7 @@ pub(super) fn end(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
 }
 
 /// A bound of an object beside a range's.
-pub(super) fn object(form: Form, key: &[u8]) -> String {
+pub(crate) fn object(form: Form, key: &[u8]) -> String {
     match form {
         Form::Whole => pretty(key),
         Form::Table | Form::TableIndexes => from_part(key, 1),

@@ -13,19 +13,17 @@
 //!    as its meta entry describes it, without leaseholder.
 //! 2. The descriptor of a range that answered is its own word, never a hint.
 
-pub(crate) mod columns;
-mod keys;
-pub(crate) mod list;
-pub(crate) mod locks;
+pub(crate) mod keys;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crdb_keys::{Key, Span, layout};
 use crdb_kv::SendError;
-use crdb_proto::kv::{self, RangeDescriptor, RangeStatusResponse, request, response};
-use futures::FutureExt as _;
-use futures::stream::{self, StreamExt as _};
+use crdb_proto::kv;
+use crdb_proto::kv::{RangeDescriptor, RangeStatusResponse, request, response};
+use futures::stream::StreamExt as _;
+use futures::{FutureExt as _, stream};
 pub(crate) use keys::pretty;
 use prost::Message as _;
 

@@ -3,8 +3,6 @@
 //! A statement of the past is analyzed by the catalog of that time (`catalog::past`): a table that
 //! was dropped since can be read, one that was created since is not there.
 
-use std::time::Duration;
-
 use crdb_keys::{Timestamp, nanos};
 use crdb_kv::AsOf;
 use crdb_sqlfront::ast::{Expr, FunctionArgs, Literal, Statement};
@@ -14,9 +12,7 @@ use crate::analyze::free_constant;
 use crate::datum::datetime::{Reading, parse_timestamp};
 use crate::datum::{Datum, Interval};
 use crate::error::{Result, SqlError, SqlState};
-
-/// How far back `follower_read_timestamp()` reads: any replica has everything up to then.
-pub(crate) const FOLLOWER_READ_LAG: Duration = Duration::from_millis(4200);
+use crate::func::FOLLOWER_READ_LAG;
 
 fn invalid(message: impl Into<String>) -> SqlError {
     SqlError::new(
@@ -74,7 +70,7 @@ impl Session {
         }
         open.modes.as_of = Some(as_of);
         open.modes.read_only = true;
-        self.info.shown.read_timestamp = Some(as_of.timestamp);
+        self.info.env.shown.read_timestamp = Some(as_of.timestamp);
         Ok(())
     }
 
@@ -128,8 +124,8 @@ impl Session {
     }
 
     fn text(&self, text: &str, now: Timestamp, ago: bool) -> Result<Timestamp> {
-        let format = &self.info.format;
-        let reading = Reading { utc_now: self.info.statement_micros, ..format.reading() };
+        let format = &self.info.env.format;
+        let reading = Reading { utc_now: self.info.env.statement_micros, ..format.reading() };
         if let Ok(micros) = parse_timestamp(text, Some(&format.zone), &reading) {
             return micros_at(micros);
         }
@@ -182,9 +178,4 @@ fn hlc(text: &str) -> Result<Timestamp> {
     }
     let logical = format!("{logical:0<10}");
     Ok(Timestamp::new(wall.parse().map_err(|_| bad())?, logical.parse().map_err(|_| bad())?))
-}
-
-/// The form that [`hlc`] reads.
-pub(crate) fn logical_text(timestamp: Timestamp) -> String {
-    format!("{}.{:010}", timestamp.wall_nanos, timestamp.logical)
 }

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crdb_sqlfront::ast::{self, CancelIds, CancelWhat};
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::{CancelIds, CancelWhat};
 
 use super::{CancelFlag, ExecResult, Session};
 use crate::activity::{Target, node_of};

@@ -1,12 +1,14 @@
 //! BEGIN, COMMIT, ROLLBACK, savepoints and SET TRANSACTION.
 
-use crdb_sqlfront::ast::{self, Statement, TransactionModes};
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::{Statement, TransactionModes};
 
 use super::run::{Tries, no_transaction, retryable};
 use super::txn::{LogLimits, Modes, Open, RESTART_SAVEPOINT, Step};
-use super::{CancelFlag, ExecResult, Notice, Session, Severity, Vars};
+use super::{CancelFlag, ExecResult, Notice, Session, Severity};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec;
+use crate::expr::Vars;
 use crate::kv::{retry_error, txn_error};
 
 fn tagged(tag: &str) -> ExecResult {
@@ -80,7 +82,7 @@ impl Session {
     /// Opens a transaction of several statements.
     pub(super) fn open(&mut self, modes: Modes, explicit: bool) {
         let modes = self.allowed(modes);
-        let vars = self.info.vars.clone();
+        let vars = self.info.env.vars.clone();
         let answers = self.results_buffer();
         let limits = &self.info.node.limits;
         let log = LogLimits { steps: limits.log_steps, asked: limits.log_bytes, answers };
@@ -250,7 +252,7 @@ impl Session {
         let Some(open) = self.txn.as_mut().filter(|open| open.explicit) else {
             return Err(only_in_transaction("SAVEPOINT"));
         };
-        let vars = self.info.vars.clone();
+        let vars = self.info.env.vars.clone();
         if name == RESTART_SAVEPOINT {
             if !open.savepoints.is_empty() {
                 return Err(SqlError::syntax(format!("SAVEPOINT \"{name}\" cannot be nested")));
@@ -330,8 +332,8 @@ impl Session {
 
     /// Sets all variables to what they were. Returns those to tell the client of.
     pub(super) fn restore(&mut self, vars: Vars) -> Vec<(String, String)> {
-        let before = std::mem::replace(&mut self.info.vars, vars);
-        let told = self.info.vars.told_since(&before);
+        let before = std::mem::replace(&mut self.info.env.vars, vars);
+        let told = self.info.env.vars.told_since(&before);
         self.follow_variables();
         told
     }
@@ -341,7 +343,7 @@ impl Session {
         if locals.is_empty() {
             return Vec::new();
         }
-        let mut vars = self.info.vars.clone();
+        let mut vars = self.info.env.vars.clone();
         // The oldest value of a variable is the one it had before the transaction.
         for (name, value) in locals.into_iter().rev() {
             drop(vars.set(&name, &value));

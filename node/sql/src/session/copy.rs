@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
-use crdb_sqlfront::Parsed;
-use crdb_sqlfront::ast::{self, CopyWhat, Statement};
+use crdb_sqlfront::ast::{CopyWhat, Statement};
+use crdb_sqlfront::{Parsed, ast};
 
-use super::{Answer, CancelFlag, Column, ExecResult, Prepared, Session};
+use super::{Answer, CancelFlag, ExecResult, Session};
 use crate::activity::{Busy, Text};
 use crate::analyze::user_table;
 use crate::copy::{Format, Reader, write_header, write_row};
@@ -18,6 +18,7 @@ use crate::datum::{Datum, FormatSettings};
 use crate::error::{Result, SqlError, SqlState};
 use crate::limits::Limits;
 use crate::pace::Pace;
+use crate::plan::{Column, Prepared};
 use crate::types::SqlType;
 
 /// A COPY ... FROM STDIN that is going on.
@@ -180,7 +181,7 @@ impl Session {
         loop {
             pace.row().await?;
             let before = copy.values.len();
-            if !copy.reader.next(&mut copy.values, &self.info.format)? {
+            if !copy.reader.next(&mut copy.values, &self.info.env.format)? {
                 return Ok(());
             }
             let row = copy.values.get(before..).unwrap_or_default();

@@ -9,7 +9,6 @@
 
 mod api;
 mod as_of;
-pub(crate) mod cache;
 mod cancel;
 mod control;
 mod copy;
@@ -20,104 +19,37 @@ mod ranges;
 mod relocate;
 mod results;
 mod run;
-pub(crate) mod settings;
-mod show;
+mod settings;
 mod time;
 mod txn;
 mod utility;
-mod vars;
 mod version;
-pub(crate) mod zones;
+mod zones;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-pub use api::{
-    Column, Effect, ExecResult, HeldMemory, Notice, Prepared, SessionArgs, Severity, WriteFlag,
-};
-pub(crate) use as_of::{FOLLOWER_READ_LAG, logical_text};
+pub use api::{Effect, ExecResult, Notice, SessionArgs, Severity};
 pub use copy::{CopyIn, CopyLines, CopyListed, CopyOut};
 use crdb_kv::AsOf;
 use crdb_settings::RESULTS_BUFFER_SIZE;
-use crdb_sqlfront::ast::{self, Statement};
-use parking_lot::Mutex;
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::Statement;
 pub use results::{Answer, Rest};
-pub(crate) use show::{key_list, show_columns, show_rows};
 pub use txn::TransactionStatus;
 use txn::{Modes, Open};
-pub(crate) use vars::Vars;
 
-use crate::activity::{Busy, CancelFlag, Seat, Text, Who, shown_id};
+use crate::activity::{Busy, CancelFlag, Seat, Text, Who, WriteFlag, shown_id};
 use crate::catalog::{DEFAULT_DATABASE, Snapshot};
+use crate::context::SessionInfo;
 use crate::datum::datetime::parse_zone;
 use crate::datum::{DateOrder, Datum, FormatSettings};
 use crate::error::{Result, SqlError, SqlState};
+use crate::expr::{Env, Vars, backend_pid};
 use crate::func::version_text;
-use crate::memory::SessionMemory;
 use crate::node::SqlNode;
-use crate::plan::{PlanSettings, StatementPlan};
-
-/// What analysis and evaluation know of a session.
-#[derive(Clone)]
-pub(crate) struct SessionInfo {
-    pub(crate) node: Arc<SqlNode>,
-    pub(crate) user: String,
-    pub(crate) database: String,
-    pub(crate) session_id: u64,
-    pub(crate) vars: Vars,
-    pub(crate) format: FormatSettings,
-    /// What the accounts of its statements draw on.
-    pub(crate) memory: Arc<SessionMemory>,
-    /// When the statement began, in microseconds since 1970; `format` has when its transaction did.
-    pub(crate) statement_micros: i64,
-    /// The transaction, for the variables that show it.
-    pub(crate) shown: Shown,
-    /// What the statement sets by `set_config`; the session takes it over once the statement is
-    /// done.
-    pub(crate) changes: Arc<Mutex<Vec<VarChange>>>,
-}
-
-/// A call of `set_config`.
-#[derive(Clone, Debug)]
-pub(crate) struct VarChange {
-    pub(crate) name: String,
-    /// None to set it back.
-    pub(crate) value: Option<String>,
-    /// For the transaction only.
-    pub(crate) local: bool,
-}
-
-/// What variables show of the transaction.
-#[derive(Clone, Copy)]
-pub(crate) struct Shown {
-    isolation: &'static str,
-    priority: &'static str,
-    read_only: bool,
-    status: &'static str,
-    /// The timestamp of its reads, for `cluster_logical_timestamp()`; none until they have one.
-    pub(crate) read_timestamp: Option<crdb_keys::Timestamp>,
-}
-
-impl SessionInfo {
-    /// The value of a variable.
-    pub(crate) fn variable(&self, name: &str) -> Result<&str> {
-        let on = |on| if on { "on" } else { "off" };
-        Ok(match name {
-            "database" => &self.database,
-            "transaction_isolation" => self.shown.isolation,
-            "transaction_priority" => self.shown.priority,
-            "transaction_read_only" => on(self.shown.read_only),
-            "transaction_status" => self.shown.status,
-            name => return self.vars.get(name),
-        })
-    }
-
-    /// The schemas that unqualified names are looked up in.
-    pub(crate) fn search_path(&self) -> impl Iterator<Item = &str> {
-        let path = self.vars.get("search_path").unwrap_or("public");
-        path.split(',').map(|part| part.trim().trim_matches('"'))
-    }
-}
+use crate::plan::{PlanSettings, Prepared, StatementPlan};
+use crate::tables::{CatalogNames, SYSTEM_TABLES};
 
 /// A client's session.
 pub struct Session {
@@ -152,7 +84,7 @@ impl Session {
         let mut vars = Vars::default();
         vars.set_fixed("session_authorization", args.user.clone());
         vars.set_fixed("session_user", args.user.clone());
-        vars.set_fixed("crdb_version", version_text(&node.build_tag));
+        vars.set_fixed("crdb_version", version_text(&node.env.build_tag));
         let who = Who {
             user: args.user.clone(),
             client_address: args.client_address,
@@ -165,16 +97,10 @@ impl Session {
         vars.set("database", &database)?;
         let mut session = Self {
             info: SessionInfo {
+                env: Env::new(Arc::clone(&node.env), args.user, args.session_id, vars),
                 node,
-                user: args.user,
-                database,
-                session_id: args.session_id,
-                vars,
-                format: FormatSettings::default(),
                 memory: seat.memory(),
-                statement_micros: 0,
-                shown: Shown::none(),
-                changes: Arc::default(),
+                tables: &SYSTEM_TABLES,
             },
             seat,
             write_flag: WriteFlag::default(),
@@ -195,7 +121,7 @@ impl Session {
         for (name, value) in &args.settings {
             session.set_variable(&name.to_ascii_lowercase(), value)?;
         }
-        session.info.vars.keep_as_initial();
+        session.info.env.vars.keep_as_initial();
         Ok(session)
     }
 
@@ -203,11 +129,11 @@ impl Session {
     /// client is told that it is connected.
     pub async fn check_database(&mut self) -> Result<()> {
         let snapshot = self.learn_names().await?;
-        match snapshot.database(&self.info.database) {
+        match snapshot.database(&self.info.env.database) {
             Some(_) => Ok(()),
             None => Err(SqlError::new(
                 SqlState::INVALID_CATALOG_NAME,
-                format!("database \"{}\" does not exist", self.info.database),
+                format!("database \"{}\" does not exist", self.info.env.database),
             )),
         }
     }
@@ -216,20 +142,20 @@ impl Session {
     /// read by.
     pub async fn learn_names(&mut self) -> Result<Arc<Snapshot>> {
         let snapshot = self.info.node.catalog().pin().await?;
-        self.info.format.catalog = Some(snapshot.data());
+        self.use_catalog(&snapshot);
         Ok(snapshot)
     }
 
     /// The settings a client is told when it connects, as ParameterStatus messages.
     #[must_use]
     pub fn parameters(&self) -> Vec<(String, String)> {
-        self.info.vars.reported()
+        self.info.env.vars.reported()
     }
 
     /// What text forms of values depend on.
     #[must_use]
     pub fn format_settings(&self) -> &FormatSettings {
-        &self.info.format
+        &self.info.env.format
     }
 
     /// Whether a write of this session is on its way: then a statement should not be dropped, or it
@@ -248,7 +174,7 @@ impl Session {
     /// The database.
     #[must_use]
     pub fn database(&self) -> &str {
-        &self.info.database
+        &self.info.env.database
     }
 
     /// `idle_session_timeout`; none when it is off.
@@ -266,7 +192,7 @@ impl Session {
     }
 
     fn set_variable(&mut self, name: &str, value: &str) -> Result<Option<(String, String)>> {
-        let told = self.info.vars.set(name, value)?;
+        let told = self.info.env.vars.set(name, value)?;
         self.apply_variables()?;
         Ok(told)
     }
@@ -280,22 +206,22 @@ impl Session {
 
     /// Makes what statements read follow the variables and the database.
     fn apply_variables(&mut self) -> Result<()> {
-        let vars = &self.info.vars;
-        vars.get("database")?.clone_into(&mut self.info.database);
-        self.info.database.clone_into(&mut self.info.format.database);
+        let vars = &self.info.env.vars;
+        vars.get("database")?.clone_into(&mut self.info.env.database);
+        self.info.env.format.names = CatalogNames::of(&self.info.env);
         let order = vars.get("datestyle")?.rsplit(", ").next().unwrap_or_default();
-        self.info.format.date_order = match order {
+        self.info.env.format.date_order = match order {
             "DMY" => DateOrder::Dmy,
             "YMD" => DateOrder::Ymd,
             _ => DateOrder::Mdy,
         };
-        self.info.format.iso_intervals = vars.get("intervalstyle")? == "iso_8601";
+        self.info.env.format.iso_intervals = vars.get("intervalstyle")? == "iso_8601";
         let zone = vars.get("timezone")?;
         if let Some(zone) = parse_zone(zone) {
-            self.info.format.zone = zone;
+            self.info.env.format.zone = zone;
         }
         let digits = vars.get("extra_float_digits")?;
-        self.info.format.extra_float_digits = digits.parse().unwrap_or(1);
+        self.info.env.format.extra_float_digits = digits.parse().unwrap_or(1);
         self.statement_timeout = vars.milliseconds("statement_timeout")?;
         self.idle_timeout = vars.milliseconds("idle_session_timeout")?;
         self.idle_in_transaction_timeout =
@@ -303,21 +229,21 @@ impl Session {
         self.transaction_timeout = vars.milliseconds("transaction_timeout")?;
         self.lock_timeout = Duration::from_millis(vars.milliseconds("lock_timeout")?);
         self.defaults = Modes::defaults(vars)?;
-        self.seat.name(vars.get("application_name")?, &self.info.database);
+        self.seat.name(vars.get("application_name")?, &self.info.env.database);
         self.follower_reads = vars.get("default_transaction_use_follower_reads")? == "on";
         let settings = PlanSettings {
-            database: self.info.database.clone(),
+            database: self.info.env.database.clone(),
             search_path: vars.get("search_path")?.to_owned(),
             zone: zone.to_owned(),
-            extra_float_digits: self.info.format.extra_float_digits,
-            date_order: self.info.format.date_order,
-            iso_intervals: self.info.format.iso_intervals,
+            extra_float_digits: self.info.env.format.extra_float_digits,
+            date_order: self.info.env.format.date_order,
+            iso_intervals: self.info.env.format.iso_intervals,
         };
         if *self.plan_settings != settings {
             self.plan_settings = Arc::new(settings);
         }
-        if self.applied != self.info.vars {
-            self.applied.clone_from(&self.info.vars);
+        if self.applied != self.info.env.vars {
+            self.applied.clone_from(&self.info.env.vars);
             // What ran before might say something else if it ran again.
             if let Some(open) = &mut self.txn {
                 open.seal();
@@ -341,15 +267,24 @@ impl Session {
             }
             Some(as_of) => catalog.at(as_of).await?,
         };
-        self.info.format.catalog = Some(snapshot.data());
+        self.use_catalog(&snapshot);
         Ok(snapshot)
+    }
+
+    /// Makes `snapshot` the catalog that expressions and the text forms of object ids go by.
+    fn use_catalog(&mut self, snapshot: &Snapshot) {
+        let env = &mut self.info.env;
+        if !env.catalog.as_deref().is_some_and(|known| std::ptr::eq(known, &**snapshot)) {
+            env.catalog = Some(snapshot.data());
+            env.format.names = CatalogNames::of(env);
+        }
     }
 
     /// Sets the time of the statement, and that of its transaction unless it began before.
     fn set_transaction_time(&mut self, began: Option<i64>) {
         let now = self.now_micros();
-        self.info.statement_micros = now;
-        self.info.format.now_micros = began.unwrap_or(now);
+        self.info.env.statement_micros = now;
+        self.info.env.format.now_micros = began.unwrap_or(now);
     }
 
     fn now_micros(&self) -> i64 {
@@ -414,7 +349,7 @@ impl Session {
             _ => self.time_limit(),
         };
         let waiting = self.waiting(listed, limit);
-        self.info.changes.lock().clear();
+        self.info.env.changes.lock().clear();
         let answer = match limit.map(|limit| self.start(limit)) {
             None => self.run(prepared, params, cancel, last, buffer).await,
             Some(limit) => {
@@ -590,11 +525,6 @@ impl Session {
     pub fn status(&self) -> TransactionStatus {
         self.txn.as_ref().map_or(TransactionStatus::Idle, Open::status)
     }
-}
-
-/// What `pg_backend_pid()` says in the session of a number.
-pub(crate) fn backend_pid(session: u64) -> u32 {
-    u32::try_from(session & 0x7fff_ffff).unwrap_or(0)
 }
 
 /// Takes a literal out of the value of a SET.

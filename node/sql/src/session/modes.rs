@@ -4,9 +4,10 @@ use crdb_proto::kv::{Isolation, TxnPriority};
 use crdb_settings::READ_COMMITTED_ENABLED;
 use crdb_sqlfront::ast::{BeginMode, IsolationLevel, TransactionModes};
 
+use super::Session;
 use super::txn::{Modes, TransactionStatus};
-use super::{Session, Shown, Vars};
 use crate::error::{Result, SqlError, SqlState};
+use crate::expr::{Shown, Vars};
 
 /// The level that is served for a level that is asked for, by the names of variables.
 fn level_name(level: IsolationLevel) -> &'static str {
@@ -52,19 +53,6 @@ impl Modes {
     }
 }
 
-impl Shown {
-    /// What variables show outside of transactions, before the session's defaults are known.
-    pub(crate) fn none() -> Self {
-        Self {
-            isolation: "serializable",
-            priority: "normal",
-            read_only: false,
-            status: "NoTxn",
-            read_timestamp: None,
-        }
-    }
-}
-
 impl Session {
     /// Makes the variables show the transaction as it is now.
     pub(super) fn show_transaction(&mut self) {
@@ -78,7 +66,7 @@ impl Session {
                 TransactionStatus::Failed => "Aborted",
             },
         };
-        self.info.shown = Shown {
+        self.info.env.shown = Shown {
             isolation: modes.isolation_name(),
             priority: modes.priority_name(),
             read_only: modes.read_only,

@@ -7,13 +7,14 @@ use crdb_sqlfront::Parsed;
 use crdb_sqlfront::ast::Statement;
 use parking_lot::Mutex;
 
-use super::show::show_columns;
-use super::{CancelFlag, Column, Prepared, Session, TransactionStatus, control, ranges};
+use super::{CancelFlag, Session, TransactionStatus, control, ranges};
 use crate::activity::Text;
-use crate::analyze::{self, Analyzed, OFFLINE};
+use crate::analyze;
+use crate::analyze::{Analyzed, OFFLINE};
 use crate::catalog::Snapshot;
 use crate::error::{Result, SqlError, SqlState};
-use crate::plan::{CachedPlan, StatementPlan};
+use crate::plan::{CachedPlan, Column, Prepared, StatementPlan};
+use crate::tables::show::show_columns;
 use crate::types::SqlType;
 
 /// Version of a plan that the catalog has nothing to do with.

@@ -1,4 +1,4 @@
-//! Statements about ranges: SPLIT AT, UNSPLIT, RELOCATE LEASE, and the row of SHOW RANGE FOR ROW.
+//! Statements about ranges: SPLIT AT, UNSPLIT, and RELOCATE LEASE.
 //!
 //! Each split, merge or transfer is a request of its own to its range; a statement that fails half
 //! way has done the first ones. All of them may be repeated.
@@ -7,22 +7,22 @@ use std::sync::Arc;
 
 use crdb_keys::{Key, Timestamp, layout};
 use crdb_kv::SendError;
-use crdb_proto::kv::{self, request, response};
-use crdb_sqlfront::Parsed;
-use crdb_sqlfront::ast::{self, Statement};
+use crdb_proto::kv;
+use crdb_proto::kv::{request, response};
+use crdb_sqlfront::ast::Statement;
+use crdb_sqlfront::{Parsed, ast};
 
-use super::{CancelFlag, Column, ExecResult, Session, SessionInfo};
+use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::constant;
 use crate::cast::{CastContext, cast, cast_context};
-use crate::catalog::{CatalogData, TableDesc};
 use crate::datum::{Datum, Row};
-use crate::encoding::encode_key_datum;
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
-use crate::ranges::columns::{Object, enforced_until, micros};
-use crate::ranges::list::{row_range, table_of};
+use crate::plan::Column;
 use crate::ranges::{load, pretty};
+use crate::tables::range_columns::{Object, enforced_until, micros};
+use crate::tables::ranges::{split_key, table_of};
 use crate::types::{SqlType as S, TypeSpec};
 
 /// The nanoseconds at which a split that holds for ever ends.
@@ -42,62 +42,6 @@ pub(super) fn columns(statement: &Statement) -> Option<Vec<Column>> {
         _ => return None,
     };
     Some(list.iter().map(|(name, ty)| Column::new(*name, *ty)).collect())
-}
-
-/// The row of SHOW RANGE ... FOR ROW.
-pub(super) async fn range_of_row(
-    info: &SessionInfo,
-    catalog: &CatalogData,
-    of: &ast::TableOrIndex,
-    values: &[ast::Expr],
-) -> Result<Vec<Row>> {
-    let object = table_of(info, catalog, of)?;
-    let key = &object.table.key;
-    if values.len() != key.len() {
-        let error = SqlError::syntax(format!(
-            "expected {} values for the key of \"{}\", got {}",
-            key.len(),
-            object.table.name,
-            values.len()
-        ));
-        if !object.table.is_implicitly_partitioned() {
-            return Err(error);
-        }
-        let columns = object.table.column_names(key);
-        return Err(error.with_hint(format!("The partition columns come first: ({columns}).")));
-    }
-    let key = key_of(info, catalog, &object, values)?;
-    row_range(info, &object, key).await
-}
-
-/// The first key of the rows whose key begins with some constants.
-pub(super) fn key_of(
-    info: &SessionInfo,
-    catalog: &CatalogData,
-    object: &Object,
-    values: &[ast::Expr],
-) -> Result<Key> {
-    let key = &object.table.key;
-    if values.len() > key.len() {
-        let text = format!("the key of \"{}\" has {} columns", object.table.name, key.len());
-        return Err(SqlError::syntax(text));
-    }
-    let mut row = Vec::with_capacity(values.len());
-    for (value, part) in values.iter().zip(key) {
-        let column = object.table.columns.get(part.column);
-        let spec = column.map_or(TypeSpec::plain(S::Text), |column| column.spec);
-        row.push(constant(info, catalog, value, spec)?);
-    }
-    Ok(split_key(&object.table, &row))
-}
-
-/// The first key of the rows whose key begins with some values.
-fn split_key(table: &TableDesc, values: &[Datum]) -> Key {
-    let mut key = layout::index_prefix(table.id, table.index_id);
-    for (value, part) in values.iter().zip(&table.key) {
-        encode_key_datum(&mut key, value, part.descending);
-    }
-    key.into()
 }
 
 pub(super) fn bytes(key: &[u8]) -> Datum {
@@ -212,7 +156,7 @@ impl Session {
         let snapshot = self.begin_statement().await?;
         let spec = TypeSpec::plain(S::TimestampTz);
         let value = constant(&self.info, &snapshot, at, spec)?;
-        let now = self.info.format.now_micros;
+        let now = self.info.env.format.now_micros;
         match value {
             Datum::TimestampTz(at) if at > now => {
                 let nanos = u64::try_from(at).unwrap_or(0).saturating_mul(1000).min(FOR_EVER);

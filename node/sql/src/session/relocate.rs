@@ -9,12 +9,13 @@ use std::sync::Arc;
 
 use crdb_keys::{Key, Span, layout};
 use crdb_kv::SendError;
-use crdb_proto::kv::{self, ReplicaType, request};
+use crdb_proto::kv;
+use crdb_proto::kv::{ReplicaType, request};
 use crdb_sqlfront::ast;
-use futures::FutureExt as _;
-use futures::stream::{self, StreamExt as _};
+use futures::stream::StreamExt as _;
+use futures::{FutureExt as _, stream};
 
-use super::ranges::{bytes, key_of};
+use super::ranges::bytes;
 use super::{CancelFlag, Session};
 use crate::analyze::constant;
 use crate::datum::{Datum, Row};
@@ -22,6 +23,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::ranges::{load, pretty, status};
+use crate::tables::ranges::key_of;
 use crate::types::{SqlType as S, TypeSpec};
 
 impl Session {

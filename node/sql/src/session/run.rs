@@ -7,12 +7,13 @@ use std::time::Duration;
 use crdb_kv::{AsOf, Txn};
 use crdb_proto::kv::Isolation;
 
-use super::api::HeldMemory;
 use super::results::Left;
 use super::txn::Step;
-use super::{Answer, CancelFlag, ExecResult, Prepared, Session, SessionInfo, Text, WriteFlag};
+use super::{Answer, CancelFlag, ExecResult, Session, Text};
+use crate::activity::WriteFlag;
 use crate::analyze::OFFLINE;
 use crate::catalog::Snapshot;
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError, SqlState};
 use crate::exec::{
@@ -20,8 +21,8 @@ use crate::exec::{
     run_update,
 };
 use crate::kv::{ABORTED, CONFLICT, EXPIRED, retry_error};
-use crate::memory::Account;
-use crate::plan::{CachedPlan, QueryPlan, StatementPlan};
+use crate::memory::{Account, HeldMemory};
+use crate::plan::{CachedPlan, Prepared, QueryPlan, StatementPlan};
 use crate::types::SqlType;
 
 /// What was tried, and why it is tried again.
@@ -81,7 +82,7 @@ impl Tries {
             return;
         }
         let limit = 1u64 << self.count.min(6);
-        let millis = session.info.node.random_u64() % limit;
+        let millis = session.info.node.env.random_u64() % limit;
         session.info.node.timer.sleep(Duration::from_millis(millis)).await;
     }
 }
@@ -102,7 +103,7 @@ impl Session {
         let mut modes = self.allowed(self.defaults);
         modes.as_of = as_of;
         modes.read_only |= as_of.is_some();
-        self.info.shown.read_timestamp = as_of.map(|as_of| as_of.timestamp);
+        self.info.env.shown.read_timestamp = as_of.map(|as_of| as_of.timestamp);
         loop {
             cancel.check()?;
             let (snapshot, plan) = self.plan_of(prepared, cancel, as_of).await?;
@@ -110,7 +111,7 @@ impl Session {
             let mut kv = self.info.node.txns.begin(modes.options(true));
             kv.bind_to_lease(snapshot.lease());
             kv.set_lock_timeout(self.write_patience());
-            self.seat.alone(modes.info(Some(&kv), self.info.statement_micros));
+            self.seat.alone(modes.info(Some(&kv), self.info.env.statement_micros));
             let run = Run {
                 info: &self.info,
                 write_flag: &self.write_flag,
@@ -231,7 +232,7 @@ impl Session {
             match step {
                 Step::Statement { prepared, params, micros, rows, tag } => {
                     self.set_transaction_time(Some(began));
-                    self.info.statement_micros = *micros;
+                    self.info.env.statement_micros = *micros;
                     match self.step(prepared, params, cancel, usize::MAX).await {
                         Ok(Answer::Whole(result)) if result.rows == *rows && result.tag == *tag => {
                         }
@@ -243,7 +244,7 @@ impl Session {
                     }
                 }
                 Step::Savepoint(name) => {
-                    let vars = self.info.vars.clone();
+                    let vars = self.info.env.vars.clone();
                     self.open_transaction()?.savepoint(&client, name, vars);
                 }
                 Step::Release(name) => self.open_transaction()?.release(name)?,
@@ -319,7 +320,7 @@ impl Session {
     }
 
     fn note_statement(&mut self, prepared: &Arc<Prepared>, params: &[Datum], result: &ExecResult) {
-        let micros = self.info.statement_micros;
+        let micros = self.info.env.statement_micros;
         let Some(open) = &mut self.txn else { return };
         if !open.has_room(prepared, params, &result.rows) {
             return;

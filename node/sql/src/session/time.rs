@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use futures::future::{BoxFuture, Either, select};
 
-use super::{Session, WriteFlag};
-use crate::activity::{Busy, CancelFlag};
+use super::Session;
+use crate::activity::{Busy, CancelFlag, WriteFlag};
 use crate::error::{Result, SqlError, SqlState};
 use crate::node::SqlNode;
 

@@ -33,11 +33,12 @@ use crdb_proto::kv::{Isolation, TxnPriority};
 
 use super::results::Results;
 use super::run::no_transaction;
-use super::{Prepared, Vars};
 use crate::activity::TxnInfo;
 use crate::catalog::{DescState, Snapshot};
 use crate::datum::{Datum, Row};
 use crate::error::{SqlError, SqlState};
+use crate::expr::Vars;
+use crate::plan::Prepared;
 
 /// The savepoint that clients of CockroachDB retry transactions with.
 pub(super) const RESTART_SAVEPOINT: &str = "cockroach_restart";

@@ -2,16 +2,16 @@
 
 use std::sync::Arc;
 
-use crdb_sqlfront::Parsed;
-use crdb_sqlfront::ast::{self, DropBehavior, SetScope, SetValue, Statement};
+use crdb_sqlfront::ast::{DropBehavior, SetScope, SetValue, Statement};
+use crdb_sqlfront::{Parsed, ast};
 
 use super::run::read_only_error;
-use super::show::show_rows;
-use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, VarChange, literal_text};
+use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, literal_text};
 use crate::analyze::{OFFLINE, new_table, table_name, with_primary_key};
-use crate::catalog::ZoneObject;
-use crate::catalog::ddl::TableName;
+use crate::catalog::{TableName, ZoneObject};
 use crate::error::{Result, SqlError, SqlState};
+use crate::expr::VarChange;
+use crate::tables::show::show_rows;
 
 fn tagged(tag: &str) -> ExecResult {
     ExecResult { tag: tag.to_owned(), ..ExecResult::default() }
@@ -84,12 +84,12 @@ impl Session {
                 self.set(*scope, name, value).await.map_err(|e| e.with_position(pos.0))
             }
             Statement::ResetVariable { name, pos } => {
-                let told = self.info.vars.reset(name).map_err(|e| e.with_position(pos.0))?;
+                let told = self.info.env.vars.reset(name).map_err(|e| e.with_position(pos.0))?;
                 self.apply_variables()?;
                 Ok(ExecResult { parameters: told.into_iter().collect(), ..tagged("RESET") })
             }
             Statement::ResetAll => {
-                let parameters = self.info.vars.reset_all();
+                let parameters = self.info.env.vars.reset_all();
                 self.apply_variables()?;
                 Ok(ExecResult { parameters, ..tagged("RESET") })
             }
@@ -223,7 +223,7 @@ impl Session {
                 Ok(name) => found.push(name),
                 Err(error) if if_exists && error.code == SqlState::INVALID_CATALOG_NAME => {}
                 Err(error) if error.code == SqlState::INVALID_CATALOG_NAME => {
-                    return Err(crate::catalog::ddl::undefined_table(&crate::analyze::shown(name)));
+                    return Err(crate::catalog::undefined_table(&crate::analyze::shown(name)));
                 }
                 Err(error) => return Err(error),
             }
@@ -237,7 +237,7 @@ impl Session {
             let snapshot = self.begin_statement().await?;
             match show_rows(&self.info, show).await {
                 Ok(rows) => {
-                    let columns = super::show::show_columns(show)?;
+                    let columns = crate::tables::show::show_columns(show)?;
                     return Ok(ExecResult {
                         columns: Some(columns.into()),
                         rows,
@@ -266,7 +266,7 @@ impl Session {
         }
         let values = match value {
             SetValue::Default => {
-                let told = self.info.vars.reset(name)?;
+                let told = self.info.env.vars.reset(name)?;
                 self.apply_variables()?;
                 return Ok(ExecResult { parameters: told.into_iter().collect(), ..tagged("SET") });
             }
@@ -298,7 +298,7 @@ impl Session {
     /// Takes over what the statement has set by `set_config`; returns what the client is to be
     /// told.
     pub(super) async fn take_changes(&mut self) -> Result<Vec<(String, String)>> {
-        let changes = std::mem::take(&mut *self.info.changes.lock());
+        let changes = std::mem::take(&mut *self.info.env.changes.lock());
         let mut told = Vec::new();
         for VarChange { name, value, local } in changes {
             if local && !self.remember_local(&name)? {
@@ -308,7 +308,7 @@ impl Session {
             told.extend(match value {
                 Some(value) => self.assign(&name, &value).await?,
                 None => {
-                    let told = self.info.vars.reset(&name)?;
+                    let told = self.info.env.vars.reset(&name)?;
                     self.apply_variables()?;
                     told
                 }
@@ -321,7 +321,7 @@ impl Session {
     fn remember_local(&mut self, name: &str) -> Result<bool> {
         let Some(open) = self.txn.as_mut().filter(|open| open.explicit) else { return Ok(false) };
         if !name.starts_with("transaction_") {
-            let before = match self.info.vars.get(name) {
+            let before = match self.info.env.vars.get(name) {
                 // Nothing has set it so far; it is empty afterwards, as in PostgreSQL.
                 Err(_) if name.contains('.') => String::new(),
                 before => before?.to_owned(),
@@ -359,7 +359,7 @@ impl Session {
                 "SET CLUSTER SETTING cannot be used inside a multi-statement transaction",
             ));
         }
-        if self.info.vars.get("autocommit_before_ddl")? != "on" {
+        if self.info.env.vars.get("autocommit_before_ddl")? != "on" {
             return Err(SqlError::unsupported(format!("{what} inside a transaction")).with_hint(
                 "Run it outside of BEGIN and COMMIT, or SET autocommit_before_ddl = on to have \
                  the transaction committed before it.",
@@ -422,7 +422,7 @@ impl Session {
                         "DISCARD ALL cannot run inside a transaction block",
                     ));
                 }
-                let parameters = self.info.vars.reset_all();
+                let parameters = self.info.env.vars.reset_all();
                 self.apply_variables()?;
                 let result = tagged("DISCARD ALL");
                 ExecResult { parameters, effect: Effect::DiscardAll, ..result }

@@ -10,7 +10,8 @@ mod parse;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::fmt::{self, Write as _};
+use std::fmt;
+use std::fmt::Write as _;
 
 pub(crate) use parse::{parse, parse_stored};
 

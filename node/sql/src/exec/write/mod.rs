@@ -129,7 +129,7 @@ fn duplicate(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> SqlError {
         SqlState::UNIQUE_VIOLATION,
         format!("duplicate key value violates unique constraint \"{}\"", table.key_name),
     )
-    .with_detail(format!("Key {} already exists.", shown_key(table, row, &ctx.info.format)))
+    .with_detail(format!("Key {} already exists.", shown_key(table, row, &ctx.info.env.format)))
     .with_table(&table.name)
     .with_constraint(&table.key_name)
 }
@@ -139,18 +139,18 @@ impl ExecCtx<'_> {
     fn row_key(&self, table: &TableDesc, row: &[Datum]) -> Result<Key> {
         if !table.accepts(row) {
             let message = format!("no partition of relation \"{}\" found for row", table.name);
-            let values = shown_implicit_key(table, row, &self.info.format);
+            let values = shown_implicit_key(table, row, &self.info.env.format);
             return Err(SqlError::new(SqlState::CHECK_VIOLATION, message)
                 .with_detail(format!("Partition key of the failing row contains {values}."))
                 .with_hint("Add the value to a partition with ALTER TABLE ... PARTITION BY.")
                 .with_table(&table.name));
         }
-        checked_row_key(&self.limits, table, row, &self.info.format)
+        checked_row_key(&self.limits, table, row, &self.info.env.format)
     }
 
     /// The value of a row to be written.
     fn row_value(&self, table: &TableDesc, key: &Key, row: &[Datum]) -> Result<Bytes> {
-        checked_row_value(&self.limits, table, key, row, &self.info.format)
+        checked_row_value(&self.limits, table, key, row, &self.info.env.format)
     }
 }
 
@@ -170,7 +170,7 @@ impl Seen {
 }
 
 fn shown(ctx: &ExecCtx<'_>, value: &Datum, ty: crate::types::SqlType) -> String {
-    if value.is_null() { "null".to_owned() } else { value.to_text(ty, &ctx.info.format) }
+    if value.is_null() { "null".to_owned() } else { value.to_text(ty, &ctx.info.env.format) }
 }
 
 fn check_not_null(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> Result<()> {

@@ -15,7 +15,7 @@
 //!    other writes. The commit validates locking reads at every isolation level, so at most one of
 //!    them commits, even if a leaseholder loses its locks.
 //! 2. All transactions that use a table agree on its listed prefixes: they change only while the
-//!    table is offline (`catalog::rekey`).
+//!    table is offline (`schema::rekey`).
 //! 3. Only a key that `unique_rowid()` or `gen_random_uuid()` has just generated skips the check.
 
 use std::collections::HashMap;

@@ -27,18 +27,18 @@ pub(super) fn to_json(ctx: &EvalCtx<'_>, value: &Datum) -> Result<Json> {
         Datum::Oid(i) => Json::Number(i64::from(*i).into()),
         Datum::Json(v) => v.as_ref().clone(),
         Datum::Float(_) | Datum::Decimal(_) => {
-            let shown = value.to_text(S::Float8, &ctx.info.format);
+            let shown = value.to_text(S::Float8, &ctx.env.format);
             // NaN and the infinities are no JSON numbers.
             json::parse(&shown).unwrap_or(Json::String(shown))
         }
         Datum::Timestamp(_) | Datum::TimestampTz(_) => {
-            Json::String(iso_8601(&value.to_text(S::Text, &ctx.info.format)))
+            Json::String(iso_8601(&value.to_text(S::Text, &ctx.env.format)))
         }
         Datum::Array(a) => {
             Json::Array(a.items.iter().map(|i| to_json(ctx, i)).collect::<Result<_>>()?)
                 .checked()?
         }
-        other => Json::String(other.to_text(S::Text, &ctx.info.format)),
+        other => Json::String(other.to_text(S::Text, &ctx.env.format)),
     })
 }
 
@@ -72,7 +72,7 @@ fn build_object(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         if matches!(key, Datum::Array(_) | Datum::Json(_)) {
             return Err(invalid("key value must be scalar, not array, composite, or json"));
         }
-        map.insert(key.to_text(S::Text, &ctx.info.format), to_json(ctx, value)?);
+        map.insert(key.to_text(S::Text, &ctx.env.format), to_json(ctx, value)?);
     }
     Ok(Datum::json(Json::Object(map).checked()?))
 }

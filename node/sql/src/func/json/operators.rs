@@ -2,8 +2,8 @@
 
 use std::slice;
 
-use super::path::{self, Edit};
-use super::{as_text, invalid, value_of};
+use super::path::Edit;
+use super::{as_text, invalid, path, value_of};
 use crate::datum::{Datum, Json};
 use crate::error::Result;
 use crate::expr::BinaryFn;

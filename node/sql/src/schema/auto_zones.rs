@@ -16,9 +16,9 @@ use crdb_settings::{AutoZones, PARTITION_AUTO_ZONES, Version};
 use crdb_zoneconfig::{Field, FieldValue, ZoneConfig};
 
 use super::ddl::Change;
-use super::partition::Partition;
 use super::topology::{REGION, Topology};
-use super::{Snapshot, TableDesc, ZoneObject};
+use crate::catalog::partition::Partition;
+use crate::catalog::{Snapshot, TableDesc, ZoneObject};
 use crate::error::Result;
 use crate::names::quote_literal;
 use crate::node::SqlNode;

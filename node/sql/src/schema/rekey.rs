@@ -24,11 +24,10 @@ use crdb_keys::{Key, Span, layout};
 use crdb_kv::SendError;
 use crdb_proto::kv::KeyValue;
 
-use super::Snapshot;
 use super::auto_zones::Placement;
-use super::ddl::{Change, Decision, TableName, mark_table, undefined_table};
-use super::desc::{DescState, TableDesc};
+use super::ddl::{Change, Decision, mark_table};
 use crate::activity::CancelFlag;
+use crate::catalog::{DescState, Snapshot, TableDesc, TableName, undefined_table};
 use crate::datum::{Datum, FormatSettings, Row};
 use crate::encoding::{
     RowDecoder, checked_row_key, checked_row_value, shown_implicit_key, shown_key,
@@ -61,7 +60,7 @@ impl SqlNode {
         let started = self.clock.wall_nanos();
         let (begun, version) = self
             .catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 let table = match snapshot.table(name.database, &name.name) {
                     Some(table) if table.state == DescState::Offline => return Ok(Decision::Wait),
                     Some(table) if table.state == DescState::Public => table,
@@ -217,7 +216,7 @@ impl SqlNode {
             return Ok(());
         }
         self.catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 let table = under_rewriting(snapshot.table_by_id(old.id), old.rewriting)?;
                 let mut change = Change::new(snapshot);
                 change.put_table(&mark_table(table, DescState::Offline, snapshot, now));
@@ -237,7 +236,7 @@ impl SqlNode {
     ) -> Result<Vec<String>> {
         let (notices, _) = self
             .catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 under_rewriting(snapshot.table_by_id(old.id), old.rewriting)?;
                 let (change, notices) = switch(snapshot, old, new, placement, now);
                 Ok(Decision::Publish(change, notices))
@@ -255,7 +254,7 @@ impl SqlNode {
         chosen: impl Fn(&TableDesc) -> bool,
     ) -> Result<()> {
         self.catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 let found = under_rewriting(snapshot.table_by_id(table), rewriting);
                 let Some(found) = found.ok().filter(|found| chosen(found)) else {
                     return Ok(Decision::Done(()));

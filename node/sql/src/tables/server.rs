@@ -4,13 +4,13 @@ use crdb_sqlfront::ast::Activity;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
+use super::activity::{SESSIONS, table_rows};
 use super::pg_catalog::{ROOT, oid, table};
 use super::{Rows, VirtualTable, text};
-use crate::activity::{SESSIONS, table_rows};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::Result;
-use crate::func::system_names::PG_CATALOG;
-use crate::session::SessionInfo;
+use crate::system_names::PG_CATALOG;
 use crate::types::SqlType as S;
 
 pub(super) const TABLES: &[VirtualTable] = &[

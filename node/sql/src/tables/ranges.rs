@@ -1,18 +1,21 @@
 //! SHOW RANGES, SHOW RANGE ... FOR ROW and `crdb_internal.ranges`.
 
 use crdb_keys::{Key, Span, encoding, layout};
+use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{RangesOf, TableOrIndex};
 use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 
-use super::columns::{Col, Line, Object};
-use super::keys::Form;
-use super::{RangeInfo, load, localities};
-use crate::analyze::user_table;
-use crate::catalog::CatalogData;
+use super::range_columns::{Col, Line, Object};
+use crate::analyze::{constant, user_table};
+use crate::catalog::{CatalogData, TableDesc};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Json, Row};
+use crate::encoding::encode_key_datum;
 use crate::error::{Result, SqlError, SqlState};
-use crate::session::{Column, SessionInfo};
-use crate::types::SqlType;
+use crate::plan::Column;
+use crate::ranges::keys::Form;
+use crate::ranges::{RangeInfo, load, localities};
+use crate::types::{SqlType as S, SqlType, TypeSpec};
 
 /// A list of ranges that was asked for.
 struct Request<'a> {
@@ -159,7 +162,7 @@ pub(crate) fn objects(
         RangesOf::CurrentCatalog | RangesOf::Database(_) => {
             let name = match of {
                 RangesOf::Database(name) => name.value.as_str(),
-                _ => info.database.as_str(),
+                _ => info.env.database.as_str(),
             };
             let database = catalog.database(name).ok_or_else(|| {
                 SqlError::new(
@@ -295,4 +298,60 @@ pub(crate) async fn internal_rows(info: &SessionInfo, columns: &[Col]) -> Result
         columns.iter().map(|column| line.cell(*column)).collect()
     };
     Ok(ranges.iter().map(row).collect())
+}
+
+/// The row of SHOW RANGE ... FOR ROW.
+pub(crate) async fn range_of_row(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    of: &ast::TableOrIndex,
+    values: &[ast::Expr],
+) -> Result<Vec<Row>> {
+    let object = table_of(info, catalog, of)?;
+    let key = &object.table.key;
+    if values.len() != key.len() {
+        let error = SqlError::syntax(format!(
+            "expected {} values for the key of \"{}\", got {}",
+            key.len(),
+            object.table.name,
+            values.len()
+        ));
+        if !object.table.is_implicitly_partitioned() {
+            return Err(error);
+        }
+        let columns = object.table.column_names(key);
+        return Err(error.with_hint(format!("The partition columns come first: ({columns}).")));
+    }
+    let key = key_of(info, catalog, &object, values)?;
+    row_range(info, &object, key).await
+}
+
+/// The first key of the rows whose key begins with some constants.
+pub(crate) fn key_of(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    object: &Object,
+    values: &[ast::Expr],
+) -> Result<Key> {
+    let key = &object.table.key;
+    if values.len() > key.len() {
+        let text = format!("the key of \"{}\" has {} columns", object.table.name, key.len());
+        return Err(SqlError::syntax(text));
+    }
+    let mut row = Vec::with_capacity(values.len());
+    for (value, part) in values.iter().zip(key) {
+        let column = object.table.columns.get(part.column);
+        let spec = column.map_or(TypeSpec::plain(S::Text), |column| column.spec);
+        row.push(constant(info, catalog, value, spec)?);
+    }
+    Ok(split_key(&object.table, &row))
+}
+
+/// The first key of the rows whose key begins with some values.
+pub(crate) fn split_key(table: &TableDesc, values: &[Datum]) -> Key {
+    let mut key = layout::index_prefix(table.id, table.index_id);
+    for (value, part) in values.iter().zip(&table.key) {
+        encode_key_datum(&mut key, value, part.descending);
+    }
+    key.into()
 }

@@ -10,8 +10,9 @@ use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_zoneconfig::{Changed, Rules, ZoneChange, ZoneConfig, ZoneError};
 use prost::Message as _;
 
+use super::ZoneAuthor;
 use super::ddl::{Change, Decision};
-use super::{ZoneAuthor, ZoneName, ZoneObject};
+use crate::catalog::{ZoneName, ZoneObject};
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
@@ -97,7 +98,7 @@ impl SqlNode {
         let path = object.path();
         let (known, version) = self
             .catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 object.check(snapshot)?;
                 let zones = &snapshot.zones;
                 let stored = zones.stored().find(|(id, _)| *id == path.id()).map(|(_, it)| it);

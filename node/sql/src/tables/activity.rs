@@ -8,10 +8,12 @@ use crdb_proto::peer::{SqlSession, SqlStatement, SqlTransaction};
 use crdb_sqlfront::ast::Activity;
 use futures::future::join_all;
 
-use super::shown_id;
+use super::text;
+use crate::activity::shown_id;
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::node::SqlNode;
-use crate::session::{Column, SessionInfo};
+use crate::plan::Column;
 use crate::types::SqlType as S;
 
 /// What the names of applications begin with that the database is itself.
@@ -201,11 +203,11 @@ fn session_row(node: NodeId, session: &SqlSession) -> Row {
     vec![
         number(node.get()),
         id(&session.id),
-        text(&session.user),
-        text(&session.client_address),
-        text(&session.application_name),
+        text(session.user.as_str()),
+        text(session.client_address.as_str()),
+        text(session.application_name.as_str()),
         text(statement.map_or("", |statement| &statement.text)),
-        text(&session.last_statement),
+        text(session.last_statement.as_str()),
         number(session.txns_executed),
         Datum::TimestampTz(session.started_micros),
         statement.map_or(Datum::Null, |running| Datum::TimestampTz(running.started_micros)),
@@ -225,17 +227,17 @@ fn query_row(node: NodeId, session: &SqlSession, statement: &SqlStatement) -> Ro
         txn,
         number(node.get()),
         id(&session.id),
-        text(&session.user),
+        text(session.user.as_str()),
         Datum::TimestampTz(statement.started_micros),
-        text(&statement.text),
-        text(&session.client_address),
-        text(&session.application_name),
+        text(statement.text.as_str()),
+        text(session.client_address.as_str()),
+        text(session.application_name.as_str()),
         // A statement runs on its gateway alone.
         if statement.preparing { Datum::Null } else { Datum::Bool(false) },
         text(if statement.preparing { "preparing" } else { "executing" }),
         Datum::Null,
         Datum::Null,
-        text(&session.database),
+        text(session.database.as_str()),
     ]
 }
 
@@ -246,22 +248,18 @@ fn transaction_row(node: NodeId, session: &SqlSession, txn: &SqlTransaction) -> 
         id(&session.id),
         Datum::TimestampTz(txn.started_micros),
         Datum::Null,
-        text(&session.application_name),
+        text(session.application_name.as_str()),
         number(txn.statements),
         number(txn.retries),
         number(txn.auto_retries),
-        text(&txn.last_retry_reason),
-        text(&txn.isolation),
-        text(&txn.priority),
+        text(txn.last_retry_reason.as_str()),
+        text(txn.isolation.as_str()),
+        text(txn.priority.as_str()),
     ]
 }
 
 fn number(value: impl TryInto<i64>) -> Datum {
     Datum::Int(value.try_into().unwrap_or(i64::MAX))
-}
-
-fn text(value: &str) -> Datum {
-    Datum::text(value)
 }
 
 fn uuid(bytes: &[u8]) -> Datum {

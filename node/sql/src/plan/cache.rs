@@ -90,7 +90,7 @@ impl<T> PlanCache<T> {
     }
 
     /// What was kept for a text.
-    pub(super) fn get(
+    pub(crate) fn get(
         &self,
         text: &str,
         param_oids: &[u32],
@@ -117,7 +117,7 @@ impl<T> PlanCache<T> {
     }
 
     /// Keeps a statement for its text.
-    pub(super) fn insert(
+    pub(crate) fn insert(
         &self,
         text: &str,
         param_oids: &[u32],

@@ -3,9 +3,10 @@
 use crdb_proto::admin::{Liveness, Membership, NodeStatus};
 use crdb_proto::kv::NodeDescriptor;
 
+use super::text;
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Json, Row};
 use crate::error::Result;
-use crate::session::SessionInfo;
 use crate::types::SqlType as S;
 
 pub(super) const GOSSIP_NODES: [(&str, S); 16] = [
@@ -91,13 +92,9 @@ fn locality(descriptor: &NodeDescriptor) -> Datum {
     Datum::text(tiers.collect::<Vec<_>>().join(","))
 }
 
-fn text(value: &str) -> Datum {
-    Datum::text(value)
-}
-
 pub(super) fn gossip_nodes(info: &SessionInfo) -> Result<Vec<Row>> {
     let row = |(descriptor, node): (NodeDescriptor, NodeStatus)| {
-        let (rpc, sql) = (text(&descriptor.address), text(&descriptor.sql_address));
+        let (rpc, sql) = (text(descriptor.address.as_str()), text(descriptor.sql_address.as_str()));
         vec![
             Datum::Int(descriptor.node_id.into()),
             text("tcp"),
@@ -109,8 +106,8 @@ pub(super) fn gossip_nodes(info: &SessionInfo) -> Result<Vec<Row>> {
             attributes(),
             locality(&descriptor),
             text(""),
-            text(&descriptor.build_tag),
-            text(&descriptor.build_tag),
+            text(descriptor.build_tag.as_str()),
+            text(descriptor.build_tag.as_str()),
             time(descriptor.started_at_nanos),
             Datum::Bool(node.liveness() == Liveness::Live),
             int(node.replicas),
@@ -147,11 +144,11 @@ pub(super) fn kv_node_status(info: &SessionInfo) -> Result<Vec<Row>> {
         vec![
             Datum::Int(descriptor.node_id.into()),
             text("tcp"),
-            text(&descriptor.address),
+            text(descriptor.address.as_str()),
             attributes(),
             locality(&descriptor),
-            text(&descriptor.build_tag),
-            text(&descriptor.build_tag),
+            text(descriptor.build_tag.as_str()),
+            text(descriptor.build_tag.as_str()),
             time(descriptor.started_at_nanos),
             time(node.updated_at_nanos),
         ]

@@ -2,10 +2,10 @@
 
 use super::{Rows, VirtualTable, int, tables, text};
 use crate::catalog::ColumnDesc;
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::Result;
-use crate::func::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
-use crate::session::SessionInfo;
+use crate::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 use crate::types::SqlType as S;
 
 pub(super) const TABLES: &[VirtualTable] = &[
@@ -17,7 +17,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
         rows: Rows::Computed(|info| {
             Ok([CRDB_INTERNAL, PG_CATALOG, PUBLIC, INFORMATION_SCHEMA]
                 .into_iter()
-                .map(|s| vec![text(info.database.as_str()), text(s), text("root")])
+                .map(|s| vec![text(info.env.database.as_str()), text(s), text("root")])
                 .collect())
         }),
     },
@@ -87,7 +87,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("enforced", S::Text),
         ],
         rows: Rows::Computed(|info| {
-            let database = info.database.as_str();
+            let database = info.env.database.as_str();
             let rows = tables(info).1;
             Ok(rows
                 .iter()
@@ -144,7 +144,13 @@ pub(super) const TABLES: &[VirtualTable] = &[
 
 fn all_tables(info: &SessionInfo) -> Result<Vec<Row>> {
     let row = |schema: &str, name: &str, kind: &str, insertable: &str| {
-        vec![text(info.database.as_str()), text(schema), text(name), text(kind), text(insertable)]
+        vec![
+            text(info.env.database.as_str()),
+            text(schema),
+            text(name),
+            text(kind),
+            text(insertable),
+        ]
     };
     let user = tables(info).1;
     let user = user.iter().map(|t| row(PUBLIC, &t.name, "BASE TABLE", "YES"));
@@ -170,7 +176,7 @@ fn column(info: &SessionInfo, schema: &str, table: &str, at: usize, c: &ColumnDe
         _ => Datum::Null,
     };
     vec![
-        text(info.database.as_str()),
+        text(info.env.database.as_str()),
         text(schema),
         text(table),
         text(c.name.as_str()),
@@ -191,7 +197,7 @@ fn column(info: &SessionInfo, schema: &str, table: &str, at: usize, c: &ColumnDe
         Datum::Null,
         Datum::Null,
         Datum::Null,
-        text(info.database.as_str()),
+        text(info.env.database.as_str()),
         text(PG_CATALOG),
         text("NO"),
         Datum::Null,
@@ -232,12 +238,12 @@ fn key_columns(info: &SessionInfo) -> Result<Vec<Row>> {
             let Some(c) = t.columns.get(k.column) else { continue };
             rows.push(vec![
                 text(t.key_name.as_str()),
-                text(info.database.as_str()),
+                text(info.env.database.as_str()),
                 text(PUBLIC),
                 text(t.name.as_str()),
                 text(c.name.as_str()),
                 int(i + 1),
-                text(info.database.as_str()),
+                text(info.env.database.as_str()),
                 text(PUBLIC),
                 Datum::Null,
             ]);
@@ -247,7 +253,7 @@ fn key_columns(info: &SessionInfo) -> Result<Vec<Row>> {
 }
 
 fn constraint_columns(info: &SessionInfo) -> Result<Vec<Row>> {
-    let database = || text(info.database.as_str());
+    let database = || text(info.env.database.as_str());
     let mut rows = Vec::new();
     for t in tables(info).1 {
         for c in t.declared_key().iter().filter_map(|k| t.columns.get(k.column)) {

@@ -3,7 +3,7 @@
 use crdb_keys::{Span, layout};
 use crdb_kv::SendError;
 
-use super::desc::DroppedSpan;
+use crate::catalog::DroppedSpan;
 use crate::error::Result;
 use crate::kv::{Batch, Rest, sql, to_sql_error};
 use crate::node::SqlNode;

@@ -3,17 +3,19 @@
 use bytes::Bytes;
 use crdb_keys::encoding::next_key;
 use crdb_keys::{Span, Timestamp, layout};
-use crdb_proto::kv::{self, Isolation, LockInfo, LockStrength, request, response};
+use crdb_proto::kv;
+use crdb_proto::kv::{Isolation, LockInfo, LockStrength, request, response};
 
-use super::columns::{Object, micros};
-use super::{RangeInfo, load, pretty};
+use super::range_columns::{Object, micros};
+use super::text;
 use crate::catalog::CatalogData;
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Interval, Row};
 use crate::error::{Result, SqlError};
-use crate::func::system_names::PUBLIC;
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
-use crate::session::SessionInfo;
+use crate::ranges::{RangeInfo, load, pretty};
+use crate::system_names::PUBLIC;
 use crate::types::SqlType as S;
 
 /// The columns.
@@ -38,7 +40,7 @@ pub(crate) const COLUMNS: [(&str, S); 16] = [
 
 /// The rows: for each lock its holder, then the transactions that wait for it.
 pub(crate) async fn rows(info: &SessionInfo) -> Result<Vec<Row>> {
-    let catalog = info.format.catalog.as_ref();
+    let catalog = info.env.catalog.as_ref();
     let catalog = catalog.ok_or_else(|| SqlError::internal("locks without a catalog"))?;
     let all = Span::new(layout::KEY_MIN, layout::KEY_MAX);
     let ranges = load(&info.node, &all, false).await?;
@@ -106,10 +108,6 @@ fn next_page(locks: &mut Vec<LockInfo>, before: usize) -> Next {
     if locks.len() > before { Next::Larger } else { Next::From(next_key(&last).into()) }
 }
 
-fn text(value: &str) -> Datum {
-    Datum::text(value)
-}
-
 fn duration(nanos: u64) -> Datum {
     let micros = i64::try_from(nanos / 1000).unwrap_or(i64::MAX);
     Datum::Interval(Interval { months: 0, days: 0, micros })
@@ -167,10 +165,10 @@ fn lock_key(catalog: &CatalogData, lock: &LockInfo) -> Row {
         None => vec![Datum::Null; 5],
         Some(object) => vec![
             Datum::Int(i64::try_from(object.table.id).unwrap_or(i64::MAX)),
-            text(&object.database),
+            text(object.database.as_str()),
             text(PUBLIC),
-            text(&object.table.name),
-            text(&object.table.key_name),
+            text(object.table.name.as_str()),
+            text(object.table.key_name.as_str()),
         ],
     };
     let mut row = vec![Datum::Int(id)];

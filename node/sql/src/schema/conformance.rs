@@ -25,7 +25,7 @@ use crdb_zoneconfig::{Holdings, Observation, ObservedRange, Zone};
 use futures::future::join_all;
 use prost::Message;
 
-use crate::SqlPeers;
+use crate::activity::SqlPeers;
 use crate::catalog::ZoneName;
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, retry_error, sql};

@@ -4,10 +4,11 @@
 //! When a feature comes, its table moves to where its rows are computed.
 
 use super::{Rows, VirtualTable};
-use crate::func::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
+use crate::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
+use crate::types::SqlType;
 use crate::types::SqlType::{
-    self, Bool, Bytea, Float4, Int2, Int4, Int8, Interval, Name, Oid, QChar, Regproc, Regtype,
-    Text, TimestampTz,
+    Bool, Bytea, Float4, Int2, Int4, Int8, Interval, Name, Oid, QChar, Regproc, Regtype, Text,
+    TimestampTz,
 };
 
 const CHARS: SqlType = SqlType::Array(&QChar);

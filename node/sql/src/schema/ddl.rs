@@ -12,10 +12,11 @@ use crdb_zoneconfig::ZoneConfig;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready, select};
 
-use super::bootstrap::ROOT;
-use super::desc::{DatabaseDesc, DescState, DroppedSpan, TableDesc};
 use super::rekey::implicit_notice;
-use super::{Catalog, Snapshot, ZoneObject};
+use crate::catalog::{
+    Catalog, DatabaseDesc, DescState, DroppedSpan, NewTable, ROOT, Snapshot, TableDesc, TableName,
+    ZoneObject, undefined_table,
+};
 use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, retry_error, sql, to_sql_error};
 use crate::node::SqlNode;
@@ -163,8 +164,9 @@ impl Catalog {
             match self.kv.send(batch, None, Some(snapshot.deadline())).await {
                 Ok(_) => return Ok(true),
                 Err(SendError::ConditionFailed { actual, .. }) => {
-                    let found =
-                        actual.map(|bytes| super::VersionRecord::decode(&bytes)).transpose()?;
+                    let found = actual
+                        .map(|bytes| crate::catalog::VersionRecord::decode(&bytes))
+                        .transpose()?;
                     return match found {
                         Some(found) if found.recent.contains(&mark) => Ok(true),
                         // Too many changes have passed to tell.
@@ -258,26 +260,6 @@ impl Catalog {
     }
 }
 
-/// A new table, before it has ids and a version.
-pub(crate) struct NewTable {
-    pub(crate) database: u64,
-    pub(crate) if_not_exists: bool,
-    /// Descriptor without id and version.
-    pub(crate) desc: TableDesc,
-}
-
-/// A table named by a statement: database id, name and how messages call it.
-#[derive(Clone, Debug)]
-pub(crate) struct TableName {
-    pub(crate) database: u64,
-    pub(crate) name: String,
-    pub(crate) shown: String,
-}
-
-pub(crate) fn undefined_table(shown: &str) -> SqlError {
-    SqlError::new(SqlState::UNDEFINED_TABLE, format!("relation \"{shown}\" does not exist"))
-}
-
 impl SqlNode {
     pub(super) async fn wait(&self, version: u64) -> Result<()> {
         let alone = || ready(()).boxed();
@@ -289,7 +271,7 @@ impl SqlNode {
     pub(crate) async fn create_database(&self, name: &str, if_not_exists: bool) -> Result<bool> {
         let (created, version) = self
             .catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 if let Some(found) = snapshot.database_any(name) {
                     return match (found.state, if_not_exists) {
                         (DescState::Public, true) => Ok(Decision::Done(false)),
@@ -323,7 +305,7 @@ impl SqlNode {
         let placement = if partitioned { Some(self.placement().await?) } else { None };
         let (created, version) = self
             .catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 let database = snapshot.databases().find(|d| d.id == new.database);
                 if database.is_none() {
                     return Err(SqlError::new(
@@ -367,7 +349,7 @@ impl SqlNode {
     ) -> Result<Vec<String>> {
         let ((ids, missing), _) = self
             .catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 let mut change = Change::new(snapshot);
                 let (mut ids, mut missing) = (Vec::new(), Vec::new());
                 for name in names {
@@ -410,7 +392,7 @@ impl SqlNode {
     ) -> Result<bool> {
         let (found, _) = self
             .catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 let Some(database) = snapshot.database(name) else {
                     if if_exists {
                         return Ok(Decision::Done(None));
@@ -456,7 +438,7 @@ impl SqlNode {
     pub(crate) async fn truncate_tables(&self, names: &[TableName]) -> Result<()> {
         let (ids, _) = self
             .catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 let mut change = Change::new(snapshot);
                 let mut ids = Vec::new();
                 for name in names {
@@ -495,7 +477,7 @@ impl SqlNode {
         let Some(started) = started else { return Ok(()) };
         self.wait(started).await?;
         self.catalog()
-            .change(self.random_u64(), |snapshot, now| {
+            .change(self.env.random_u64(), |snapshot, now| {
                 let mut change = Change::new(snapshot);
                 for table in ids.iter().filter_map(|id| snapshot.table_by_id(*id)) {
                     // A later change of the same table is not this one's to finish.
@@ -540,7 +522,7 @@ impl SqlNode {
         let Some(started) = started else { return Ok(()) };
         self.wait(started).await?;
         self.catalog()
-            .change(self.random_u64(), |snapshot, _| {
+            .change(self.env.random_u64(), |snapshot, _| {
                 let Some(database) = snapshot.unfinished_databases().find(|d| d.id == id) else {
                     return Ok(Decision::Done(()));
                 };

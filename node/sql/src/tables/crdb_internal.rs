@@ -3,15 +3,15 @@
 use crdb_sqlfront::ast::Activity;
 use futures::FutureExt as _;
 
-use super::{Rows, VirtualTable, nodes};
-use crate::activity::{QUERIES, SESSIONS, TRANSACTIONS, table_rows};
+use super::activity::{QUERIES, SESSIONS, TRANSACTIONS, table_rows};
+use super::{Rows, VirtualTable, nodes, settings, zones};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::Result;
-use crate::func::system_names::CRDB_INTERNAL;
 use crate::func::{CRDB_VERSION, version_text};
-use crate::ranges::list::{INTERNAL, internal_rows};
-use crate::ranges::locks;
-use crate::session::{SessionInfo, settings, zones};
+use crate::system_names::CRDB_INTERNAL;
+use crate::tables::locks;
+use crate::tables::ranges::{INTERNAL, internal_rows};
 use crate::types::SqlType as S;
 
 /// How many of the columns of `ranges` its sibling without leases has.
@@ -126,11 +126,11 @@ fn build_info(info: &SessionInfo) -> Result<Vec<Row>> {
         vec![Datum::Int(i64::from(node.node_id.get())), Datum::text(field), Datum::text(value)]
     };
     Ok(vec![
-        row("Build", &version_text(&node.build_tag)),
-        row("ClusterID", &node.cluster_id),
+        row("Build", &version_text(&node.env.build_tag)),
+        row("ClusterID", &node.env.cluster_id),
         row("Name", "CockroachDB"),
         row("Organization", ""),
-        row("Tag", &node.build_tag),
+        row("Tag", &node.env.build_tag),
         row("Version", CRDB_VERSION),
     ])
 }

@@ -1,25 +1,20 @@
 //! `pg_catalog`.
 
-use std::sync::Arc;
-
 use super::{Rows, VirtualTable, int, tables, text};
-use crate::catalog::TableDesc;
+use crate::catalog::{TableDesc, index_definition, index_oid};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::Result;
-use crate::func::system_names::{
+use crate::system_names::{
     CRDB_INTERNAL, CRDB_INTERNAL_OID, INFORMATION_SCHEMA, INFORMATION_SCHEMA_OID, PG_CATALOG,
     PG_CATALOG_OID, PUBLIC, PUBLIC_OID, schema_oid,
 };
-use crate::names::quote_ident;
-use crate::session::{SessionInfo, key_list};
 use crate::types::SqlType as S;
 
 /// Object id of the only role.
 pub(super) const ROOT: u32 = 10;
 /// Object id of the only collation.
 const DEFAULT_COLLATION: u32 = 100;
-/// Indexes get the id of their table with this bit.
-const INDEX_BIT: u32 = 1 << 30;
 
 pub(super) const fn table(
     oid: u32,
@@ -32,10 +27,6 @@ pub(super) const fn table(
 
 pub(super) fn oid(value: u32) -> Datum {
     Datum::Oid(value)
-}
-
-fn index_oid(table: &TableDesc) -> u32 {
-    table.oid() | INDEX_BIT
 }
 
 pub(super) fn char1(c: &str) -> Datum {
@@ -146,7 +137,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("datacl", S::Array(&S::Text)),
         ],
         |info| {
-            let databases = info.format.catalog.iter().flat_map(|c| c.databases());
+            let databases = info.env.catalog.iter().flat_map(|c| c.databases());
             Ok(databases
                 .map(|d| {
                     vec![
@@ -299,7 +290,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
         "pg_settings",
         &[("name", S::Text), ("setting", S::Text), ("category", S::Text), ("short_desc", S::Text)],
         |info| {
-            let all = info.vars.all();
+            let all = info.env.vars.all();
             Ok(all.map(|(n, v)| vec![text(n), text(v), text("Session"), text("")]).collect())
         },
     ),
@@ -319,7 +310,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
         |info| {
             let tables = tables(info).1;
             let rows = tables.iter().map(|t| {
-                let definition = index_definition(&info.database, t);
+                let definition = index_definition(&info.env.database, t);
                 let (name, key) = (t.name.as_str(), t.key_name.as_str());
                 vec![text(PUBLIC), text(name), text(key), Datum::Null, text(definition)]
             });
@@ -333,22 +324,6 @@ pub(super) const TABLES: &[VirtualTable] = &[
         |_| Ok(vec![vec![oid(DEFAULT_COLLATION), text("default"), oid(PG_CATALOG_OID)]]),
     ),
 ];
-
-/// The table whose primary index has an object id.
-pub(crate) fn indexed_table(info: &SessionInfo, index: u32) -> Option<Arc<TableDesc>> {
-    tables(info).1.into_iter().find(|t| index_oid(t) == index)
-}
-
-/// The statement that would create a table's primary index.
-pub(crate) fn index_definition(database: &str, table: &TableDesc) -> String {
-    format!(
-        "CREATE UNIQUE INDEX {} ON {}.{PUBLIC}.{} USING btree ({})",
-        quote_ident(&table.key_name),
-        quote_ident(database),
-        quote_ident(&table.name),
-        key_list(table)
-    )
-}
 
 fn class(id: u32, name: &str, namespace: u32, kind: &str, columns: usize, indexed: bool) -> Row {
     let no = || Datum::Bool(false);

@@ -6,10 +6,10 @@ use crdb_zoneconfig::split_zone_id;
 use futures::FutureExt as _;
 
 use super::{Rows, VirtualTable, int, text};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::Result;
-use crate::func::system_names::{CRDB_INTERNAL, SYSTEM};
-use crate::session::SessionInfo;
+use crate::system_names::{CRDB_INTERNAL, SYSTEM};
 use crate::types::SqlType as S;
 
 pub(super) const OF_SYSTEM: &[VirtualTable] = &[

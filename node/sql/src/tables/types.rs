@@ -2,11 +2,12 @@
 
 use super::pg_catalog::{ROOT, char1, oid, table};
 use super::{VirtualTable, int, text};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::Result;
-use crate::func::procs::{self, Use};
-use crate::func::system_names::PG_CATALOG_OID;
-use crate::session::SessionInfo;
+use crate::func::procs;
+use crate::func::procs::Use;
+use crate::system_names::PG_CATALOG_OID;
 use crate::types::{Category, SqlType as S};
 
 /// Object id of the language in which PostgreSQL's own functions are written.

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use crdb_keys::{Span, Timestamp, layout};
 use crdb_proto::kv::ReplicaType;
 
-use super::RangeInfo;
-use super::keys::{self, Bounds, Form};
+use super::text;
 use crate::catalog::TableDesc;
 use crate::datum::{Datum, Decimal, Json};
-use crate::func::system_names::PUBLIC;
+use crate::ranges::keys::{Bounds, Form};
+use crate::ranges::{RangeInfo, keys};
+use crate::system_names::PUBLIC;
 use crate::types::SqlType as S;
 
 /// A column of SHOW RANGES and its kin.
@@ -117,10 +118,6 @@ pub(super) struct Line<'a> {
     pub(super) object: Option<&'a Object>,
     pub(super) form: Form,
     pub(super) localities: &'a BTreeMap<u32, String>,
-}
-
-fn text(value: impl Into<Arc<str>>) -> Datum {
-    Datum::text(value)
 }
 
 fn bytes(value: &[u8]) -> Datum {

@@ -7,12 +7,12 @@ use futures::FutureExt as _;
 use prost::Message as _;
 
 use super::{Rows, VirtualTable, int, text};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError, SqlState};
-use crate::func::system_names::SYSTEM;
 use crate::kv::{Batch, sql};
-use crate::ranges::columns::micros;
-use crate::session::SessionInfo;
+use crate::system_names::SYSTEM;
+use crate::tables::range_columns::micros;
 use crate::types::SqlType as S;
 
 pub(super) const TABLES: &[VirtualTable] = &[VirtualTable {

@@ -1,18 +1,17 @@
 //! SHOW: lists of what exists.
 
-use std::sync::Arc;
-
 use crdb_sqlfront::ast;
 
-use super::{Column, SessionInfo, partitions, settings, zones};
-use crate::activity;
+use super::{activity, partitions, settings, text, zones};
 use crate::analyze::{shown, user_table};
-use crate::catalog::{CatalogData, TableDesc};
+use crate::catalog::{CatalogData, TableDesc, key_list};
+use crate::context::SessionInfo;
 use crate::datum::{Datum, Row};
 use crate::error::{Result, SqlError, SqlState};
-use crate::func::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 use crate::names::quote_ident;
-use crate::ranges::list::{ranges_columns, ranges_rows, row_columns};
+use crate::plan::Column;
+use crate::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
+use crate::tables::ranges::{ranges_columns, ranges_rows, row_columns};
 use crate::types::SqlType as S;
 
 /// The schemas that every database has.
@@ -20,10 +19,6 @@ const SCHEMAS: [&str; 4] = [CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLI
 
 fn columns(list: &[(&str, S)]) -> Vec<Column> {
     list.iter().map(|(name, ty)| Column::new(*name, *ty)).collect()
-}
-
-fn text(value: impl Into<Arc<str>>) -> Datum {
-    Datum::text(value)
 }
 
 /// The columns of a SHOW.
@@ -93,7 +88,7 @@ pub(crate) fn show_columns(show: &ast::Show) -> Result<Vec<Column>> {
             vec![settings::column(name).map_err(|error| error.with_position(pos.0))?]
         }
         ast::Show::ClusterSettings { .. } => columns(&settings::COLUMNS),
-        ast::Show::Activity { what, .. } => activity::show_columns(*what),
+        ast::Show::Activity { what, .. } => activity::columns(*what),
         ast::Show::Zone { .. } | ast::Show::Zones => columns(&zones::COLUMNS),
         ast::Show::Partitions(_) | ast::Show::DatabasePartitions(_) => {
             columns(&partitions::COLUMNS)
@@ -120,7 +115,7 @@ fn unavailable(show: &ast::Show) -> SqlError {
 
 /// The rows of a SHOW.
 pub(crate) async fn show_rows(info: &SessionInfo, show: &ast::Show) -> Result<Vec<Row>> {
-    let catalog = info.format.catalog.clone();
+    let catalog = info.env.catalog.clone();
     let catalog = catalog.ok_or_else(|| SqlError::internal("SHOW without a catalog"))?;
     match show {
         ast::Show::Ranges { of, options, .. } => ranges_rows(info, &catalog, of, options).await,
@@ -129,7 +124,7 @@ pub(crate) async fn show_rows(info: &SessionInfo, show: &ast::Show) -> Result<Ve
             rows.map_err(|error| error.with_position(pos.0))
         }
         ast::Show::Activity { what, local, all } => {
-            Ok(activity::show_rows(info, *what, *local, *all).await)
+            Ok(activity::rows(info, *what, *local, *all).await)
         }
         ast::Show::Partitions(of) => {
             partitions::rows(info, &catalog, &ast::RangesOf::Table(of.clone()))
@@ -164,7 +159,7 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             })
             .collect(),
         ast::Show::Schemas { database } => {
-            let name = database.as_ref().map_or(info.database.as_str(), |d| &d.value);
+            let name = database.as_ref().map_or(info.env.database.as_str(), |d| &d.value);
             database_id(snapshot, name)?;
             SCHEMAS
                 .iter()
@@ -198,13 +193,13 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             vec![vec![text(database.value.as_str()), text(statement)]]
         }
         ast::Show::All => {
-            let names = info.vars.all().map(|(name, _)| name);
+            let names = info.env.vars.all().map(|(name, _)| name);
             names
-                .map(|name| Ok(vec![text(name), text(info.variable(name)?)]))
+                .map(|name| Ok(vec![text(name), text(info.env.variable(name)?)]))
                 .collect::<Result<_>>()?
         }
         ast::Show::Variable { name, pos } => {
-            let value = info.variable(column_of(name)).map_err(|e| e.with_position(pos.0))?;
+            let value = info.env.variable(column_of(name)).map_err(|e| e.with_position(pos.0))?;
             vec![vec![text(value)]]
         }
         ast::Show::ClusterSetting { name, .. } => vec![vec![settings::value(info, name)?]],
@@ -234,16 +229,16 @@ fn tables(
     from: Option<&ast::ObjectName>,
 ) -> Result<Vec<Row>> {
     let (database, schema) = match from.map(|n| n.parts.as_slice()) {
-        None | Some([]) => (info.database.as_str(), PUBLIC),
+        None | Some([]) => (info.env.database.as_str(), PUBLIC),
         Some([only]) if SCHEMAS.contains(&only.value.as_str()) => {
-            (info.database.as_str(), only.value.as_str())
+            (info.env.database.as_str(), only.value.as_str())
         }
         Some([only]) => (only.value.as_str(), PUBLIC),
         Some([database, schema, ..]) => (database.value.as_str(), schema.value.as_str()),
     };
     let id = database_id(snapshot, database)?;
     if schema != PUBLIC {
-        let listed = crate::vtable::all().filter(|t| t.schema == schema);
+        let listed = crate::tables::all().filter(|t| t.schema == schema);
         return Ok(listed.map(|t| table_row(schema, t.name, Datum::Null)).collect());
     }
     Ok(snapshot.tables(id).map(|t| table_row(PUBLIC, &t.name, text("root"))).collect())
@@ -289,20 +284,6 @@ fn table_indexes(table: &TableDesc) -> Vec<Row> {
             ])
         })
         .collect()
-}
-
-/// The columns of a table's primary key with their directions.
-pub(crate) fn key_list(table: &TableDesc) -> String {
-    let parts: Vec<String> = table
-        .declared_key()
-        .iter()
-        .filter_map(|k| {
-            let column = table.columns.get(k.column)?;
-            let direction = if k.descending { "DESC" } else { "ASC" };
-            Some(format!("{} {direction}", quote_ident(&column.name)))
-        })
-        .collect();
-    parts.join(", ")
 }
 
 /// The statement that would create a table.

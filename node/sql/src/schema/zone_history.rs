@@ -9,7 +9,7 @@ use crdb_zoneconfig::{Changed, NamedZone, Zone, ZoneConfig};
 use prost::Message as _;
 
 use super::ddl::Change;
-use super::{CatalogData, ZoneName, ZoneObject};
+use crate::catalog::{CatalogData, ZoneName, ZoneObject};
 use crate::error::{Result, SqlError, SqlState};
 
 /// Who changes a zone configuration.

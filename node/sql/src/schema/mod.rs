@@ -1,0 +1,27 @@
+//! Changes of the catalog: DDL, zone configurations, and the upkeep that finishes what a dead
+//! gateway began. Sessions decide what to change; this module makes it safe across nodes.
+//!
+//! A schema change is a chain of catalog versions. The next version of a descriptor is published
+//! only when every node that may still act uses the version of the step before or a later one:
+//!
+//! ```text
+//! CREATE    v+1 public, wait                        (visible everywhere when it returns)
+//! DROP      v+1 dropping, wait; v+2 removed, rows on the garbage list
+//! TRUNCATE  v+1 offline, wait;  v+2 new index, public, old rows on the garbage list
+//! ADD PRIMARY KEY, PARTITION BY  see `rekey`
+//! ```
+//!
+//! The invariants are those of `catalog`.
+
+mod auto_zones;
+mod conformance;
+mod ddl;
+mod gc;
+mod rekey;
+mod topology;
+mod zone_history;
+mod zones;
+
+pub use conformance::ConformanceReport;
+pub use zone_history::ZoneAuthor;
+pub use zones::ZoneReport;

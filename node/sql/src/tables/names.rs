@@ -1,0 +1,64 @@
+//! The names that values of `regclass` and `regproc` have in a session.
+
+use std::sync::Arc;
+
+use crate::catalog::CatalogData;
+use crate::datum::RelationNames;
+use crate::expr::Env;
+use crate::func::procs;
+use crate::names::quote_ident;
+use crate::system_names::PUBLIC;
+
+/// Stored and virtual tables at one catalog version, seen from one database.
+#[derive(Debug)]
+pub(crate) struct CatalogNames {
+    catalog: Arc<CatalogData>,
+    database: String,
+}
+
+impl CatalogNames {
+    /// The names of a session; none before it has a catalog.
+    pub(crate) fn of(env: &Env) -> Option<Arc<dyn RelationNames>> {
+        Some(Arc::new(Self { catalog: env.catalog.clone()?, database: env.database.clone() }))
+    }
+}
+
+impl RelationNames for CatalogNames {
+    fn relation_oid(&self, name: &str) -> Option<u32> {
+        let catalog = &self.catalog;
+        let parts: Vec<String> = name
+            .split('.')
+            .map(|p| match p.strip_prefix('"').and_then(|p| p.strip_suffix('"')) {
+                Some(quoted) => quoted.replace("\"\"", "\""),
+                None => p.trim().to_lowercase(),
+            })
+            .collect();
+        let (schema, relation) = match parts.as_slice() {
+            [relation] => (None, relation),
+            [schema, relation] | [_, schema, relation] => (Some(schema.as_str()), relation),
+            _ => return None,
+        };
+        if schema.is_none_or(|s| s == PUBLIC) {
+            let database = catalog.database(&self.database)?;
+            if let Some(table) = catalog.table(database.id, relation) {
+                return Some(table.oid());
+            }
+        }
+        super::find(schema, relation).map(|table| table.oid)
+    }
+
+    fn relation_name(&self, oid: u32) -> Option<String> {
+        let stored = self.catalog.table_by_id(oid.into()).map(|table| quote_ident(&table.name));
+        stored.or_else(|| {
+            super::all().find(|table| table.oid == oid).map(|table| table.name.to_owned())
+        })
+    }
+
+    fn function_oid(&self, name: &str) -> Option<u32> {
+        procs::oid_of(name)
+    }
+
+    fn function_name(&self, oid: u32) -> Option<String> {
+        procs::name_of(oid)
+    }
+}

@@ -1,0 +1,98 @@
+//! SHOW PARTITIONS, SHOW REGIONS, and the partitions and zone configurations in SHOW CREATE TABLE.
+
+use std::sync::Arc;
+
+use crdb_sqlfront::ast::RangesOf;
+
+use crate::catalog::partition::Partition;
+use crate::catalog::{CatalogData, TableDesc, ZoneObject};
+use crate::context::SessionInfo;
+use crate::datum::{Datum, Row};
+use crate::error::Result;
+use crate::names::quote_ident;
+use crate::tables::ranges::objects;
+use crate::types::SqlType as S;
+
+/// The columns of SHOW PARTITIONS.
+pub(super) const COLUMNS: [(&str, S); 9] = [
+    ("database_name", S::Text),
+    ("table_name", S::Text),
+    ("partition_name", S::Text),
+    ("parent_partition", S::Text),
+    ("column_names", S::Text),
+    ("index_name", S::Text),
+    ("partition_value", S::Text),
+    ("zone_config", S::Text),
+    ("full_zone_config", S::Text),
+];
+
+/// The columns of SHOW REGIONS FROM CLUSTER.
+pub(super) const REGION_COLUMNS: [(&str, S); 2] =
+    [("region", S::Text), ("zones", S::Array(&S::Text))];
+
+/// The rows of SHOW PARTITIONS.
+pub(super) fn rows(info: &SessionInfo, catalog: &CatalogData, of: &RangesOf) -> Result<Vec<Row>> {
+    let mut rows = Vec::new();
+    for object in objects(info, catalog, of)? {
+        let table = &object.table;
+        let zones = ZoneObject::partitions(table);
+        for (partition, zone) in table.partitioning.partitions.iter().zip(zones) {
+            let parent = partition.parent.and_then(|id| table.partitioning.get(id));
+            let own = catalog.zones.own(zone.path().id());
+            let whole = catalog.zones.whole(&zone.governing(catalog).path());
+            rows.push(vec![
+                Datum::text(object.database.as_str()),
+                Datum::text(table.name.as_str()),
+                Datum::text(partition.name.as_str()),
+                parent.map_or(Datum::Null, |parent| Datum::text(parent.name.as_str())),
+                Datum::text(partition.column_names(table)),
+                Datum::text(format!("{}@{}", table.name, table.key_name)),
+                Datum::text(partition.values_sql()),
+                own.map_or(Datum::Null, |own| Datum::text(own.assignments().join(",\n"))),
+                Datum::text(whole.assignments().join(",\n")),
+            ]);
+        }
+    }
+    Ok(rows)
+}
+
+/// The rows of SHOW REGIONS FROM CLUSTER.
+pub(super) async fn region_rows(info: &SessionInfo) -> Result<Vec<Row>> {
+    let topology = info.node.topology().await?;
+    let rows = topology.regions().into_iter().map(|(region, zones)| {
+        let zones = zones.into_iter().map(Datum::text).collect();
+        vec![Datum::text(region), Datum::array(S::Text, zones)]
+    });
+    Ok(rows.collect())
+}
+
+/// What SHOW CREATE TABLE prints after the columns: partitions, then zone configurations.
+pub(super) fn create_suffix(catalog: &CatalogData, table: &Arc<TableDesc>) -> String {
+    let statement = |object: ZoneObject| {
+        let own = catalog.zones.own(object.path().id())?;
+        Some(format!(";\n{}", own.to_sql(&object.shown(catalog))))
+    };
+    let zones: String = ZoneObject::within(table).filter_map(statement).collect();
+    let clause = partition_by(table, None, "");
+    if !clause.is_empty() && zones.is_empty() {
+        return clause + "\n-- Warning: Partitioned table with no zone configurations.";
+    }
+    clause + &zones
+}
+
+/// The clause that declares the subpartitions of `parent`; empty if there are none.
+fn partition_by(table: &TableDesc, parent: Option<u32>, indent: &str) -> String {
+    let Some(first) = table.partitioning.children(parent).next() else { return String::new() };
+    let inner = format!("{indent}\t");
+    let line = |partition: &Partition| {
+        let (name, values) = (quote_ident(&partition.name), partition.values_sql());
+        let values =
+            if first.is_range { format!("FROM {values}") } else { format!("IN ({values})") };
+        let nested = partition_by(table, Some(partition.id), &inner);
+        format!("{inner}PARTITION {name} VALUES {values}{nested}")
+    };
+    let lines: Vec<String> = table.partitioning.children(parent).map(line).collect();
+    let (kind, columns) =
+        (if first.is_range { "RANGE" } else { "LIST" }, first.column_names(table));
+    format!(" PARTITION BY {kind} ({columns}) (\n{}\n{indent})", lines.join(",\n"))
+}

@@ -1,0 +1,159 @@
+//! SHOW ZONE CONFIGURATION and `crdb_internal.zones`.
+
+use std::sync::Arc;
+
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::ZoneTarget;
+use crdb_zoneconfig::{NamedZone, split_zone_id};
+
+use super::text;
+use crate::analyze::user_table;
+use crate::catalog::{CatalogData, TableDesc, ZoneObject};
+use crate::context::SessionInfo;
+use crate::datum::{Datum, Row};
+use crate::error::{Result, SqlError, SqlState};
+use crate::system_names::PUBLIC;
+use crate::tables::ranges::table_of;
+use crate::types::SqlType as S;
+
+/// The columns of SHOW ZONE CONFIGURATION.
+pub(super) const COLUMNS: [(&str, S); 2] = [("target", S::Text), ("raw_config_sql", S::Text)];
+
+/// The columns of `crdb_internal.zones`.
+pub(crate) const INTERNAL: [(&str, S); 14] = [
+    ("zone_id", S::Int8),
+    ("subzone_id", S::Int8),
+    ("target", S::Text),
+    ("range_name", S::Text),
+    ("database_name", S::Text),
+    ("schema_name", S::Text),
+    ("table_name", S::Text),
+    ("index_name", S::Text),
+    ("partition_name", S::Text),
+    ("raw_config_yaml", S::Text),
+    ("raw_config_sql", S::Text),
+    ("raw_config_protobuf", S::Bytea),
+    ("full_config_yaml", S::Text),
+    ("full_config_sql", S::Text),
+];
+
+/// What a statement names.
+pub(crate) fn object(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    target: &ZoneTarget,
+) -> Result<ZoneObject> {
+    match target {
+        ZoneTarget::Range(name) => {
+            let zone = NamedZone::find(&name.value);
+            Ok(ZoneObject::Named(zone.map_err(|e| SqlError::from(e).with_position(name.pos.0))?))
+        }
+        ZoneTarget::Database(name) => match catalog.database(&name.value) {
+            Some(database) => Ok(ZoneObject::Database(Arc::clone(database))),
+            None => Err(SqlError::new(
+                SqlState::INVALID_CATALOG_NAME,
+                format!("database \"{}\" does not exist", name.value),
+            )
+            .with_position(name.pos.0)),
+        },
+        ZoneTarget::Table(name) => Ok(ZoneObject::Table(user_table(info, catalog, name)?)),
+        ZoneTarget::Index(of) => Ok(ZoneObject::Index(indexed_table(info, catalog, of)?)),
+        ZoneTarget::Partition { name, of, .. } => {
+            let found = ZoneObject::find_partition(indexed_table(info, catalog, of)?, &name.value);
+            found.map_err(|error| error.with_position(name.pos.0))
+        }
+    }
+}
+
+/// The table of `t@i` or `t`, or of an index of the current database that is named without it.
+fn indexed_table(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    of: &ast::TableOrIndex,
+) -> Result<Arc<TableDesc>> {
+    let error = match table_of(info, catalog, of) {
+        Ok(object) => return Ok(object.table),
+        Err(error) => error,
+    };
+    if let ([name], None, SqlState::UNDEFINED_TABLE) =
+        (of.table.parts.as_slice(), &of.index, error.code)
+        && let Some(database) = catalog.database(&info.env.database)
+    {
+        let mut tables = catalog.tables(database.id).filter(|table| table.key_name == name.value);
+        if let (Some(only), None) = (tables.next(), tables.next()) {
+            return Ok(Arc::clone(only));
+        }
+    }
+    Err(error)
+}
+
+/// The row of SHOW ZONE CONFIGURATION FROM: the whole configuration, under the name of the object
+/// that has one.
+pub(super) fn row(info: &SessionInfo, catalog: &CatalogData, target: &ZoneTarget) -> Result<Row> {
+    let object = object(info, catalog, target)?;
+    let governing = object.governing(catalog);
+    let path = governing.path();
+    let as_written = path == object.path() && !matches!(object, ZoneObject::Named(_));
+    let shown = if as_written { target.to_string() } else { governing.shown(catalog) };
+    let sql = catalog.zones.whole(&path).to_sql(&shown);
+    Ok(vec![text(shown), text(sql)])
+}
+
+/// The rows of SHOW ALL ZONE CONFIGURATIONS: what each object says itself.
+pub(super) fn rows(catalog: &CatalogData) -> Vec<Row> {
+    let own = |(object, shown): (ZoneObject, String)| {
+        let own = catalog.zones.own(object.path().id()).unwrap_or_default();
+        let sql = own.to_sql(&shown);
+        vec![text(shown), text(sql)]
+    };
+    configured(catalog).into_iter().map(own).collect()
+}
+
+/// The objects that have a configuration, by id, with the names under which they are shown.
+fn configured(catalog: &CatalogData) -> Vec<(ZoneObject, String)> {
+    let mut objects = ZoneObject::configured(catalog);
+    objects.sort_by_key(|object| split_zone_id(object.path().id()));
+    objects.iter().map(|object| (object.clone(), object.shown(catalog))).collect()
+}
+
+/// The columns of `crdb_internal.zones` from `range_name` to `partition_name`.
+fn name_columns(catalog: &CatalogData, object: &ZoneObject) -> [Datum; 6] {
+    let table = object.table();
+    let (range, database) = match object {
+        ZoneObject::Named(zone) => (Some(zone.name()), None),
+        ZoneObject::Database(database) => (None, Some(database)),
+        _ => (None, table.and_then(|table| catalog.database_of(table))),
+    };
+    let names = [
+        range,
+        database.map(|database| database.name.as_str()),
+        table.map(|_| PUBLIC),
+        table.map(|table| table.name.as_str()),
+        table.filter(|_| object.is_subzone()).map(|table| table.key_name.as_str()),
+        object.partition().map(|partition| partition.name.as_str()),
+    ];
+    names.map(|name| name.map_or(Datum::Null, text))
+}
+
+/// The rows of `crdb_internal.zones`.
+pub(crate) fn internal_rows(info: &SessionInfo) -> Vec<Row> {
+    let Some(catalog) = info.env.catalog.as_deref() else { return Vec::new() };
+    let row = |(object, shown): (ZoneObject, String)| {
+        let path = object.path();
+        let own = catalog.zones.own(path.id()).unwrap_or_default();
+        let whole = catalog.zones.whole(&path);
+        let (zone, subzone) = split_zone_id(path.id());
+        let int = |id: u64| Datum::Int(id.cast_signed());
+        let mut row = vec![int(zone), int(subzone), text(shown.as_str())];
+        row.extend(name_columns(catalog, &object));
+        row.extend([
+            text(own.to_yaml()),
+            text(own.to_sql(&shown)),
+            Datum::Bytes(own.encode().into()),
+            text(whole.to_yaml()),
+            text(whole.to_sql(&shown)),
+        ]);
+        row
+    };
+    configured(catalog).into_iter().map(row).collect()
+}
