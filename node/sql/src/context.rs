@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast::Show;
+use crdb_value::{Result, Row};
 use futures::future::BoxFuture;
 
 use crate::catalog::VirtualDesc;
-use crate::datum::Row;
-use crate::error::Result;
 use crate::expr::Env;
 use crate::memory::SessionMemory;
 use crate::node::SqlNode;

@@ -5,8 +5,7 @@ use crdb_keys::pretty::Pretty;
 use crdb_keys::{Span, Timestamp};
 use crdb_kv::{AsOf, ReadOptions, RetryCause, SendError, TxnClient, TxnError, TxnOptions};
 use crdb_proto::kv;
-
-use crate::error::{Result, SqlError, SqlState};
+use crdb_value::{Result, SqlError, SqlState};
 
 /// The transaction has to run again from its start, or under READ COMMITTED from the start of the
 /// statement; the message is the cause. Never leaves the session.

@@ -22,35 +22,29 @@
 
 mod activity;
 mod analyze;
-mod cast;
 pub mod catalog;
 mod context;
-mod copy;
-mod datum;
 mod encoding;
-mod error;
 mod exec;
 mod expr;
 mod func;
 mod kv;
 mod limits;
 mod memory;
-mod names;
 mod node;
 mod pace;
 mod plan;
 mod ranges;
 mod schema;
 mod session;
-mod stack;
-mod system_names;
 mod tables;
 mod timer;
-mod types;
 
 pub use activity::{CancelFlag, SqlPeers, Target, WriteFlag};
-pub use datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json, RelationNames, Row};
-pub use error::{ErrorFields, Result, SqlError, SqlState};
+pub use crdb_value::{
+    ArrayValue, Category, Datum, Decimal, ErrorFields, FormatSettings, Interval, Json,
+    RelationNames, Result, Row, SqlError, SqlState, SqlType, TypeSpec,
+};
 pub use limits::Limits;
 pub use memory::HeldMemory;
 pub use node::{SqlNode, SqlNodeConfig};
@@ -62,4 +56,3 @@ pub use session::{
     SessionArgs, Severity, TransactionStatus,
 };
 pub use timer::Timer;
-pub use types::{Category, SqlType, TypeSpec};

@@ -18,7 +18,8 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::error::{Result, SqlError, SqlState};
+use crdb_value::{Result, SqlError, SqlState};
+
 use crate::limits::Limits;
 
 /// What all sessions of a node may hold together.

@@ -17,8 +17,9 @@
 //!    they take a part of a slice if they cost what the ones before did.
 //! 2. After `slice_rows` rows others get their turn, whatever the clock says.
 
+use crdb_value::Result;
+
 use crate::activity::CancelFlag;
-use crate::error::Result;
 use crate::limits::Limits;
 use crate::node::SqlNode;
 

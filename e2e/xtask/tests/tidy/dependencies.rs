@@ -16,6 +16,7 @@ const LAYERS: &[&[&str]] = &[
     &["crdb-raftstore", "crdb-zoneconfig"],
     &["crdb-kv"],
     &["crdb-sqlfront"],
+    &["crdb-value"],
     &["crdb-sql"],
     &["crdb-pgwire"],
     &["crdb-server"],

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::task::Poll;
 
+use crdb_value::{Result, SqlError, SqlState};
 use futures::task::AtomicWaker;
-
-use crate::error::{Result, SqlError, SqlState};
 
 /// A client asked for it, by a cancel request.
 const REQUEST: u8 = 1;

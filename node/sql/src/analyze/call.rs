@@ -1,16 +1,14 @@
 //! Function calls: plain functions, aggregates, functions that yield rows.
 
 use crdb_sqlfront::ast;
+use crdb_value::cast::CastContext;
+use crdb_value::{Category, Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::types::common_type;
 use super::{Analyzer, Place, Scope};
-use crate::cast::CastContext;
-use crate::datum::Datum;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{AggCall, Expr, FuncRef, SortKey, SrfKind, Typed, sets_refused};
 use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};
-use crate::types::{Category, SqlType, TypeSpec};
 
 /// Functions that only window clauses give a meaning.
 const WINDOW_ONLY: &[&str] = &[

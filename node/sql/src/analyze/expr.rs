@@ -2,16 +2,14 @@
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
+use crdb_value::cast::CastContext;
+use crdb_value::{Datum, Decimal, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::call::yields_rows;
 use super::types::{common_type, type_spec};
 use super::{Analyzer, Place, Scope};
-use crate::cast::CastContext;
-use crate::datum::{Datum, Decimal};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{BinaryFn, CmpOp, Expr, FuncRef, Typed, like, sets_refused};
 use crate::func::{Arg, Builtin, op, str_at};
-use crate::types::{SqlType, TypeSpec};
 
 static LIKE: Builtin = Builtin::new("like", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |_, a| {
     Ok(Datum::Bool(like::like(str_at(a, 0), str_at(a, 1), like::escape(str_at(a, 2))?, false)?))
@@ -114,7 +112,7 @@ fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::Pos) -> SqlE
 impl Analyzer<'_> {
     /// Analyzes an expression.
     pub(super) fn expr(&mut self, scope: &mut Scope, e: &ast::Expr, place: Place) -> Result<Typed> {
-        let typed = crate::stack::deep(|| self.expr_inner(scope, e, place))?;
+        let typed = crdb_value::stack::deep(|| self.expr_inner(scope, e, place))?;
         Ok(self.fold(typed))
     }
 

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
+use crdb_value::system_names::PUBLIC;
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::call::{function_name, srf_kind};
 use super::{Analyzer, Frame, Named, Place, Relation, Scope, ScopeColumn};
 use crate::catalog::TableDesc;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{CmpOp, Expr, SrfKind, Typed};
 use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, with_condition};
-use crate::system_names::PUBLIC;
-use crate::types::{SqlType, TypeSpec};
 
 impl Analyzer<'_> {
     /// The cross product of the members of a FROM clause.
@@ -31,7 +30,7 @@ impl Analyzer<'_> {
     }
 
     fn table_expr(&mut self, e: &ast::TableExpr) -> Result<(Plan, Scope)> {
-        crate::stack::deep(|| self.table_expr_inner(e))
+        crdb_value::stack::deep(|| self.table_expr_inner(e))
     }
 
     /// A member of FROM behind others, which it may read if it is LATERAL or a function.

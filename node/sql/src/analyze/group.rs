@@ -1,12 +1,12 @@
 //! GROUP BY and aggregates: what follows them reads groups.
 
+use crdb_value::{Result, SqlError, SqlState, SqlType};
+
 use super::select::{Stage, expand_sets};
 use super::{Analyzer, Scope};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{AggCall, Expr};
 use crate::func::agg::AggKind;
 use crate::plan::Plan;
-use crate::types::SqlType;
 
 /// Stand-ins for columns whose place is known only after all expressions were seen.
 const AGGREGATE: usize = 1 << 20;

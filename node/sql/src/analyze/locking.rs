@@ -2,8 +2,8 @@
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::LockStrength;
+use crdb_value::{Result, SqlError, SqlState};
 
-use crate::error::{Result, SqlError, SqlState};
 use crate::plan::{LockWait, Plan, RowLock};
 
 fn spelling(strength: LockStrength) -> &'static str {

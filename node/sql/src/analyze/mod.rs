@@ -20,18 +20,16 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
+use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
 use types::coerce;
 
 use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, undefined_table};
 use crate::context::SessionInfo;
-use crate::datum::Datum;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{EvalCtx, Expr, Typed};
 use crate::plan::{Column, Plan, SlotPlan, StatementPlan};
-use crate::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
-use crate::types::{SqlType, TypeSpec};
 
 /// The state that says: the table is being truncated, wait for the next version. Never leaves the
 /// session.
@@ -194,7 +192,7 @@ pub(crate) fn constant(
     let mut analyzer = Analyzer::new(info, catalog, Vec::new());
     let typed = analyzer.expr(&mut Scope::default(), e, Place::Plain("constants"))?;
     let expr = analyzer
-        .coerce(typed, spec, crate::cast::CastContext::Assignment)
+        .coerce(typed, spec, crdb_value::cast::CastContext::Assignment)
         .map_err(|error| error.with_position(e.pos().0))?;
     if expr.any(&mut |part| matches!(part, Expr::Subquery(_) | Expr::Srf(..))) {
         return Err(SqlError::unsupported("a subquery here").with_position(e.pos().0));
@@ -331,13 +329,13 @@ impl Analyzer<'_> {
         &mut self,
         typed: Typed,
         to: TypeSpec,
-        context: crate::cast::CastContext,
+        context: crdb_value::cast::CastContext,
     ) -> Result<Expr> {
         coerce(&mut self.params, &self.info.env.format, typed, to, context)
     }
 
     fn coerce_implicit(&mut self, typed: Typed, to: SqlType) -> Result<Expr> {
-        self.coerce(typed, TypeSpec::plain(to), crate::cast::CastContext::Implicit)
+        self.coerce(typed, TypeSpec::plain(to), crdb_value::cast::CastContext::Implicit)
     }
 }
 

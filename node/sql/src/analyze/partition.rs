@@ -7,21 +7,19 @@ use crdb_keys::layout;
 use crdb_settings::STRICT_PARTITION_PREFIX;
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{PartitionValue, PartitionValues};
+use crdb_value::cast::CastContext;
+use crdb_value::names::quote_literal;
+use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
 use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
 use super::table::{key_column, make_key};
 use super::{Analyzer, Place, Scope};
-use crate::cast::CastContext;
 use crate::catalog::partition::{Partition, Partitioning, Tail, Tuple};
 use crate::catalog::{CatalogData, KeyColumn, TableDesc};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, FormatSettings};
 use crate::encoding::encode_key_datum;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{EvalCtx, Expr};
-use crate::names::quote_literal;
 use crate::plan::volatile;
-use crate::types::{SqlType, TypeSpec};
 
 /// The session variable that allows implicit columns although the cluster setting forbids them.
 const ALLOW_IMPLICIT: &str = "experimental_enable_implicit_column_partitioning";

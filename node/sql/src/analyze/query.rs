@@ -4,14 +4,13 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
+use crdb_value::cast::CastContext;
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::types::common_type;
 use super::{Analyzer, Cte, Place, Relation, Scope};
-use crate::cast::CastContext;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{Expr, SortKey, Typed};
 use crate::plan::{Column, Plan, SetKind};
-use crate::types::{SqlType, TypeSpec};
 
 /// Gives columns and parameters of unknown type the type text. A parameter that another use gave a
 /// type since keeps it, and so does the column that shows it: what a client gets has to be of the
@@ -111,7 +110,7 @@ impl Analyzer<'_> {
 
     fn scoped_query(&mut self, query: &ast::Query) -> Result<Relation> {
         let scoped = self.with(query.with.as_ref())?;
-        let result = crate::stack::deep(|| self.query_inner(query));
+        let result = crdb_value::stack::deep(|| self.query_inner(query));
         if scoped {
             self.ctes.pop();
         }
@@ -191,7 +190,7 @@ impl Analyzer<'_> {
     }
 
     fn body(&mut self, body: &ast::QueryBody) -> Result<Relation> {
-        crate::stack::deep(|| self.body_inner(body))
+        crdb_value::stack::deep(|| self.body_inner(body))
     }
 
     fn body_inner(&mut self, body: &ast::QueryBody) -> Result<Relation> {

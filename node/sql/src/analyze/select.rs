@@ -1,14 +1,13 @@
 //! SELECT: FROM, WHERE, GROUP BY, HAVING, the select list, DISTINCT and ORDER BY.
 
 use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::call::function_name;
 use super::query::{output_position, sort_key};
 use super::{Analyzer, Place, Relation, Scope};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{Expr, SortKey, Typed};
 use crate::plan::{Column, Plan, push_filter, read_ends, use_columns};
-use crate::types::SqlType;
 
 /// One column of the select list.
 struct Item {

@@ -4,14 +4,12 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::expr::{boolean, comparison};
 use super::{Analyzer, Frame, Place, Relation, Scope};
-use crate::datum::Datum;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{CmpOp, Expr, SubqueryExpr, SubqueryKind, Typed};
 use crate::plan::{ApplyItem, Plan, SlotKind, SlotPlan, volatile};
-use crate::types::SqlType;
 
 /// A subquery with what it reads of the queries around it.
 struct Nested {
@@ -108,8 +106,8 @@ impl Analyzer<'_> {
                     .with_position(q.pos.0)
                 })?;
                 let array_ty = ty.array_of().ok_or_else(not_array)?;
-                let spec = crate::types::TypeSpec::plain;
-                let context = crate::cast::CastContext::Assignment;
+                let spec = crdb_value::TypeSpec::plain;
+                let context = crdb_value::cast::CastContext::Assignment;
                 let left = Box::new(self.coerce(left, spec(ty), context)?);
                 let array = Box::new(self.coerce(array, spec(array_ty), context)?);
                 Ok(boolean(Expr::Quantified { left, op, array, all: q.all }))
@@ -185,7 +183,7 @@ impl Analyzer<'_> {
         if !e.any(&mut |part| matches!(part, Expr::Subquery(_))) {
             return Ok(());
         }
-        crate::stack::deep(|| self.detach_parts(e, width, when, items))
+        crdb_value::stack::deep(|| self.detach_parts(e, width, when, items))
     }
 
     fn detach_parts(

@@ -1,18 +1,17 @@
 //! CREATE TABLE: from columns and constraints to a descriptor.
 
 use crdb_sqlfront::ast;
+use crdb_value::cast::CastContext;
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::types::type_spec;
 use super::{Analyzer, Place, Scope, partitioned, table_name};
-use crate::cast::CastContext;
 use crate::catalog::{
     CatalogData, ColumnDesc, DescState, KeyColumn, NewTable, Partitioning, TableDesc,
 };
 use crate::context::SessionInfo;
 use crate::encoding::is_key_type;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::Expr;
-use crate::types::{SqlType, TypeSpec};
 
 const ROW_ID: &str = "rowid";
 const HIDDEN_DEFAULT: &str = "unique_rowid()";

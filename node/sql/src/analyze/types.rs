@@ -1,13 +1,11 @@
 //! Types of names, common types and conversions.
 
 use crdb_sqlfront::ast;
+use crdb_value::cast::{CastContext, cast_context};
+use crdb_value::{Category, Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
 
-use crate::cast::{CastContext, cast_context};
-use crate::datum::{Datum, FormatSettings};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{Expr, Typed};
 use crate::plan::cast_expr;
-use crate::types::{Category, SqlType, TypeSpec};
 
 /// The type a name in the statement means.
 pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
@@ -149,7 +147,7 @@ pub(crate) fn coerce(
     }
     match cast_context(from, to.ty) {
         Some(allowed) if allowed <= context => {}
-        Some(_) | None if explicit => return Err(crate::cast::no_cast(from, to.ty)),
+        Some(_) | None if explicit => return Err(crdb_value::cast::no_cast(from, to.ty)),
         _ => {
             return Err(SqlError::new(
                 SqlState::DATATYPE_MISMATCH,
@@ -161,7 +159,7 @@ pub(crate) fn coerce(
     if let Expr::Const(value) = &typed.expr {
         // Numbers of another width: known now, and an index can use them.
         if from.is_number() && to.ty.is_number() {
-            let value = crate::cast::cast(value, from, to.ty, format)?;
+            let value = crdb_value::cast::cast(value, from, to.ty, format)?;
             return Ok(with_typmod(Expr::Const(value)));
         }
     }

@@ -3,19 +3,17 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
+use crdb_value::cast::CastContext;
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::from::table_scan;
 use super::{Analyzer, Place, Relation, Scope};
-use crate::cast::CastContext;
 use crate::catalog::{ColumnDesc, TableDesc};
-use crate::datum::Datum;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{Expr, Typed};
 use crate::plan::{
     Column, Conflict, DeletePlan, InsertPlan, Plan, QueryPlan, RowLock, StatementPlan, UpdatePlan,
     use_columns,
 };
-use crate::types::{SqlType, TypeSpec};
 
 type Output = (StatementPlan, Option<Vec<Column>>);
 /// Expressions and columns of RETURNING, if there is one.

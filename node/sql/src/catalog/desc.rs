@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 use prost::Message;
 
 use super::Partitioning;
-use crate::error::{Result, SqlError, SqlState};
-use crate::types::{SqlType, TypeSpec};
 
 /// First byte of every stored descriptor.
 const FORMAT: u8 = 1;

@@ -36,6 +36,7 @@ use crdb_allocator::SpanConfigs;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{Timestamp, layout};
 use crdb_proto::kv::KeyValue;
+use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::{ZoneConfig, ZoneConfigs};
 pub use desc::{
     ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, KeyColumn, TableDesc,
@@ -48,9 +49,8 @@ pub(crate) use relation::{
     NewTable, TableName, VirtualDesc, index_definition, index_oid, key_list, undefined_table,
 };
 pub use zone_object::ZoneName;
-pub(crate) use zone_object::ZoneObject;
+pub(crate) use zone_object::{ZoneObject, zone_error};
 
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, Kv, Reply, sql};
 use crate::limits::Limits;
 use crate::timer::Timer;

@@ -23,12 +23,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use crdb_keys::{Key, Span, layout};
+use crdb_value::Datum;
+use crdb_value::names::quote_ident;
 use prost::{Enumeration, Message};
 
 use super::{KeyColumn, TableDesc};
-use crate::datum::Datum;
 use crate::encoding::encode_key_datum;
-use crate::names::quote_ident;
 
 /// The partitions of a table; none if it is not partitioned.
 #[derive(Clone, PartialEq, Eq, Message)]

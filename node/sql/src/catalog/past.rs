@@ -22,11 +22,11 @@ use std::sync::Arc;
 
 use crdb_keys::{Timestamp, layout};
 use crdb_kv::AsOf;
+use crdb_value::{Result, SqlError, SqlState};
 use parking_lot::Mutex;
 
 use super::lease::Lease;
 use super::{Catalog, CatalogData, DescState, Snapshot, TableDesc};
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::Batch;
 
 /// Marks a version in which something is readable that was offline when it was the present.

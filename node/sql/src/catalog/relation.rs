@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use crdb_value::names::quote_ident;
+use crdb_value::system_names::PUBLIC;
+use crdb_value::{SqlError, SqlState, SqlType};
+
 use super::{CatalogData, TableDesc};
-use crate::error::{SqlError, SqlState};
-use crate::names::quote_ident;
-use crate::system_names::PUBLIC;
-use crate::types::SqlType;
 
 /// Indexes get the id of their table with this bit.
 const INDEX_BIT: u32 = 1 << 30;

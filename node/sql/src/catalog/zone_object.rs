@@ -11,14 +11,14 @@
 use std::sync::Arc;
 
 use crdb_keys::{Span, layout};
-use crdb_zoneconfig::{NamedZone, PRIMARY_INDEX_SUBZONE, ZonePath};
+use crdb_value::names::quote_ident;
+use crdb_value::system_names::PUBLIC;
+use crdb_value::{Result, SqlError, SqlState};
+use crdb_zoneconfig::{NamedZone, PRIMARY_INDEX_SUBZONE, ZoneError, ZonePath};
 
 use super::partition::Partition;
 use super::{CatalogData, DatabaseDesc, DescState, TableDesc};
 use crate::catalog::undefined_table;
-use crate::error::{Result, SqlError, SqlState};
-use crate::names::quote_ident;
-use crate::system_names::PUBLIC;
 
 /// What can have a zone configuration.
 #[derive(Clone, Debug)]
@@ -226,7 +226,7 @@ impl ZoneName {
             catalog.table(database(of)?.id, name).cloned().ok_or_else(|| undefined_table(name))
         };
         match self {
-            Self::Range(name) => Ok(ZoneObject::Named(NamedZone::find(name)?)),
+            Self::Range(name) => Ok(ZoneObject::Named(NamedZone::find(name).map_err(zone_error)?)),
             Self::Database(name) => Ok(ZoneObject::Database(Arc::clone(database(name)?))),
             Self::Table { database, name } => Ok(ZoneObject::Table(table_of(database, name)?)),
             Self::Index { database, table, name } => {
@@ -275,4 +275,16 @@ impl CatalogData {
         spans.sort_by(|(a, _), (b, _)| a.cmp(b));
         spans
     }
+}
+
+/// The error that a client gets for a zone configuration that is refused.
+pub(crate) fn zone_error(error: ZoneError) -> SqlError {
+    let code = match &error {
+        ZoneError::Invalid(_) => SqlState::CHECK_VIOLATION,
+        ZoneError::Null(_) => SqlState::INVALID_PARAMETER_VALUE,
+        ZoneError::Unsupported(feature) => {
+            return SqlError::unsupported(format!("zone configurations {feature}"));
+        }
+    };
+    SqlError::new(code, error.to_string())
 }

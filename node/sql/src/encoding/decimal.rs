@@ -5,8 +5,7 @@
 //! them. Negative ones are complemented.
 
 use bigdecimal::num_bigint::Sign;
-
-use crate::datum::{Decimal, Interval};
+use crdb_value::{Decimal, Interval};
 
 const NAN: u8 = 0x01;
 const NEG_INFINITY: u8 = 0x02;

@@ -1,11 +1,9 @@
 //! One column of a key.
 
 use crdb_keys::encoding as prim;
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::decimal;
-use crate::datum::Datum;
-use crate::error::{Result, SqlError, SqlState};
-use crate::types::SqlType;
 
 const DECIMAL_ASC: u8 = 0x18;
 const DECIMAL_DESC: u8 = 0x19;

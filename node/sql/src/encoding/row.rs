@@ -2,12 +2,11 @@
 
 use bytes::Bytes;
 use crdb_keys::{Key, encoding as prim, layout};
+use crdb_value::{Datum, FormatSettings, Result, Row, SqlError, SqlState};
 
 use super::key::{corrupt, decode_key_datum, encode_key_datum, is_composite};
 use super::value::{put_datum, put_varint, skip_datum, take_datum, take_varint};
 use crate::catalog::{KeyColumn, TableDesc};
-use crate::datum::{Datum, FormatSettings, Row};
-use crate::error::{Result, SqlError, SqlState};
 use crate::limits::Limits;
 
 /// First byte of a row's value.
@@ -150,8 +149,7 @@ pub(super) fn decode_key_values(
         return Err(corrupt("its key belongs to another table"));
     }
     for part in &table.key {
-        let ty =
-            table.columns.get(part.column).map_or(crate::types::SqlType::Unknown, |c| c.spec.ty);
+        let ty = table.columns.get(part.column).map_or(crdb_value::SqlType::Unknown, |c| c.spec.ty);
         take(part.column, decode_key_datum(&mut rest, ty, part.descending)?);
     }
     if prim::decode_uvarint(&mut rest).map_err(corrupt)? != FAMILY || !rest.is_empty() {

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use crdb_value::civil::{MAX_DATE, MIN_DATE};
+use crdb_value::{Datum, Decimal, Interval, SqlType, TypeSpec};
 use proptest::prelude::*;
 
 use super::key::{decode_key_datum, encode_key_datum, is_composite};
@@ -9,9 +11,6 @@ use super::row::{decode_key_values, encode_row_value};
 use super::value::{put_datum, skip_datum, take_datum};
 use super::{RowDecoder, encode_row_key};
 use crate::catalog::{ColumnDesc, DescState, KeyColumn, TableDesc};
-use crate::datum::civil::{MAX_DATE, MIN_DATE};
-use crate::datum::{Datum, Decimal, Interval};
-use crate::types::{SqlType, TypeSpec};
 
 /// Values of one type that may stand in a key.
 fn key_values() -> impl Strategy<Value = (SqlType, Vec<Datum>)> {

@@ -2,10 +2,9 @@
 
 use std::sync::Arc;
 
+use crdb_value::{ArrayValue, Datum, Decimal, Interval, Result, SqlType, json};
+
 use super::key::corrupt;
-use crate::datum::{ArrayValue, Datum, Decimal, Interval, json};
-use crate::error::Result;
-use crate::types::SqlType;
 
 const FALSE: u8 = 1;
 const TRUE: u8 = 2;

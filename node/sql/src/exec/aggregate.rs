@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
+use crdb_value::{Datum, Result, Row};
+
 use super::ExecCtx;
 use super::op::{Made, Op};
 use super::sort::sort;
-use crate::datum::{Datum, Row};
-use crate::error::Result;
 use crate::expr::{AggCall, EvalCtx, Expr};
 use crate::func::agg::Accumulator;
 

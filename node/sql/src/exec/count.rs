@@ -1,9 +1,9 @@
 //! Counts of the rows of a scan, which need none of them: the ranges count their keys.
 
+use crdb_value::{Datum, Result, Row};
+
 use super::ExecCtx;
 use super::scan::ScanOp;
-use crate::datum::{Datum, Row};
-use crate::error::Result;
 use crate::plan::Scan;
 
 /// A count that runs.

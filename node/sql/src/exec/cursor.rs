@@ -20,14 +20,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use crdb_kv::Txn;
+use crdb_value::{Datum, Result, Row, SqlError};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use super::{ExecCtx, Op, StatementTxn, row_memory};
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError};
 use crate::plan::{CachedPlan, StatementPlan};
 
 /// What a query takes with it.

@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
+use crdb_value::{Datum, Result, Row};
+
 use super::ExecCtx;
 use super::op::{Made, Op};
-use crate::datum::{Datum, Row};
-use crate::error::Result;
 use crate::expr::{EvalCtx, Expr};
 use crate::plan::{Join, JoinKind, KeyLookup, Scan};
 

@@ -1,9 +1,9 @@
 //! Joins whose right side reads the row of the left side: it runs anew for each.
 
+use crdb_value::{Datum, Result, Row};
+
 use super::ExecCtx;
 use super::op::{Made, Op};
-use crate::datum::{Datum, Row};
-use crate::error::Result;
 use crate::plan::LateralJoin;
 
 /// A lateral join that runs.

@@ -3,11 +3,11 @@
 
 use std::cmp::Ordering;
 
+use crdb_value::{Datum, Result, Row, SqlError};
+
 use super::ExecCtx;
 use super::join::{left_alone, probe, right_alone};
 use super::op::{Made, Op};
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError};
 use crate::plan::{Join, JoinKind, MergeKey};
 
 /// A merge of two sides that runs.

@@ -22,6 +22,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crdb_keys::Span;
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 pub(crate) use cursor::{Baggage, Batch, Cursor};
 pub(crate) use op::Op;
 pub(crate) use txn::{StatementTxn, commit};
@@ -29,8 +30,6 @@ pub(crate) use write::{WriteOutcome, commit_alone, run_delete, run_insert, run_u
 
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{EvalCtx, SlotRows, SlotValue};
 use crate::limits::Limits;
 use crate::memory::{Account, HeldMemory, out_of_memory};
@@ -283,7 +282,7 @@ fn scalar(rows: Vec<Row>) -> Result<Datum> {
     Ok(rows.into_iter().next().and_then(|row| row.into_iter().next()).unwrap_or_default())
 }
 
-fn column_array(elem: crate::types::SqlType, rows: Vec<Row>) -> Datum {
+fn column_array(elem: crdb_value::SqlType, rows: Vec<Row>) -> Datum {
     let items = rows.into_iter().map(|row| row.into_iter().next().unwrap_or_default());
     Datum::array(elem, items.collect())
 }

@@ -2,6 +2,7 @@
 
 use std::collections::HashSet;
 
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
@@ -14,8 +15,6 @@ use super::scan::ScanOp;
 use super::sort::ordered;
 use super::srf::ProjectSetOp;
 use super::{ExecCtx, column_array, scalar};
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{EvalCtx, Expr, SortKey, SubqueryKind, quantified};
 use crate::limits::Limits;
 use crate::plan::{ApplyItem, Plan};
@@ -88,7 +87,7 @@ pub(crate) struct LimitOp<'p> {
 impl<'p> Op<'p> {
     /// Readies a plan to run.
     pub(crate) fn new(plan: &'p Plan) -> Self {
-        crate::stack::deep(|| Self::ready(plan))
+        crdb_value::stack::deep(|| Self::ready(plan))
     }
 
     fn ready(plan: &'p Plan) -> Self {
@@ -155,7 +154,7 @@ impl<'p> Op<'p> {
         }
         .boxed();
         // Operators nest as deep as queries do.
-        std::future::poll_fn(move |cx| crate::stack::deep(|| pull.as_mut().poll(cx))).boxed()
+        std::future::poll_fn(move |cx| crdb_value::stack::deep(|| pull.as_mut().poll(cx))).boxed()
     }
 
     /// Says how many rows will be pulled, before the first is.

@@ -8,13 +8,12 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use crdb_keys::Span;
+use crdb_value::{Result, Row, SqlState};
 
 use super::op::{keep, row_count};
 use super::txn::strength;
 use super::{ExecCtx, Lookups};
-use crate::datum::Row;
 use crate::encoding::RowDecoder;
-use crate::error::{Result, SqlState};
 use crate::kv::Batch;
 use crate::plan::{LockWait, Point, Scan};
 

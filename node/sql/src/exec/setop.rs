@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
+use crdb_value::{Result, Row};
+
 use super::ExecCtx;
 use super::op::Op;
-use crate::datum::Row;
-use crate::error::Result;
 use crate::plan::SetKind;
 
 /// A set operation that runs.

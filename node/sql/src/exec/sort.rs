@@ -3,10 +3,10 @@
 
 use std::cmp::Ordering;
 
+use crdb_value::{Datum, Result, Row};
+
 use super::op::Op;
 use super::{ExecCtx, row_memory};
-use crate::datum::{Datum, Row};
-use crate::error::Result;
 use crate::expr::SortKey;
 
 /// Rows that are sorted in one go: some hundred microseconds.

@@ -1,12 +1,11 @@
 //! Functions that yield rows.
 
+use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType};
+
 use super::ExecCtx;
 use super::op::{Made, Op};
-use crate::datum::{Datum, Decimal, Json, Row};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{Expr, SrfKind};
 use crate::func::{json, op, regexp_split};
-use crate::types::SqlType;
 
 /// Appends to each row the rows of the calls. A series of integers alone comes piece by piece,
 /// however long it is.

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use crdb_keys::Key;
 use crdb_kv::{CommitOutcome, ReadOptions, TxnError};
 use crdb_proto::kv::{LockStrength, WaitPolicy};
+use crdb_value::{Result, SqlError, SqlState};
 
 use super::cursor::Lent;
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::catalog::TableDesc;
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, Reply, txn_error};
 use crate::plan::{LockWait, RowLock};
 

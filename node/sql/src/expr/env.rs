@@ -6,14 +6,13 @@ use std::sync::Arc;
 
 use crdb_keys::NodeId;
 use crdb_keys::hlc::Clock;
+use crdb_value::{FormatSettings, Result};
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use super::Vars;
 use crate::catalog::CatalogData;
-use crate::datum::FormatSettings;
-use crate::error::Result;
 use crate::limits::Limits;
 
 /// The environment of the expressions of one session.

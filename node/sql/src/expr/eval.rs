@@ -5,10 +5,9 @@ use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use crdb_value::{Datum, Result, Row, SqlError, SqlState, cast};
+
 use super::{CmpOp, Env, Expr};
-use crate::cast;
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError, SqlState};
 
 /// The result of a subquery that ran before the statement's rows.
 #[derive(Clone, Debug)]
@@ -147,7 +146,7 @@ impl Expr {
                 Some(SlotValue::Failed(error)) => return Err(error.clone()),
                 _ => return Err(missing("subquery result")),
             },
-            _ => Cow::Owned(crate::stack::deep(|| self.compute(ctx, row))?),
+            _ => Cow::Owned(crdb_value::stack::deep(|| self.compute(ctx, row))?),
         })
     }
 

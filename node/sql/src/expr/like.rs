@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 
+use crdb_value::{Result, SqlError, SqlState};
 use regex::{Regex, RegexBuilder};
 
 use super::posix;
 use super::posix::Flags;
-use crate::error::{Result, SqlError, SqlState};
 
 /// Compiled patterns of a kind that a thread keeps, and kinds.
 const CACHE: usize = 64;

@@ -13,16 +13,14 @@ mod walk;
 
 use std::sync::Arc;
 
+use crdb_value::{Datum, Result, SqlType, TypeSpec};
 pub(crate) use env::{Env, NodeEnv, RandomState, Shown, VarChange, backend_pid};
 pub(crate) use eval::{EvalCtx, SlotRows, SlotValue, quantified, sets_refused};
 pub(crate) use vars::Vars;
 
-use crate::datum::Datum;
-use crate::error::Result;
 use crate::func::Builtin;
 use crate::func::agg::AggKind;
 use crate::plan::Plan;
-use crate::types::{SqlType, TypeSpec};
 
 /// One of the six comparisons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

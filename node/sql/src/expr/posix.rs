@@ -3,7 +3,7 @@
 //! That crate matches in linear time, so no pattern can hold a thread for long. The price is that
 //! look-around and back references are refused.
 
-use crate::error::{Result, SqlError, SqlState};
+use crdb_value::{Result, SqlError, SqlState};
 
 /// The crate's own classes of these names know only ASCII.
 const CLASSES: [(&str, &str); 6] = [

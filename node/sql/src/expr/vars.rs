@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crate::datum::datetime::parse_zone;
-use crate::error::{Result, SqlError, SqlState};
+use crdb_value::datetime::parse_zone;
+use crdb_value::{Result, SqlError, SqlState};
+
 use crate::func::POSTGRES_VERSION;
 
 /// What a variable accepts.
@@ -246,7 +247,7 @@ fn normalize(variable: &Variable, value: &str, before: &str) -> Result<String> {
     Ok(match variable.kind {
         Kind::Text => value.to_owned(),
         Kind::Bool => {
-            let on = crate::datum::parse_bool(value).ok_or_else(bad)?;
+            let on = crdb_value::parse_bool(value).ok_or_else(bad)?;
             if on { "on" } else { "off" }.to_owned()
         }
         Kind::Int(low, high) => {
@@ -308,7 +309,7 @@ fn choose(variable: &Variable, value: &str, choices: &[&str]) -> Option<String> 
             other => other,
         },
         _ => match (
-            crate::datum::parse_bool(&lower),
+            crdb_value::parse_bool(&lower),
             choices.contains(&"on"),
             choices.contains(&"off"),
         ) {

@@ -2,13 +2,12 @@
 
 use std::collections::HashSet;
 
+use crdb_value::cast::int_to_float;
+use crdb_value::{Datum, Decimal, Interval, Json, Result, Row, SqlType as S};
+
 use super::json;
 use super::op::int_as_float;
-use crate::cast::int_to_float;
-use crate::datum::{Datum, Decimal, Interval, Json, Row};
-use crate::error::Result;
 use crate::expr::EvalCtx;
-use crate::types::SqlType as S;
 
 /// Which aggregate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -291,12 +290,13 @@ impl Accumulator {
             _ if self.count == 0 => Datum::Null,
             AggKind::Sum => match self.arg {
                 S::Int2 | S::Int4 => Datum::Int(
-                    i64::try_from(self.int_sum).map_err(|_| crate::cast::int_overflow(S::Int8))?,
+                    i64::try_from(self.int_sum)
+                        .map_err(|_| crdb_value::cast::int_overflow(S::Int8))?,
                 ),
                 S::Int8 => Datum::decimal(Decimal::from(self.int_sum)),
                 S::Numeric => Datum::decimal(self.decimal.unwrap_or_else(Decimal::zero)),
                 S::Interval => Datum::Interval(self.interval),
-                S::Float4 => Datum::Float(crate::cast::round_float4(self.float_sum)),
+                S::Float4 => Datum::Float(crdb_value::cast::round_float4(self.float_sum)),
                 _ => Datum::Float(self.float_sum),
             },
             AggKind::Avg => match self.arg {

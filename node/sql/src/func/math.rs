@@ -3,13 +3,11 @@
 use std::cmp::Ordering;
 
 use bigdecimal::RoundingMode;
+use crdb_value::cast::int_overflow;
+use crdb_value::{Datum, Decimal, Result, SqlError, SqlState, SqlType as S};
 
 use super::t::{FLOAT, INT, NUM};
 use super::{Arg, Builtin, Ret, decimal_at, float_at, int_at, transcendental};
-use crate::cast::int_overflow;
-use crate::datum::{Datum, Decimal};
-use crate::error::{Result, SqlError, SqlState};
-use crate::types::SqlType as S;
 
 fn float(value: f64) -> Result<Datum> {
     Ok(Datum::Float(value))
@@ -119,7 +117,7 @@ fn width_bucket(x: f64, low: f64, high: f64, count: i64) -> Result<Datum> {
     // Halves, since the width of the bounds may be more than a float holds.
     let part = (x / 2.0 - low / 2.0) / (high / 2.0 - low / 2.0);
     #[expect(clippy::cast_possible_truncation, reason = "lies between 0 and count")]
-    let bucket = (part * crate::cast::int_to_float(count)).floor() as i64;
+    let bucket = (part * crdb_value::cast::int_to_float(count)).floor() as i64;
     Ok(Datum::Int(bucket.min(count - 1) + 1))
 }
 

@@ -17,16 +17,13 @@ mod transcendental;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
+use crdb_value::{ArrayValue, Datum, Decimal, Result, SqlType, cast};
 pub(crate) use resolve::resolve;
 pub(crate) use string::regexp_split;
 pub(crate) use system::{CRDB_VERSION, POSTGRES_VERSION, version_text};
 pub(crate) use time::FOLLOWER_READ_LAG;
 
-use crate::cast;
-use crate::datum::{ArrayValue, Datum, Decimal};
-use crate::error::Result;
 use crate::expr::EvalCtx;
-use crate::types::SqlType;
 
 /// What an argument accepts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,8 +111,9 @@ impl Builtin {
 
 /// Short names of argument types, for the tables.
 pub(crate) mod t {
+    use crdb_value::SqlType as S;
+
     use super::Arg;
-    use crate::types::SqlType as S;
 
     pub(crate) const TEXT: Arg = Arg::T(S::Text);
     pub(crate) const INT: Arg = Arg::T(S::Int8);

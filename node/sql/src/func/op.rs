@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
+use crdb_value::cast::{check_int, int_overflow, int_to_float, round_float4};
+use crdb_value::civil::DAY;
+use crdb_value::datetime::{DATE_INFINITY, DATE_NEG_INFINITY};
+use crdb_value::{Category, Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType as S};
+
 use super::{json, math, time, transcendental};
-use crate::cast::{check_int, int_overflow, int_to_float, round_float4};
-use crate::datum::civil::DAY;
-use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY};
-use crate::datum::{Datum, Decimal, Interval};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::posix::Flags;
 use crate::expr::{BinaryFn, EvalCtx, like};
-use crate::types::{Category, SqlType as S};
 
 pub(super) type Op = fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>;
 
@@ -184,7 +183,7 @@ fn moved_date(date: &Datum, by: i64) -> Result<Datum> {
     }
     i32::try_from(days(date)?.saturating_add(by))
         .ok()
-        .filter(|d| (crate::datum::civil::MIN_DATE..=crate::datum::civil::MAX_DATE).contains(d))
+        .filter(|d| (crdb_value::civil::MIN_DATE..=crdb_value::civil::MAX_DATE).contains(d))
         .map(Datum::Date)
         .ok_or_else(|| SqlError::new(SqlState::DATETIME_OVERFLOW, "date out of range"))
 }
@@ -282,7 +281,7 @@ fn temporal(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
         ("+", S::Date, S::Time) => make(l, r, S::Timestamp, |_, l, r| match r {
             Datum::Time(t) => {
                 let micros = days(l)?.checked_mul(DAY).and_then(|day| day.checked_add(*t));
-                let micros = micros.and_then(crate::datum::datetime::check_timestamp);
+                let micros = micros.and_then(crdb_value::datetime::check_timestamp);
                 micros.map(Datum::Timestamp).ok_or_else(time::out_of_range)
             }
             _ => Err(mismatch()),

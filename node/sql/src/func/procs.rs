@@ -3,8 +3,9 @@
 //!
 //! The names are PostgreSQL's, the object ids are ours.
 
+use crdb_value::SqlType;
+
 use super::{Arg, Builtin, Ret, library};
-use crate::types::SqlType;
 
 /// The object id of the first function that reads or writes a type.
 const FIRST_OF_TYPES: u32 = 15_000;

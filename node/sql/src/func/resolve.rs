@@ -1,9 +1,9 @@
 //! Which entry of the library a call means, by PostgreSQL's rules.
 
+use crdb_value::cast::{CastContext, cast_context};
+use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
+
 use super::{Arg, Builtin, Ret, candidates};
-use crate::cast::{CastContext, cast_context};
-use crate::error::{Result, SqlError, SqlState};
-use crate::types::{Category, SqlType};
 
 /// A resolved call: the entry, what each argument becomes, and the type of the result.
 pub(crate) struct Resolved {

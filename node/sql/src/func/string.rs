@@ -3,15 +3,13 @@
 use std::num::NonZeroUsize;
 use std::sync::Arc;
 
+use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType as S};
 use sha2::{Digest, Sha256};
 
 use super::t::{BYTES, INT, TEXT};
 use super::{Arg, Builtin, Ret, array_at, bytes_at, int_at, length, str_at};
-use crate::datum::{Datum, FormatSettings};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::posix::Flags;
 use crate::expr::{EvalCtx, like};
-use crate::types::SqlType as S;
 
 fn text(value: impl Into<Arc<str>>) -> Result<Datum> {
     Ok(Datum::text(value))
@@ -181,7 +179,7 @@ fn regexp_match(args: &[Datum]) -> Result<Datum> {
 
 fn hex(bytes: &[u8]) -> String {
     let mut out = String::new();
-    crate::datum::push_hex(&mut out, bytes);
+    crdb_value::push_hex(&mut out, bytes);
     out
 }
 
@@ -227,9 +225,9 @@ fn format_value(ctx: &EvalCtx<'_>, kind: &str, value: &Datum) -> Result<Option<S
             let message = "null values cannot be formatted as an SQL identifier";
             return Err(SqlError::new(SqlState::NULL_NOT_ALLOWED, message));
         }
-        ("I", _) => crate::names::quote_ident(&any_text(ctx, value)),
+        ("I", _) => crdb_value::names::quote_ident(&any_text(ctx, value)),
         ("L", Datum::Null) => "NULL".to_owned(),
-        ("L", _) => crate::names::quote_literal(&any_text(ctx, value)),
+        ("L", _) => crdb_value::names::quote_literal(&any_text(ctx, value)),
         ("*", _) => return Err(SqlError::unsupported("widths from the arguments of format()")),
         _ => return Ok(None),
     }))
@@ -428,13 +426,13 @@ pub(super) const TABLE: &[Builtin] = &[
     .lenient(),
     Builtin::new("format", &[TEXT, ANY], S::Text, format_fn).variadic().lenient(),
     Builtin::new("quote_ident", &[TEXT], S::Text, |_, a| {
-        text(crate::names::quote_ident(str_at(a, 0)))
+        text(crdb_value::names::quote_ident(str_at(a, 0)))
     }),
     Builtin::new("quote_literal", &[TEXT], S::Text, |_, a| {
-        text(crate::names::quote_literal(str_at(a, 0)))
+        text(crdb_value::names::quote_literal(str_at(a, 0)))
     }),
     Builtin::new("quote_nullable", &[TEXT], S::Text, |_, a| match a.first() {
-        Some(Datum::Text(s)) => text(crate::names::quote_literal(s)),
+        Some(Datum::Text(s)) => text(crdb_value::names::quote_literal(s)),
         _ => text("NULL"),
     })
     .lenient(),

@@ -1,19 +1,17 @@
 //! Functions about the session, the catalog and the database itself; arrays; identifiers.
 
+use crdb_value::system_names::PUBLIC;
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 use md5::{Digest, Md5};
 
 use super::t::{BOOL, INT, OID, TEXT};
 use super::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at};
-use crate::datum::Datum;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{EvalCtx, VarChange};
-use crate::system_names::PUBLIC;
-use crate::types::{SqlType as S, TypeSpec};
 
 /// MD5 as lower-case hex.
 pub(super) fn md5_hex(bytes: &[u8]) -> String {
     let mut out = String::new();
-    crate::datum::push_hex(&mut out, &Md5::digest(bytes));
+    crdb_value::push_hex(&mut out, &Md5::digest(bytes));
     out
 }
 
@@ -119,7 +117,7 @@ fn index_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
         Ok(number @ 1..) => {
             let column =
                 table.declared_key().get(number - 1).and_then(|k| table.columns.get(k.column));
-            column.map_or(Datum::Null, |c| Datum::text(crate::names::quote_ident(&c.name)))
+            column.map_or(Datum::Null, |c| Datum::text(crdb_value::names::quote_ident(&c.name)))
         }
         _ => Datum::text(crate::catalog::index_definition(&ctx.env.database, table)),
     }

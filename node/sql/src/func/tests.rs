@@ -7,14 +7,13 @@ use crdb_keys::NodeId;
 use crdb_keys::hlc::{Clock, ManualClock};
 use crdb_kv::local::LocalSender;
 use crdb_kv::{TxnClient, TxnClientConfig};
+use crdb_value::cast::{apply_typmod, cast, cast_context};
+use crdb_value::{Datum, Decimal, FormatSettings, Interval, SqlType as S, TypeSpec, json};
 use futures::future::{BoxFuture, FutureExt as _, ready};
 
 use super::{Arg, BY_NAME, Builtin, op};
-use crate::cast::{apply_typmod, cast, cast_context};
-use crate::datum::{Datum, Decimal, FormatSettings, Interval, json};
 use crate::expr::{Env, EvalCtx, NodeEnv, RandomState, Shown, Vars};
 use crate::limits::Limits;
-use crate::types::{SqlType as S, TypeSpec};
 
 fn env() -> Env {
     let wall = Arc::new(ManualClock::new(1_704_067_200_000_000_000));
@@ -27,7 +26,7 @@ fn env() -> Env {
         random: RandomState::new(1).into(),
     };
     let mut env = Env::new(Arc::new(node), "root".to_owned(), u64::MAX, Vars::default());
-    env.format.zone = crate::datum::datetime::parse_zone("America/New_York").unwrap();
+    env.format.zone = crdb_value::datetime::parse_zone("America/New_York").unwrap();
     env
 }
 
@@ -53,11 +52,11 @@ fn numbers(ty: S) -> Vec<Datum> {
 }
 
 fn times(ty: S) -> Vec<Datum> {
-    let (first, end) = (crate::datum::civil::MIN_TIMESTAMP, crate::datum::civil::MAX_TIMESTAMP);
+    let (first, end) = (crdb_value::civil::MIN_TIMESTAMP, crdb_value::civil::MAX_TIMESTAMP);
     let micros = [i64::MIN, first, -1, 0, 1_704_067_200_000_000, end - 1, i64::MAX];
     match ty {
         S::Date => {
-            let (low, high) = (crate::datum::civil::MIN_DATE, crate::datum::civil::MAX_DATE);
+            let (low, high) = (crdb_value::civil::MIN_DATE, crdb_value::civil::MAX_DATE);
             [i32::MIN, low, -1, 0, 19_723, high, i32::MAX].map(Datum::Date).into()
         }
         S::Time => [0, 1, 86_399_999_999, 86_400_000_000].map(Datum::Time).into(),

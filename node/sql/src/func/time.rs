@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use bigdecimal::num_bigint::BigInt;
 use crdb_keys::Timestamp;
+use crdb_value::cast::{from_local, to_local};
+use crdb_value::civil::{Civil, DAY, HOUR, MINUTE, SECOND};
+use crdb_value::datetime::{
+    DATE_INFINITY, DATE_NEG_INFINITY, Reading, TS_INFINITY, TS_NEG_INFINITY,
+};
+use crdb_value::{
+    Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType as S, civil, datetime,
+};
 
 use super::t::{DATE, FLOAT, INT, INTERVAL, TEXT, TIME, TS, TSTZ};
 use super::{Builtin, float_at, int_at, str_at};
-use crate::cast::{from_local, to_local};
-use crate::datum::civil::{Civil, DAY, HOUR, MINUTE, SECOND};
-use crate::datum::datetime::{
-    DATE_INFINITY, DATE_NEG_INFINITY, Reading, TS_INFINITY, TS_NEG_INFINITY,
-};
-use crate::datum::{Datum, Decimal, Interval, civil, datetime};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::EvalCtx;
-use crate::types::SqlType as S;
 
 fn micros_at(args: &[Datum], i: usize) -> i64 {
     match args.get(i) {

@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use crate::datum::civil::{Civil, HOUR, MINUTE, SECOND};
-use crate::error::{Result, SqlError};
+use crdb_value::civil::{Civil, HOUR, MINUTE, SECOND};
+use crdb_value::{Result, SqlError};
 
 const MONTHS: [&str; 12] = [
     "January",

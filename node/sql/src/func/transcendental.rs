@@ -8,11 +8,10 @@ use std::f64::consts::{LN_10, LOG10_E};
 
 use bigdecimal::num_bigint::BigInt;
 use bigdecimal::{BigDecimal, One as _, Signed as _, ToPrimitive as _, Zero as _};
+use crdb_value::cast::int_to_float;
+use crdb_value::{Decimal, Result, numeric_overflow, pow10};
 
 use super::math;
-use crate::cast::int_to_float;
-use crate::datum::{Decimal, numeric_overflow, pow10};
-use crate::error::Result;
 
 const SIGNIFICANT_DIGITS: i64 = 16;
 const MAX_RESULT_SCALE: i64 = 1000;

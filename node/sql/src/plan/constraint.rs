@@ -5,12 +5,11 @@
 //! its spans once under each listed value of the implicit columns.
 
 use crdb_keys::{Key, Span, encoding as prim, layout};
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::Scan;
 use crate::catalog::{KeyColumn, TableDesc};
-use crate::datum::{Datum, Row};
 use crate::encoding::encode_key_datum;
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{CmpOp, EvalCtx, Expr};
 
 /// What is allowed for one key column.

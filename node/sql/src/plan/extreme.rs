@@ -1,8 +1,9 @@
 //! The least and the greatest value of what a scan is sorted by: each is in the first row from one
 //! end, so one row is read.
 
+use crdb_value::Datum;
+
 use super::{Join, JoinKind, Plan, Scan, volatile};
-use crate::datum::Datum;
 use crate::expr::{AggCall, Expr};
 use crate::func::agg::AggKind;
 

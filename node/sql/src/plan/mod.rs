@@ -11,17 +11,15 @@ mod push;
 use std::sync::Arc;
 
 pub(crate) use constraint::{Constraint, KeyLookup, Point};
+use crdb_value::{DateOrder, Result, SqlType, TypeSpec};
 pub(crate) use extreme::read_ends;
 pub(crate) use order::MergeKey;
 pub use prepared::{Column, Prepared};
 pub(crate) use push::{push_filter, use_columns, volatile, with_condition};
 
 use crate::catalog::{TableDesc, VirtualDesc};
-use crate::datum::DateOrder;
-use crate::error::Result;
 use crate::expr::{AggCall, EvalCtx, Expr, SortKey, SrfKind, SubqueryKind};
 use crate::func::agg::AggKind;
-use crate::types::{SqlType, TypeSpec};
 
 /// Which rows of a join come out without a partner.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

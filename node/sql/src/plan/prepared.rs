@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::Parsed;
+use crdb_value::SqlType;
 use parking_lot::Mutex;
 
 use super::CachedPlan;
-use crate::types::SqlType;
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]

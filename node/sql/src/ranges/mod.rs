@@ -22,12 +22,12 @@ use crdb_keys::{Key, Span, layout};
 use crdb_kv::SendError;
 use crdb_proto::kv;
 use crdb_proto::kv::{RangeDescriptor, RangeStatusResponse, request, response};
+use crdb_value::{Result, SqlError, SqlState};
 use futures::stream::StreamExt as _;
 use futures::{FutureExt as _, stream};
 pub(crate) use keys::pretty;
 use prost::Message as _;
 
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql, to_sql_error};
 use crate::node::SqlNode;
 

@@ -13,14 +13,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crdb_settings::{AutoZones, PARTITION_AUTO_ZONES, Version};
+use crdb_value::Result;
+use crdb_value::names::quote_literal;
 use crdb_zoneconfig::{Field, FieldValue, ZoneConfig};
 
 use super::ddl::Change;
 use super::topology::{REGION, Topology};
 use crate::catalog::partition::Partition;
 use crate::catalog::{Snapshot, TableDesc, ZoneObject};
-use crate::error::Result;
-use crate::names::quote_literal;
 use crate::node::SqlNode;
 
 /// Who the history of a zone names for the changes made here.

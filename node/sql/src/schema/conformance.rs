@@ -20,6 +20,7 @@ use crdb_keys::{NodeId, Span, layout};
 use crdb_kv::SendError;
 use crdb_proto::admin::{Liveness, Membership, NodeStatus, ZoneConformance};
 use crdb_settings::Version;
+use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::residency::{ChangeRecord, Check, Ledger};
 use crdb_zoneconfig::{Holdings, Observation, ObservedRange, Zone};
 use futures::future::join_all;
@@ -27,7 +28,6 @@ use prost::Message;
 
 use crate::activity::SqlPeers;
 use crate::catalog::ZoneName;
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, retry_error, sql};
 use crate::node::SqlNode;
 

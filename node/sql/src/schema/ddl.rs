@@ -8,6 +8,7 @@ use bytes::Bytes;
 use crdb_keys::{Key, NodeId, Timestamp, layout};
 use crdb_kv::SendError;
 use crdb_liveness::LivenessRecord;
+use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfig;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready, select};
@@ -17,7 +18,6 @@ use crate::catalog::{
     Catalog, DatabaseDesc, DescState, DroppedSpan, NewTable, ROOT, Snapshot, TableDesc, TableName,
     ZoneObject, undefined_table,
 };
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, retry_error, sql, to_sql_error};
 use crate::node::SqlNode;
 

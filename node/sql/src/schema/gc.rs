@@ -2,9 +2,9 @@
 
 use crdb_keys::{Span, layout};
 use crdb_kv::SendError;
+use crdb_value::Result;
 
 use crate::catalog::DroppedSpan;
-use crate::error::Result;
 use crate::kv::{Batch, Rest, sql, to_sql_error};
 use crate::node::SqlNode;
 use crate::ranges::status;

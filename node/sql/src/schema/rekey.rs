@@ -23,16 +23,15 @@ use bytes::Bytes;
 use crdb_keys::{Key, Span, layout};
 use crdb_kv::SendError;
 use crdb_proto::kv::KeyValue;
+use crdb_value::{Datum, FormatSettings, Result, Row, SqlError, SqlState};
 
 use super::auto_zones::Placement;
 use super::ddl::{Change, Decision, mark_table};
 use crate::activity::CancelFlag;
 use crate::catalog::{DescState, Snapshot, TableDesc, TableName, undefined_table};
-use crate::datum::{Datum, FormatSettings, Row};
 use crate::encoding::{
     RowDecoder, checked_row_key, checked_row_value, shown_implicit_key, shown_key,
 };
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql, to_sql_error};
 use crate::node::SqlNode;
 

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use crdb_keys::layout;
 use crdb_liveness::{LivenessRecord, Membership};
 use crdb_proto::kv::NodeDescriptor;
+use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::ZoneConfig;
 use prost::Message as _;
 
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 

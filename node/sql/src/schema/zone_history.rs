@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 
 use crdb_keys::{Key, Span, layout};
+use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::residency::ChangeRecord;
 use crdb_zoneconfig::{Changed, NamedZone, Zone, ZoneConfig};
 use prost::Message as _;
 
 use super::ddl::Change;
 use crate::catalog::{CatalogData, ZoneName, ZoneObject};
-use crate::error::{Result, SqlError, SqlState};
 
 /// Who changes a zone configuration.
 #[derive(Clone, Copy, Debug)]

@@ -7,13 +7,13 @@
 use crdb_keys::layout;
 use crdb_proto::kv::NodeDescriptor;
 use crdb_settings::{CLUSTER_VERSION, Version};
+use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::{Changed, Rules, ZoneChange, ZoneConfig, ZoneError};
 use prost::Message as _;
 
 use super::ZoneAuthor;
 use super::ddl::{Change, Decision};
-use crate::catalog::{ZoneName, ZoneObject};
-use crate::error::{Result, SqlError, SqlState};
+use crate::catalog::{ZoneName, ZoneObject, zone_error};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 
@@ -28,19 +28,6 @@ pub struct ZoneReport {
     pub stored: bool,
     /// With all it inherits.
     pub whole: ZoneConfig,
-}
-
-impl From<ZoneError> for SqlError {
-    fn from(error: ZoneError) -> Self {
-        let code = match &error {
-            ZoneError::Invalid(_) => SqlState::CHECK_VIOLATION,
-            ZoneError::Null(_) => SqlState::INVALID_PARAMETER_VALUE,
-            ZoneError::Unsupported(feature) => {
-                return Self::unsupported(format!("zone configurations {feature}"));
-            }
-        };
-        Self::new(code, error.to_string())
-    }
 }
 
 impl SqlNode {
@@ -102,7 +89,7 @@ impl SqlNode {
                 object.check(snapshot)?;
                 let zones = &snapshot.zones;
                 let stored = zones.stored().find(|(id, _)| *id == path.id()).map(|(_, it)| it);
-                let changed = zones.change(&path, change, &rules)?;
+                let changed = zones.change(&path, change, &rules).map_err(zone_error)?;
                 let config = match author.mark(&object.shown(snapshot), stored, changed)? {
                     Changed::Nothing(known) => return Ok(Decision::Done(known)),
                     Changed::Store(config) => Some(config),

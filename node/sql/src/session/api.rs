@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::datum::Row;
-use crate::error::SqlState;
+use crdb_value::{Row, SqlState};
+
 use crate::memory::HeldMemory;
 use crate::plan::Column;
 

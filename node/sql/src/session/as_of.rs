@@ -6,12 +6,11 @@
 use crdb_keys::{Timestamp, nanos};
 use crdb_kv::AsOf;
 use crdb_sqlfront::ast::{Expr, FunctionArgs, Literal, Statement};
+use crdb_value::datetime::{Reading, parse_timestamp};
+use crdb_value::{Datum, Interval, Result, SqlError, SqlState};
 
 use super::Session;
 use crate::analyze::free_constant;
-use crate::datum::datetime::{Reading, parse_timestamp};
-use crate::datum::{Datum, Interval};
-use crate::error::{Result, SqlError, SqlState};
 use crate::func::FOLLOWER_READ_LAG;
 
 fn invalid(message: impl Into<String>) -> SqlError {

@@ -4,14 +4,12 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{CancelIds, CancelWhat};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
 use crate::activity::{Target, node_of};
 use crate::analyze::constant;
-use crate::datum::Datum;
-use crate::error::{Result, SqlError, SqlState};
 use crate::node::SqlNode;
-use crate::types::{SqlType as S, TypeSpec};
 
 fn noun(what: CancelWhat) -> &'static str {
     match what {

@@ -2,11 +2,11 @@
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{Statement, TransactionModes};
+use crdb_value::{Result, SqlError, SqlState};
 
 use super::run::{Tries, no_transaction, retryable};
 use super::txn::{LogLimits, Modes, Open, RESTART_SAVEPOINT, Step};
 use super::{CancelFlag, ExecResult, Notice, Session, Severity};
-use crate::error::{Result, SqlError, SqlState};
 use crate::exec;
 use crate::expr::Vars;
 use crate::kv::{retry_error, txn_error};

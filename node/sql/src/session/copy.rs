@@ -9,17 +9,15 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast::{CopyWhat, Statement};
 use crdb_sqlfront::{Parsed, ast};
+use crdb_value::copy::{Format, Reader, write_header, write_row};
+use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 
 use super::{Answer, CancelFlag, ExecResult, Session};
 use crate::activity::{Busy, Text};
 use crate::analyze::user_table;
-use crate::copy::{Format, Reader, write_header, write_row};
-use crate::datum::{Datum, FormatSettings};
-use crate::error::{Result, SqlError, SqlState};
 use crate::limits::Limits;
 use crate::pace::Pace;
 use crate::plan::{Column, Prepared};
-use crate::types::SqlType;
 
 /// A COPY ... FROM STDIN that is going on.
 #[derive(Debug)]
@@ -135,7 +133,7 @@ impl Session {
             return Err(SqlError::unsupported("COPY into a table without columns"));
         }
         let names: Vec<String> =
-            columns.iter().map(|(name, _)| crate::names::quote_ident(name)).collect();
+            columns.iter().map(|(name, _)| crdb_value::names::quote_ident(name)).collect();
         let insert = format!("INSERT INTO {name} ({}) VALUES ", names.join(", "));
         let line_bytes = self.info.node.limits.copy_line_bytes;
         let reader = Reader::new(format, &table.name, columns, line_bytes);

@@ -3,10 +3,10 @@
 use crdb_proto::kv::{Isolation, TxnPriority};
 use crdb_settings::READ_COMMITTED_ENABLED;
 use crdb_sqlfront::ast::{BeginMode, IsolationLevel, TransactionModes};
+use crdb_value::{Result, SqlError, SqlState};
 
 use super::Session;
 use super::txn::{Modes, TransactionStatus};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::{Shown, Vars};
 
 /// The level that is served for a level that is asked for, by the names of variables.
@@ -197,7 +197,7 @@ impl Session {
                 open.modes.priority = priority(&wanted);
             }
             "transaction_read_only" => {
-                let on = crate::datum::parse_bool(&wanted).ok_or_else(|| invalid(name, value))?;
+                let on = crdb_value::parse_bool(&wanted).ok_or_else(|| invalid(name, value))?;
                 if open.modes.read_only && !on && (used || open.modes.as_of.is_some()) {
                     return Err(too_late("read-write mode"));
                 }

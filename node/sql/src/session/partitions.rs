@@ -1,11 +1,11 @@
 //! ALTER TABLE ... PARTITION BY.
 
 use crdb_sqlfront::ast;
+use crdb_value::Result;
 
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::{partitioned, table_name};
 use crate::catalog::TableDesc;
-use crate::error::Result;
 
 impl Session {
     /// Carries out ALTER TABLE ... PARTITION BY.

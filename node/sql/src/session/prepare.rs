@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crdb_sqlfront::Parsed;
 use crdb_sqlfront::ast::Statement;
+use crdb_value::{Result, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
 use super::{CancelFlag, Session, TransactionStatus, control, ranges};
@@ -12,10 +13,8 @@ use crate::activity::Text;
 use crate::analyze;
 use crate::analyze::{Analyzed, OFFLINE};
 use crate::catalog::Snapshot;
-use crate::error::{Result, SqlError, SqlState};
 use crate::plan::{CachedPlan, Column, Prepared, StatementPlan};
 use crate::tables::show::show_columns;
-use crate::types::SqlType;
 
 /// Version of a plan that the catalog has nothing to do with.
 const ANY_VERSION: u64 = 0;

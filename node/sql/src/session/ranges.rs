@@ -11,19 +11,17 @@ use crdb_proto::kv;
 use crdb_proto::kv::{request, response};
 use crdb_sqlfront::ast::Statement;
 use crdb_sqlfront::{Parsed, ast};
+use crdb_value::cast::{CastContext, cast, cast_context};
+use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::constant;
-use crate::cast::{CastContext, cast, cast_context};
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::plan::Column;
 use crate::ranges::{load, pretty};
 use crate::tables::range_columns::{Object, enforced_until, micros};
 use crate::tables::ranges::{split_key, table_of};
-use crate::types::{SqlType as S, TypeSpec};
 
 /// The nanoseconds at which a split that holds for ever ends.
 const FOR_EVER: u64 = i64::MAX.unsigned_abs();

@@ -12,19 +12,17 @@ use crdb_kv::SendError;
 use crdb_proto::kv;
 use crdb_proto::kv::{ReplicaType, request};
 use crdb_sqlfront::ast;
+use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S, TypeSpec};
 use futures::stream::StreamExt as _;
 use futures::{FutureExt as _, stream};
 
 use super::ranges::bytes;
 use super::{CancelFlag, Session};
 use crate::analyze::constant;
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::ranges::{load, pretty, status};
 use crate::tables::ranges::key_of;
-use crate::types::{SqlType as S, TypeSpec};
 
 impl Session {
     /// Carries out RELOCATE.

@@ -25,6 +25,7 @@ use std::fmt;
 use std::sync::{Arc, Weak};
 
 use crdb_kv::Txn;
+use crdb_value::{Result, Row, SqlError, SqlState};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
@@ -32,8 +33,6 @@ use super::run::retryable;
 use super::time::Waiting;
 use super::{CancelFlag, ExecResult, Session};
 use crate::activity::Text;
-use crate::datum::Row;
-use crate::error::{Result, SqlError, SqlState};
 use crate::exec::{Batch, Cursor};
 use crate::kv::retry_error;
 use crate::memory::Account;

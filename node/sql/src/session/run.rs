@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crdb_kv::{AsOf, Txn};
 use crdb_proto::kv::Isolation;
+use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType};
 
 use super::results::Left;
 use super::txn::Step;
@@ -14,8 +15,6 @@ use crate::activity::WriteFlag;
 use crate::analyze::OFFLINE;
 use crate::catalog::Snapshot;
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError, SqlState};
 use crate::exec::{
     Baggage, Cursor, ExecCtx, StatementTxn, WriteOutcome, commit_alone, run_delete, run_insert,
     run_update,
@@ -23,7 +22,6 @@ use crate::exec::{
 use crate::kv::{ABORTED, CONFLICT, EXPIRED, retry_error};
 use crate::memory::{Account, HeldMemory};
 use crate::plan::{CachedPlan, Prepared, QueryPlan, StatementPlan};
-use crate::types::SqlType;
 
 /// What was tried, and why it is tried again.
 #[derive(Default)]

@@ -6,9 +6,9 @@
 use crdb_keys::layout;
 use crdb_settings::Kind;
 use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlState};
 
 use super::{ExecResult, literal_text, version};
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::tables::settings::setting;

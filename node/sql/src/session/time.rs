@@ -4,11 +4,11 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdb_value::{Result, SqlError, SqlState};
 use futures::future::{BoxFuture, Either, select};
 
 use super::Session;
 use crate::activity::{Busy, CancelFlag, WriteFlag};
-use crate::error::{Result, SqlError, SqlState};
 use crate::node::SqlNode;
 
 impl Session {

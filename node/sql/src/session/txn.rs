@@ -30,13 +30,12 @@ use std::sync::Arc;
 
 use crdb_kv::{AsOf, SavepointId, TxnClient, TxnOptions};
 use crdb_proto::kv::{Isolation, TxnPriority};
+use crdb_value::{Datum, Row, SqlError, SqlState};
 
 use super::results::Results;
 use super::run::no_transaction;
 use crate::activity::TxnInfo;
 use crate::catalog::{DescState, Snapshot};
-use crate::datum::{Datum, Row};
-use crate::error::{SqlError, SqlState};
 use crate::expr::Vars;
 use crate::plan::Prepared;
 

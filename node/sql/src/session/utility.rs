@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast::{DropBehavior, SetScope, SetValue, Statement};
 use crdb_sqlfront::{Parsed, ast};
+use crdb_value::{Result, SqlError, SqlState};
 
 use super::run::read_only_error;
 use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, literal_text};
 use crate::analyze::{OFFLINE, new_table, table_name, with_primary_key};
 use crate::catalog::{TableName, ZoneObject};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::VarChange;
 use crate::tables::show::show_rows;
 

@@ -14,10 +14,10 @@ use crdb_liveness::{LivenessRecord, Membership};
 use crdb_proto::kv::NodeDescriptor;
 use crdb_settings::Version;
 use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlState};
 use prost::Message as _;
 
 use super::{ExecResult, literal_text};
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 

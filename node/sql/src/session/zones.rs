@@ -4,17 +4,15 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::ZoneAction;
+use crdb_value::{Datum, Result, SqlError, SqlType as S, TypeSpec};
 use crdb_zoneconfig::{Field, FieldKind, FieldValue, ZoneChange, ZoneError};
 
 use super::{ExecResult, Notice, Session};
 use crate::analyze::{OFFLINE, constant};
-use crate::catalog::CatalogData;
+use crate::catalog::{CatalogData, zone_error};
 use crate::context::SessionInfo;
-use crate::datum::Datum;
-use crate::error::{Result, SqlError};
 use crate::schema::ZoneAuthor;
 use crate::tables::zones::object;
-use crate::types::{SqlType as S, TypeSpec};
 
 /// The change that a statement asks for.
 fn change(info: &SessionInfo, catalog: &CatalogData, action: &ZoneAction) -> Result<ZoneChange> {
@@ -28,7 +26,7 @@ fn change(info: &SessionInfo, catalog: &CatalogData, action: &ZoneAction) -> Res
         ZoneAction::Set(fields) => {
             let mut set = Vec::with_capacity(fields.len());
             for asked in fields {
-                let at = |error: ZoneError| SqlError::from(error).with_position(asked.pos.0);
+                let at = |error: ZoneError| zone_error(error).with_position(asked.pos.0);
                 let field = Field::find(&asked.name).map_err(at)?;
                 let value = match &asked.value {
                     None => None,

@@ -3,13 +3,14 @@
 //!
 //! When a feature comes, its table moves to where its rows are computed.
 
-use super::{Rows, VirtualTable};
-use crate::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
-use crate::types::SqlType;
-use crate::types::SqlType::{
+use crdb_value::SqlType;
+use crdb_value::SqlType::{
     Bool, Bytea, Float4, Int2, Int4, Int8, Interval, Name, Oid, QChar, Regproc, Regtype, Text,
     TimestampTz,
 };
+use crdb_value::system_names::{INFORMATION_SCHEMA, PG_CATALOG};
+
+use super::{Rows, VirtualTable};
 
 const CHARS: SqlType = SqlType::Array(&QChar);
 const FLOATS: SqlType = SqlType::Array(&Float4);

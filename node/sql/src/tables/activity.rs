@@ -6,15 +6,14 @@
 use crdb_keys::NodeId;
 use crdb_proto::peer::{SqlSession, SqlStatement, SqlTransaction};
 use crdb_sqlfront::ast::Activity;
+use crdb_value::{Datum, Row, SqlType as S};
 use futures::future::join_all;
 
 use super::text;
 use crate::activity::shown_id;
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
 use crate::node::SqlNode;
 use crate::plan::Column;
-use crate::types::SqlType as S;
 
 /// What the names of applications begin with that the database is itself.
 const INTERNAL: &str = "$ internal";

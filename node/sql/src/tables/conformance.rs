@@ -1,16 +1,14 @@
 //! The tables about conformance and residency. Each read is a fresh check of the whole cluster.
 
 use crdb_proto::admin::{ResidencyVerdict, ZoneConformance};
+use crdb_value::system_names::{CRDB_INTERNAL, SYSTEM};
+use crdb_value::{Datum, Result, Row, SqlType as S};
 use crdb_zoneconfig::residency::METHOD;
 use crdb_zoneconfig::split_zone_id;
 use futures::FutureExt as _;
 
 use super::{Rows, VirtualTable, int, text};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::Result;
-use crate::system_names::{CRDB_INTERNAL, SYSTEM};
-use crate::types::SqlType as S;
 
 pub(super) const OF_SYSTEM: &[VirtualTable] = &[
     VirtualTable {

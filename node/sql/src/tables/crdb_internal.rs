@@ -1,18 +1,16 @@
 //! `crdb_internal`: what ranges and nodes say of themselves.
 
 use crdb_sqlfront::ast::Activity;
+use crdb_value::system_names::CRDB_INTERNAL;
+use crdb_value::{Datum, Result, Row, SqlType as S};
 use futures::FutureExt as _;
 
 use super::activity::{QUERIES, SESSIONS, TRANSACTIONS, table_rows};
 use super::{Rows, VirtualTable, nodes, settings, zones};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::Result;
 use crate::func::{CRDB_VERSION, version_text};
-use crate::system_names::CRDB_INTERNAL;
 use crate::tables::locks;
 use crate::tables::ranges::{INTERNAL, internal_rows};
-use crate::types::SqlType as S;
 
 /// How many of the columns of `ranges` its sibling without leases has.
 const WITHOUT_LEASES: usize = 11;

@@ -1,12 +1,11 @@
 //! `information_schema`.
 
+use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
+use crdb_value::{Datum, Result, Row, SqlType as S};
+
 use super::{Rows, VirtualTable, int, tables, text};
 use crate::catalog::ColumnDesc;
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::Result;
-use crate::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
-use crate::types::SqlType as S;
 
 pub(super) const TABLES: &[VirtualTable] = &[
     VirtualTable {
@@ -220,7 +219,7 @@ fn columns(info: &SessionInfo) -> Result<Vec<Row>> {
             let c = ColumnDesc {
                 id: 0,
                 name: (*name).to_owned(),
-                spec: crate::types::TypeSpec::plain(*ty),
+                spec: crdb_value::TypeSpec::plain(*ty),
                 nullable: true,
                 default: None,
                 hidden: false,

@@ -5,18 +5,16 @@ use crdb_keys::encoding::next_key;
 use crdb_keys::{Span, Timestamp, layout};
 use crdb_proto::kv;
 use crdb_proto::kv::{Isolation, LockInfo, LockStrength, request, response};
+use crdb_value::system_names::PUBLIC;
+use crdb_value::{Datum, Interval, Result, Row, SqlError, SqlType as S};
 
 use super::range_columns::{Object, micros};
 use super::text;
 use crate::catalog::CatalogData;
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Interval, Row};
-use crate::error::{Result, SqlError};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::ranges::{RangeInfo, load, pretty};
-use crate::system_names::PUBLIC;
-use crate::types::SqlType as S;
 
 /// The columns.
 pub(crate) const COLUMNS: [(&str, S); 16] = [

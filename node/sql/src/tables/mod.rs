@@ -23,16 +23,14 @@ pub(crate) mod zones;
 
 use std::sync::Arc;
 
+use crdb_value::system_names::{PG_CATALOG, PUBLIC, SYSTEM};
+use crdb_value::{Datum, Result, Row, SqlType};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 pub(crate) use names::CatalogNames;
 
 use crate::catalog::{CatalogData, TableDesc, VirtualDesc, undefined_table};
 use crate::context::{FetchedRows, SessionInfo, SystemTables};
-use crate::datum::{Datum, Row};
-use crate::error::Result;
-use crate::system_names::{PG_CATALOG, PUBLIC, SYSTEM};
-use crate::types::SqlType;
 
 /// A table whose rows are computed.
 pub(crate) struct VirtualTable {

@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
+use crdb_value::RelationNames;
+use crdb_value::names::quote_ident;
+use crdb_value::system_names::PUBLIC;
+
 use crate::catalog::CatalogData;
-use crate::datum::RelationNames;
 use crate::expr::Env;
 use crate::func::procs;
-use crate::names::quote_ident;
-use crate::system_names::PUBLIC;
 
 /// Stored and virtual tables at one catalog version, seen from one database.
 #[derive(Debug)]

@@ -2,12 +2,10 @@
 
 use crdb_proto::admin::{Liveness, Membership, NodeStatus};
 use crdb_proto::kv::NodeDescriptor;
+use crdb_value::{Datum, Json, Result, Row, SqlType as S};
 
 use super::text;
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Json, Row};
-use crate::error::Result;
-use crate::types::SqlType as S;
 
 pub(super) const GOSSIP_NODES: [(&str, S); 16] = [
     ("node_id", S::Int8),

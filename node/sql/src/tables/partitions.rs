@@ -3,15 +3,13 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast::RangesOf;
+use crdb_value::names::quote_ident;
+use crdb_value::{Datum, Result, Row, SqlType as S};
 
 use crate::catalog::partition::Partition;
 use crate::catalog::{CatalogData, TableDesc, ZoneObject};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::Result;
-use crate::names::quote_ident;
 use crate::tables::ranges::objects;
-use crate::types::SqlType as S;
 
 /// The columns of SHOW PARTITIONS.
 pub(super) const COLUMNS: [(&str, S); 9] = [

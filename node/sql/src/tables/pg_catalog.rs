@@ -1,15 +1,14 @@
 //! `pg_catalog`.
 
-use super::{Rows, VirtualTable, int, tables, text};
-use crate::catalog::{TableDesc, index_definition, index_oid};
-use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::Result;
-use crate::system_names::{
+use crdb_value::system_names::{
     CRDB_INTERNAL, CRDB_INTERNAL_OID, INFORMATION_SCHEMA, INFORMATION_SCHEMA_OID, PG_CATALOG,
     PG_CATALOG_OID, PUBLIC, PUBLIC_OID, schema_oid,
 };
-use crate::types::SqlType as S;
+use crdb_value::{Datum, Result, Row, SqlType as S};
+
+use super::{Rows, VirtualTable, int, tables, text};
+use crate::catalog::{TableDesc, index_definition, index_oid};
+use crate::context::SessionInfo;
 
 /// Object id of the only role.
 pub(super) const ROOT: u32 = 10;

@@ -5,14 +5,13 @@ use std::sync::Arc;
 
 use crdb_keys::{Span, Timestamp, layout};
 use crdb_proto::kv::ReplicaType;
+use crdb_value::system_names::PUBLIC;
+use crdb_value::{Datum, Decimal, Json, SqlType as S};
 
 use super::text;
 use crate::catalog::TableDesc;
-use crate::datum::{Datum, Decimal, Json};
 use crate::ranges::keys::{Bounds, Form};
 use crate::ranges::{RangeInfo, keys};
-use crate::system_names::PUBLIC;
-use crate::types::SqlType as S;
 
 /// A column of SHOW RANGES and its kin.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

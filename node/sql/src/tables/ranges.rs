@@ -3,19 +3,17 @@
 use crdb_keys::{Key, Span, encoding, layout};
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{RangesOf, TableOrIndex};
+use crdb_value::{Datum, Json, Result, Row, SqlError, SqlState, SqlType as S, SqlType, TypeSpec};
 use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 
 use super::range_columns::{Col, Line, Object};
 use crate::analyze::{constant, user_table};
 use crate::catalog::{CatalogData, TableDesc};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Json, Row};
 use crate::encoding::encode_key_datum;
-use crate::error::{Result, SqlError, SqlState};
 use crate::plan::Column;
 use crate::ranges::keys::Form;
 use crate::ranges::{RangeInfo, load, localities};
-use crate::types::{SqlType as S, SqlType, TypeSpec};
 
 /// A list of ranges that was asked for.
 struct Request<'a> {

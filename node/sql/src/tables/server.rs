@@ -1,6 +1,8 @@
 //! What PostgreSQL's tools ask of a server: its users, its sessions, its tablespaces.
 
 use crdb_sqlfront::ast::Activity;
+use crdb_value::system_names::PG_CATALOG;
+use crdb_value::{Datum, Result, Row, SqlType as S};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
@@ -8,10 +10,6 @@ use super::activity::{SESSIONS, table_rows};
 use super::pg_catalog::{ROOT, oid, table};
 use super::{Rows, VirtualTable, text};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::Result;
-use crate::system_names::PG_CATALOG;
-use crate::types::SqlType as S;
 
 pub(super) const TABLES: &[VirtualTable] = &[
     table(

@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use crdb_settings::{Definition, Kind, all, find, parse_duration};
+use crdb_value::{Datum, Interval, Result, Row, SqlError, SqlState, SqlType as S};
 
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Interval, Row};
-use crate::error::{Result, SqlError, SqlState};
 use crate::plan::Column;
-use crate::types::SqlType as S;
 
 /// The columns of SHOW CLUSTER SETTINGS and `crdb_internal.cluster_settings`.
 pub(crate) const COLUMNS: [(&str, S); 7] = [

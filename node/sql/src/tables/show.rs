@@ -1,18 +1,16 @@
 //! SHOW: lists of what exists.
 
 use crdb_sqlfront::ast;
+use crdb_value::names::quote_ident;
+use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
+use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 
 use super::{activity, partitions, settings, text, zones};
 use crate::analyze::{shown, user_table};
 use crate::catalog::{CatalogData, TableDesc, key_list};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError, SqlState};
-use crate::names::quote_ident;
 use crate::plan::Column;
-use crate::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 use crate::tables::ranges::{ranges_columns, ranges_rows, row_columns};
-use crate::types::SqlType as S;
 
 /// The schemas that every database has.
 const SCHEMAS: [&str; 4] = [CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC];

@@ -3,17 +3,15 @@
 
 use crdb_keys::layout;
 use crdb_proto::kv::Event;
+use crdb_value::system_names::SYSTEM;
+use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 use futures::FutureExt as _;
 use prost::Message as _;
 
 use super::{Rows, VirtualTable, int, text};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError, SqlState};
 use crate::kv::{Batch, sql};
-use crate::system_names::SYSTEM;
 use crate::tables::range_columns::micros;
-use crate::types::SqlType as S;
 
 pub(super) const TABLES: &[VirtualTable] = &[VirtualTable {
     schema: SYSTEM,

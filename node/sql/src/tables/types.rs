@@ -1,14 +1,13 @@
 //! `pg_type` and `pg_proc`: the types, and the functions that read and write them.
 
+use crdb_value::system_names::PG_CATALOG_OID;
+use crdb_value::{Category, Datum, Result, Row, SqlType as S};
+
 use super::pg_catalog::{ROOT, char1, oid, table};
 use super::{VirtualTable, int, text};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::Result;
 use crate::func::procs;
 use crate::func::procs::Use;
-use crate::system_names::PG_CATALOG_OID;
-use crate::types::{Category, SqlType as S};
 
 /// Object id of the language in which PostgreSQL's own functions are written.
 const INTERNAL_LANGUAGE: u32 = 12;

@@ -4,17 +4,15 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::ZoneTarget;
+use crdb_value::system_names::PUBLIC;
+use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 use crdb_zoneconfig::{NamedZone, split_zone_id};
 
 use super::text;
 use crate::analyze::user_table;
-use crate::catalog::{CatalogData, TableDesc, ZoneObject};
+use crate::catalog::{CatalogData, TableDesc, ZoneObject, zone_error};
 use crate::context::SessionInfo;
-use crate::datum::{Datum, Row};
-use crate::error::{Result, SqlError, SqlState};
-use crate::system_names::PUBLIC;
 use crate::tables::ranges::table_of;
-use crate::types::SqlType as S;
 
 /// The columns of SHOW ZONE CONFIGURATION.
 pub(super) const COLUMNS: [(&str, S); 2] = [("target", S::Text), ("raw_config_sql", S::Text)];
@@ -46,7 +44,7 @@ pub(crate) fn object(
     match target {
         ZoneTarget::Range(name) => {
             let zone = NamedZone::find(&name.value);
-            Ok(ZoneObject::Named(zone.map_err(|e| SqlError::from(e).with_position(name.pos.0))?))
+            Ok(ZoneObject::Named(zone.map_err(|e| zone_error(e).with_position(name.pos.0))?))
         }
         ZoneTarget::Database(name) => match catalog.database(&name.value) {
             Some(database) => Ok(ZoneObject::Database(Arc::clone(database))),

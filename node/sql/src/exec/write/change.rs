@@ -3,12 +3,11 @@
 use std::collections::HashSet;
 
 use crdb_keys::Key;
+use crdb_value::{Result, Row};
 
 use super::unique::identity;
 use super::{WriteOutcome, assigned, duplicate, insert_rows, returned};
-use crate::datum::Row;
 use crate::encoding::encode_row_key;
-use crate::error::Result;
 use crate::exec::{ExecCtx, Op};
 use crate::plan::{DeletePlan, Plan, QueryPlan, UpdatePlan};
 

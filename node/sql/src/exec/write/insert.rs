@@ -3,13 +3,12 @@
 use std::collections::{HashMap, HashSet};
 
 use crdb_keys::Key;
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::unique::{identity, lock_rows};
 use super::{Seen, WriteOutcome, assigned, check_not_null, duplicate, insert_rows, returned};
 use crate::catalog::TableDesc;
-use crate::datum::{Datum, Row};
 use crate::encoding::{RowDecoder, has_exact_keys};
-use crate::error::{Result, SqlError, SqlState};
 use crate::exec::{ExecCtx, Op};
 use crate::plan::{Conflict, InsertPlan, Plan};
 

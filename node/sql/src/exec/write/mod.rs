@@ -22,16 +22,15 @@ use bytes::Bytes;
 pub(crate) use change::{run_delete, run_update};
 use crdb_keys::Key;
 use crdb_proto::kv::LockStrength;
+use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 pub(crate) use insert::run_insert;
 
 use super::ExecCtx;
 use crate::catalog::TableDesc;
-use crate::datum::{Datum, Row};
 use crate::encoding::{
     checked_row_key, checked_row_value, decode_row_key, encode_row_key, shown_implicit_key,
     shown_key,
 };
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::Expr;
 use crate::kv::{Batch, CONFLICT};
 use crate::plan::RowLock;
@@ -169,7 +168,7 @@ impl Seen {
     }
 }
 
-fn shown(ctx: &ExecCtx<'_>, value: &Datum, ty: crate::types::SqlType) -> String {
+fn shown(ctx: &ExecCtx<'_>, value: &Datum, ty: crdb_value::SqlType) -> String {
     if value.is_null() { "null".to_owned() } else { value.to_text(ty, &ctx.info.env.format) }
 }
 

@@ -22,12 +22,11 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use crdb_keys::Key;
+use crdb_value::{Datum, Result, Row};
 
 use super::{duplicate, lock_keys};
 use crate::catalog::TableDesc;
-use crate::datum::{Datum, Row};
 use crate::encoding::encode_declared_key;
-use crate::error::Result;
 use crate::exec::ExecCtx;
 
 /// Bytes that two rows share exactly if their declared keys are equal. `key` is the row's stored

@@ -5,12 +5,11 @@ mod path;
 
 use std::collections::BTreeMap;
 
+use crdb_value::{Datum, Json, Result, SqlError, SqlState, SqlType as S, json};
+
 use super::t::{BOOL, JSON, TEXT};
 use super::{Arg, Builtin, length, str_at};
-use crate::datum::{Datum, Json, json};
-use crate::error::{Result, SqlError, SqlState};
 use crate::expr::EvalCtx;
-use crate::types::SqlType as S;
 
 const PATH: Arg = Arg::T(S::Array(&S::Text));
 

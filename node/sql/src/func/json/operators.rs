@@ -2,13 +2,12 @@
 
 use std::slice;
 
+use crdb_value::{Datum, Json, Result, SqlType as S};
+
 use super::path::Edit;
 use super::{as_text, invalid, path, value_of};
-use crate::datum::{Datum, Json};
-use crate::error::Result;
 use crate::expr::BinaryFn;
 use crate::func::op::Op;
-use crate::types::SqlType as S;
 
 /// The operator `name`, if JSONB has it for operands of these types.
 pub(in crate::func) fn find(name: &'static str, l: S, r: S) -> Option<BinaryFn> {

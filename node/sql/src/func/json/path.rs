@@ -1,8 +1,8 @@
 //! Paths into JSON values. Each step is the key of an object or the index of an array.
 
+use crdb_value::{Datum, Json, Result, SqlError, SqlState};
+
 use super::invalid;
-use crate::datum::{Datum, Json};
-use crate::error::{Result, SqlError, SqlState};
 
 /// Where `index` points in an array of `len` items; a negative one counts from the end.
 pub(super) fn position(len: usize, index: i64) -> Option<usize> {

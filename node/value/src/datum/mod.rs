@@ -5,23 +5,23 @@
 
 mod array;
 mod binary;
-pub(crate) mod civil;
-pub(crate) mod datetime;
+pub mod civil;
+pub mod datetime;
 mod decimal;
 mod interval;
-pub(crate) mod json;
+pub mod json;
 mod text;
 
 use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-pub use decimal::Decimal;
-pub(crate) use decimal::{overflow as numeric_overflow, pow10};
+pub use decimal::{Decimal, overflow as numeric_overflow, pow10};
 pub use interval::Interval;
 use jiff::tz::TimeZone;
 pub use json::Json;
-pub(crate) use text::{format_float, parse_bool, push_hex};
+pub(crate) use text::format_float;
+pub use text::{parse_bool, push_hex};
 
 use self::datetime::Reading;
 use crate::types::SqlType;
@@ -86,11 +86,11 @@ pub struct FormatSettings {
     /// Microseconds since 1970-01-01 UTC that `'now'` means.
     pub now_micros: i64,
     /// What a date such as 1/2/2003 means.
-    pub(crate) date_order: DateOrder,
+    pub date_order: DateOrder,
     /// Whether intervals are shown as ISO 8601 has them.
-    pub(crate) iso_intervals: bool,
+    pub iso_intervals: bool,
     /// Without them, values of `regclass` and `regproc` are plain numbers.
-    pub(crate) names: Option<Arc<dyn RelationNames>>,
+    pub names: Option<Arc<dyn RelationNames>>,
 }
 
 /// Translates between object ids and names, for the text forms of `regclass` and `regproc`.
@@ -107,10 +107,13 @@ pub trait RelationNames: std::fmt::Debug + Send + Sync {
 
 /// In which order a text has month, day and year where it leaves that open, as in `DateStyle`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) enum DateOrder {
+pub enum DateOrder {
     #[default]
+    /// January 2, 2003 is `1/2/03`.
     Mdy,
+    /// January 2, 2003 is `2/1/03`.
     Dmy,
+    /// January 2, 2003 is `03/1/2`.
     Ymd,
 }
 
@@ -129,12 +132,12 @@ impl Default for FormatSettings {
 
 impl FormatSettings {
     /// What the texts of dates and times mean.
-    pub(crate) fn reading(&self) -> Reading {
+    pub fn reading(&self) -> Reading {
         Reading { order: self.date_order, utc_now: self.now_micros, local_now: self.local_now() }
     }
 
     /// The local time of `now_micros`, as microseconds since 1970-01-01.
-    pub(crate) fn local_now(&self) -> i64 {
+    pub fn local_now(&self) -> i64 {
         self.now_micros
             + i64::from(datetime::offset_seconds(&self.zone, self.now_micros)) * civil::SECOND
     }
@@ -171,7 +174,7 @@ impl Datum {
     }
 
     /// The boolean; none for NULL.
-    pub(crate) fn as_bool(&self) -> Option<bool> {
+    pub fn as_bool(&self) -> Option<bool> {
         match self {
             Self::Bool(b) => Some(*b),
             _ => None,
@@ -179,7 +182,7 @@ impl Datum {
     }
 
     /// The string; none for anything else.
-    pub(crate) fn as_str(&self) -> Option<&str> {
+    pub fn as_str(&self) -> Option<&str> {
         match self {
             Self::Text(s) => Some(s),
             _ => None,
@@ -187,7 +190,7 @@ impl Datum {
     }
 
     /// Bytes this value occupies, for the memory account.
-    pub(crate) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         size_of::<Self>()
             + match self {
                 Self::Text(s) => s.len() + 16,

@@ -6,6 +6,6 @@ const RED_ZONE: usize = 256 << 10;
 const PIECE: usize = 2 << 20;
 
 /// Runs a step of a recursion with room for it.
-pub(crate) fn deep<T>(step: impl FnOnce() -> T) -> T {
+pub fn deep<T>(step: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(RED_ZONE, PIECE, step)
 }

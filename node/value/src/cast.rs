@@ -10,7 +10,7 @@ use crate::types::{SqlType, TypeSpec};
 
 /// When a cast may be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum CastContext {
+pub enum CastContext {
     /// Anywhere, unasked.
     Implicit,
     /// When a value is stored in a column.
@@ -20,7 +20,7 @@ pub(crate) enum CastContext {
 }
 
 /// The weakest context in which `from` converts to `to`; none when it never does.
-pub(crate) fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
+pub fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
     use CastContext::{Assignment, Explicit, Implicit};
     use SqlType as T;
     if from == to || from == T::Unknown {
@@ -67,7 +67,7 @@ pub(crate) fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
 }
 
 /// The value if it fits an integer type.
-pub(crate) fn check_int(value: i64, ty: SqlType) -> Result<i64> {
+pub fn check_int(value: i64, ty: SqlType) -> Result<i64> {
     let fits = match ty {
         SqlType::Int2 => i16::try_from(value).is_ok(),
         SqlType::Int4 => i32::try_from(value).is_ok(),
@@ -77,18 +77,19 @@ pub(crate) fn check_int(value: i64, ty: SqlType) -> Result<i64> {
 }
 
 /// The error of an integer that does not fit.
-pub(crate) fn int_overflow(ty: SqlType) -> SqlError {
+pub fn int_overflow(ty: SqlType) -> SqlError {
     SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, format!("{ty} out of range"))
 }
 
 /// A float rounded to single precision.
 #[expect(clippy::cast_possible_truncation, reason = "rounding to single precision is the purpose")]
-pub(crate) fn round_float4(value: f64) -> f64 {
+pub fn round_float4(value: f64) -> f64 {
     f64::from(value as f32)
 }
 
+/// The nearest float; integers beyond 2^53 lose digits.
 #[expect(clippy::cast_precision_loss, reason = "int to float casts round")]
-pub(crate) fn int_to_float(value: i64) -> f64 {
+pub fn int_to_float(value: i64) -> f64 {
     value as f64
 }
 
@@ -111,12 +112,7 @@ fn to_float4(value: f64) -> Result<f64> {
 }
 
 /// Converts a value between types for which [`cast_context`] knows a cast.
-pub(crate) fn cast(
-    value: &Datum,
-    from: SqlType,
-    to: SqlType,
-    fmt: &FormatSettings,
-) -> Result<Datum> {
+pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> Result<Datum> {
     use SqlType as T;
     if value.is_null() || from == to {
         return Ok(value.clone());
@@ -180,7 +176,7 @@ pub(crate) fn cast(
 }
 
 /// The error of a cast that does not exist.
-pub(crate) fn no_cast(from: SqlType, to: SqlType) -> SqlError {
+pub fn no_cast(from: SqlType, to: SqlType) -> SqlError {
     SqlError::new(SqlState::CANNOT_COERCE, format!("cannot cast type {from} to {to}"))
 }
 
@@ -225,7 +221,7 @@ fn micros_date(micros: i64) -> Datum {
 }
 
 /// The local time of a UTC instant in the session's zone.
-pub(crate) fn to_local(micros: i64, fmt: &FormatSettings) -> i64 {
+pub fn to_local(micros: i64, fmt: &FormatSettings) -> i64 {
     match micros {
         TS_INFINITY | TS_NEG_INFINITY => micros,
         m => m.saturating_add(i64::from(datetime::offset_seconds(&fmt.zone, m)) * SECOND),
@@ -233,7 +229,7 @@ pub(crate) fn to_local(micros: i64, fmt: &FormatSettings) -> i64 {
 }
 
 /// The UTC instant of a local time in the session's zone.
-pub(crate) fn from_local(micros: i64, fmt: &FormatSettings) -> i64 {
+pub fn from_local(micros: i64, fmt: &FormatSettings) -> i64 {
     match micros {
         TS_INFINITY | TS_NEG_INFINITY => micros,
         m => datetime::local_to_utc(&fmt.zone, m),
@@ -263,7 +259,7 @@ fn cast_time(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) ->
 
 /// Applies a type's modifier: cuts (when asked for by a cast) or refuses what is too long, rounds
 /// numerics, pads `char(n)`.
-pub(crate) fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datum> {
+pub fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datum> {
     if spec.typmod < 0 || value.is_null() {
         return Ok(value);
     }

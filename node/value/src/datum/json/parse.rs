@@ -14,12 +14,12 @@ use crate::error::{Result, SqlError, SqlState};
 const MAX_ZEROS: usize = 1 << 20;
 
 /// Reads a client's text. The last of equal keys wins.
-pub(crate) fn parse(text: &str) -> Result<Json> {
+pub fn parse(text: &str) -> Result<Json> {
     Parser { rest: text, allows_nul: false, zeros_left: MAX_ZEROS + text.len() }.document()
 }
 
 /// Reads a stored text, which may be older than the rules for input.
-pub(crate) fn parse_stored(text: &str) -> Result<Json> {
+pub fn parse_stored(text: &str) -> Result<Json> {
     Parser { rest: text, allows_nul: true, zeros_left: usize::MAX }.document()
 }
 

@@ -228,7 +228,7 @@ impl SqlType {
     }
 
     /// Every scalar type.
-    pub(crate) fn scalars() -> &'static [Self] {
+    pub fn scalars() -> &'static [Self] {
         SCALARS
     }
 
@@ -362,7 +362,7 @@ impl TypeSpec {
     }
 
     /// The elements of an array, to which its modifier applies; none without a modifier.
-    pub(crate) fn element(self) -> Option<Self> {
+    pub fn element(self) -> Option<Self> {
         let SqlType::Array(ty) = self.ty else { return None };
         (self.typmod >= 0).then_some(Self { ty: *ty, ..self })
     }

@@ -6,10 +6,12 @@ use crate::error::{Result, SqlError, SqlState};
 
 /// How lines are written.
 #[derive(Clone, Debug)]
-pub(crate) struct Format {
+pub struct Format {
     pub(crate) delimiter: u8,
-    pub(crate) null: String,
-    pub(crate) header: bool,
+    /// The text that stands for NULL.
+    pub null: String,
+    /// Whether the first line names the columns.
+    pub header: bool,
     /// None for TEXT.
     pub(crate) csv: Option<Quoting>,
 }
@@ -37,7 +39,7 @@ fn invalid(message: impl Into<String>) -> SqlError {
 
 impl Format {
     /// The format that options ask for.
-    pub(crate) fn new(options: &CopyOptions) -> Result<Self> {
+    pub fn new(options: &CopyOptions) -> Result<Self> {
         let csv = match options.format {
             CopyFormat::Text => false,
             CopyFormat::Csv => true,

@@ -29,7 +29,8 @@ const MIN_SIGNIFICANT_DIGITS: i64 = 20;
 const MAX_SCALE: i64 = 16_383;
 const MAX_DIGITS: u64 = 147_455;
 
-pub(crate) fn overflow() -> SqlError {
+/// The error of a result with more digits than a numeric can have (22003).
+pub fn overflow() -> SqlError {
     SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "value overflows numeric format")
 }
 
@@ -166,7 +167,7 @@ impl Decimal {
     }
 
     /// Bytes that the digits take on the heap.
-    pub(crate) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         let Self::Finite(d) = self else { return 0 };
         usize::try_from(d.as_bigint_and_scale().0.bits().div_ceil(64) * 8).unwrap_or(usize::MAX)
     }
@@ -241,7 +242,7 @@ impl Decimal {
     }
 
     /// The whole part of the quotient. Cutting a rounded quotient would turn 0.99..9 into 1.
-    pub(crate) fn div_truncated(&self, other: &Self) -> Result<Self> {
+    pub fn div_truncated(&self, other: &Self) -> Result<Self> {
         let (Self::Finite(_), Self::Finite(_)) = (self, other) else { return self.div(other) };
         Ok(self.sub(&self.rem(other)?)?.div(other)?.round(0))
     }
@@ -311,7 +312,7 @@ impl Decimal {
 }
 
 /// Ten to the power of `exponent`, which is not negative.
-pub(crate) fn pow10(exponent: i64) -> BigInt {
+pub fn pow10(exponent: i64) -> BigInt {
     BigInt::from(10u8).pow(u32::try_from(exponent).unwrap_or(0))
 }
 

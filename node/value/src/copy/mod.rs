@@ -20,7 +20,7 @@ mod tests;
 mod text;
 
 use lines::Lines;
-pub(crate) use options::Format;
+pub use options::Format;
 
 use crate::datum::{Datum, FormatSettings};
 use crate::error::{Result, SqlError, SqlState};
@@ -36,7 +36,7 @@ fn bad(message: impl Into<String>) -> SqlError {
 
 /// Reads rows from a stream.
 #[derive(Debug)]
-pub(crate) struct Reader {
+pub struct Reader {
     format: Format,
     table: String,
     columns: Vec<(String, SqlType)>,
@@ -49,7 +49,7 @@ pub(crate) struct Reader {
 
 impl Reader {
     /// A reader of rows for some columns of a table; a record has `record_bytes` at most, about.
-    pub(crate) fn new(
+    pub fn new(
         format: Format,
         table: &str,
         columns: Vec<(String, SqlType)>,
@@ -59,17 +59,18 @@ impl Reader {
         Self { format, table: table.to_owned(), columns, lines, line: 0, ended: false }
     }
 
-    pub(crate) fn width(&self) -> usize {
+    /// Columns that each record must have.
+    pub fn width(&self) -> usize {
         self.columns.len()
     }
 
     /// Number of the record read last.
-    pub(crate) fn line(&self) -> u64 {
+    pub fn line(&self) -> u64 {
         self.line
     }
 
     /// Takes the next piece of the stream.
-    pub(crate) fn push(&mut self, piece: &[u8]) -> Result<()> {
+    pub fn push(&mut self, piece: &[u8]) -> Result<()> {
         if self.ended {
             return Ok(());
         }
@@ -77,12 +78,12 @@ impl Reader {
     }
 
     /// Says that the stream has ended.
-    pub(crate) fn end(&mut self) {
+    pub fn end(&mut self) {
         self.lines.end();
     }
 
     /// Appends the values of the next row; false when there is none yet.
-    pub(crate) fn next(&mut self, out: &mut Vec<Datum>, settings: &FormatSettings) -> Result<bool> {
+    pub fn next(&mut self, out: &mut Vec<Datum>, settings: &FormatSettings) -> Result<bool> {
         let Self { format, table, columns, lines, line, ended } = self;
         while !*ended {
             let Some(record) = lines.next() else { return Ok(false) };
@@ -146,7 +147,7 @@ fn values(
 }
 
 /// Appends the line of a row.
-pub(crate) fn write_row(
+pub fn write_row(
     out: &mut Vec<u8>,
     format: &Format,
     row: &[Datum],
@@ -164,7 +165,7 @@ pub(crate) fn write_row(
 }
 
 /// Appends the header line.
-pub(crate) fn write_header(out: &mut Vec<u8>, format: &Format, names: &[&str]) {
+pub fn write_header(out: &mut Vec<u8>, format: &Format, names: &[&str]) {
     for (at, name) in names.iter().enumerate() {
         if at > 0 {
             out.push(format.delimiter);

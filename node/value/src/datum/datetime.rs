@@ -11,30 +11,30 @@ use super::{DateOrder, civil};
 use crate::error::{Result, SqlError, SqlState};
 
 /// Days that mean infinity.
-pub(crate) const DATE_INFINITY: i32 = i32::MAX;
+pub const DATE_INFINITY: i32 = i32::MAX;
 /// Days that mean minus infinity.
-pub(crate) const DATE_NEG_INFINITY: i32 = i32::MIN;
+pub const DATE_NEG_INFINITY: i32 = i32::MIN;
 /// Microseconds that mean infinity.
-pub(crate) const TS_INFINITY: i64 = i64::MAX;
+pub const TS_INFINITY: i64 = i64::MAX;
 /// Microseconds that mean minus infinity.
-pub(crate) const TS_NEG_INFINITY: i64 = i64::MIN;
+pub const TS_NEG_INFINITY: i64 = i64::MIN;
 
 /// What the text of a date or time means beside what it says.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Reading {
+pub struct Reading {
     /// Which part of `1/2/2003` is the month.
-    pub(crate) order: DateOrder,
+    pub order: DateOrder,
     /// What `now` means, in microseconds since 1970-01-01 UTC.
-    pub(crate) utc_now: i64,
+    pub utc_now: i64,
     /// The same as local time.
-    pub(crate) local_now: i64,
+    pub local_now: i64,
 }
 
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
 /// Offset of a zone from UTC at an instant, in seconds.
-pub(crate) fn offset_seconds(zone: &TimeZone, utc_micros: i64) -> i32 {
+pub fn offset_seconds(zone: &TimeZone, utc_micros: i64) -> i32 {
     JiffTimestamp::from_microsecond(utc_micros)
         .or_else(|_| {
             JiffTimestamp::from_second(if utc_micros < 0 {
@@ -48,7 +48,7 @@ pub(crate) fn offset_seconds(zone: &TimeZone, utc_micros: i64) -> i32 {
 
 /// UTC microseconds of a local time in a zone. A local time that a change of the clocks skips or
 /// repeats takes the offset before the change.
-pub(crate) fn local_to_utc(zone: &TimeZone, local_micros: i64) -> i64 {
+pub fn local_to_utc(zone: &TimeZone, local_micros: i64) -> i64 {
     let offset = i64::from(offset_seconds(zone, local_micros)) * SECOND;
     let guess = local_micros.saturating_sub(offset);
     let before = i64::from(offset_seconds(zone, guess.saturating_sub(DAY))) * SECOND;
@@ -62,7 +62,7 @@ pub(crate) fn local_to_utc(zone: &TimeZone, local_micros: i64) -> i64 {
 }
 
 /// The zone a name or an offset means.
-pub(crate) fn parse_zone(text: &str) -> Option<TimeZone> {
+pub fn parse_zone(text: &str) -> Option<TimeZone> {
     let text = text.trim();
     match text.to_ascii_lowercase().as_str() {
         "utc" | "z" | "zulu" | "gmt" | "default" | "local" => return Some(TimeZone::UTC),
@@ -282,7 +282,7 @@ fn checked_days(text: &str, (written, month, day): (i64, u32, u32), bc: bool) ->
 }
 
 /// Reads a DATE as days since 1970-01-01.
-pub(crate) fn parse_date(text: &str, reading: &Reading) -> Result<i32> {
+pub fn parse_date(text: &str, reading: &Reading) -> Result<i32> {
     let today = i32::try_from(reading.local_now.div_euclid(DAY)).unwrap_or(0);
     match text.trim().to_ascii_lowercase().as_str() {
         "infinity" => return Ok(DATE_INFINITY),
@@ -315,11 +315,7 @@ pub(crate) fn parse_time(text: &str, reading: &Reading) -> Result<i64> {
 
 /// Reads a TIMESTAMP (zone ignored) or TIMESTAMPTZ (zone applied, the session's if none is given)
 /// as microseconds since 1970-01-01.
-pub(crate) fn parse_timestamp(
-    text: &str,
-    zone: Option<&TimeZone>,
-    reading: &Reading,
-) -> Result<i64> {
+pub fn parse_timestamp(text: &str, zone: Option<&TimeZone>, reading: &Reading) -> Result<i64> {
     let Reading { order, utc_now, local_now } = *reading;
     let ty = if zone.is_some() { "timestamp with time zone" } else { "timestamp" };
     let midnight = local_now.div_euclid(DAY) * DAY;
@@ -351,7 +347,7 @@ pub(crate) fn parse_timestamp(
 }
 
 /// The timestamp if it lies in PostgreSQL's range.
-pub(crate) fn check_timestamp(micros: i64) -> Option<i64> {
+pub fn check_timestamp(micros: i64) -> Option<i64> {
     (civil::MIN_TIMESTAMP..civil::MAX_TIMESTAMP).contains(&micros).then_some(micros)
 }
 

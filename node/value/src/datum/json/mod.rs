@@ -3,7 +3,7 @@
 //! Numbers are NUMERICs, so they keep every digit and their scale. Keys are unique and sorted by
 //! their bytes, as in CockroachDB.
 //!
-//! Invariant: no value nests deeper than [`MAX_DEPTH`]. Whatever puts one value into another calls
+//! Invariant: no value nests deeper than `MAX_DEPTH`. Whatever puts one value into another calls
 //! [`Json::checked`]; otherwise a row could be written that cannot be read again.
 
 mod parse;
@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::fmt::Write as _;
 
-pub(crate) use parse::{parse, parse_stored};
+pub use parse::{parse, parse_stored};
 
 use super::Decimal;
 use crate::error::{Result, SqlError, SqlState};
@@ -45,13 +45,13 @@ fn too_deep() -> SqlError {
 
 impl Json {
     /// An object of named counters.
-    pub(crate) fn counters(counters: &[(&str, i128)]) -> Self {
+    pub fn counters(counters: &[(&str, i128)]) -> Self {
         let pairs = counters.iter().map(|&(name, n)| (name.to_owned(), Self::Number(n.into())));
         Self::Object(pairs.collect())
     }
 
     /// The value, unless it nests too deep.
-    pub(crate) fn checked(self) -> Result<Self> {
+    pub fn checked(self) -> Result<Self> {
         if self.depth() <= MAX_DEPTH { Ok(self) } else { Err(too_deep()) }
     }
 
@@ -63,16 +63,18 @@ impl Json {
         }
     }
 
-    pub(crate) fn is_scalar(&self) -> bool {
+    /// Whether the value is neither an array nor an object.
+    pub fn is_scalar(&self) -> bool {
         !matches!(self, Self::Array(_) | Self::Object(_))
     }
 
-    pub(crate) fn as_str(&self) -> Option<&str> {
+    /// The text of a JSON string; none for any other value.
+    pub fn as_str(&self) -> Option<&str> {
         if let Self::String(text) = self { Some(text) } else { None }
     }
 
     /// Rough size in memory, in bytes.
-    pub(crate) fn memory(&self) -> usize {
+    pub fn memory(&self) -> usize {
         48 + match self {
             Self::String(text) => text.len(),
             Self::Number(number) => number.memory(),

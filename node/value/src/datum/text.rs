@@ -179,7 +179,7 @@ fn push_int(out: &mut String, value: i64) {
 }
 
 /// Appends bytes as lower-case hex.
-pub(crate) fn push_hex(out: &mut String, bytes: &[u8]) {
+pub fn push_hex(out: &mut String, bytes: &[u8]) {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
     for byte in bytes {
         for nibble in [byte >> 4, byte & 15] {
@@ -189,7 +189,7 @@ pub(crate) fn push_hex(out: &mut String, bytes: &[u8]) {
 }
 
 /// Reads one of the spellings of a boolean.
-pub(crate) fn parse_bool(text: &str) -> Option<bool> {
+pub fn parse_bool(text: &str) -> Option<bool> {
     let lower = text.trim().to_ascii_lowercase();
     let is_prefix = |word: &str| !lower.is_empty() && word.starts_with(&lower);
     if is_prefix("true") || is_prefix("yes") || lower == "on" || lower == "1" {

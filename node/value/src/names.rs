@@ -6,7 +6,7 @@ use crdb_sqlfront::is_reserved;
 const ALSO_RESERVED: [&str; 2] = ["index", "nothing"];
 
 /// An identifier, quoted where it has to be.
-pub(crate) fn quote_ident(name: &str) -> String {
+pub fn quote_ident(name: &str) -> String {
     let mut chars = name.chars();
     let plain_start = chars.next().is_some_and(|c| c.is_ascii_lowercase() || c == '_');
     let plain = plain_start
@@ -17,7 +17,7 @@ pub(crate) fn quote_ident(name: &str) -> String {
 }
 
 /// A string literal.
-pub(crate) fn quote_literal(text: &str) -> String {
+pub fn quote_literal(text: &str) -> String {
     if text.contains('\\') {
         format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
     } else {
