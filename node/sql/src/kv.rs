@@ -5,15 +5,7 @@ use crdb_keys::pretty::Pretty;
 use crdb_keys::{Span, Timestamp};
 use crdb_kv::{AsOf, ReadOptions, RetryCause, SendError, TxnClient, TxnError, TxnOptions};
 use crdb_proto::kv;
-use crdb_value::{Result, SqlError, SqlState};
-
-/// The transaction has to run again from its start, or under READ COMMITTED from the start of the
-/// statement; the message is the cause. Never leaves the session.
-pub(crate) const CONFLICT: SqlState = SqlState("CRDBR");
-/// The transaction was aborted by another one; the message is the cause. Never leaves the session.
-pub(crate) const ABORTED: SqlState = SqlState("CRDBA");
-/// The catalog snapshot may no longer be used: take a newer one. Never leaves the session.
-pub(crate) const EXPIRED: SqlState = SqlState("CRDBX");
+use crdb_value::{Result, Retry, SqlError, SqlState};
 
 /// The way to the ranges, with this node's name on every batch.
 #[derive(Clone)]
@@ -346,10 +338,16 @@ pub(crate) fn to_sql_error(error: SendError) -> SqlError {
 /// to name, if it is the caller's; here it is one that was locked as absent and is there now.
 pub(crate) fn txn_error(error: TxnError) -> SqlError {
     match error {
-        TxnError::Retry { cause: RetryCause::Aborted(reason) } => SqlError::new(ABORTED, reason),
-        TxnError::Retry { cause } => SqlError::new(CONFLICT, cause.to_string()),
-        TxnError::Duplicate { .. } => SqlError::new(CONFLICT, RetryCause::Serializable.to_string()),
-        TxnError::Deadline { .. } => SqlError::new(EXPIRED, "RETRY_COMMIT_DEADLINE_EXCEEDED"),
+        TxnError::Retry { cause: RetryCause::Aborted(reason) } => {
+            SqlError::retry(Retry::Aborted, reason)
+        }
+        TxnError::Retry { cause } => SqlError::retry(Retry::Conflict, cause.to_string()),
+        TxnError::Duplicate { .. } => {
+            SqlError::retry(Retry::Conflict, RetryCause::Serializable.to_string())
+        }
+        TxnError::Deadline { .. } => {
+            SqlError::retry(Retry::Expired, "RETRY_COMMIT_DEADLINE_EXCEEDED")
+        }
         TxnError::LockConflict { key, timed_out } => {
             to_sql_error(SendError::LockConflict { key: key.into(), timed_out })
         }

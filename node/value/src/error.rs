@@ -146,7 +146,22 @@ pub struct SqlError {
     pub code: SqlState,
     /// What happened.
     pub message: String,
+    /// Set when the session may run the statement again instead of telling the client.
+    pub retry: Option<Retry>,
     fields: Option<Box<ErrorFields>>,
+}
+
+/// Why a statement that failed may succeed when it runs again. It had no effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retry {
+    /// It lost a race. Under READ COMMITTED the statement alone runs again, else its transaction.
+    Conflict,
+    /// Another transaction aborted its transaction.
+    Aborted,
+    /// Its catalog snapshot may no longer be used.
+    Expired,
+    /// A schema change has taken its table offline; it waits for the next catalog version.
+    Offline,
 }
 
 /// Result of anything a statement does.
@@ -155,7 +170,7 @@ pub type Result<T> = std::result::Result<T, SqlError>;
 impl SqlError {
     /// An error with a code and a message.
     pub fn new(code: SqlState, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), fields: None }
+        Self { code, message: message.into(), retry: None, fields: None }
     }
 
     /// A defect: something that the program holds to be impossible.
@@ -173,6 +188,12 @@ impl SqlError {
     /// A statement that does not parse or has a wrong shape.
     pub fn syntax(message: impl Into<String>) -> Self {
         Self::new(SqlState::SYNTAX_ERROR, message)
+    }
+
+    /// An error that the session answers by running the statement again. Where nothing does, the
+    /// client gets 40001, which asks it to do the same.
+    pub fn retry(why: Retry, cause: impl Into<String>) -> Self {
+        Self { retry: Some(why), ..Self::new(SqlState::SERIALIZATION_FAILURE, cause) }
     }
 
     /// The fields set so far.

@@ -21,7 +21,7 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast;
 use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
-use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType, TypeSpec};
 pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
 use types::coerce;
@@ -30,10 +30,6 @@ use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, 
 use crate::context::SessionInfo;
 use crate::expr::{EvalCtx, Expr, Typed};
 use crate::plan::{Column, Plan, SlotPlan, StatementPlan};
-
-/// The state that says: the table is being truncated, wait for the next version. Never leaves the
-/// session.
-pub(crate) const OFFLINE: SqlState = SqlState("CRDBW");
 
 /// A column that expressions may name.
 #[derive(Clone, Debug)]
@@ -422,7 +418,7 @@ fn lookup_table(
     match table.state {
         DescState::Public => Ok(Named::Table(Arc::clone(table), database)),
         DescState::Dropping => Err(missing()),
-        DescState::Offline => Err(SqlError::new(OFFLINE, "the table is being truncated")),
+        DescState::Offline => Err(SqlError::retry(Retry::Offline, "the table is being truncated")),
     }
 }
 

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use crdb_sqlfront::Parsed;
 use crdb_sqlfront::ast::Statement;
-use crdb_value::{Result, SqlError, SqlState, SqlType};
+use crdb_value::{Result, Retry, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
 use super::{CancelFlag, Session, TransactionStatus, control, ranges};
 use crate::activity::Text;
 use crate::analyze;
-use crate::analyze::{Analyzed, OFFLINE};
+use crate::analyze::Analyzed;
 use crate::catalog::Snapshot;
 use crate::plan::{CachedPlan, Column, Prepared, StatementPlan};
 use crate::tables::show::show_columns;
@@ -67,7 +67,7 @@ impl Session {
             let snapshot = self.begin_statement_at(as_of).await?;
             match self.analyze(&snapshot, parsed, &given) {
                 Ok(prepared) => return Ok(prepared),
-                Err(error) if error.code == OFFLINE => {
+                Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
                     self.wait_offline().await?;
                 }

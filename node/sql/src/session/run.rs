@@ -6,20 +6,19 @@ use std::time::Duration;
 
 use crdb_kv::{AsOf, Txn};
 use crdb_proto::kv::Isolation;
-use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState, SqlType};
 
 use super::results::Left;
 use super::txn::Step;
 use super::{Answer, CancelFlag, ExecResult, Session, Text};
 use crate::activity::WriteFlag;
-use crate::analyze::OFFLINE;
 use crate::catalog::Snapshot;
 use crate::context::SessionInfo;
 use crate::exec::{
     Baggage, Cursor, ExecCtx, StatementTxn, WriteOutcome, commit_alone, run_delete, run_insert,
     run_update,
 };
-use crate::kv::{ABORTED, CONFLICT, EXPIRED, retry_error};
+use crate::kv::retry_error;
 use crate::memory::{Account, HeldMemory};
 use crate::plan::{CachedPlan, Prepared, QueryPlan, StatementPlan};
 
@@ -32,7 +31,7 @@ pub(super) struct Tries {
 
 /// Whether an error says that a race was lost, or a lease expired, and nothing worse.
 pub(super) fn retryable(error: &SqlError) -> bool {
-    matches!(error.code, CONFLICT | ABORTED | EXPIRED)
+    matches!(error.retry, Some(Retry::Conflict | Retry::Aborted | Retry::Expired))
 }
 
 /// What makes a statement run, beside its plan.
@@ -190,7 +189,9 @@ impl Session {
             tries.back_off(self).await;
             // Under READ COMMITTED a statement alone can run again: it was taken back already.
             let open = self.open_transaction()?;
-            if !whole && open.modes.isolation == Isolation::ReadCommitted && error.code == CONFLICT
+            if !whole
+                && open.modes.isolation == Isolation::ReadCommitted
+                && error.retry == Some(Retry::Conflict)
             {
                 return Ok(());
             }
@@ -308,7 +309,7 @@ impl Session {
                 let rest = self.leave(left, Text::Parsed(Arc::clone(&prepared.parsed)))?;
                 Ok(Answer::Begun(result, rest))
             }
-            (Err(error), Some(mark)) if error.code == CONFLICT => {
+            (Err(error), Some(mark)) if error.retry == Some(Retry::Conflict) => {
                 kv.rollback_to(mark).await.map_err(crate::kv::txn_error)?;
                 kv.release(mark);
                 Err(error)
@@ -352,7 +353,7 @@ impl Session {
                 prepared.param_types.iter().copied().map(Some).collect();
             let again = match self.analyze(&snapshot, &prepared.parsed, &given) {
                 Ok(again) => again,
-                Err(error) if error.code == OFFLINE => {
+                Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
                     self.wait_offline().await?;
                     continue;

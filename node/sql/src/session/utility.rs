@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast::{DropBehavior, SetScope, SetValue, Statement};
 use crdb_sqlfront::{Parsed, ast};
-use crdb_value::{Result, SqlError, SqlState};
+use crdb_value::{Result, Retry, SqlError, SqlState};
 
 use super::run::read_only_error;
 use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, literal_text};
-use crate::analyze::{OFFLINE, new_table, table_name, with_primary_key};
+use crate::analyze::{new_table, table_name, with_primary_key};
 use crate::catalog::{TableName, ZoneObject};
 use crate::expr::VarChange;
 use crate::tables::show::show_rows;
@@ -244,7 +244,7 @@ impl Session {
                         ..tagged("SHOW")
                     });
                 }
-                Err(error) if error.code == OFFLINE => {
+                Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
                     self.wait_offline().await?;
                 }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::ZoneAction;
-use crdb_value::{Datum, Result, SqlError, SqlType as S, TypeSpec};
+use crdb_value::{Datum, Result, Retry, SqlError, SqlType as S, TypeSpec};
 use crdb_zoneconfig::{Field, FieldKind, FieldValue, ZoneChange, ZoneError};
 
 use super::{ExecResult, Notice, Session};
-use crate::analyze::{OFFLINE, constant};
+use crate::analyze::constant;
 use crate::catalog::{CatalogData, zone_error};
 use crate::context::SessionInfo;
 use crate::schema::ZoneAuthor;
@@ -72,7 +72,7 @@ impl Session {
             let snapshot = self.begin_statement().await?;
             match object(&self.info, &snapshot, &configure.target) {
                 Ok(object) => break (object, change(&self.info, &snapshot, &configure.action)?),
-                Err(error) if error.code == OFFLINE => {
+                Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
                     self.wait_offline().await?;
                 }

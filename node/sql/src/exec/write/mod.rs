@@ -22,7 +22,7 @@ use bytes::Bytes;
 pub(crate) use change::{run_delete, run_update};
 use crdb_keys::Key;
 use crdb_proto::kv::LockStrength;
-use crdb_value::{Datum, Result, Row, SqlError, SqlState};
+use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
 pub(crate) use insert::run_insert;
 
 use super::ExecCtx;
@@ -32,7 +32,7 @@ use crate::encoding::{
     shown_key,
 };
 use crate::expr::Expr;
-use crate::kv::{Batch, CONFLICT};
+use crate::kv::Batch;
 use crate::plan::RowLock;
 
 /// What a statement that writes did.
@@ -67,7 +67,7 @@ fn exists(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: &Key) -> SqlE
     match decode_row_key(table, key) {
         Ok(row) if ctx.unseen => duplicate(ctx, table, &row),
         // It was absent when it was locked.
-        _ => SqlError::new(CONFLICT, crdb_kv::RetryCause::Serializable.to_string()),
+        _ => SqlError::retry(Retry::Conflict, crdb_kv::RetryCause::Serializable.to_string()),
     }
 }
 
