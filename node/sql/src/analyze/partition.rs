@@ -32,20 +32,21 @@ pub(crate) fn partitioned(
     by: Option<&ast::PartitionBy>,
 ) -> Result<TableDesc> {
     let mut new = table.clone();
-    new.key = table.declared_key().to_vec();
-    new.partitioning =
-        Partitioning { last_id: table.partitioning.last_id, ..Partitioning::default() };
+    new.primary.key = table.declared_key().to_vec();
+    new.primary.partitioning =
+        Partitioning { last_id: table.primary.partitioning.last_id, ..Partitioning::default() };
     let Some(by) = by else { return Ok(new) };
     if !info.node.settings.get(STRICT_PARTITION_PREFIX)
         || info.env.variable(ALLOW_IMPLICIT)? == "on"
     {
         add_implicit_columns(&mut new, by)?;
     }
-    let mut builder = Builder { info, catalog, old: &table.partitioning, table: new, spans: 0 };
+    let mut builder =
+        Builder { info, catalog, old: &table.primary.partitioning, table: new, spans: 0 };
     builder.level(by, Parent { id: None, columns: 0, spans: 1, key_bytes: 0 })?;
     let mut new = builder.table;
     if new.is_implicitly_partitioned() {
-        new.partitioning.prefixes = listed_prefixes(&new)?;
+        new.primary.partitioning.prefixes = listed_prefixes(&new)?;
     }
     Ok(new)
 }
@@ -55,7 +56,7 @@ fn add_implicit_columns(table: &mut TableDesc, by: &ast::PartitionBy) -> Result<
     let mut key = Vec::new();
     for name in &by.columns {
         let part = key_column(&table.columns, name, false)?;
-        if table.key.first().is_some_and(|first| first.column == part.column) {
+        if table.primary.key.first().is_some_and(|first| first.column == part.column) {
             break;
         }
         if key.contains(&part) {
@@ -63,11 +64,11 @@ fn add_implicit_columns(table: &mut TableDesc, by: &ast::PartitionBy) -> Result<
             return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message));
         }
         key.push(part);
-        table.partitioning.implicit_columns += 1;
+        table.primary.partitioning.implicit_columns += 1;
     }
     make_key(&mut table.columns, &key)?;
-    key.append(&mut table.key);
-    table.key = key;
+    key.append(&mut table.primary.key);
+    table.primary.key = key;
     Ok(())
 }
 
@@ -80,7 +81,7 @@ fn listed_prefixes(table: &TableDesc) -> Result<Vec<Bytes>> {
             .with_hint(format!("List every value, or begin the primary key with ({columns})."))
     };
     let mut prefixes = BTreeSet::new();
-    for partition in table.partitioning.children(None) {
+    for partition in table.primary.partitioning.children(None) {
         if partition.is_range {
             return Err(refused("PARTITION BY RANGE"));
         }
@@ -123,22 +124,22 @@ impl Builder<'_> {
                 self.level(by, inner)?;
             }
         }
-        check_disjoint(self.table.partitioning.children(parent.id))
+        check_disjoint(self.table.primary.partitioning.children(parent.id))
     }
 
     /// The key columns of a level, which follow the `used` ones of its parents.
     fn columns(&self, by: &ast::PartitionBy, used: usize) -> Result<Vec<KeyColumn>> {
         let table = &self.table;
-        let mut declared: Vec<KeyColumn> = table.key.iter().take(used).copied().collect();
+        let mut declared: Vec<KeyColumn> = table.primary.key.iter().take(used).copied().collect();
         for name in &by.columns {
             declared.push(key_column(&table.columns, name, false)?);
         }
         let (names, count) = (table.column_names(&declared), declared.len());
-        let Some(leading) = table.key.get(..count) else {
+        let Some(leading) = table.primary.key.get(..count) else {
             return Err(SqlError::syntax(format!(
                 "declared partition columns ({names}) exceed the number of columns in index being \
                  partitioned ({})",
-                table.column_names(&table.key)
+                table.column_names(&table.primary.key)
             )));
         };
         if leading.iter().zip(&declared).any(|(a, b)| a.column != b.column) {
@@ -182,7 +183,7 @@ impl Builder<'_> {
         }
         let name = declared.name.value.clone();
         let id = self.id(&name)?;
-        self.table.partitioning.partitions.push(Partition {
+        self.table.primary.partitioning.partitions.push(Partition {
             id,
             name,
             parent: parent.id,
@@ -196,9 +197,9 @@ impl Builder<'_> {
 
     /// The id that the partition `name` had before, or a new one.
     fn id(&mut self, name: &str) -> Result<u32> {
-        let new = &mut self.table.partitioning;
+        let new = &mut self.table.primary.partitioning;
         if new.find(name).is_some() {
-            let index = &self.table.key_name;
+            let index = &self.table.primary.name;
             let message = format!("name must be unique (used twice in index \"{index}\")");
             return Err(SqlError::syntax(message));
         }

@@ -419,8 +419,9 @@ fn order_by_scan(plan: &mut Plan, exprs: &[Expr], keys: &[SortKey]) -> bool {
         columns.push((*column, key.descending, key.nulls_first));
     }
     let fixed = scan.constraint.equal_columns();
-    let is_fixed = |column: usize| scan.table.key.iter().take(fixed).any(|k| k.column == column);
-    let mut parts = scan.table.key.iter().skip(fixed);
+    let is_fixed =
+        |column: usize| scan.table.primary.key.iter().take(fixed).any(|k| k.column == column);
+    let mut parts = scan.table.primary.key.iter().skip(fixed);
     let mut reverse = None;
     for (column, descending, nulls_first) in columns {
         if is_fixed(column) {

@@ -7,7 +7,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 use super::types::type_spec;
 use super::{Analyzer, Place, Scope, partitioned, table_name};
 use crate::catalog::{
-    CatalogData, ColumnDesc, DescState, KeyColumn, NewTable, Partitioning, TableDesc,
+    CatalogData, ColumnDesc, DescState, IndexDesc, KeyColumn, NewTable, Partitioning, TableDesc,
 };
 use crate::context::SessionInfo;
 use crate::encoding::is_key_type;
@@ -81,10 +81,7 @@ pub(crate) fn new_table(
         database: name.database,
         name: name.name,
         columns,
-        key,
-        key_name,
-        partitioning: Partitioning::default(),
-        index_id: 1,
+        primary: IndexDesc { id: 1, name: key_name, key, partitioning: Partitioning::default() },
         next_index_id: 2,
         rewriting: None,
         state: DescState::Public,
@@ -276,21 +273,21 @@ pub(crate) fn with_primary_key(table: &TableDesc, add: &ast::AddPrimaryKey) -> R
         )
         .with_position(add.pos.0));
     };
-    if !table.partitioning.partitions.is_empty() {
+    if !table.primary.partitioning.partitions.is_empty() {
         return Err(SqlError::unsupported("ADD PRIMARY KEY on a partitioned table").with_hint(
             "Use PARTITION BY NOTHING first, and partition the table again afterwards.",
         ));
     }
     let mut new = table.clone();
-    new.key = key_columns(&new.columns, &add.columns, add.pos)?;
-    make_key(&mut new.columns, &new.key)?;
+    new.primary.key = key_columns(&new.columns, &add.columns, add.pos)?;
+    make_key(&mut new.columns, &new.primary.key)?;
     if !new.is_key_column(old) {
         new.columns.remove(old);
-        for part in &mut new.key {
+        for part in &mut new.primary.key {
             part.column -= usize::from(part.column > old);
         }
     }
-    new.key_name =
+    new.primary.name =
         add.name.as_ref().map_or_else(|| format!("{}_pkey", new.name), |name| name.value.clone());
     Ok(new)
 }

@@ -226,7 +226,8 @@ impl Analyzer<'_> {
                     .with_position(on.pos.0));
                 }
             }
-            Some(ast::ConflictTarget::Constraint(name)) if name.last().value == table.key_name => {}
+            Some(ast::ConflictTarget::Constraint(name))
+                if name.last().value == table.primary.name => {}
             Some(ast::ConflictTarget::Constraint(name)) => {
                 return Err(SqlError::new(
                     SqlState::UNDEFINED_OBJECT,

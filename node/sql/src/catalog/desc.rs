@@ -63,6 +63,19 @@ pub struct KeyColumn {
     pub descending: bool,
 }
 
+/// An index: a span of keys under `/Table/<table>/<id>`, ordered by some columns.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct IndexDesc {
+    /// Never reused within the table; TRUNCATE takes a new one.
+    pub id: u64,
+    /// Also the name of the constraint that the index enforces.
+    pub name: String,
+    /// Columns of the stored key: implicit partition columns, then the declared ones.
+    pub key: Vec<KeyColumn>,
+    /// Empty unless the index is partitioned.
+    pub partitioning: Partitioning,
+}
+
 /// A table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TableDesc {
@@ -74,14 +87,8 @@ pub struct TableDesc {
     pub name: String,
     /// Columns in order of creation.
     pub columns: Vec<ColumnDesc>,
-    /// Columns of the stored key: implicit partition columns, then the declared primary key.
-    pub key: Vec<KeyColumn>,
-    /// The partitions of the primary index.
-    pub partitioning: Partitioning,
-    /// Name of the primary key's constraint.
-    pub key_name: String,
-    /// Id of the primary index; a new one after each TRUNCATE.
-    pub index_id: u64,
+    /// The index that holds the rows.
+    pub primary: IndexDesc,
     /// The next free id of an index.
     pub next_index_id: u64,
     /// While the table is offline: the index that its rows are copied to, for a new primary key.
@@ -104,16 +111,16 @@ impl TableDesc {
     /// Whether the column at a position belongs to the primary key.
     #[must_use]
     pub fn is_key_column(&self, column: usize) -> bool {
-        self.key.iter().any(|k| k.column == column)
+        self.primary.key.iter().any(|k| k.column == column)
     }
 
     /// Fails unless the table has an index of this name.
     pub(crate) fn check_index(&self, name: &str) -> Result<()> {
-        if name == self.key_name || name == "primary" {
+        if name == self.primary.name || name == "primary" {
             return Ok(());
         }
         Err(SqlError::new(SqlState::UNDEFINED_OBJECT, format!("index \"{name}\" does not exist"))
-            .with_detail(format!("The indexes of {}: {}.", self.name, self.key_name)))
+            .with_detail(format!("The indexes of {}: {}.", self.name, self.primary.name)))
     }
 
     /// Takes the id of a new index.
@@ -370,12 +377,14 @@ impl Descriptor {
                     database: table.database,
                     name: table.name,
                     columns,
-                    key,
-                    key_name: table.key_name,
-                    index_id: table.index_id,
+                    primary: IndexDesc {
+                        id: table.index_id,
+                        name: table.key_name,
+                        key,
+                        partitioning: table.partitioning.unwrap_or_default(),
+                    },
                     next_index_id: table.next_index_id.unwrap_or(table.index_id + 1),
                     rewriting: table.rewriting,
-                    partitioning: table.partitioning.unwrap_or_default(),
                     state,
                     modified: wire.modified,
                     modified_nanos: wire.modified_nanos,
@@ -413,7 +422,7 @@ impl TableDesc {
             default: c.default.clone(),
             hidden: c.hidden,
         });
-        let key = self.key.iter().map(|k| WireKeyColumn {
+        let key = self.primary.key.iter().map(|k| WireKeyColumn {
             column_id: self.columns.get(k.column).map_or(0, |c| c.id),
             descending: k.descending,
         });
@@ -425,11 +434,12 @@ impl TableDesc {
                 name: self.name.clone(),
                 columns: columns.collect(),
                 key: key.collect(),
-                key_name: self.key_name.clone(),
-                index_id: self.index_id,
+                key_name: self.primary.name.clone(),
+                index_id: self.primary.id,
                 next_index_id: Some(self.next_index_id),
                 rewriting: self.rewriting,
-                partitioning: (self.partitioning.last_id > 0).then(|| self.partitioning.clone()),
+                partitioning: (self.primary.partitioning.last_id > 0)
+                    .then(|| self.primary.partitioning.clone()),
             }),
             state: state_number(self.state),
             modified: self.modified,

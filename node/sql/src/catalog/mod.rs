@@ -39,7 +39,7 @@ use crdb_proto::kv::KeyValue;
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::{ZoneConfig, ZoneConfigs};
 pub use desc::{
-    ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, KeyColumn, TableDesc,
+    ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, IndexDesc, KeyColumn, TableDesc,
     VersionRecord,
 };
 use lease::Lease;

@@ -122,7 +122,7 @@ impl Partition {
     /// The names of its columns, separated by commas.
     pub(crate) fn column_names(&self, table: &TableDesc) -> String {
         let width = self.tuples.first().map_or(0, |tuple| tuple.texts.len());
-        table.column_names(table.key.iter().skip(self.first_column as usize).take(width))
+        table.column_names(table.primary.key.iter().skip(self.first_column as usize).take(width))
     }
 }
 
@@ -184,17 +184,20 @@ impl<'a> PartitionMap<'a> {
 impl TableDesc {
     /// The partition columns that precede the declared key in the stored key.
     pub(crate) fn implicit_key(&self) -> &[KeyColumn] {
-        self.key.get(..self.partitioning.implicit_columns as usize).unwrap_or_default()
+        self.primary
+            .key
+            .get(..self.primary.partitioning.implicit_columns as usize)
+            .unwrap_or_default()
     }
 
     /// The primary key as it was declared, which is what must be unique.
     pub(crate) fn declared_key(&self) -> &[KeyColumn] {
-        self.key.get(self.implicit_key().len()..).unwrap_or_default()
+        self.primary.key.get(self.implicit_key().len()..).unwrap_or_default()
     }
 
     /// Whether the stored key has implicit columns.
     pub(crate) fn is_implicitly_partitioned(&self) -> bool {
-        self.partitioning.implicit_columns > 0
+        self.primary.partitioning.implicit_columns > 0
     }
 
     /// Whether a partition lists the values that `row` has in the implicit columns, if any.
@@ -204,16 +207,22 @@ impl TableDesc {
             let value = row.get(part.column).unwrap_or(&Datum::Null);
             encode_key_datum(&mut prefix, value, part.descending);
         }
-        prefix.is_empty() || self.partitioning.prefixes.binary_search(&prefix.into()).is_ok()
+        prefix.is_empty()
+            || self.primary.partitioning.prefixes.binary_search(&prefix.into()).is_ok()
     }
 
     /// Every sequence of bytes that may precede a declared key, in key order.
     pub(crate) fn declared_key_prefixes(&self) -> Vec<Vec<u8>> {
-        let index = layout::index_prefix(self.id, self.index_id);
+        let index = layout::index_prefix(self.id, self.primary.id);
         if !self.is_implicitly_partitioned() {
             return vec![index];
         }
-        self.partitioning.prefixes.iter().map(|value| [index.as_slice(), value].concat()).collect()
+        self.primary
+            .partitioning
+            .prefixes
+            .iter()
+            .map(|value| [index.as_slice(), value].concat())
+            .collect()
     }
 
     /// The names of key columns, separated by commas.
@@ -227,9 +236,19 @@ impl TableDesc {
         let whole = layout::table_span(self.id);
         let mut map = PartitionMap {
             starts: BTreeMap::from([(whole.start, None), (whole.end, None)]),
-            subdivided: self.partitioning.partitions.iter().filter_map(|it| it.parent).collect(),
+            subdivided: self
+                .primary
+                .partitioning
+                .partitions
+                .iter()
+                .filter_map(|it| it.parent)
+                .collect(),
         };
-        self.partitioning.assign(None, &layout::index_prefix(self.id, self.index_id), &mut map);
+        self.primary.partitioning.assign(
+            None,
+            &layout::index_prefix(self.id, self.primary.id),
+            &mut map,
+        );
         let pairs = map.starts.iter().zip(map.starts.keys().skip(1));
         pairs.map(|((start, it), end)| (Span::new(start.clone(), end.clone()), *it)).collect()
     }

@@ -155,7 +155,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::catalog::VersionRecord;
+    use crate::catalog::{IndexDesc, VersionRecord};
 
     fn version(version: u64, states: &[DescState]) -> Arc<CatalogData> {
         let tables = (1..).zip(states).map(|(id, state)| {
@@ -164,12 +164,14 @@ mod tests {
                 database: 1,
                 name: format!("t{id}"),
                 columns: Vec::new(),
-                key: Vec::new(),
-                key_name: String::new(),
-                index_id: 1,
+                primary: IndexDesc {
+                    id: 1,
+                    name: String::new(),
+                    key: Vec::new(),
+                    partitioning: Default::default(),
+                },
                 next_index_id: 2,
                 rewriting: None,
-                partitioning: Default::default(),
                 state: *state,
                 modified: version,
                 modified_nanos: 0,

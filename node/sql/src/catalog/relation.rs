@@ -39,7 +39,7 @@ pub(crate) fn index_oid(table: &TableDesc) -> u32 {
 pub(crate) fn index_definition(database: &str, table: &TableDesc) -> String {
     format!(
         "CREATE UNIQUE INDEX {} ON {}.{PUBLIC}.{} USING btree ({})",
-        quote_ident(&table.key_name),
+        quote_ident(&table.primary.name),
         quote_ident(database),
         quote_ident(&table.name),
         key_list(table)

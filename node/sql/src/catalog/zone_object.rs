@@ -87,13 +87,23 @@ impl ZoneObject {
 
     /// The partition `name` of a table.
     pub(crate) fn find_partition(table: Arc<TableDesc>, name: &str) -> Result<Self> {
-        let id = table.partitioning.find(name).ok_or_else(|| undefined_partition(&table, name))?.id;
+        let id = table
+            .primary
+            .partitioning
+            .find(name)
+            .ok_or_else(|| undefined_partition(&table, name))?
+            .id;
         Ok(Self::Partition(table, id))
     }
 
     /// The partitions of a table, in the order of their declaration.
     pub(crate) fn partitions(table: &Arc<TableDesc>) -> impl Iterator<Item = Self> {
-        table.partitioning.partitions.iter().map(|it| Self::Partition(Arc::clone(table), it.id))
+        table
+            .primary
+            .partitioning
+            .partitions
+            .iter()
+            .map(|it| Self::Partition(Arc::clone(table), it.id))
     }
 
     /// A table, its index and its partitions.
@@ -123,7 +133,11 @@ impl ZoneObject {
 
     /// The partition, if it is one.
     pub(crate) fn partition(&self) -> Option<&Partition> {
-        if let Self::Partition(table, id) = self { table.partitioning.get(*id) } else { None }
+        if let Self::Partition(table, id) = self {
+            table.primary.partitioning.get(*id)
+        } else {
+            None
+        }
     }
 
     /// Whether it is a part of a table.
@@ -171,7 +185,7 @@ impl ZoneObject {
             Self::Database(it) => ZoneName::Database(it.name.clone()),
             Self::Table(it) => ZoneName::Table { database, name: it.name.clone() },
             Self::Index(it) => {
-                ZoneName::Index { database, table: it.name.clone(), name: it.key_name.clone() }
+                ZoneName::Index { database, table: it.name.clone(), name: it.primary.name.clone() }
             }
             Self::Partition(it, _) => {
                 let name = self.partition().map(|it| it.name.clone()).unwrap_or_default();
@@ -185,7 +199,7 @@ impl ZoneObject {
         let qualified = |database: &str, table: &str| {
             format!("{}.{PUBLIC}.{}", quote_ident(database), quote_ident(table))
         };
-        let index = self.table().map(|table| quote_ident(&table.key_name)).unwrap_or_default();
+        let index = self.table().map(|table| quote_ident(&table.primary.name)).unwrap_or_default();
         match self.name(catalog) {
             ZoneName::Range(name) => format!("RANGE {name}"),
             ZoneName::Database(name) => format!("DATABASE {}", quote_ident(&name)),
@@ -209,7 +223,8 @@ impl ZoneObject {
             Self::Table(own) | Self::Index(own) | Self::Partition(own, _) => {
                 let table = catalog.table_by_id(own.id).filter(|t| t.state != DescState::Dropping);
                 let table = table.ok_or_else(|| undefined_table(&own.name))?;
-                match self.partition().filter(|it| table.partitioning.get(it.id).is_none()) {
+                match self.partition().filter(|it| table.primary.partitioning.get(it.id).is_none())
+                {
                     Some(gone) => Err(undefined_partition(table, &gone.name)),
                     None => Ok(()),
                 }

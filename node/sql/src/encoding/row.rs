@@ -18,7 +18,7 @@ const SHOWN_CHARS: usize = 100;
 
 /// The key of a row; `row` has a value for every column.
 pub(crate) fn encode_row_key(table: &TableDesc, row: &[Datum]) -> Key {
-    finish_key(layout::index_prefix(table.id, table.index_id), &table.key, row)
+    finish_key(layout::index_prefix(table.id, table.primary.id), &table.primary.key, row)
 }
 
 /// The end of the key of a row: what follows the implicit partition columns.
@@ -133,7 +133,7 @@ fn too_large(
         SqlState::PROGRAM_LIMIT,
         format!("{what} \"{}\" is {bytes} bytes, more than the limit of {most}", table.name),
     )
-    .with_detail(format!("Key {}", key_text(table, &table.key, row, format, SHOWN_CHARS)))
+    .with_detail(format!("Key {}", key_text(table, &table.primary.key, row, format, SHOWN_CHARS)))
     .with_table(&table.name)
 }
 
@@ -145,10 +145,10 @@ pub(super) fn decode_key_values(
 ) -> Result<()> {
     let (id, index, mut rest) =
         layout::parse_table_key(key).ok_or_else(|| corrupt("its key is not a table's"))?;
-    if id != table.id || index != table.index_id {
+    if id != table.id || index != table.primary.id {
         return Err(corrupt("its key belongs to another table"));
     }
-    for part in &table.key {
+    for part in &table.primary.key {
         let ty = table.columns.get(part.column).map_or(crdb_value::SqlType::Unknown, |c| c.spec.ty);
         take(part.column, decode_key_datum(&mut rest, ty, part.descending)?);
     }
@@ -161,7 +161,7 @@ pub(super) fn decode_key_values(
 /// Whether keys of a table hold the values of their columns exactly.
 pub(crate) fn has_exact_keys(table: &TableDesc) -> bool {
     let ty = |column: usize| table.columns.get(column).map(|column| column.spec.ty);
-    table.key.iter().all(|part| ty(part.column).is_some_and(|ty| !is_composite(ty)))
+    table.primary.key.iter().all(|part| ty(part.column).is_some_and(|ty| !is_composite(ty)))
 }
 
 /// The row of a stored key, without the other columns.
@@ -187,7 +187,8 @@ pub(crate) struct RowDecoder<'a> {
 impl<'a> RowDecoder<'a> {
     /// A reader of the columns for which `wanted` is true; the others come back as NULL.
     pub(crate) fn new(table: &'a TableDesc, wanted: &'a [bool]) -> Self {
-        let key_wanted = table.key.iter().any(|k| wanted.get(k.column).copied().unwrap_or(false));
+        let key_wanted =
+            table.primary.key.iter().any(|k| wanted.get(k.column).copied().unwrap_or(false));
         Self { table, wanted, key_wanted }
     }
 

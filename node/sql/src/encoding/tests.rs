@@ -10,7 +10,7 @@ use super::key::{decode_key_datum, encode_key_datum, is_composite};
 use super::row::{decode_key_values, encode_row_value};
 use super::value::{put_datum, skip_datum, take_datum};
 use super::{RowDecoder, encode_row_key};
-use crate::catalog::{ColumnDesc, DescState, KeyColumn, TableDesc};
+use crate::catalog::{ColumnDesc, DescState, IndexDesc, KeyColumn, TableDesc};
 
 /// Values of one type that may stand in a key.
 fn key_values() -> impl Strategy<Value = (SqlType, Vec<Datum>)> {
@@ -69,12 +69,14 @@ fn table(types: &[SqlType], keys: usize, descending: bool) -> TableDesc {
         database: 100,
         name: "t".to_owned(),
         columns: columns.collect(),
-        key: (0..keys).map(|column| KeyColumn { column, descending }).collect(),
-        key_name: "t_pkey".to_owned(),
-        index_id: 1,
+        primary: IndexDesc {
+            id: 1,
+            name: "t_pkey".to_owned(),
+            key: (0..keys).map(|column| KeyColumn { column, descending }).collect(),
+            partitioning: Default::default(),
+        },
         next_index_id: 2,
         rewriting: None,
-        partitioning: Default::default(),
         state: DescState::Public,
         modified: 1,
         modified_nanos: 0,

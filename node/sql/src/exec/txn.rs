@@ -31,6 +31,13 @@ enum Held<'a> {
     Lent(Box<Lent>),
 }
 
+/// What is known so far of the keys that must be new.
+#[must_use]
+pub(crate) enum NewKeys {
+    Accepted,
+    Exists(Key),
+}
+
 /// How strong a lock is at the leaseholder.
 pub(super) fn strength(lock: Option<RowLock>) -> LockStrength {
     match lock {
@@ -117,13 +124,9 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
-    /// Writes a row whose key must not exist. The key that does, of this call or, when the buffer
-    /// was full, of one before, comes back as the inner error.
-    pub(crate) async fn insert(
-        &mut self,
-        key: Key,
-        value: Bytes,
-    ) -> Result<std::result::Result<(), Key>> {
+    /// Writes a row whose key must not exist. A full buffer is sent first, which may find an
+    /// earlier key.
+    pub(crate) async fn insert(&mut self, key: Key, value: Bytes) -> Result<NewKeys> {
         loop {
             let result = match self.kv()?.insert(key.clone(), value.clone()) {
                 Err(TxnError::BufferFull) => match self.kv()?.flush().await {
@@ -133,8 +136,8 @@ impl<'a> StatementTxn<'a> {
                 result => result,
             };
             return match result {
-                Ok(()) => Ok(Ok(())),
-                Err(TxnError::Duplicate { key, .. }) => Ok(Err(key)),
+                Ok(()) => Ok(NewKeys::Accepted),
+                Err(TxnError::Duplicate { key, .. }) => Ok(NewKeys::Exists(key)),
                 Err(error) => Err(txn_error(error)),
             };
         }
@@ -145,24 +148,23 @@ impl<'a> StatementTxn<'a> {
         Ok(self.kv()?.has_intents())
     }
 
-    /// Sends the buffered writes. A key that exists comes back as the inner error.
-    pub(crate) async fn flush(&mut self) -> Result<std::result::Result<(), Key>> {
+    /// Sends the buffered writes.
+    pub(crate) async fn flush(&mut self) -> Result<NewKeys> {
         match self.kv()?.flush().await {
-            Err(TxnError::Duplicate { key, .. }) => Ok(Err(key)),
-            result => result.map(Ok).map_err(txn_error),
+            Err(TxnError::Duplicate { key, .. }) => Ok(NewKeys::Exists(key)),
+            result => result.map(|()| NewKeys::Accepted).map_err(txn_error),
         }
     }
 
-    /// Commits the transaction of a statement that is alone in it. A key that exists comes back as
-    /// the inner error.
+    /// Commits the transaction of a statement that is alone in it.
     pub(crate) async fn commit(
         &mut self,
         flag: &WriteFlag,
         cancel: &CancelFlag,
-    ) -> Result<std::result::Result<(), Key>> {
+    ) -> Result<NewKeys> {
         match commit(self.kv()?, flag, cancel).await? {
-            Ok(()) => Ok(Ok(())),
-            Err(TxnError::Duplicate { key, .. }) => Ok(Err(key)),
+            Ok(()) => Ok(NewKeys::Accepted),
+            Err(TxnError::Duplicate { key, .. }) => Ok(NewKeys::Exists(key)),
             Err(error) => Err(txn_error(error)),
         }
     }

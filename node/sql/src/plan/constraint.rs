@@ -94,11 +94,11 @@ impl Constraint {
     /// list turns out to be long.
     pub(crate) fn extract(table: &TableDesc, most: usize, conditions: &mut Vec<Expr>) -> Self {
         if !table.is_implicitly_partitioned() {
-            return Self::on_key(&table.key, most, conditions);
+            return Self::on_key(&table.primary.key, most, conditions);
         }
         let mut rest = conditions.clone();
-        let direct = Self::on_key(&table.key, most, conditions);
-        let each = most / table.partitioning.prefixes.len().max(1);
+        let direct = Self::on_key(&table.primary.key, most, conditions);
+        let each = most / table.primary.partitioning.prefixes.len().max(1);
         let fanned = Self { fans_out: true, ..Self::on_key(table.declared_key(), each, &mut rest) };
         let narrower = if direct.is_full() {
             !fanned.is_full()
@@ -195,12 +195,14 @@ impl Constraint {
 
     /// The key, when every key column has a single value; none when the constraint is another.
     pub(crate) fn point(&self, table: &TableDesc, ctx: &EvalCtx<'_>) -> Result<Option<Point>> {
-        if self.parts.len() != table.key.len() || self.equal_columns() != table.key.len() {
+        if self.parts.len() != table.primary.key.len()
+            || self.equal_columns() != table.primary.key.len()
+        {
             return Ok(None);
         }
-        let mut key = layout::index_prefix(table.id, table.index_id);
+        let mut key = layout::index_prefix(table.id, table.primary.id);
         key.reserve(24);
-        for (part, column) in self.parts.iter().zip(&table.key) {
+        for (part, column) in self.parts.iter().zip(&table.primary.key) {
             let Part::Equal(e) = part else { return Ok(None) };
             let value = e.eval_ref(ctx, &[])?;
             if value.is_null() {
@@ -221,7 +223,7 @@ impl Constraint {
         reverse: bool,
     ) -> Result<Vec<Span>> {
         if self.is_full() {
-            return Ok(vec![layout::index_span(table.id, table.index_id)]);
+            return Ok(vec![layout::index_span(table.id, table.primary.id)]);
         }
         let mut prefixes = key_prefixes(table, self.fans_out);
         let mut key = key_columns(table, self.fans_out).iter();
@@ -300,14 +302,14 @@ fn ordered(spans: impl IntoIterator<Item = Span>, reverse: bool) -> Vec<Span> {
 
 /// The columns that follow the [`key_prefixes`].
 fn key_columns(table: &TableDesc, fans_out: bool) -> &[KeyColumn] {
-    if fans_out { table.declared_key() } else { &table.key }
+    if fans_out { table.declared_key() } else { &table.primary.key }
 }
 
 fn key_prefixes(table: &TableDesc, fans_out: bool) -> Vec<Vec<u8>> {
     if fans_out {
         table.declared_key_prefixes()
     } else {
-        vec![layout::index_prefix(table.id, table.index_id)]
+        vec![layout::index_prefix(table.id, table.primary.id)]
     }
 }
 
@@ -342,7 +344,7 @@ impl KeyLookup {
         let (prefixes, columns) =
             (key_prefixes(table, self.fans_out), key_columns(table, self.fans_out));
         if self.fans_out && prefixes.len().saturating_mul(values.len()) > scan.points {
-            return vec![layout::index_span(table.id, table.index_id)];
+            return vec![layout::index_span(table.id, table.primary.id)];
         }
         let pairs = values.flat_map(|row| prefixes.iter().map(move |prefix| (prefix.clone(), row)));
         let spans = pairs.map(|(mut key, row)| {

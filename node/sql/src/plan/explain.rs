@@ -26,14 +26,14 @@ fn grouping(input: &Plan, groups: &[Expr], aggs: &[AggCall]) -> &'static str {
 impl Scan {
     fn explain(&self, depth: usize, out: &mut Vec<String>) {
         line(out, depth, if self.reverse { "revscan" } else { "scan" });
-        detail(out, depth, &format!("table: {}@{}", self.table.name, self.table.key_name));
+        detail(out, depth, &format!("table: {}@{}", self.table.name, self.table.primary.name));
         let spans = match self.limit {
             Some(_) if self.constraint.is_full() => "LIMITED SCAN".to_owned(),
             _ => self.constraint.describe(&self.table),
         };
         detail(out, depth, &format!("spans: {spans}"));
         if self.constraint.fans_out() {
-            let values = self.table.partitioning.prefixes.len();
+            let values = self.table.primary.partitioning.prefixes.len();
             let columns = self.table.column_names(self.table.implicit_key());
             detail(out, depth, &format!("fan-out: {values} partition value(s) of ({columns})"));
         }

@@ -98,11 +98,11 @@ impl Scan {
         };
         // An implicit column may occur again in the declared key, where it adds no order.
         let implicit = self.table.implicit_key();
-        let parts = self.table.key.iter().enumerate().skip(equal).filter(|(at, part)| {
+        let parts = self.table.primary.key.iter().enumerate().skip(equal).filter(|(at, part)| {
             !implicit.iter().take(*at).any(|before| before.column == part.column)
         });
         Order {
-            fixed: self.table.key.iter().take(equal).map(|part| part.column).collect(),
+            fixed: self.table.primary.key.iter().take(equal).map(|part| part.column).collect(),
             columns: parts.map(|(_, part)| sorted(part)).collect(),
             unique: true,
         }

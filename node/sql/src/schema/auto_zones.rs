@@ -60,7 +60,8 @@ impl Placement {
     ) -> Vec<String> {
         let mut notices = Vec::new();
         for old in snapshot.table_by_id(table.id).into_iter().flat_map(ZoneObject::partitions) {
-            let gone = old.partition().is_some_and(|it| table.partitioning.get(it.id).is_none());
+            let gone =
+                old.partition().is_some_and(|it| table.primary.partitioning.get(it.id).is_none());
             if gone && snapshot.zones.is_stored(old.path().id()) {
                 change.drop_zone(snapshot, old.path().id());
                 notices.push(format!("removed the zone configuration of {}", old.shown(snapshot)));
@@ -68,7 +69,7 @@ impl Placement {
         }
         let new = Arc::new(table.clone());
         let objects = ZoneObject::partitions(&new);
-        for (partition, object) in table.partitioning.partitions.iter_mut().zip(objects) {
+        for (partition, object) in table.primary.partitioning.partitions.iter_mut().zip(objects) {
             notices.extend(self.place(snapshot, &object, partition, change));
         }
         notices

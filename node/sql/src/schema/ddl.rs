@@ -301,7 +301,7 @@ impl SqlNode {
 
     /// CREATE TABLE; none when it exists and may, else the notices.
     pub(crate) async fn create_table(&self, new: &NewTable) -> Result<Option<Vec<String>>> {
-        let partitioned = !new.desc.partitioning.partitions.is_empty();
+        let partitioned = !new.desc.primary.partitioning.partitions.is_empty();
         let placement = if partitioned { Some(self.placement().await?) } else { None };
         let (created, version) = self
             .catalog()
@@ -489,9 +489,9 @@ impl SqlNode {
                         // Its rows are being copied, not truncated.
                         DescState::Offline if table.rewriting.is_some() => {}
                         DescState::Offline => {
-                            change.drop_rows(table.id, Some(table.index_id), now);
+                            change.drop_rows(table.id, Some(table.primary.id), now);
                             let mut next = mark_table(table, DescState::Public, snapshot, now);
-                            next.index_id = next.take_index_id();
+                            next.primary.id = next.take_index_id();
                             change.put_table(&next);
                         }
                         DescState::Dropping => {

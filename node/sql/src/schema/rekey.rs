@@ -67,7 +67,7 @@ impl SqlNode {
                 };
                 let new = new_key(table)?;
                 if same_rows(table, &new)
-                    && table.partitioning.prefixes == new.partitioning.prefixes
+                    && table.primary.partitioning.prefixes == new.primary.partitioning.prefixes
                 {
                     let (change, notices) = switch(snapshot, table, &new, placement, now);
                     return Ok(Decision::Publish(change, Begun::Done(notices)));
@@ -131,7 +131,7 @@ impl SqlNode {
         let wanted = vec![true; old.columns.len()];
         let decoder = RowDecoder::new(old, &wanted);
         let mut renewed = self.clock.wall_nanos();
-        let mut left = vec![layout::index_span(old.id, old.index_id)];
+        let mut left = vec![layout::index_span(old.id, old.primary.id)];
         let mut found = self.read_chunk(&mut left).await?;
         while let Some(pairs) = found {
             cancel.check()?;
@@ -272,7 +272,7 @@ impl SqlNode {
 
 /// Whether both descriptors store rows in the same way.
 fn same_rows(old: &TableDesc, new: &TableDesc) -> bool {
-    old.key == new.key && old.columns == new.columns
+    old.primary.key == new.primary.key && old.columns == new.columns
 }
 
 /// The catalog version that replaces `old` with `new`, and its notices.
@@ -285,9 +285,9 @@ fn switch(
 ) -> (Change, Vec<String>) {
     let (mut change, mut notices) = (Change::new(snapshot), Vec::new());
     let mut new = mark_table(new, DescState::Public, snapshot, now);
-    let copied = new.index_id != old.index_id;
+    let copied = new.primary.id != old.primary.id;
     if copied {
-        change.drop_rows(old.id, Some(old.index_id), now);
+        change.drop_rows(old.id, Some(old.primary.id), now);
     }
     if let Some(placement) = placement {
         if copied {
@@ -296,7 +296,7 @@ fn switch(
                 "table \"{}\" was offline while its rows were rewritten under the key ({}); their old \
                  versions follow the table's zone configuration until gc.ttlseconds has passed",
                 new.name,
-                new.column_names(&new.key)
+                new.column_names(&new.primary.key)
 ));
         }
         notices.extend(placement.apply(snapshot, &mut new, &mut change));
@@ -353,7 +353,7 @@ fn under_rewriting(
 fn rewritten(old: &TableDesc, new_key: NewKey<'_>) -> Result<TableDesc> {
     let mut new = new_key(old)?;
     if !same_rows(old, &new) {
-        new.index_id = old.rewriting.unwrap_or(new.index_id);
+        new.primary.id = old.rewriting.unwrap_or(new.primary.id);
     }
     new.rewriting = None;
     Ok(new)
@@ -367,7 +367,7 @@ fn moved(old: &TableDesc, new: &TableDesc, row: Row) -> Result<Row> {
             kept.push(value);
         }
     }
-    for part in &new.key {
+    for part in &new.primary.key {
         let null = kept.get(part.column).is_none_or(Datum::is_null);
         if let (true, Some(column)) = (null, new.columns.get(part.column)) {
             return Err(SqlError::new(
@@ -392,10 +392,10 @@ fn unlisted(new: &TableDesc, row: &[Datum]) -> SqlError {
 fn duplicate(new: &TableDesc, row: &[Datum]) -> SqlError {
     SqlError::new(
         SqlState::UNIQUE_VIOLATION,
-        format!("could not create unique index \"{}\"", new.key_name),
+        format!("could not create unique index \"{}\"", new.primary.name),
     )
     .with_detail(format!("Key {} is duplicated.", shown_key(new, row, &FormatSettings::default())))
-    .with_constraint(new.key_name.clone())
+    .with_constraint(new.primary.name.clone())
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use crdb_keys::layout;
 use crdb_proto::kv::NodeDescriptor;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
-use crdb_zoneconfig::{Changed, Rules, ZoneChange, ZoneConfig, ZoneError};
+use crdb_zoneconfig::{Changed, Rules, ZoneChange, ZoneConfig};
 use prost::Message as _;
 
 use super::ZoneAuthor;

@@ -99,11 +99,11 @@ impl Session {
         cancel: &CancelFlag,
     ) -> Result<Vec<Key>> {
         let (columns, rows) = self.rows_of(query, cancel).await?;
-        if columns.len() > object.table.key.len() {
+        if columns.len() > object.table.primary.key.len() {
             return Err(SqlError::syntax(format!("too many columns in {what} data")));
         }
         let mut types = Vec::new();
-        for (part, column) in object.table.key.iter().zip(columns.iter()) {
+        for (part, column) in object.table.primary.key.iter().zip(columns.iter()) {
             let Some(wanted) = object.table.columns.get(part.column) else { continue };
             let from = if column.ty == S::Text { S::Unknown } else { column.ty };
             let context = cast_context(from, wanted.spec.ty);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::ZoneAction;
-use crdb_value::{Datum, Result, Retry, SqlError, SqlType as S, TypeSpec};
+use crdb_value::{Datum, Result, Retry, SqlType as S, TypeSpec};
 use crdb_zoneconfig::{Field, FieldKind, FieldValue, ZoneChange, ZoneError};
 
 use super::{ExecResult, Notice, Session};

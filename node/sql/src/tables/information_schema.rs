@@ -94,7 +94,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
                     vec![
                         text(database),
                         text(PUBLIC),
-                        text(t.key_name.as_str()),
+                        text(t.primary.name.as_str()),
                         text(database),
                         text(PUBLIC),
                         text(t.name.as_str()),
@@ -236,7 +236,7 @@ fn key_columns(info: &SessionInfo) -> Result<Vec<Row>> {
         for (i, k) in t.declared_key().iter().enumerate() {
             let Some(c) = t.columns.get(k.column) else { continue };
             rows.push(vec![
-                text(t.key_name.as_str()),
+                text(t.primary.name.as_str()),
                 text(info.env.database.as_str()),
                 text(PUBLIC),
                 text(t.name.as_str()),
@@ -258,7 +258,7 @@ fn constraint_columns(info: &SessionInfo) -> Result<Vec<Row>> {
         for c in t.declared_key().iter().filter_map(|k| t.columns.get(k.column)) {
             let mut row = vec![database(), text(PUBLIC), text(t.name.as_str())];
             row.extend([text(c.name.as_str()), database(), text(PUBLIC)]);
-            row.push(text(t.key_name.as_str()));
+            row.push(text(t.primary.name.as_str()));
             rows.push(row);
         }
     }

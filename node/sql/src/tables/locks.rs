@@ -166,7 +166,7 @@ fn lock_key(catalog: &CatalogData, lock: &LockInfo) -> Row {
             text(object.database.as_str()),
             text(PUBLIC),
             text(object.table.name.as_str()),
-            text(object.table.key_name.as_str()),
+            text(object.table.primary.name.as_str()),
         ],
     };
     let mut row = vec![Datum::Int(id)];

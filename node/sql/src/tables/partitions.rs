@@ -34,8 +34,8 @@ pub(super) fn rows(info: &SessionInfo, catalog: &CatalogData, of: &RangesOf) -> 
     for object in objects(info, catalog, of)? {
         let table = &object.table;
         let zones = ZoneObject::partitions(table);
-        for (partition, zone) in table.partitioning.partitions.iter().zip(zones) {
-            let parent = partition.parent.and_then(|id| table.partitioning.get(id));
+        for (partition, zone) in table.primary.partitioning.partitions.iter().zip(zones) {
+            let parent = partition.parent.and_then(|id| table.primary.partitioning.get(id));
             let own = catalog.zones.own(zone.path().id());
             let whole = catalog.zones.whole(&zone.governing(catalog).path());
             rows.push(vec![
@@ -44,7 +44,7 @@ pub(super) fn rows(info: &SessionInfo, catalog: &CatalogData, of: &RangesOf) -> 
                 Datum::text(partition.name.as_str()),
                 parent.map_or(Datum::Null, |parent| Datum::text(parent.name.as_str())),
                 Datum::text(partition.column_names(table)),
-                Datum::text(format!("{}@{}", table.name, table.key_name)),
+                Datum::text(format!("{}@{}", table.name, table.primary.name)),
                 Datum::text(partition.values_sql()),
                 own.map_or(Datum::Null, |own| Datum::text(own.assignments().join(",\n"))),
                 Datum::text(whole.assignments().join(",\n")),
@@ -80,7 +80,9 @@ pub(super) fn create_suffix(catalog: &CatalogData, table: &Arc<TableDesc>) -> St
 
 /// The clause that declares the subpartitions of `parent`; empty if there are none.
 fn partition_by(table: &TableDesc, parent: Option<u32>, indent: &str) -> String {
-    let Some(first) = table.partitioning.children(parent).next() else { return String::new() };
+    let Some(first) = table.primary.partitioning.children(parent).next() else {
+        return String::new();
+    };
     let inner = format!("{indent}\t");
     let line = |partition: &Partition| {
         let (name, values) = (quote_ident(&partition.name), partition.values_sql());
@@ -89,7 +91,7 @@ fn partition_by(table: &TableDesc, parent: Option<u32>, indent: &str) -> String 
         let nested = partition_by(table, Some(partition.id), &inner);
         format!("{inner}PARTITION {name} VALUES {values}{nested}")
     };
-    let lines: Vec<String> = table.partitioning.children(parent).map(line).collect();
+    let lines: Vec<String> = table.primary.partitioning.children(parent).map(line).collect();
     let (kind, columns) =
         (if first.is_range { "RANGE" } else { "LIST" }, first.column_names(table));
     format!(" PARTITION BY {kind} ({columns}) (\n{}\n{indent})", lines.join(",\n"))

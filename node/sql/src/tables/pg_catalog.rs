@@ -310,7 +310,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             let tables = tables(info).1;
             let rows = tables.iter().map(|t| {
                 let definition = index_definition(&info.env.database, t);
-                let (name, key) = (t.name.as_str(), t.key_name.as_str());
+                let (name, key) = (t.name.as_str(), t.primary.name.as_str());
                 vec![text(PUBLIC), text(name), text(key), Datum::Null, text(definition)]
             });
             Ok(rows.collect())
@@ -364,7 +364,7 @@ fn classes(info: &SessionInfo) -> Result<Vec<Row>> {
         rows.push(class(t.oid(), &t.name, PUBLIC_OID, "r", t.columns.len(), true));
         rows.push(class(
             index_oid(&t),
-            &t.key_name,
+            &t.primary.name,
             PUBLIC_OID,
             "i",
             t.declared_key().len(),
@@ -494,7 +494,7 @@ fn constraints(info: &SessionInfo) -> Result<Vec<Row>> {
     let rows = tables.iter().map(|t| {
         vec![
             oid(index_oid(t)),
-            text(t.key_name.as_str()),
+            text(t.primary.name.as_str()),
             oid(PUBLIC_OID),
             char1("p"),
             Datum::Bool(false),

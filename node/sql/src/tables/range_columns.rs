@@ -105,7 +105,7 @@ impl Object {
             database: database.to_owned(),
             table: Arc::clone(table),
             table_span: layout::table_span(table.id),
-            index_span: layout::index_span(table.id, table.index_id),
+            index_span: layout::index_span(table.id, table.primary.id),
         }
     }
 }
@@ -176,8 +176,8 @@ impl Line<'_> {
             Col::TableEndKey => shown(&object.table_span.end),
             Col::RawTableStartKey => bytes(&object.table_span.start),
             Col::RawTableEndKey => bytes(&object.table_span.end),
-            Col::IndexName => text(object.table.key_name.as_str()),
-            Col::IndexId => int(object.table.index_id),
+            Col::IndexName => text(object.table.primary.name.as_str()),
+            Col::IndexId => int(object.table.primary.id),
             Col::IndexStartKey => shown(&object.index_span.start),
             Col::IndexEndKey => shown(&object.index_span.end),
             Col::RawIndexStartKey => bytes(&object.index_span.start),

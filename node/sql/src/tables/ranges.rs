@@ -306,7 +306,7 @@ pub(crate) async fn range_of_row(
     values: &[ast::Expr],
 ) -> Result<Vec<Row>> {
     let object = table_of(info, catalog, of)?;
-    let key = &object.table.key;
+    let key = &object.table.primary.key;
     if values.len() != key.len() {
         let error = SqlError::syntax(format!(
             "expected {} values for the key of \"{}\", got {}",
@@ -331,7 +331,7 @@ pub(crate) fn key_of(
     object: &Object,
     values: &[ast::Expr],
 ) -> Result<Key> {
-    let key = &object.table.key;
+    let key = &object.table.primary.key;
     if values.len() > key.len() {
         let text = format!("the key of \"{}\" has {} columns", object.table.name, key.len());
         return Err(SqlError::syntax(text));
@@ -347,8 +347,8 @@ pub(crate) fn key_of(
 
 /// The first key of the rows whose key begins with some values.
 pub(crate) fn split_key(table: &TableDesc, values: &[Datum]) -> Key {
-    let mut key = layout::index_prefix(table.id, table.index_id);
-    for (value, part) in values.iter().zip(&table.key) {
+    let mut key = layout::index_prefix(table.id, table.primary.id);
+    for (value, part) in values.iter().zip(&table.primary.key) {
         encode_key_datum(&mut key, value, part.descending);
     }
     key.into()

@@ -174,7 +174,7 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
             let table = user_table(info, snapshot, table)?;
             vec![vec![
                 text(table.name.as_str()),
-                text(table.key_name.as_str()),
+                text(table.primary.name.as_str()),
                 text("PRIMARY KEY"),
                 text(format!("PRIMARY KEY ({})", key_list(&table))),
                 Datum::Bool(true),
@@ -254,7 +254,7 @@ fn table_columns(table: &TableDesc) -> Vec<Row> {
             Datum::Bool(column.nullable),
             column.default.as_deref().map_or(Datum::Null, text),
             text(""),
-            Datum::array(S::Text, vec![text(table.key_name.as_str())]),
+            Datum::array(S::Text, vec![text(table.primary.name.as_str())]),
             Datum::Bool(column.hidden),
         ]
     });
@@ -262,7 +262,8 @@ fn table_columns(table: &TableDesc) -> Vec<Row> {
 }
 
 fn table_indexes(table: &TableDesc) -> Vec<Row> {
-    let key = table.key.iter().map(|k| (k.column, if k.descending { "DESC" } else { "ASC" }));
+    let key =
+        table.primary.key.iter().map(|k| (k.column, if k.descending { "DESC" } else { "ASC" }));
     let stored = (0..table.columns.len()).filter(|c| !table.is_key_column(*c)).map(|c| (c, "N/A"));
     key.chain(stored)
         .enumerate()
@@ -270,7 +271,7 @@ fn table_indexes(table: &TableDesc) -> Vec<Row> {
             let name = &table.columns.get(column)?.name;
             Some(vec![
                 text(table.name.as_str()),
-                text(table.key_name.as_str()),
+                text(table.primary.name.as_str()),
                 Datum::Bool(false),
                 Datum::Int(i64::try_from(i + 1).unwrap_or(0)),
                 text(name.as_str()),
@@ -302,7 +303,7 @@ pub(crate) fn create_table(table: &TableDesc) -> String {
     }
     lines.push(format!(
         "\tCONSTRAINT {} PRIMARY KEY ({})",
-        quote_ident(&table.key_name),
+        quote_ident(&table.primary.name),
         key_list(table)
     ));
     format!("CREATE TABLE {PUBLIC}.{} (\n{}\n)", quote_ident(&table.name), lines.join(",\n"))

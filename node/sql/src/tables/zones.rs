@@ -77,7 +77,8 @@ fn indexed_table(
         (of.table.parts.as_slice(), &of.index, error.code)
         && let Some(database) = catalog.database(&info.env.database)
     {
-        let mut tables = catalog.tables(database.id).filter(|table| table.key_name == name.value);
+        let mut tables =
+            catalog.tables(database.id).filter(|table| table.primary.name == name.value);
         if let (Some(only), None) = (tables.next(), tables.next()) {
             return Ok(Arc::clone(only));
         }
@@ -127,7 +128,7 @@ fn name_columns(catalog: &CatalogData, object: &ZoneObject) -> [Datum; 6] {
         database.map(|database| database.name.as_str()),
         table.map(|_| PUBLIC),
         table.map(|table| table.name.as_str()),
-        table.filter(|_| object.is_subzone()).map(|table| table.key_name.as_str()),
+        table.filter(|_| object.is_subzone()).map(|table| table.primary.name.as_str()),
         object.partition().map(|partition| partition.name.as_str()),
     ];
     names.map(|name| name.map_or(Datum::Null, text))

@@ -6,7 +6,7 @@ use crdb_keys::Key;
 use crdb_value::{Result, Row};
 
 use super::unique::identity;
-use super::{WriteOutcome, assigned, duplicate, insert_rows, returned};
+use super::{RowWriter, WriteOutcome, assigned, duplicate, insert_rows, returned};
 use crate::encoding::encode_row_key;
 use crate::exec::{ExecCtx, Op};
 use crate::plan::{DeletePlan, Plan, QueryPlan, UpdatePlan};
@@ -36,8 +36,7 @@ async fn update_pieces(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<Write
             let old = row.get(..width).unwrap_or(&row);
             let mut new = assigned(ctx, table, &plan.sets, old, &row)?;
             let key = encode_row_key(table, old);
-            let value = ctx.row_value(table, &key, &new)?;
-            ctx.txn.put(key, value).await?;
+            RowWriter(table).replace(ctx, key, &new).await?;
             if plan.returning.is_some() {
                 new.extend_from_slice(row.get(width..).unwrap_or_default());
                 changed.push(new);
@@ -80,7 +79,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
     for (old_key, _, _) in &changed {
         ctx.pace.row().await?;
         if !new_keys.contains(old_key) {
-            ctx.txn.delete(old_key.clone()).await?;
+            RowWriter(table).delete(ctx, old_key.clone()).await?;
         }
     }
     let implicit = table.is_implicitly_partitioned();
@@ -97,8 +96,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
     for (_, new_key, new) in changed {
         ctx.pace.row().await?;
         if old_keys.contains(&new_key) {
-            let value = ctx.row_value(table, &new_key, &new)?;
-            ctx.txn.put(new_key, value).await?;
+            RowWriter(table).replace(ctx, new_key, &new).await?;
         } else {
             moved_keys.push(new_key);
             moved.push(new);
@@ -123,7 +121,7 @@ pub(crate) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Resu
         ctx.pace.row().await?;
         let key = encode_row_key(table, row.get(..width).unwrap_or(&row));
         if keys.insert(key.clone()) {
-            ctx.txn.delete(key).await?;
+            RowWriter(table).delete(ctx, key).await?;
             out.push(row);
         }
     }
@@ -143,7 +141,7 @@ async fn delete_pieces(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<Write
         for row in &input {
             ctx.pace.row().await?;
             let key = encode_row_key(table, row.get(..table.columns.len()).unwrap_or(row));
-            ctx.txn.delete(key).await?;
+            RowWriter(table).delete(ctx, key).await?;
         }
         outcome.rows.extend(returned(ctx, &input, plan.returning.as_deref()).await?);
     }

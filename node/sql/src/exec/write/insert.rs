@@ -6,7 +6,9 @@ use crdb_keys::Key;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::unique::{identity, lock_rows};
-use super::{Seen, WriteOutcome, assigned, check_not_null, duplicate, insert_rows, returned};
+use super::{
+    RowWriter, Seen, WriteOutcome, assigned, check_not_null, duplicate, insert_rows, returned,
+};
 use crate::catalog::TableDesc;
 use crate::encoding::{RowDecoder, has_exact_keys};
 use crate::exec::{ExecCtx, Op};
@@ -244,11 +246,10 @@ async fn upsert(
                 }
                 key = ctx.row_key(table, &row)?;
                 if key != old_key {
-                    ctx.txn.delete(old_key).await?;
+                    RowWriter(table).delete(ctx, old_key).await?;
                 }
             }
-            let value = ctx.row_value(table, &key, &row)?;
-            ctx.txn.put(key, value).await?;
+            RowWriter(table).replace(ctx, key, &row).await?;
             out.push(row);
         }
     }
@@ -319,10 +320,9 @@ async fn change(
 ) -> Result<()> {
     let new_key = ctx.row_key(table, &new)?;
     if new_key == key {
-        let value = ctx.row_value(table, &key, &new)?;
-        ctx.txn.put(key, value).await?;
+        RowWriter(table).replace(ctx, key, &new).await?;
     } else {
-        ctx.txn.delete(key).await?;
+        RowWriter(table).delete(ctx, key).await?;
         seen.first_time(ctx, &identity(table, &new_key, &new))?;
         insert_rows(ctx, table, vec![new_key], std::slice::from_ref(&new), !alone).await?;
         out.moved.push(new.clone());

@@ -15,6 +15,7 @@
 mod change;
 mod insert;
 mod unique;
+mod writer;
 
 use std::collections::HashSet;
 
@@ -25,11 +26,12 @@ use crdb_proto::kv::LockStrength;
 use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
 pub(crate) use insert::run_insert;
 
+use self::writer::RowWriter;
 use super::ExecCtx;
+use super::txn::NewKeys;
 use crate::catalog::TableDesc;
 use crate::encoding::{
-    checked_row_key, checked_row_value, decode_row_key, encode_row_key, shown_implicit_key,
-    shown_key,
+    checked_row_key, decode_row_key, encode_row_key, shown_implicit_key, shown_key,
 };
 use crate::expr::Expr;
 use crate::kv::Batch;
@@ -54,7 +56,7 @@ pub(crate) async fn commit_alone(
     unproven: &[Row],
 ) -> Result<()> {
     match (ctx.txn.commit(ctx.write_flag, ctx.cancel).await?, table) {
-        (Err(key), Some(table)) => Err(exists(ctx, table, unproven, &key)),
+        (NewKeys::Exists(key), Some(table)) => Err(exists(ctx, table, unproven, &key)),
         _ => Ok(()),
     }
 }
@@ -90,12 +92,11 @@ async fn insert_rows(
     }
     for (row, key) in rows.iter().zip(keys) {
         ctx.pace.row().await?;
-        let value = ctx.row_value(table, &key, row)?;
-        if let Err(key) = ctx.txn.insert(key, value).await? {
+        if let NewKeys::Exists(key) = RowWriter(table).insert(ctx, key, row).await? {
             return Err(exists(ctx, table, rows, &key));
         }
     }
-    if sends && let Err(key) = ctx.txn.flush().await? {
+    if sends && let NewKeys::Exists(key) = ctx.txn.flush().await? {
         return Err(exists(ctx, table, rows, &key));
     }
     Ok(())
@@ -126,11 +127,11 @@ async fn lock_keys(
 fn duplicate(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> SqlError {
     SqlError::new(
         SqlState::UNIQUE_VIOLATION,
-        format!("duplicate key value violates unique constraint \"{}\"", table.key_name),
+        format!("duplicate key value violates unique constraint \"{}\"", table.primary.name),
     )
     .with_detail(format!("Key {} already exists.", shown_key(table, row, &ctx.info.env.format)))
     .with_table(&table.name)
-    .with_constraint(&table.key_name)
+    .with_constraint(&table.primary.name)
 }
 
 impl ExecCtx<'_> {
@@ -145,11 +146,6 @@ impl ExecCtx<'_> {
                 .with_table(&table.name));
         }
         checked_row_key(&self.limits, table, row, &self.info.env.format)
-    }
-
-    /// The value of a row to be written.
-    fn row_value(&self, table: &TableDesc, key: &Key, row: &[Datum]) -> Result<Bytes> {
-        checked_row_value(&self.limits, table, key, row, &self.info.env.format)
     }
 }
 
