@@ -4,9 +4,10 @@ use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Category, Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::raw::{Aggregate, Raw, Typed, Unplanned};
 use super::types::common_type;
 use super::{Analyzer, Place, Scope};
-use crate::expr::{AggCall, Expr, FuncRef, SortKey, SrfKind, Typed, sets_refused};
+use crate::expr::{FuncRef, SrfKind, sets_refused};
 use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};
 
@@ -72,7 +73,7 @@ impl Analyzer<'_> {
         if let Some(kind) = srf_kind(&name) {
             self.check_sets(place).map_err(|e| at(e, pos))?;
             let (kind, args, ty) = self.srf_args(&name, kind, args).map_err(|e| at(e, pos))?;
-            return Ok(Typed::new(Expr::Srf(kind, args), ty));
+            return Ok(Typed::new(Raw::Unplanned(Unplanned::Set(kind), args), ty));
         }
         self.call_function(&name, args).map_err(|e| at(e, pos))
     }
@@ -94,15 +95,15 @@ impl Analyzer<'_> {
             "if" => return self.if_function(args),
             "pg_typeof" => {
                 let ty = args.first().map_or(SqlType::Unknown, Typed::ty);
-                let shown = Expr::Const(Datum::Oid(ty.oid()));
+                let shown = Raw::Const(Datum::Oid(ty.oid()));
                 let Some(arg) = args.into_iter().next().filter(|arg| !is_plain(&arg.expr)) else {
                     return Ok(Typed::new(shown, SqlType::Regtype));
                 };
                 // Its value does not matter, but that it groups the rows, or makes several of one.
-                let has_value = Expr::IsNull(Box::new(arg.expr), false);
+                let has_value = Raw::IsNull(Box::new(arg.expr), false);
                 let branches = vec![(has_value, shown.clone())];
                 let otherwise = Box::new(shown);
-                return Ok(Typed::new(Expr::Case { branches, otherwise }, SqlType::Regtype));
+                return Ok(Typed::new(Raw::Case { branches, otherwise }, SqlType::Regtype));
             }
             _ => {}
         }
@@ -114,20 +115,20 @@ impl Analyzer<'_> {
             .zip(&resolved.args)
             .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment))
             .collect::<Result<_>>()?;
-        Ok(Typed::new(Expr::Call(FuncRef(resolved.entry), args), resolved.result))
+        Ok(Typed::new(Raw::Call(FuncRef(resolved.entry), args), resolved.result))
     }
 
     fn coalesce(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         if args.is_empty() {
             return Err(SqlError::syntax(format!("{name} needs an argument")));
         }
-        if args.iter().any(|arg| yields_rows(&arg.expr)) {
+        if args.iter().any(|arg| arg.expr.yields_rows()) {
             return Err(sets_refused("COALESCE"));
         }
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         let ty = common_type("COALESCE", &types)?;
         let args = args.into_iter().map(|a| self.coerce_implicit(a, ty)).collect::<Result<_>>()?;
-        Ok(Typed::new(Expr::Coalesce(args), ty))
+        Ok(Typed::new(Raw::Coalesce(args), ty))
     }
 
     fn nullif(&mut self, args: Vec<Typed>) -> Result<Typed> {
@@ -138,9 +139,9 @@ impl Analyzer<'_> {
         let (left, right) = self.comparable(l.clone(), r, "=", ast::Pos::UNKNOWN)?;
         let ty = if ty == SqlType::Unknown { SqlType::Text } else { ty };
         let value = self.coerce_implicit(l, ty)?;
-        let equal = Expr::Compare(crate::expr::CmpOp::Eq, Box::new(left), Box::new(right));
-        let branches = vec![(equal, Expr::Const(Datum::Null))];
-        Ok(Typed::new(Expr::Case { branches, otherwise: Box::new(value) }, ty))
+        let equal = Raw::Compare(crate::expr::CmpOp::Eq, Box::new(left), Box::new(right));
+        let branches = vec![(equal, Raw::Const(Datum::Null))];
+        Ok(Typed::new(Raw::Case { branches, otherwise: Box::new(value) }, ty))
     }
 
     fn if_function(&mut self, args: Vec<Typed>) -> Result<Typed> {
@@ -151,7 +152,7 @@ impl Analyzer<'_> {
         let condition = self.coerce_implicit(condition, SqlType::Bool)?;
         let then = self.coerce_implicit(then, ty)?;
         let otherwise = Box::new(self.coerce_implicit(otherwise, ty)?);
-        Ok(Typed::new(Expr::Case { branches: vec![(condition, then)], otherwise }, ty))
+        Ok(Typed::new(Raw::Case { branches: vec![(condition, then)], otherwise }, ty))
     }
 
     fn aggregate(
@@ -194,16 +195,8 @@ impl Analyzer<'_> {
             if name != "count" {
                 return Err(undefined(name, &[]));
             }
-            let agg = AggCall {
-                kind: AggKind::CountRows,
-                args: Vec::new(),
-                arg_type: SqlType::Int8,
-                result: SqlType::Int8,
-                distinct: false,
-                filter,
-                order_by: Vec::new(),
-            };
-            return Ok(Typed::new(Expr::Aggregate(Box::new(agg)), SqlType::Int8));
+            let count = Aggregate::new(AggKind::CountRows, SqlType::Int8, SqlType::Int8);
+            return Ok(aggregate_call(count, Vec::new(), filter));
         };
         let args = self.exprs(scope, args, place)?;
         if args.iter().any(|arg| reads_outer_only(&arg.expr)) {
@@ -213,13 +206,14 @@ impl Analyzer<'_> {
         let (kind, takes, result) =
             agg::resolve(name, &types).ok_or_else(|| undefined(name, &types))?;
         let arg_type = takes.first().copied().unwrap_or(SqlType::Unknown);
-        let given: Vec<Expr> = args.iter().map(|arg| arg.expr.clone()).collect();
-        let args = args
+        let given: Vec<Raw> = args.iter().map(|arg| arg.expr.clone()).collect();
+        let mut args = args
             .into_iter()
             .zip(&takes)
             .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(*ty), CastContext::Assignment))
-            .collect::<Result<Vec<Expr>>>()?;
-        let mut order_by = Vec::new();
+            .collect::<Result<Vec<Raw>>>()?;
+        let mut aggregate =
+            Aggregate { distinct: call.distinct, ..Aggregate::new(kind, arg_type, result) };
         for key in &call.order_by {
             let typed = self.expr(scope, &key.expr, place)?;
             if call.distinct && !given.contains(&typed.expr) && !args.contains(&typed.expr) {
@@ -229,15 +223,10 @@ impl Analyzer<'_> {
                 )
                 .with_position(key.expr.pos().0));
             }
-            order_by.push(SortKey {
-                expr: typed.expr,
-                descending: key.descending,
-                nulls_first: key.nulls_first.unwrap_or(!key.descending),
-            });
+            args.push(typed.expr);
+            aggregate.order.push((key.descending, key.nulls_first.unwrap_or(!key.descending)));
         }
-        let agg =
-            AggCall { kind, args, arg_type, result, distinct: call.distinct, filter, order_by };
-        Ok(Typed::new(Expr::Aggregate(Box::new(agg)), result))
+        Ok(aggregate_call(aggregate, args, filter))
     }
 
     /// Types and converts the arguments of a function that yields rows.
@@ -246,7 +235,7 @@ impl Analyzer<'_> {
         name: &str,
         kind: SrfKind,
         args: Vec<Typed>,
-    ) -> Result<(SrfKind, Vec<Expr>, SqlType)> {
+    ) -> Result<(SrfKind, Vec<Raw>, SqlType)> {
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         let no = || undefined(name, &types);
         let (kind, takes, result): (SrfKind, Vec<SqlType>, SqlType) = match kind {
@@ -309,20 +298,15 @@ impl Analyzer<'_> {
     }
 }
 
-/// Whether an expression has a function that yields rows.
-pub(super) fn yields_rows(e: &Expr) -> bool {
-    e.any(&mut |part| matches!(part, Expr::Srf(..)))
-}
-
 /// Whether an expression makes nothing of the rows but a value of each.
-fn is_plain(e: &Expr) -> bool {
-    !e.any(&mut |part| matches!(part, Expr::Srf(..) | Expr::Aggregate(_)))
+fn is_plain(e: &Raw) -> bool {
+    !e.yields_rows() && !e.has_aggregate()
 }
 
 /// Whether an expression reads enclosing queries, and not the rows of its own.
-fn reads_outer_only(e: &Expr) -> bool {
-    e.any(&mut |part| matches!(part, Expr::Outer { .. }))
-        && !e.any(&mut |part| matches!(part, Expr::Column(_)))
+fn reads_outer_only(e: &Raw) -> bool {
+    e.any(&mut |part| matches!(part, Raw::Outer { .. }))
+        && !e.any(&mut |part| matches!(part, Raw::Column(_)))
 }
 
 fn at(error: SqlError, pos: ast::Pos) -> SqlError {
@@ -353,4 +337,11 @@ pub(super) fn srf_kind(name: &str) -> Option<SrfKind> {
         "jsonb_object_keys" | "json_object_keys" => SrfKind::JsonKeys,
         _ => return None,
     })
+}
+
+fn aggregate_call(aggregate: Aggregate, mut operands: Vec<Raw>, filter: Option<Raw>) -> Typed {
+    let result = aggregate.result;
+    let aggregate = Box::new(Aggregate { filtered: filter.is_some(), ..aggregate });
+    operands.extend(filter);
+    Typed::new(Raw::Unplanned(Unplanned::Aggregate(aggregate), operands), result)
 }

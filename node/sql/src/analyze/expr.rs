@@ -5,10 +5,10 @@ use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
 use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Decimal, Result, SqlError, SqlState, SqlType, TypeSpec};
 
-use super::call::yields_rows;
+use super::raw::{Raw, Typed, lower};
 use super::types::{common_type, type_spec};
 use super::{Analyzer, Place, Scope};
-use crate::expr::{BinaryFn, CmpOp, Expr, FuncRef, Typed, like, sets_refused};
+use crate::expr::{BinaryFn, CmpOp, FuncRef, like, sets_refused};
 use crate::func::{Arg, Builtin, op, str_at};
 
 static LIKE: Builtin = Builtin::new("like", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |_, a| {
@@ -120,18 +120,18 @@ impl Analyzer<'_> {
     fn fold(&self, typed: Typed) -> Typed {
         let simple = matches!(
             typed.expr,
-            Expr::Binary(..)
-                | Expr::Compare(..)
-                | Expr::Call(..)
-                | Expr::Cast { .. }
-                | Expr::Array { .. }
+            Raw::Binary(..)
+                | Raw::Compare(..)
+                | Raw::Call(..)
+                | Raw::Cast { .. }
+                | Raw::Array { .. }
         );
         if !simple || !typed.expr.is_constant() {
             return typed;
         }
         let ctx = crate::expr::EvalCtx { env: &self.info.env, params: &[], outer: &[], slots: &[] };
-        match typed.expr.eval(&ctx, &[]) {
-            Ok(value) => Typed { expr: Expr::Const(value), spec: typed.spec },
+        match lower(typed.expr.clone()).and_then(|expr| expr.eval(&ctx, &[])) {
+            Ok(value) => Typed { expr: Raw::Const(value), spec: typed.spec },
             Err(_) => typed,
         }
     }
@@ -155,7 +155,7 @@ impl Analyzer<'_> {
                 let l = self.expr(scope, left, place)?;
                 let r = self.expr(scope, right, place)?;
                 let (left, right) = self.comparable(l, r, "IS DISTINCT FROM", *pos)?;
-                Ok(boolean(Expr::Distinct {
+                Ok(boolean(Raw::Distinct {
                     left: Box::new(left),
                     right: Box::new(right),
                     negated: *negated,
@@ -170,8 +170,8 @@ impl Analyzer<'_> {
                 let high = self.expr(scope, high, place)?;
                 let from = self.compare(CmpOp::GtEq, value.clone(), low, *pos)?;
                 let to = self.compare(CmpOp::LtEq, value, high, *pos)?;
-                let both = Expr::And(Box::new(from), Box::new(to));
-                Ok(boolean(if *negated { Expr::Not(Box::new(both)) } else { both }))
+                let both = Raw::And(Box::new(from), Box::new(to));
+                Ok(boolean(if *negated { Raw::Not(Box::new(both)) } else { both }))
             }
             ast::Expr::Like { expr, pattern, kind, escape, negated, .. } => {
                 self.like(scope, (expr, pattern, escape.as_deref()), *kind, *negated, place)
@@ -216,7 +216,7 @@ impl Analyzer<'_> {
             ast::Expr::Array(items, _) => {
                 let items = self.exprs(scope, items, place)?;
                 if items.is_empty() {
-                    let empty = Expr::Array { elem: SqlType::Text, items: Vec::new() };
+                    let empty = Raw::Array { elem: SqlType::Text, items: Vec::new() };
                     return Ok(Typed::new(empty, SqlType::Array(&SqlType::Text)));
                 }
                 let types: Vec<SqlType> = items.iter().map(Typed::ty).collect();
@@ -228,7 +228,7 @@ impl Analyzer<'_> {
                     .into_iter()
                     .map(|i| self.coerce_implicit(i, elem))
                     .collect::<Result<_>>()?;
-                Ok(Typed::new(Expr::Array { elem, items }, array))
+                Ok(Typed::new(Raw::Array { elem, items }, array))
             }
             ast::Expr::Subscript { expr, subscript } => {
                 let array = self.expr(scope, expr, place)?;
@@ -244,7 +244,7 @@ impl Analyzer<'_> {
                     .with_position(e.pos().0));
                 };
                 let index = self.coerce_implicit(index, SqlType::Int8)?;
-                Ok(Typed::new(Expr::Subscript(Box::new(array.expr), Box::new(index)), *elem))
+                Ok(Typed::new(Raw::Subscript(Box::new(array.expr), Box::new(index)), *elem))
             }
             _ => Err(SqlError::internal("not an array expression")),
         }
@@ -284,7 +284,7 @@ impl Analyzer<'_> {
         e: &ast::Expr,
         place: Place,
         clause: &str,
-    ) -> Result<Expr> {
+    ) -> Result<Raw> {
         let typed = self.expr(scope, e, place)?;
         let ty = typed.ty();
         if !matches!(ty, SqlType::Bool | SqlType::Unknown) {
@@ -327,7 +327,7 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         if op == UnaryOp::Not {
             let condition = self.condition(scope, e, place, "NOT")?;
-            return Ok(boolean(Expr::Not(Box::new(condition))));
+            return Ok(boolean(Raw::Not(Box::new(condition))));
         }
         // The smallest int8 is a literal only together with its sign.
         if let (UnaryOp::Minus, ast::Expr::Literal(Literal::Number(digits), _)) = (op, e) {
@@ -352,10 +352,10 @@ impl Analyzer<'_> {
                     (ty, typed)
                 };
                 let entry = negation(ty).ok_or_else(undefined)?;
-                Ok(Typed::new(Expr::Call(FuncRef(entry), vec![typed.expr]), ty))
+                Ok(Typed::new(Raw::Call(FuncRef(entry), vec![typed.expr]), ty))
             }
             UnaryOp::BitNot if ty.is_int() => {
-                Ok(Typed::new(Expr::Call(FuncRef(&BIT_NOT), vec![typed.expr]), ty))
+                Ok(Typed::new(Raw::Call(FuncRef(&BIT_NOT), vec![typed.expr]), ty))
             }
             UnaryOp::Abs => self.call_function("abs", vec![typed]),
             UnaryOp::SquareRoot => self.call_function("sqrt", vec![typed]),
@@ -377,11 +377,7 @@ impl Analyzer<'_> {
             let name = op.as_str();
             let l = Box::new(self.condition(scope, left, place, name)?);
             let r = Box::new(self.condition(scope, right, place, name)?);
-            return Ok(boolean(if *op == BinaryOp::And {
-                Expr::And(l, r)
-            } else {
-                Expr::Or(l, r)
-            }));
+            return Ok(boolean(if *op == BinaryOp::And { Raw::And(l, r) } else { Raw::Or(l, r) }));
         }
         if let (ast::Expr::Row(l, _), ast::Expr::Row(r, _), Some(cmp)) =
             (left, right, comparison(op))
@@ -409,7 +405,7 @@ impl Analyzer<'_> {
             if found.name == "||" { CastContext::Explicit } else { CastContext::Assignment };
         let left = self.coerce(l, TypeSpec::plain(found.left), context)?;
         let right = self.coerce(r, TypeSpec::plain(found.right), context)?;
-        Ok(Typed::new(Expr::Binary(found, Box::new(left), Box::new(right)), found.result))
+        Ok(Typed::new(Raw::Binary(found, Box::new(left), Box::new(right)), found.result))
     }
 
     /// Both sides in the type in which they are compared.
@@ -419,7 +415,7 @@ impl Analyzer<'_> {
         r: Typed,
         name: &str,
         pos: ast::Pos,
-    ) -> Result<(Expr, Expr)> {
+    ) -> Result<(Raw, Raw)> {
         let (lt, rt) = (l.ty(), r.ty());
         let (l, r) = (self.padded(l, rt)?, self.padded(r, lt)?);
         let ty = op::comparison_type(lt, rt).ok_or_else(|| no_operator(name, lt, rt, pos))?;
@@ -439,9 +435,9 @@ impl Analyzer<'_> {
         Ok(Typed::new(self.coerce_implicit(typed, other)?, other))
     }
 
-    pub(super) fn compare(&mut self, op: CmpOp, l: Typed, r: Typed, pos: ast::Pos) -> Result<Expr> {
+    pub(super) fn compare(&mut self, op: CmpOp, l: Typed, r: Typed, pos: ast::Pos) -> Result<Raw> {
         let (l, r) = self.comparable(l, r, op.as_str(), pos)?;
-        Ok(Expr::Compare(op, Box::new(l), Box::new(r)))
+        Ok(Raw::Compare(op, Box::new(l), Box::new(r)))
     }
 
     /// `(a, b) op (c, d)` as conditions on the columns.
@@ -453,7 +449,7 @@ impl Analyzer<'_> {
         op: CmpOp,
         pos: ast::Pos,
         place: Place,
-    ) -> Result<Expr> {
+    ) -> Result<Raw> {
         if left.len() != right.len() || left.is_empty() {
             return Err(SqlError::syntax("unequal number of entries in row expressions")
                 .with_position(pos.0));
@@ -466,8 +462,8 @@ impl Analyzer<'_> {
             for (l, r) in pairs {
                 all.push(self.compare(CmpOp::Eq, l, r, pos)?);
             }
-            let equal = Expr::all_of(all).unwrap_or(Expr::Const(Datum::Bool(true)));
-            return Ok(if op == CmpOp::Eq { equal } else { Expr::Not(Box::new(equal)) });
+            let equal = Raw::all_of(all).unwrap_or(Raw::Const(Datum::Bool(true)));
+            return Ok(if op == CmpOp::Eq { equal } else { Raw::Not(Box::new(equal)) });
         }
         // a < c OR (a = c AND (b < d OR ..))
         let strict = match op {
@@ -484,8 +480,8 @@ impl Analyzer<'_> {
                 None => here,
                 Some(rest) => {
                     let equal = self.compare(CmpOp::Eq, l, r, pos)?;
-                    let tail = Expr::And(Box::new(equal), Box::new(rest));
-                    Expr::Or(Box::new(here), Box::new(tail))
+                    let tail = Raw::And(Box::new(equal), Box::new(rest));
+                    Raw::Or(Box::new(here), Box::new(tail))
                 }
             });
         }
@@ -507,13 +503,13 @@ impl Analyzer<'_> {
             } else {
                 typed.expr
             };
-            return Ok(boolean(Expr::IsNull(Box::new(expr), negated)));
+            return Ok(boolean(Raw::IsNull(Box::new(expr), negated)));
         }
         let expr = Box::new(self.condition(scope, e, place, "IS")?);
         Ok(boolean(match test {
-            ast::IsTest::True => Expr::IsBool { expr, value: true, negated },
-            ast::IsTest::False => Expr::IsBool { expr, value: false, negated },
-            _ => Expr::IsNull(expr, negated),
+            ast::IsTest::True => Raw::IsBool { expr, value: true, negated },
+            ast::IsTest::False => Raw::IsBool { expr, value: false, negated },
+            _ => Raw::IsNull(expr, negated),
         }))
     }
 
@@ -527,7 +523,7 @@ impl Analyzer<'_> {
         place: Place,
     ) -> Result<Typed> {
         if let ast::Expr::Row(left, _) = e {
-            let mut any: Option<Expr> = None;
+            let mut any: Option<Raw> = None;
             for item in list {
                 let ast::Expr::Row(right, _) = item else {
                     return Err(SqlError::syntax("a row can only be in a list of rows")
@@ -536,11 +532,11 @@ impl Analyzer<'_> {
                 let equal = self.compare_rows(scope, left, right, CmpOp::Eq, pos, place)?;
                 any = Some(match any {
                     None => equal,
-                    Some(old) => Expr::Or(Box::new(old), Box::new(equal)),
+                    Some(old) => Raw::Or(Box::new(old), Box::new(equal)),
                 });
             }
-            let any = any.unwrap_or(Expr::Const(Datum::Bool(false)));
-            return Ok(boolean(if negated { Expr::Not(Box::new(any)) } else { any }));
+            let any = any.unwrap_or(Raw::Const(Datum::Bool(false)));
+            return Ok(boolean(if negated { Raw::Not(Box::new(any)) } else { any }));
         }
         let value = self.expr(scope, e, place)?;
         let mut items = self.exprs(scope, list, place)?;
@@ -559,7 +555,7 @@ impl Analyzer<'_> {
             .into_iter()
             .map(|item| self.coerce(item, to, CastContext::Assignment))
             .collect::<Result<_>>()?;
-        Ok(boolean(Expr::InList { expr: Box::new(expr), list, negated }))
+        Ok(boolean(Raw::InList { expr: Box::new(expr), list, negated }))
     }
 
     fn like(
@@ -573,7 +569,7 @@ impl Analyzer<'_> {
         let mut args = vec![self.expr(scope, e, place)?, self.expr(scope, pattern, place)?];
         args.push(match escape {
             Some(escape) => self.expr(scope, escape, place)?,
-            None => Typed::new(Expr::Const(Datum::text("\\")), SqlType::Text),
+            None => Typed::new(Raw::Const(Datum::text("\\")), SqlType::Text),
         });
         for arg in &args {
             if !arg.ty().is_string() && arg.ty() != SqlType::Unknown {
@@ -589,8 +585,8 @@ impl Analyzer<'_> {
             ast::LikeKind::ILike => &ILIKE,
             ast::LikeKind::SimilarTo => &SIMILAR,
         };
-        let call = Expr::Call(FuncRef(entry), args);
-        Ok(boolean(if negated { Expr::Not(Box::new(call)) } else { call }))
+        let call = Raw::Call(FuncRef(entry), args);
+        Ok(boolean(if negated { Raw::Not(Box::new(call)) } else { call }))
     }
 
     fn case(
@@ -617,22 +613,22 @@ impl Analyzer<'_> {
         }
         results.push(match otherwise {
             Some(e) => self.expr(scope, e, place)?,
-            None => Typed::new(Expr::Const(Datum::Null), SqlType::Unknown),
+            None => Typed::new(Raw::Const(Datum::Null), SqlType::Unknown),
         });
-        if conditions.iter().chain(results.iter().map(|r| &r.expr)).any(yields_rows) {
+        if conditions.iter().chain(results.iter().map(|r| &r.expr)).any(Raw::yields_rows) {
             return Err(sets_refused("CASE").with_position(pos.0));
         }
         let types: Vec<SqlType> = results.iter().map(Typed::ty).collect();
         let ty = common_type("CASE", &types)?;
         let mut results =
             results.into_iter().map(|r| self.coerce_implicit(r, ty)).collect::<Result<Vec<_>>>()?;
-        let otherwise = Box::new(results.pop().unwrap_or(Expr::Const(Datum::Null)));
+        let otherwise = Box::new(results.pop().unwrap_or(Raw::Const(Datum::Null)));
         let branches = conditions.into_iter().zip(results).collect();
-        Ok(Typed::new(Expr::Case { branches, otherwise }, ty))
+        Ok(Typed::new(Raw::Case { branches, otherwise }, ty))
     }
 }
 
-pub(super) fn boolean(expr: Expr) -> Typed {
+pub(super) fn boolean(expr: Raw) -> Typed {
     Typed::new(expr, SqlType::Bool)
 }
 
@@ -651,20 +647,20 @@ fn unary_name(op: UnaryOp) -> &'static str {
 fn number_literal(digits: &str, pos: ast::Pos) -> Result<Typed> {
     let whole = digits.bytes().all(|b| b.is_ascii_digit() || b == b'-');
     if let (true, Ok(value)) = (whole, digits.parse::<i64>()) {
-        return Ok(Typed::new(Expr::Const(Datum::Int(value)), SqlType::Int8));
+        return Ok(Typed::new(Raw::Const(Datum::Int(value)), SqlType::Int8));
     }
     let value = Decimal::parse(digits).map_err(|e| e.with_position(pos.0))?;
-    Ok(Typed::new(Expr::Const(Datum::decimal(value)), SqlType::Numeric))
+    Ok(Typed::new(Raw::Const(Datum::decimal(value)), SqlType::Numeric))
 }
 
 fn literal_value(literal: &Literal, pos: ast::Pos) -> Result<Typed> {
     Ok(match literal {
-        Literal::Null => Typed::new(Expr::Const(Datum::Null), SqlType::Unknown),
-        Literal::Bool(b) => boolean(Expr::Const(Datum::Bool(*b))),
+        Literal::Null => Typed::new(Raw::Const(Datum::Null), SqlType::Unknown),
+        Literal::Bool(b) => boolean(Raw::Const(Datum::Bool(*b))),
         Literal::Number(digits) => number_literal(digits, pos)?,
-        Literal::String(s) => Typed::new(Expr::Const(Datum::text(s.as_str())), SqlType::Unknown),
+        Literal::String(s) => Typed::new(Raw::Const(Datum::text(s.as_str())), SqlType::Unknown),
         Literal::Bytes(b) => {
-            Typed::new(Expr::Const(Datum::Bytes(b.as_slice().into())), SqlType::Bytea)
+            Typed::new(Raw::Const(Datum::Bytes(b.as_slice().into())), SqlType::Bytea)
         }
         Literal::BitString(_) => {
             return Err(SqlError::unsupported("bit strings").with_position(pos.0));

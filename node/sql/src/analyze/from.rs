@@ -7,9 +7,10 @@ use crdb_value::system_names::PUBLIC;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::call::{function_name, srf_kind};
+use super::raw::{Raw, Typed, lower, lower_all};
 use super::{Analyzer, Frame, Named, Place, Relation, Scope, ScopeColumn};
 use crate::catalog::TableDesc;
-use crate::expr::{CmpOp, Expr, SrfKind, Typed};
+use crate::expr::{CmpOp, Expr, SrfKind};
 use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, with_condition};
 
 impl Analyzer<'_> {
@@ -151,11 +152,14 @@ impl Analyzer<'_> {
                 let (kind, args, ty) =
                     self.srf_args(&name, kind, args).map_err(|e| e.with_position(pos.0))?;
                 let input = Box::new(Plan::one_row());
-                (Plan::ProjectSet { input, calls: vec![(kind, args)] }, TypeSpec::plain(ty))
+                (
+                    Plan::ProjectSet { input, calls: vec![(kind, lower_all(args)?)] },
+                    TypeSpec::plain(ty),
+                )
             }
             None => {
                 let call = self.call_function(&name, args).map_err(|e| e.with_position(pos.0))?;
-                (Plan::Values(vec![vec![call.expr]]), call.spec)
+                (Plan::Values(vec![vec![lower(call.expr)?]]), call.spec)
             }
         };
         // The only column is called as the alias, or as the function.
@@ -182,7 +186,7 @@ impl Analyzer<'_> {
                 .map_err(|e| e.with_position(function.call.name.pos().0))?;
             let (table, spec) = (Some(name.to_owned()), TypeSpec::plain(ty));
             scope.columns.push(ScopeColumn::new(table, column.to_owned(), spec));
-            calls.push((kind, args));
+            calls.push((kind, lower_all(args)?));
         }
         let plan = Plan::ProjectSet { input: Box::new(Plan::one_row()), calls };
         let alias = function.alias.as_ref();
@@ -237,7 +241,7 @@ impl Analyzer<'_> {
         let mut condition =
             self.condition(&mut scope, condition, Place::Plain("JOIN conditions"), "JOIN/ON")?;
         let width = left_width + right_width;
-        let correlated = condition.any(&mut |e| matches!(e, Expr::Subquery(s) if s.correlated));
+        let correlated = condition.needs_apply();
         if correlated {
             if kind != JoinKind::Inner {
                 return Err(SqlError::unsupported("a correlated subquery in an outer join's ON")
@@ -245,13 +249,12 @@ impl Analyzer<'_> {
             }
             let plan = Plan::Join(Box::new(node));
             let (plan, _) = self.attach(plan, width, &mut [&mut condition])?;
-            let plan = plan.filter(Some(condition));
+            let plan = plan.filter(Some(lower(condition)?));
             let exprs = (0..width).map(Expr::Column).collect();
             mark_all(&mut scope);
             return Ok((Plan::Project { input: Box::new(plan), exprs }, scope));
         }
-        let (_, _) = self.attach(Plan::one_row(), width, &mut [&mut condition])?;
-        let node = with_condition(node, vec![condition]);
+        let node = with_condition(node, vec![self.standalone(condition, "ON")?]);
         Ok((Plan::Join(Box::new(node)), scope))
     }
 
@@ -290,19 +293,9 @@ impl Analyzer<'_> {
                     .with_position(join.pos.0));
             }
         };
-        let mut condition =
+        let condition =
             self.condition(&mut scope, condition, Place::Plain("JOIN conditions"), "JOIN/ON")?;
-        let correlated =
-            condition.any(&mut |part| matches!(part, Expr::Subquery(sub) if sub.correlated));
-        if correlated {
-            return Err(SqlError::unsupported(
-                "a correlated subquery in the condition of a LATERAL",
-            )
-            .with_position(join.pos.0));
-        }
-        let width = node.left_width + node.right_width;
-        self.attach(Plan::one_row(), width, &mut [&mut condition])?;
-        node.condition = Some(condition);
+        node.condition = Some(self.standalone(condition, "the condition of a LATERAL")?);
         Ok((Plan::LateralJoin(node), scope))
     }
 
@@ -342,7 +335,7 @@ impl Analyzer<'_> {
                 let column = scope.columns.get_mut(at);
                 column.map(|c| {
                     c.used = true;
-                    Typed { expr: Expr::Column(at), spec: c.spec }
+                    Typed { expr: Raw::Column(at), spec: c.spec }
                 })
             };
             let (Some(l), Some(r)) = (typed(&mut scope, at_l), typed(&mut scope, at_r)) else {
@@ -352,14 +345,14 @@ impl Analyzer<'_> {
             let value = match kind {
                 JoinKind::Inner | JoinKind::Left => l.expr.clone(),
                 JoinKind::Right => r.expr.clone(),
-                JoinKind::Full => Expr::Coalesce(vec![l.expr.clone(), r.expr.clone()]),
+                JoinKind::Full => Raw::Coalesce(vec![l.expr.clone(), r.expr.clone()]),
             };
             merged.push((name.clone(), l.spec, value, at_l, at_r));
         }
-        let plan = Plan::Join(Box::new(with_condition(node, conditions)));
+        let plan = Plan::Join(Box::new(with_condition(node, lower_all(conditions)?)));
         // The merged columns come first; the originals stay for qualified names.
-        let mut exprs: Vec<Expr> = merged.iter().map(|(_, _, value, ..)| value.clone()).collect();
-        exprs.extend((0..left_width + right_width).map(Expr::Column));
+        let mut exprs: Vec<Raw> = merged.iter().map(|(_, _, value, ..)| value.clone()).collect();
+        exprs.extend((0..left_width + right_width).map(Raw::Column));
         let mut columns: Vec<ScopeColumn> = merged
             .iter()
             .map(|(name, spec, ..)| ScopeColumn::new(None, name.clone(), *spec))
@@ -373,7 +366,7 @@ impl Analyzer<'_> {
         }
         let mut plan = plan;
         crate::plan::use_columns(&mut plan, &vec![true; left_width + right_width]);
-        Ok((Plan::Project { input: Box::new(plan), exprs }, Scope { columns }))
+        Ok((Plan::Project { input: Box::new(plan), exprs: lower_all(exprs)? }, Scope { columns }))
     }
 }
 
@@ -383,7 +376,7 @@ pub(super) fn table_scan(points: usize, table: &Arc<TableDesc>, database: &str) 
         let mut c = ScopeColumn::new(Some(table.name.clone()), column.name.clone(), column.spec);
         c.schema = Some((database.to_owned(), PUBLIC.to_owned()));
         c.hidden = column.hidden;
-        c.origin = (table.oid(), i16::try_from(i + 1).unwrap_or(0));
+        c.origin = Some((Arc::clone(table), i));
         c
     });
     let scan = Scan {

@@ -1,122 +1,113 @@
 //! GROUP BY and aggregates: what follows them reads groups.
+//!
+//! A grouped row is the keys of GROUP BY, then the aggregates. A correlated subquery was analyzed
+//! against the columns of FROM, so where one follows, those columns are put back in front.
 
-use crdb_value::{Result, SqlError, SqlState, SqlType};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
+use super::raw::{Aggregate, Raw, Unplanned, lower_all};
 use super::select::{Stage, expand_sets};
 use super::{Analyzer, Scope};
-use crate::expr::{AggCall, Expr};
+use crate::expr::Expr;
 use crate::func::agg::AggKind;
 use crate::plan::Plan;
 
-/// Stand-ins for columns whose place is known only after all expressions were seen.
-const AGGREGATE: usize = 1 << 20;
-const DEPENDENT: usize = 1 << 24;
-/// Stand-ins for lifted subqueries, as parameters no statement has.
-const LIFTED: usize = 1 << 20;
+/// The columns of a grouped row, as far as they are known.
+struct Grouping<'a> {
+    scope: &'a Scope,
+    keys: Vec<Raw>,
+    aggregates: Vec<(Aggregate, Vec<Raw>)>,
+    /// The columns of FROM that subqueries read, each at its old place; NULL between them.
+    front: Vec<Expr>,
+}
 
 impl Analyzer<'_> {
-    /// Groups the rows; what follows reads groups and aggregates.
+    /// Groups the rows by `keys`, and makes `exprs` read the grouped rows.
     pub(super) fn aggregate_stage(
         &mut self,
         stage: Stage,
         scope: &Scope,
-        groups: &mut Vec<Expr>,
-        mut exprs: Vec<&mut Expr>,
+        keys: Vec<Raw>,
+        mut exprs: Vec<&mut Raw>,
     ) -> Result<Stage> {
-        let mut plan = stage.plan;
-        // Correlated subqueries may only read grouped columns; so their value is the same in a
-        // group and can be computed before grouping, as one more key.
-        let mut lifted: Vec<Expr> = Vec::new();
+        let mut grouping = Grouping { scope, keys, aggregates: Vec::new(), front: Vec::new() };
         for e in &mut exprs {
-            lift_correlated(e, groups, scope, &mut lifted)?;
+            e.rewrite_down(&mut |part| grouping.replace(part))?;
         }
-        let mut all: Vec<&mut Expr> = lifted.iter_mut().collect();
-        all.extend(groups.iter_mut());
-        let (applied, grown) = self.attach(plan, stage.width, &mut all)?;
-        plan = applied;
-        // What stands for a lifted subquery is a column behind the groups.
-        let own_groups = groups.len();
-        groups.append(&mut lifted);
-        let mut aggs: Vec<AggCall> = Vec::new();
-        let mut dependent: Vec<Expr> = Vec::new();
-        let key_columns = grouped_by_key(&plan, groups);
-        for e in &mut exprs {
-            e.rewrite_down(&mut |part| {
-                if let Expr::Param(n) = part
-                    && *n >= LIFTED
-                {
-                    *part = Expr::Column(own_groups + (*n - LIFTED));
-                    return Ok(true);
-                }
-                if let Some(at) = groups.iter().position(|g| g == part) {
-                    *part = Expr::Column(at);
-                    return Ok(true);
-                }
-                match part {
-                    Expr::Aggregate(call) => {
-                        let at = aggs.iter().position(|a| *a == **call).unwrap_or_else(|| {
-                            aggs.push((**call).clone());
-                            aggs.len() - 1
-                        });
-                        *part = Expr::Column(AGGREGATE + at);
-                        Ok(true)
-                    }
-                    // All of the key is grouped: any other column has one value in the group.
-                    Expr::Column(c) if key_columns => {
-                        let c = Expr::Column(*c);
-                        let at = dependent.iter().position(|d| *d == c).unwrap_or_else(|| {
-                            dependent.push(c);
-                            dependent.len() - 1
-                        });
-                        *part = Expr::Column(DEPENDENT + at);
-                        Ok(true)
-                    }
-                    Expr::Column(c) => Err(ungrouped(scope, *c)),
-                    _ => Ok(false),
-                }
-            })?;
-        }
-        let base = groups.len();
-        let first_dependent = base + aggs.len();
-        for e in &mut exprs {
-            e.rewrite(&mut |part| {
-                if let Expr::Column(c) = part {
-                    if *c >= DEPENDENT {
-                        *c = *c - DEPENDENT + first_dependent;
-                    } else if *c >= AGGREGATE {
-                        *c = *c - AGGREGATE + base;
-                    }
-                }
-                Ok(())
-            })?;
-        }
-        aggs.extend(dependent.into_iter().map(|column| AggCall {
-            kind: AggKind::AnyNotNull,
-            args: vec![column],
-            arg_type: SqlType::Text,
-            result: SqlType::Text,
-            distinct: false,
-            filter: None,
-            order_by: Vec::new(),
-        }));
-        self.attach_to_aggregates(&mut aggs, stage.width)?;
-        let width = base + aggs.len();
-        let mut groups = std::mem::take(groups);
-        let plan = expand_sets(plan, stage.width + grown, &mut groups)?;
-        Ok(Stage { plan: Plan::Aggregate { input: Box::new(plan), groups, aggs }, width })
-    }
+        let Grouping { mut keys, mut aggregates, mut front, .. } = grouping;
+        let width = keys.len() + aggregates.len();
 
-    /// Takes the subqueries out of the arguments of aggregates.
-    fn attach_to_aggregates(&mut self, aggs: &mut [AggCall], width: usize) -> Result<()> {
-        for agg in aggs {
-            let mut parts: Vec<&mut Expr> = agg.args.iter_mut().collect();
-            parts.extend(agg.filter.as_mut());
-            let (_, grown) = self.attach(Plan::one_row(), width, &mut parts)?;
-            if grown > 0 {
-                return Err(SqlError::unsupported("a correlated subquery inside an aggregate"));
+        let operands = aggregates.iter_mut().flat_map(|(_, operands)| operands);
+        let mut inputs: Vec<&mut Raw> = keys.iter_mut().chain(operands).collect();
+        let (plan, grown) = self.attach(stage.plan, stage.width, &mut inputs)?;
+        let input = Box::new(expand_sets(plan, stage.width + grown, &mut keys)?);
+        let aggs = aggregates.into_iter().map(|(it, operands)| Ok(it.call(lower_all(operands)?)));
+        let plan =
+            Plan::Aggregate { input, groups: lower_all(keys)?, aggs: aggs.collect::<Result<_>>()? };
+        if front.is_empty() {
+            return Ok(Stage { plan, width });
+        }
+        for e in exprs {
+            e.shift(front.len().cast_signed());
+        }
+        front.extend((0..width).map(Expr::Column));
+        Ok(Stage {
+            width: front.len(),
+            plan: Plan::Project { input: Box::new(plan), exprs: front },
+        })
+    }
+}
+
+impl Grouping<'_> {
+    /// Replaces a part by its column of the grouped row; false if its operands are to be replaced.
+    fn replace(&mut self, part: &mut Raw) -> Result<bool> {
+        if let Some(at) = self.place(part)? {
+            *part = Raw::Column(at);
+            return Ok(true);
+        }
+        let Raw::Unplanned(Unplanned::Subquery(sub), _) = part else { return Ok(false) };
+        for column in sub.outer_columns.iter().copied() {
+            let at = self.place(&Raw::Column(column))?;
+            self.front.resize(self.front.len().max(column + 1), Expr::Const(Datum::Null));
+            if let Some((slot, at)) = self.front.get_mut(column).zip(at) {
+                *slot = Expr::Column(at);
             }
         }
-        Ok(())
+        Ok(false)
+    }
+
+    fn place(&mut self, part: &Raw) -> Result<Option<usize>> {
+        if let Some(at) = self.keys.iter().position(|key| key == part) {
+            return Ok(Some(at));
+        }
+        let call = match part {
+            Raw::Unplanned(Unplanned::Aggregate(it), operands) => {
+                ((**it).clone(), operands.clone())
+            }
+            Raw::Column(column) if self.depends_on_keys(*column) => (
+                Aggregate::new(AggKind::AnyNotNull, SqlType::Text, SqlType::Text),
+                vec![part.clone()],
+            ),
+            Raw::Column(column) => return Err(ungrouped(self.scope, *column)),
+            _ => return Ok(None),
+        };
+        let at = self.aggregates.iter().position(|known| *known == call).unwrap_or_else(|| {
+            self.aggregates.push(call);
+            self.aggregates.len() - 1
+        });
+        Ok(Some(self.keys.len() + at))
+    }
+
+    /// Whether the primary key of the column's table is grouped: then it has one value in a group.
+    fn depends_on_keys(&self, column: usize) -> bool {
+        let origin = self.scope.columns.get(column).and_then(|it| it.origin.as_ref());
+        origin.is_some_and(|(table, at)| {
+            let first = column - at;
+            table
+                .declared_key()
+                .iter()
+                .all(|key| self.keys.contains(&Raw::Column(first + key.column)))
+        })
     }
 }
 
@@ -131,45 +122,4 @@ fn ungrouped(scope: &Scope, column: usize) -> SqlError {
             "column \"{name}\" must appear in the GROUP BY clause or be used in an aggregate function"
         ),
     )
-}
-
-fn lift_correlated(
-    e: &mut Expr,
-    groups: &[Expr],
-    scope: &Scope,
-    lifted: &mut Vec<Expr>,
-) -> Result<()> {
-    e.rewrite_down(&mut |part| {
-        if matches!(part, Expr::Aggregate(_)) {
-            return Ok(true);
-        }
-        let Expr::Subquery(sub) = part else { return Ok(false) };
-        if !sub.correlated {
-            return Ok(false);
-        }
-        for column in &sub.outer_columns {
-            if !groups.contains(&Expr::Column(*column)) {
-                return Err(ungrouped(scope, *column));
-            }
-        }
-        if sub.outer_columns.is_empty() {
-            return Err(SqlError::unsupported(
-                "a subquery of a grouped query that reads only further enclosing queries",
-            ));
-        }
-        let stand_in = Expr::Param(LIFTED + lifted.len());
-        lifted.push(std::mem::replace(part, stand_in));
-        Ok(true)
-    })
-}
-
-/// Whether the groups hold the whole primary key of the only table.
-fn grouped_by_key(plan: &Plan, groups: &[Expr]) -> bool {
-    match plan {
-        Plan::Scan(scan) => {
-            scan.table.declared_key().iter().all(|k| groups.contains(&Expr::Column(k.column)))
-        }
-        Plan::Filter { input, .. } | Plan::Apply { input, .. } => grouped_by_key(input, groups),
-        _ => false,
-    }
 }

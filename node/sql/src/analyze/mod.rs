@@ -10,6 +10,7 @@ mod group;
 mod locking;
 mod partition;
 mod query;
+mod raw;
 mod select;
 mod subquery;
 mod table;
@@ -26,9 +27,10 @@ pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
 use types::coerce;
 
+use self::raw::{Raw, Typed, lower};
 use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, undefined_table};
 use crate::context::SessionInfo;
-use crate::expr::{EvalCtx, Expr, Typed};
+use crate::expr::EvalCtx;
 use crate::plan::{Column, Plan, SlotPlan, StatementPlan};
 
 /// A column that expressions may name.
@@ -44,7 +46,8 @@ pub(crate) struct ScopeColumn {
     hidden: bool,
     /// Merged into another by USING: found only with its table's name.
     merged: bool,
-    origin: (u32, i16),
+    /// The stored table that it is a column of, and its position there.
+    origin: Option<(Arc<TableDesc>, usize)>,
     used: bool,
 }
 
@@ -57,7 +60,7 @@ impl ScopeColumn {
             spec,
             hidden: false,
             merged: false,
-            origin: (0, 0),
+            origin: None,
             used: false,
         }
     }
@@ -190,10 +193,10 @@ pub(crate) fn constant(
     let expr = analyzer
         .coerce(typed, spec, crdb_value::cast::CastContext::Assignment)
         .map_err(|error| error.with_position(e.pos().0))?;
-    if expr.any(&mut |part| matches!(part, Expr::Subquery(_) | Expr::Srf(..))) {
+    if expr.any(&mut |part| matches!(part, Raw::Unplanned(..))) {
         return Err(SqlError::unsupported("a subquery here").with_position(e.pos().0));
     }
-    expr.eval(&EvalCtx { env: &info.env, params: &[], outer: &[], slots: &[] }, &[])
+    lower(expr)?.eval(&EvalCtx { env: &info.env, params: &[], outer: &[], slots: &[] }, &[])
 }
 
 /// The value of an expression that reads nothing, as its own type.
@@ -212,7 +215,7 @@ pub(crate) fn free_constant(
             SqlError::unsupported(format!("a subquery in {place}")).with_position(e.pos().0)
         );
     }
-    expr.eval(&EvalCtx { env: &info.env, params: &[], outer: &[], slots: &[] }, &[])
+    lower(expr)?.eval(&EvalCtx { env: &info.env, params: &[], outer: &[], slots: &[] }, &[])
 }
 
 impl Analyzer<'_> {
@@ -286,7 +289,7 @@ impl Analyzer<'_> {
             && let Some(column) = scope.columns.get_mut(at)
         {
             column.used = true;
-            return Ok(Typed { expr: Expr::Column(at), spec: column.spec });
+            return Ok(Typed { expr: Raw::Column(at), spec: column.spec });
         }
         let depth = self.frames.len();
         for index in (0..depth).rev() {
@@ -301,7 +304,7 @@ impl Analyzer<'_> {
             for frame in self.frames.iter_mut().skip(index) {
                 frame.correlated = true;
             }
-            return Ok(Typed { expr: Expr::Outer { level: depth - index, column: at }, spec });
+            return Ok(Typed { expr: Raw::Outer { level: depth - index, column: at }, spec });
         }
         Err(undefined_column(scope, reference))
     }
@@ -311,7 +314,7 @@ impl Analyzer<'_> {
         let index = usize::from(number).checked_sub(1);
         let known = index.and_then(|i| self.params.get(i)).copied();
         match (index, known) {
-            (Some(i), Some(ty)) => Ok(Typed::new(Expr::Param(i), ty.unwrap_or(SqlType::Unknown))),
+            (Some(i), Some(ty)) => Ok(Typed::new(Raw::Param(i), ty.unwrap_or(SqlType::Unknown))),
             _ => Err(SqlError::new(
                 SqlState::UNDEFINED_PARAMETER,
                 format!("there is no parameter ${number}"),
@@ -326,11 +329,11 @@ impl Analyzer<'_> {
         typed: Typed,
         to: TypeSpec,
         context: crdb_value::cast::CastContext,
-    ) -> Result<Expr> {
+    ) -> Result<Raw> {
         coerce(&mut self.params, &self.info.env.format, typed, to, context)
     }
 
-    fn coerce_implicit(&mut self, typed: Typed, to: SqlType) -> Result<Expr> {
+    fn coerce_implicit(&mut self, typed: Typed, to: SqlType) -> Result<Raw> {
         self.coerce(typed, TypeSpec::plain(to), crdb_value::cast::CastContext::Implicit)
     }
 }

@@ -12,13 +12,14 @@ use crdb_value::names::quote_literal;
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
 use crdb_zoneconfig::PRIMARY_INDEX_SUBZONE;
 
+use super::raw::{Raw, lower};
 use super::table::{key_column, make_key};
 use super::{Analyzer, Place, Scope};
 use crate::catalog::partition::{Partition, Partitioning, Tail, Tuple};
 use crate::catalog::{CatalogData, KeyColumn, TableDesc};
 use crate::context::SessionInfo;
 use crate::encoding::encode_key_datum;
-use crate::expr::{EvalCtx, Expr};
+use crate::expr::EvalCtx;
 use crate::plan::volatile;
 
 /// The session variable that allows implicit columns although the cluster setting forbids them.
@@ -262,7 +263,7 @@ impl Builder<'_> {
     fn constant(&self, expr: &ast::Expr, spec: TypeSpec) -> Result<Datum> {
         let mut analyzer = Analyzer::new(self.info, self.catalog, Vec::new());
         let typed = analyzer.expr(&mut Scope::default(), expr, Place::Plain("partitions"))?;
-        let mut varies = |e: &Expr| matches!(e, Expr::Subquery(_) | Expr::Srf(..) | Expr::Param(_));
+        let mut varies = |e: &Raw| matches!(e, Raw::Unplanned(..) | Raw::Param(_));
         if volatile(&typed.expr) || typed.expr.any(&mut varies) {
             return Err(SqlError::syntax(format!("partition value {expr} is not a constant")));
         }
@@ -274,7 +275,8 @@ impl Builder<'_> {
             )),
             _ => error,
         })?;
-        value.eval(&EvalCtx { env: &self.info.env, params: &[], outer: &[], slots: &[] }, &[])
+        lower(value)?
+            .eval(&EvalCtx { env: &self.info.env, params: &[], outer: &[], slots: &[] }, &[])
     }
 }
 

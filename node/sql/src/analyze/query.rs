@@ -7,9 +7,10 @@ use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::raw::{Raw, Typed, lower_all};
 use super::types::common_type;
 use super::{Analyzer, Cte, Place, Relation, Scope};
-use crate::expr::{Expr, SortKey, Typed};
+use crate::expr::{Expr, SortKey};
 use crate::plan::{Column, Plan, SetKind};
 
 /// Gives columns and parameters of unknown type the type text. A parameter that another use gave a
@@ -232,13 +233,7 @@ impl Analyzer<'_> {
                     ty => self.coerce_implicit(typed, ty)?,
                 });
             }
-            exprs.push(out);
-        }
-        let mut all: Vec<&mut Expr> = exprs.iter_mut().flatten().collect();
-        let (_, grown) = self.attach(Plan::one_row(), 0, &mut all)?;
-        if grown > 0 {
-            return Err(SqlError::unsupported("a correlated subquery in VALUES")
-                .with_hint("Write SELECT instead of VALUES."));
+            exprs.push(self.standalone_all(out, "VALUES")?);
         }
         Ok(Relation { plan: Plan::Values(exprs), columns })
     }
@@ -291,10 +286,10 @@ impl Analyzer<'_> {
         let columns = std::mem::take(&mut relation.columns);
         let mut exprs = Vec::new();
         for (i, (column, ty)) in columns.iter().zip(types).enumerate() {
-            let typed = Typed::new(Expr::Column(i), column.ty);
+            let typed = Typed::new(Raw::Column(i), column.ty);
             exprs.push(self.coerce(typed, TypeSpec::plain(*ty), CastContext::Implicit)?);
         }
-        Ok(Plan::Project { input: Box::new(relation.plan), exprs })
+        Ok(Plan::Project { input: Box::new(relation.plan), exprs: lower_all(exprs)? })
     }
 
     /// ORDER BY over the columns of a result.
@@ -339,7 +334,7 @@ impl Analyzer<'_> {
     pub(super) fn row_count(&mut self, e: &ast::Expr, clause: &'static str) -> Result<Expr> {
         let typed = self.expr(&mut Scope::default(), e, Place::Plain(clause))?;
         let ty = typed.ty();
-        let mut expr = self
+        let expr = self
             .coerce(typed, TypeSpec::plain(SqlType::Int8), CastContext::Assignment)
             .map_err(|error| match error.code {
                 SqlState::DATATYPE_MISMATCH => SqlError::new(
@@ -349,8 +344,7 @@ impl Analyzer<'_> {
                 .with_position(e.pos().0),
                 _ => error,
             })?;
-        self.attach(Plan::one_row(), 0, &mut [&mut expr])?;
-        Ok(expr)
+        self.standalone(expr, clause)
     }
 }
 

@@ -5,8 +5,9 @@ use crdb_value::{Result, SqlError, SqlState, SqlType};
 
 use super::call::function_name;
 use super::query::{output_position, sort_key};
+use super::raw::{Raw, Typed, Unplanned, lower, lower_all};
 use super::{Analyzer, Place, Relation, Scope};
-use crate::expr::{Expr, SortKey, Typed};
+use crate::expr::{Expr, SortKey};
 use crate::plan::{Column, Plan, push_filter, read_ends, use_columns};
 
 /// One column of the select list.
@@ -39,7 +40,7 @@ impl Analyzer<'_> {
             stage = self.filter(stage, condition)?;
         }
         let mut items = self.select_items(&mut scope, &select.items)?;
-        let mut groups = self.group_by(&mut scope, &select.group_by, &items)?;
+        let groups = self.group_by(&mut scope, &select.group_by, &items)?;
         let mut having = match &select.having {
             Some(e) => Some(self.condition(&mut scope, e, Place::Grouped("HAVING"), "HAVING")?),
             None => None,
@@ -50,51 +51,38 @@ impl Analyzer<'_> {
             _ => None,
         };
         check_distinct_on(on.as_deref().unwrap_or_default(), &sort, order_by)?;
-        {
-            let mut exprs: Vec<&mut Expr> = items.iter_mut().map(|i| &mut i.typed.expr).collect();
-            exprs.extend(having.as_mut());
-            exprs.extend(sort.iter_mut().map(|k| &mut k.expr));
-            exprs.extend(on.iter_mut().flatten());
-            let grouped = !groups.is_empty()
-                || having_forces(select)
-                || exprs.iter().any(|e| e.any(&mut |p| matches!(p, Expr::Aggregate(_))));
-            if grouped {
-                stage = self.aggregate_stage(stage, &scope, &mut groups, exprs)?;
-            }
-        }
-        if let Some(condition) = having {
-            let mut condition = condition;
-            let (plan, grown) = self.attach(stage.plan, stage.width, &mut [&mut condition])?;
-            stage.plan = cut(plan.filter(Some(condition)), stage.width, grown);
-        }
+        // Every clause has named its columns by now.
         let used: Vec<bool> = scope.columns.iter().map(|c| c.used).collect();
         mark_used(&mut stage.plan, &used);
+        let mut exprs: Vec<&mut Raw> = items.iter_mut().map(|i| &mut i.typed.expr).collect();
+        exprs.extend(having.iter_mut().chain(&mut sort).chain(on.iter_mut().flatten()));
+        if !groups.is_empty() || select.having.is_some() || exprs.iter().any(|e| e.has_aggregate())
+        {
+            stage = self.aggregate_stage(stage, &scope, groups, exprs)?;
+        }
+        if let Some(mut condition) = having {
+            let (plan, grown) = self.attach(stage.plan, stage.width, &mut [&mut condition])?;
+            stage.plan = cut(plan.filter(Some(lower(condition)?)), stage.width, grown);
+        }
         read_ends(&mut stage.plan);
+        let sort = order_by.iter().zip(sort).collect();
         self.project(stage, items, sort, on, matches!(select.distinct, ast::Distinct::Distinct))
     }
 
     /// Keeps the rows that satisfy a condition.
-    pub(super) fn filter_plan(
-        &mut self,
-        plan: Plan,
-        width: usize,
-        condition: Expr,
-    ) -> Result<Plan> {
+    pub(super) fn filter_plan(&mut self, plan: Plan, width: usize, condition: Raw) -> Result<Plan> {
         Ok(self.filter(Stage { plan, width }, condition)?.plan)
     }
 
-    fn filter(&mut self, stage: Stage, condition: Expr) -> Result<Stage> {
+    fn filter(&mut self, stage: Stage, condition: Raw) -> Result<Stage> {
         let mut parts = Vec::new();
         condition.conjuncts(&mut parts);
-        let correlated = |e: &Expr| e.any(&mut |p| matches!(p, Expr::Subquery(s) if s.correlated));
-        let (mut late, mut early): (Vec<Expr>, Vec<Expr>) = parts.into_iter().partition(correlated);
-        let mut exprs: Vec<&mut Expr> = early.iter_mut().collect();
-        self.attach(Plan::one_row(), stage.width, &mut exprs)?;
-        let mut plan = push_filter(stage.plan, early);
+        let (mut late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(Raw::needs_apply);
+        let mut plan = push_filter(stage.plan, self.standalone_all(early, "WHERE")?);
         if !late.is_empty() {
-            let mut exprs: Vec<&mut Expr> = late.iter_mut().collect();
+            let mut exprs: Vec<&mut Raw> = late.iter_mut().collect();
             let (applied, grown) = self.attach(plan, stage.width, &mut exprs)?;
-            plan = cut(applied.filter(Expr::all_of(late)), stage.width, grown);
+            plan = cut(applied.filter(Expr::all_of(lower_all(late)?)), stage.width, grown);
         }
         Ok(Stage { plan, width: stage.width })
     }
@@ -154,17 +142,13 @@ impl Analyzer<'_> {
                 item.typed.expr = self.coerce_implicit(item.typed.clone(), SqlType::Text)?;
                 item.column.ty = SqlType::Text;
             }
-            let has = |f: &mut dyn FnMut(&Expr) -> bool| item.typed.expr.any(f);
-            if has(&mut |e| matches!(e, Expr::Aggregate(_))) {
+            if item.typed.expr.has_aggregate() {
                 return Err(SqlError::new(
                     SqlState::GROUPING_ERROR,
                     "aggregate functions are not allowed in RETURNING",
                 ));
             }
-            if has(&mut |e| matches!(e, Expr::Subquery(_) | Expr::Srf(..))) {
-                return Err(SqlError::unsupported("subqueries in RETURNING"));
-            }
-            exprs.push(item.typed.expr);
+            exprs.push(self.standalone(item.typed.expr, "RETURNING")?);
             columns.push(item.column);
         }
         Ok((exprs, columns))
@@ -175,7 +159,7 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         list: &[ast::Expr],
         items: &[Item],
-    ) -> Result<Vec<Expr>> {
+    ) -> Result<Vec<Raw>> {
         let mut groups = Vec::new();
         for e in list {
             // A column of the tables wins over an output name, a number means an output column.
@@ -205,7 +189,7 @@ impl Analyzer<'_> {
                     })?
                 }
             };
-            if typed.expr.any(&mut |p| matches!(p, Expr::Aggregate(_))) {
+            if typed.expr.has_aggregate() {
                 return Err(SqlError::new(
                     SqlState::GROUPING_ERROR,
                     "aggregate functions are not allowed in GROUP BY",
@@ -223,7 +207,7 @@ impl Analyzer<'_> {
         order_by: &[ast::OrderBy],
         items: &[Item],
         distinct: &ast::Distinct,
-    ) -> Result<Vec<SortKey>> {
+    ) -> Result<Vec<Raw>> {
         let columns: Vec<Column> = items.iter().map(|i| i.column.clone()).collect();
         let mut keys = Vec::new();
         for key in order_by {
@@ -249,7 +233,7 @@ impl Analyzer<'_> {
                     typed.expr
                 }
             };
-            keys.push(sort_key(key, expr));
+            keys.push(expr);
         }
         Ok(keys)
     }
@@ -259,7 +243,7 @@ impl Analyzer<'_> {
         scope: &mut Scope,
         exprs: &[ast::Expr],
         items: &[Item],
-    ) -> Result<Vec<Expr>> {
+    ) -> Result<Vec<Raw>> {
         let columns: Vec<Column> = items.iter().map(|i| i.column.clone()).collect();
         let mut on = Vec::new();
         for e in exprs {
@@ -276,24 +260,25 @@ impl Analyzer<'_> {
         &mut self,
         stage: Stage,
         mut items: Vec<Item>,
-        sort: Vec<SortKey>,
-        on: Option<Vec<Expr>>,
+        sort: Vec<(&ast::OrderBy, Raw)>,
+        on: Option<Vec<Raw>>,
         distinct: bool,
     ) -> Result<Relation> {
-        let mut exprs: Vec<Expr> = items.iter().map(|i| i.typed.expr.clone()).collect();
+        let mut exprs: Vec<Raw> = items.iter().map(|i| i.typed.expr.clone()).collect();
         let visible = exprs.len();
-        let mut place = |e: Expr| {
+        let mut place = |e: Raw| {
             exprs.iter().position(|x| *x == e).unwrap_or_else(|| {
                 exprs.push(e);
                 exprs.len() - 1
             })
         };
         let keys: Vec<SortKey> =
-            sort.into_iter().map(|k| SortKey { expr: Expr::Column(place(k.expr)), ..k }).collect();
+            sort.into_iter().map(|(key, e)| sort_key(key, Expr::Column(place(e)))).collect();
         let on = on.map(|on| on.into_iter().map(|e| Expr::Column(place(e))).collect::<Vec<_>>());
-        let mut refs: Vec<&mut Expr> = exprs.iter_mut().collect();
+        let mut refs: Vec<&mut Raw> = exprs.iter_mut().collect();
         let (mut plan, grown) = self.attach(stage.plan, stage.width, &mut refs)?;
         plan = expand_sets(plan, stage.width + grown, &mut exprs)?;
+        let exprs = lower_all(exprs)?;
         let total = exprs.len();
         // An order that the rows have already needs no sort.
         let turned = order_by_scan(&mut plan, &exprs, &keys);
@@ -318,22 +303,22 @@ impl Analyzer<'_> {
 
 /// Lets the functions that yield rows do so, behind rows of `width` columns; columns take their
 /// place in the expressions. Those among the arguments of others come first.
-pub(super) fn expand_sets(mut plan: Plan, mut width: usize, exprs: &mut [Expr]) -> Result<Plan> {
+pub(super) fn expand_sets(mut plan: Plan, mut width: usize, exprs: &mut [Raw]) -> Result<Plan> {
     loop {
         let mut calls = Vec::new();
         for e in exprs.iter_mut() {
             e.rewrite(&mut |part| {
-                let Expr::Srf(kind, args) = part else { return Ok(()) };
-                let waits = |e: &Expr| {
+                let Raw::Unplanned(Unplanned::Set(kind), args) = part else { return Ok(()) };
+                let waits = |e: &Raw| {
                     e.any(&mut |part| match part {
-                        Expr::Srf(..) => true,
-                        Expr::Column(at) => *at >= width,
+                        Raw::Unplanned(..) => true,
+                        Raw::Column(at) => *at >= width,
                         _ => false,
                     })
                 };
                 if !args.iter().any(waits) {
-                    calls.push((*kind, std::mem::take(args)));
-                    *part = Expr::Column(width + calls.len() - 1);
+                    calls.push((*kind, lower_all(std::mem::take(args))?));
+                    *part = Raw::Column(width + calls.len() - 1);
                 }
                 Ok(())
             })?;
@@ -347,20 +332,20 @@ pub(super) fn expand_sets(mut plan: Plan, mut width: usize, exprs: &mut [Expr]) 
 }
 
 /// Fails when rows that are equal in what DISTINCT ON names are not sorted next to each other.
-fn check_distinct_on(on: &[Expr], sort: &[SortKey], order_by: &[ast::OrderBy]) -> Result<()> {
-    let mut left: Vec<&Expr> = on.iter().collect();
+fn check_distinct_on(on: &[Raw], sort: &[Raw], order_by: &[ast::OrderBy]) -> Result<()> {
+    let mut left: Vec<&Raw> = on.iter().collect();
     for (key, written) in sort.iter().zip(order_by) {
         if left.is_empty() {
             break;
         }
-        if !on.contains(&key.expr) {
+        if !on.contains(key) {
             return Err(SqlError::new(
                 SqlState::INVALID_COLUMN_REFERENCE,
                 "SELECT DISTINCT ON expressions must match initial ORDER BY expressions",
             )
             .with_position(written.expr.pos().0));
         }
-        left.retain(|e| **e != key.expr);
+        left.retain(|e| *e != key);
     }
     Ok(())
 }
@@ -377,11 +362,6 @@ fn check_one_meaning(e: &ast::Expr, items: &[Item], chosen: &Item) -> Result<()>
     Err(SqlError::new(SqlState::AMBIGUOUS_COLUMN, message).with_position(reference.pos().0))
 }
 
-/// HAVING or an empty GROUP BY () makes one group.
-fn having_forces(select: &ast::Select) -> bool {
-    select.having.is_some()
-}
-
 /// Cuts what Apply appended off again.
 fn cut(plan: Plan, width: usize, grown: usize) -> Plan {
     if grown == 0 {
@@ -393,14 +373,9 @@ fn cut(plan: Plan, width: usize, grown: usize) -> Plan {
 /// Hands the columns that are used down to the FROM clause.
 fn mark_used(plan: &mut Plan, used: &[bool]) {
     match plan {
-        Plan::Aggregate { input, .. }
-        | Plan::Project { input, .. }
-        | Plan::ProjectSet { input, .. }
-        | Plan::Filter { input, .. } => {
-            // The projections on this path only cut off what Apply appended, or are a join's own,
-            // whose inputs were told when it was built.
-            mark_used(input, used);
-        }
+        // The projections on this path only cut off what Apply appended, or are a join's own,
+        // whose inputs were told when it was built.
+        Plan::Project { input, .. } | Plan::Filter { input, .. } => mark_used(input, used),
         other => use_columns(other, used),
     }
 }
@@ -444,10 +419,10 @@ fn order_by_scan(plan: &mut Plan, exprs: &[Expr], keys: &[SortKey]) -> bool {
 fn make_item(scope: &Scope, typed: Typed, name: String) -> Item {
     let mut column = Column::new(name, typed.ty());
     column.typmod = typed.spec.typmod;
-    if let Expr::Column(at) = &typed.expr
-        && let Some(source) = scope.columns.get(*at)
+    if let Raw::Column(at) = &typed.expr
+        && let Some((table, at)) = scope.columns.get(*at).and_then(|it| it.origin.as_ref())
     {
-        (column.table_oid, column.attribute) = source.origin;
+        (column.table_oid, column.attribute) = (table.oid(), i16::try_from(at + 1).unwrap_or(0));
     }
     Item { typed, column }
 }
@@ -461,7 +436,7 @@ fn expand(scope: &mut Scope, items: &mut Vec<Item>, wanted: impl Fn(&super::Scop
         }
     }
     for (at, name, spec) in found {
-        items.push(make_item(scope, Typed { expr: Expr::Column(at), spec }, name));
+        items.push(make_item(scope, Typed { expr: Raw::Column(at), spec }, name));
     }
 }
 

@@ -7,9 +7,10 @@ use crdb_sqlfront::ast;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
 use super::expr::{boolean, comparison};
+use super::raw::{Raw, Subquery, Typed, Unplanned, lower, lower_all};
 use super::{Analyzer, Frame, Place, Relation, Scope};
-use crate::expr::{CmpOp, Expr, SubqueryExpr, SubqueryKind, Typed};
-use crate::plan::{ApplyItem, Plan, SlotKind, SlotPlan, volatile};
+use crate::expr::{CmpOp, Expr};
+use crate::plan::{ApplyItem, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};
 
 /// A subquery with what it reads of the queries around it.
 struct Nested {
@@ -44,13 +45,13 @@ impl Analyzer<'_> {
         match e {
             ast::Expr::Exists { query, negated, .. } => {
                 let nested = self.nested(scope, query)?;
-                let exists = wrap(nested, SubqueryKind::Exists);
-                Ok(boolean(if *negated { Expr::Not(Box::new(exists)) } else { exists }))
+                let exists = wrap(nested, SubqueryKind::Exists, Vec::new());
+                Ok(boolean(if *negated { Raw::Not(Box::new(exists)) } else { exists }))
             }
             ast::Expr::Subquery(query, pos) => {
                 let nested = self.nested(scope, query)?;
                 let column = single_column(&nested, *pos)?;
-                Ok(Typed::new(wrap(nested, SubqueryKind::Scalar), column))
+                Ok(Typed::new(wrap(nested, SubqueryKind::Scalar, Vec::new()), column))
             }
             ast::Expr::ArraySubquery(query, pos) => {
                 let nested = self.nested(scope, query)?;
@@ -58,11 +59,11 @@ impl Analyzer<'_> {
                 let array = elem.array_of().ok_or_else(|| {
                     SqlError::unsupported("multi-dimensional arrays").with_position(pos.0)
                 })?;
-                Ok(Typed::new(wrap(nested, SubqueryKind::Array(elem)), array))
+                Ok(Typed::new(wrap(nested, SubqueryKind::Array(elem), Vec::new()), array))
             }
             ast::Expr::InSubquery { expr, query, negated, pos } => {
                 let test = self.quantified(scope, expr, CmpOp::Eq, query, false, *pos, place)?;
-                Ok(boolean(if *negated { Expr::Not(Box::new(test)) } else { test }))
+                Ok(boolean(if *negated { Raw::Not(Box::new(test)) } else { test }))
             }
             ast::Expr::Quantified(quantified) => self.quantified_expr(scope, quantified, place),
             _ => Err(SqlError::internal("not a subquery")),
@@ -110,7 +111,7 @@ impl Analyzer<'_> {
                 let context = crdb_value::cast::CastContext::Assignment;
                 let left = Box::new(self.coerce(left, spec(ty), context)?);
                 let array = Box::new(self.coerce(array, spec(array_ty), context)?);
-                Ok(boolean(Expr::Quantified { left, op, array, all: q.all }))
+                Ok(boolean(Raw::Quantified { left, op, array, all: q.all }))
             }
         }
     }
@@ -125,7 +126,7 @@ impl Analyzer<'_> {
         all: bool,
         pos: ast::Pos,
         place: Place,
-    ) -> Result<Expr> {
+    ) -> Result<Raw> {
         let left = match left {
             ast::Expr::Row(items, _) => self.exprs(scope, items, place)?,
             single => vec![self.expr(scope, single, place)?],
@@ -140,17 +141,17 @@ impl Analyzer<'_> {
         let mut left_exprs = Vec::new();
         let mut casts = Vec::new();
         for (i, (l, column)) in left.into_iter().zip(&nested.relation.columns).enumerate() {
-            let right = Typed::new(Expr::Column(i), column.ty);
+            let right = Typed::new(Raw::Column(i), column.ty);
             let (l, r) = self.comparable(l, right, op.as_str(), pos)?;
             left_exprs.push(l);
             casts.push(r);
         }
-        let plain = casts.iter().enumerate().all(|(i, e)| *e == Expr::Column(i));
+        let plain = casts.iter().enumerate().all(|(i, e)| *e == Raw::Column(i));
         if !plain {
             let input = Box::new(nested.relation.plan);
-            nested.relation.plan = Plan::Project { input, exprs: casts };
+            nested.relation.plan = Plan::Project { input, exprs: lower_all(casts)? };
         }
-        Ok(wrap(nested, SubqueryKind::Quantified { left: left_exprs, op, all }))
+        Ok(wrap(nested, SubqueryKind::Quantified { op, all }, left_exprs))
     }
 
     /// Takes subqueries out of expressions over rows of `width` columns of `plan`; returns the plan
@@ -159,7 +160,7 @@ impl Analyzer<'_> {
         &mut self,
         plan: Plan,
         width: usize,
-        exprs: &mut [&mut Expr],
+        exprs: &mut [&mut Raw],
     ) -> Result<(Plan, usize)> {
         let mut items = Vec::new();
         for e in exprs.iter_mut() {
@@ -172,15 +173,28 @@ impl Analyzer<'_> {
         Ok((Plan::Apply { input: Box::new(plan), items }, grown))
     }
 
+    /// Plans an expression of a clause that has no operator to run a subquery for each row.
+    pub(super) fn standalone(&mut self, mut e: Raw, clause: &str) -> Result<Expr> {
+        if e.needs_apply() {
+            return Err(SqlError::unsupported(format!("a correlated subquery in {clause}")));
+        }
+        self.detach(&mut e, 0, None, &mut Vec::new())?;
+        lower(e)
+    }
+
+    pub(super) fn standalone_all(&mut self, list: Vec<Raw>, clause: &str) -> Result<Vec<Expr>> {
+        list.into_iter().map(|e| self.standalone(e, clause)).collect()
+    }
+
     /// Takes the subqueries out of an expression that is evaluated only `when` a condition is true.
     fn detach(
         &mut self,
-        e: &mut Expr,
+        e: &mut Raw,
         width: usize,
-        when: Option<&Expr>,
+        when: Option<&Raw>,
         items: &mut Vec<ApplyItem>,
     ) -> Result<()> {
-        if !e.any(&mut |part| matches!(part, Expr::Subquery(_))) {
+        if !e.has(|_| true) {
             return Ok(());
         }
         crdb_value::stack::deep(|| self.detach_parts(e, width, when, items))
@@ -188,14 +202,14 @@ impl Analyzer<'_> {
 
     fn detach_parts(
         &mut self,
-        e: &mut Expr,
+        e: &mut Raw,
         width: usize,
-        when: Option<&Expr>,
+        when: Option<&Raw>,
         items: &mut Vec<ApplyItem>,
     ) -> Result<()> {
         let mut so_far = when.cloned();
         match e {
-            Expr::Case { branches, otherwise } => {
+            Raw::Case { branches, otherwise } => {
                 for (condition, then) in branches {
                     self.detach(condition, width, so_far.as_ref(), items)?;
                     let here = also(so_far.clone(), condition, true);
@@ -204,36 +218,37 @@ impl Analyzer<'_> {
                 }
                 return self.detach(otherwise, width, so_far.as_ref(), items);
             }
-            Expr::Coalesce(list) => {
+            Raw::Coalesce(list) => {
                 for item in list {
                     self.detach(item, width, so_far.as_ref(), items)?;
-                    let missing = Expr::IsNull(Box::new(item.clone()), false);
+                    let missing = Raw::IsNull(Box::new(item.clone()), false);
                     so_far = also(so_far, &missing, true);
                 }
                 return Ok(());
             }
             _ => e.each_part_mut(&mut |part| self.detach(part, width, when, items))?,
         }
-        let Expr::Subquery(sub) = e else { return Ok(()) };
+        let Raw::Unplanned(Unplanned::Subquery(sub), operands) = e else { return Ok(()) };
+        let operands = std::mem::take(operands);
         *e = if sub.correlated {
-            let (kind, plan) = (sub.kind.clone(), Arc::clone(&sub.plan));
-            items.push(ApplyItem { kind, plan, when: so_far });
-            Expr::Column(width + items.len() - 1)
+            let (operands, when) = (lower_all(operands)?, so_far.map(lower).transpose()?);
+            items.push(ApplyItem { kind: sub.kind, plan: Arc::clone(&sub.plan), operands, when });
+            Raw::Column(width + items.len() - 1)
         } else {
-            self.slot(sub)
+            self.slot(sub, operands)
         };
         Ok(())
     }
 
-    fn slot(&mut self, sub: &SubqueryExpr) -> Expr {
+    fn slot(&mut self, sub: &Subquery, left: Vec<Raw>) -> Raw {
         let slot = self.slots.len();
         let plan = Arc::clone(&sub.plan);
         let (kind, expr) = match &sub.kind {
-            SubqueryKind::Scalar => (SlotKind::Scalar, Expr::Slot(slot)),
-            SubqueryKind::Exists => (SlotKind::Exists, Expr::Slot(slot)),
-            SubqueryKind::Array(elem) => (SlotKind::Array(*elem), Expr::Slot(slot)),
-            SubqueryKind::Quantified { left, op, all } => {
-                let expr = Expr::InSlot { left: left.clone(), slot, op: *op, all: *all };
+            SubqueryKind::Scalar => (SlotKind::Scalar, Raw::Slot(slot)),
+            SubqueryKind::Exists => (SlotKind::Exists, Raw::Slot(slot)),
+            SubqueryKind::Array(elem) => (SlotKind::Array(*elem), Raw::Slot(slot)),
+            SubqueryKind::Quantified { op, all } => {
+                let expr = Raw::InSlot { left, slot, op: *op, all: *all };
                 (SlotKind::Rows, expr)
             }
         };
@@ -244,13 +259,13 @@ impl Analyzer<'_> {
 
 /// Adds to what must be true that a condition is, or is not. What may turn out otherwise the next
 /// time it is evaluated says nothing.
-fn also(so_far: Option<Expr>, condition: &Expr, is_true: bool) -> Option<Expr> {
+fn also(so_far: Option<Raw>, condition: &Raw, is_true: bool) -> Option<Raw> {
     if volatile(condition) {
         return so_far;
     }
     let expr = Box::new(condition.clone());
-    let test = Expr::IsBool { expr, value: true, negated: !is_true };
-    Expr::all_of(so_far.into_iter().chain([test]))
+    let test = Raw::IsBool { expr, value: true, negated: !is_true };
+    Raw::all_of(so_far.into_iter().chain([test]))
 }
 
 fn single_column(nested: &Nested, pos: ast::Pos) -> Result<SqlType> {
@@ -260,7 +275,7 @@ fn single_column(nested: &Nested, pos: ast::Pos) -> Result<SqlType> {
     }
 }
 
-fn wrap(nested: Nested, kind: SubqueryKind) -> Expr {
+fn wrap(nested: Nested, kind: SubqueryKind, operands: Vec<Raw>) -> Raw {
     // EXISTS needs no more than one row.
     let plan = match kind {
         SubqueryKind::Exists => Plan::Limit {
@@ -270,10 +285,7 @@ fn wrap(nested: Nested, kind: SubqueryKind) -> Expr {
         },
         _ => nested.relation.plan,
     };
-    Expr::Subquery(Box::new(SubqueryExpr {
-        kind,
-        plan: Arc::new(plan),
-        correlated: nested.correlated,
-        outer_columns: nested.outer_columns,
-    }))
+    let Nested { correlated, outer_columns, .. } = nested;
+    let subquery = Subquery { kind, plan: Arc::new(plan), correlated, outer_columns };
+    Raw::Unplanned(Unplanned::Subquery(Box::new(subquery)), operands)
 }

@@ -4,6 +4,7 @@ use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::raw::Raw;
 use super::types::type_spec;
 use super::{Analyzer, Place, Scope, partitioned, table_name};
 use crate::catalog::{
@@ -11,7 +12,6 @@ use crate::catalog::{
 };
 use crate::context::SessionInfo;
 use crate::encoding::is_key_type;
-use crate::expr::Expr;
 
 const ROW_ID: &str = "rowid";
 const HIDDEN_DEFAULT: &str = "unique_rowid()";
@@ -185,7 +185,7 @@ fn check_default(
         )
         .with_hint("You will need to rewrite or cast the expression.")
     })?;
-    if expr.any(&mut |part| matches!(part, Expr::Subquery(_) | Expr::Srf(..))) {
+    if expr.any(&mut |part| matches!(part, Raw::Unplanned(..))) {
         return Err(SqlError::new(
             SqlState::FEATURE_NOT_SUPPORTED,
             "cannot use subquery in DEFAULT expression",

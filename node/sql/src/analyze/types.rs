@@ -4,8 +4,7 @@ use crdb_sqlfront::ast;
 use crdb_value::cast::{CastContext, cast_context};
 use crdb_value::{Category, Datum, FormatSettings, Result, SqlError, SqlState, SqlType, TypeSpec};
 
-use crate::expr::{Expr, Typed};
-use crate::plan::cast_expr;
+use super::raw::{Raw, Typed};
 
 /// The type a name in the statement means.
 pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
@@ -107,19 +106,19 @@ pub(crate) fn coerce(
     typed: Typed,
     to: TypeSpec,
     context: CastContext,
-) -> Result<Expr> {
+) -> Result<Raw> {
     let explicit = context == CastContext::Explicit;
     let from = typed.ty();
-    let with_typmod = |expr: Expr| {
+    let with_typmod = |expr: Raw| {
         if to.typmod < 0 || typed.spec == to {
             expr
         } else {
-            Expr::Cast { expr: Box::new(expr), from: to.ty, to, explicit }
+            Raw::Cast { expr: Box::new(expr), from: to.ty, to, explicit }
         }
     };
     if from == SqlType::Unknown {
         match &typed.expr {
-            Expr::Param(i) => {
+            Raw::Param(i) => {
                 let slot =
                     params.get_mut(*i).ok_or_else(|| SqlError::internal("no such parameter"))?;
                 match *slot {
@@ -133,10 +132,10 @@ pub(crate) fn coerce(
                 }
                 return Ok(with_typmod(typed.expr));
             }
-            Expr::Const(Datum::Null) => return Ok(Expr::Const(Datum::Null)),
-            Expr::Const(Datum::Text(text)) if !session_dependent(to.ty, text) => {
+            Raw::Const(Datum::Null) => return Ok(Raw::Const(Datum::Null)),
+            Raw::Const(Datum::Text(text)) if !session_dependent(to.ty, text) => {
                 let value = Datum::decode_text(to.ty, text, format)?;
-                return Ok(with_typmod(Expr::Const(value)));
+                return Ok(with_typmod(Raw::Const(value)));
             }
             _ if to.ty == SqlType::Text => return Ok(with_typmod(typed.expr)),
             _ => return Ok(cast_expr(typed.expr, from, to, explicit)),
@@ -156,11 +155,11 @@ pub(crate) fn coerce(
             .with_hint("You will need to rewrite or cast the expression."));
         }
     }
-    if let Expr::Const(value) = &typed.expr {
+    if let Raw::Const(value) = &typed.expr {
         // Numbers of another width: known now, and an index can use them.
         if from.is_number() && to.ty.is_number() {
             let value = crdb_value::cast::cast(value, from, to.ty, format)?;
-            return Ok(with_typmod(Expr::Const(value)));
+            return Ok(with_typmod(Raw::Const(value)));
         }
     }
     Ok(cast_expr(typed.expr, from, to, explicit))
@@ -195,4 +194,12 @@ pub(super) fn common_type(what: &str, types: &[SqlType]) -> Result<SqlType> {
         }
     }
     Ok(if best == SqlType::Unknown { SqlType::Text } else { best })
+}
+
+/// Assignment of a column's type to an expression.
+fn cast_expr(expr: Raw, from: SqlType, to: TypeSpec, explicit: bool) -> Raw {
+    if from == to.ty && to.typmod < 0 {
+        return expr;
+    }
+    Raw::Cast { expr: Box::new(expr), from, to, explicit }
 }

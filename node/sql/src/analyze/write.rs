@@ -7,9 +7,10 @@ use crdb_value::cast::CastContext;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::from::table_scan;
+use super::raw::{Raw, Typed, lower};
 use super::{Analyzer, Place, Relation, Scope};
 use crate::catalog::{ColumnDesc, TableDesc};
-use crate::expr::{Expr, Typed};
+use crate::expr::Expr;
 use crate::plan::{
     Column, Conflict, DeletePlan, InsertPlan, Plan, QueryPlan, RowLock, StatementPlan, UpdatePlan,
     use_columns,
@@ -46,7 +47,7 @@ fn wrong_type(column: &ColumnDesc, found: SqlType) -> SqlError {
 
 impl Analyzer<'_> {
     /// Converts a value to a column's type, as storing it does.
-    fn assign(&mut self, typed: Typed, column: &ColumnDesc) -> Result<Expr> {
+    fn assign(&mut self, typed: Typed, column: &ColumnDesc) -> Result<Raw> {
         let found = typed.ty();
         self.coerce(typed, column.spec, CastContext::Assignment).map_err(|e| {
             if e.code == SqlState::DATATYPE_MISMATCH { wrong_type(column, found) } else { e }
@@ -54,7 +55,7 @@ impl Analyzer<'_> {
     }
 
     /// The default of a column; NULL without one.
-    fn default_expr(&mut self, column: &ColumnDesc) -> Result<Option<Expr>> {
+    fn default_expr(&mut self, column: &ColumnDesc) -> Result<Option<Raw>> {
         let Some(text) = &column.default else { return Ok(None) };
         let parsed = crdb_sqlfront::parse_expression(text).map_err(|error| {
             SqlError::new(
@@ -108,7 +109,11 @@ impl Analyzer<'_> {
         }
         let mut defaults = Vec::with_capacity(table.columns.len());
         for (column, source) in table.columns.iter().zip(&sources) {
-            defaults.push(if source.is_some() { None } else { self.default_expr(column)? });
+            defaults.push(if source.is_some() {
+                None
+            } else {
+                self.default_expr(column)?.map(lower).transpose()?
+            });
         }
         let conflict = self.conflict(insert, &table, &database)?;
         let (returning, columns) = if insert.returning.is_empty() {
@@ -148,10 +153,9 @@ impl Analyzer<'_> {
                 if row.len() != width {
                     return Err(SqlError::syntax("VALUES lists must all be the same length"));
                 }
-                rows.push(self.insert_row(table, row, &targets)?);
+                let row = self.insert_row(table, row, &targets)?;
+                rows.push(self.standalone_all(row, "VALUES")?);
             }
-            let mut all: Vec<&mut Expr> = rows.iter_mut().flatten().collect();
-            self.attach(Plan::one_row(), 0, &mut all)?;
             return Ok((Plan::Values(rows), targets));
         }
         let mut relation = self.query(query)?;
@@ -164,10 +168,10 @@ impl Analyzer<'_> {
         for (i, (at, column)) in targets.iter().zip(&columns).enumerate() {
             let Some(desc) = table.columns.get(*at) else { continue };
             let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
-            let typed = Typed { expr: Expr::Column(i), spec };
+            let typed = Typed { expr: Raw::Column(i), spec };
             let expr = self.assign(typed, desc)?;
-            plain = plain && expr == Expr::Column(i);
-            exprs.push(expr);
+            plain = plain && expr == Raw::Column(i);
+            exprs.push(lower(expr)?);
         }
         let plan = if plain { plan } else { Plan::Project { input: Box::new(plan), exprs } };
         Ok((plan, targets))
@@ -178,12 +182,12 @@ impl Analyzer<'_> {
         table: &TableDesc,
         row: &[ast::Expr],
         targets: &[usize],
-    ) -> Result<Vec<Expr>> {
+    ) -> Result<Vec<Raw>> {
         let mut out = Vec::with_capacity(row.len());
         for (e, at) in row.iter().zip(targets) {
             let Some(column) = table.columns.get(*at) else { continue };
             out.push(if matches!(e, ast::Expr::Default(_)) {
-                self.default_expr(column)?.unwrap_or(Expr::Const(Datum::Null))
+                self.default_expr(column)?.unwrap_or(Raw::Const(Datum::Null))
             } else {
                 let typed = self.expr(&mut Scope::default(), e, Place::Plain("VALUES"))?;
                 self.assign(typed, column).map_err(|error| {
@@ -262,14 +266,9 @@ impl Analyzer<'_> {
             Some(e) => Some(self.condition(&mut scope, e, Place::Plain("WHERE"), "WHERE")?),
             None => None,
         };
-        let mut sets = sets;
-        let mut exprs: Vec<&mut Expr> = sets.iter_mut().map(|(_, e)| e).collect();
-        let mut filter = filter;
-        exprs.extend(filter.as_mut());
-        let (_, grown) = self.attach(Plan::one_row(), scope.columns.len(), &mut exprs)?;
-        if grown > 0 {
-            return Err(SqlError::unsupported("a correlated subquery in ON CONFLICT"));
-        }
+        let mut planned = |e| self.standalone(e, "ON CONFLICT");
+        let sets = sets.into_iter().map(|(at, e)| Ok((at, planned(e)?))).collect::<Result<_>>()?;
+        let filter = filter.map(planned).transpose()?;
         Ok(Conflict::DoUpdate { sets, filter })
     }
 
@@ -278,8 +277,8 @@ impl Analyzer<'_> {
         table: &TableDesc,
         scope: &mut Scope,
         assignments: &[ast::Assignment],
-    ) -> Result<Vec<(usize, Expr)>> {
-        let mut sets: Vec<(usize, Expr)> = Vec::new();
+    ) -> Result<Vec<(usize, Raw)>> {
+        let mut sets: Vec<(usize, Raw)> = Vec::new();
         let mut add = |this: &mut Self, scope: &mut Scope, name: &ast::Ident, value: &ast::Expr| {
             let at = target(table, name)?;
             if sets.iter().any(|(s, _)| *s == at) {
@@ -291,7 +290,7 @@ impl Analyzer<'_> {
             }
             let column = table.columns.get(at).ok_or_else(|| undefined_column(table, name))?;
             let expr = if matches!(value, ast::Expr::Default(_)) {
-                this.default_expr(column)?.unwrap_or(Expr::Const(Datum::Null))
+                this.default_expr(column)?.unwrap_or(Raw::Const(Datum::Null))
             } else {
                 let typed = this.expr(scope, value, Place::Plain("UPDATE"))?;
                 this.assign(typed, column)?
@@ -383,7 +382,7 @@ impl Analyzer<'_> {
             let mut keys = Vec::new();
             for key in order_by {
                 let typed = self.expr(scope, &key.expr, Place::Plain("ORDER BY"))?;
-                keys.push(super::query::sort_key(key, typed.expr));
+                keys.push(super::query::sort_key(key, self.standalone(typed.expr, "ORDER BY")?));
             }
             plan = Plan::Sort { input: Box::new(plan), keys };
         }
@@ -401,7 +400,7 @@ impl Analyzer<'_> {
         let plan = self.restrict(plan, &mut scope, update.filter.as_ref())?;
         let mut sets = self.assignments(&table, &mut scope, &update.assignments)?;
         let plan = self.ordered(plan, &mut scope, &update.order_by, update.limit.as_ref())?;
-        let mut exprs: Vec<&mut Expr> = sets.iter_mut().map(|(_, e)| e).collect();
+        let mut exprs: Vec<&mut Raw> = sets.iter_mut().map(|(_, e)| e).collect();
         let (mut plan, _) = self.attach(plan, scope.columns.len(), &mut exprs)?;
         let (returning, columns) = self.write_returning(&mut scope, &update.returning)?;
         use_all(&mut plan, &scope);
@@ -409,6 +408,7 @@ impl Analyzer<'_> {
             self.ctes.pop();
         }
         let query = self.finish(plan);
+        let sets = sets.into_iter().map(|(at, e)| Ok((at, lower(e)?))).collect::<Result<_>>()?;
         let plan = UpdatePlan { table, query, sets, returning };
         Ok((StatementPlan::Update(Box::new(plan)), columns))
     }

@@ -15,9 +15,9 @@ use super::scan::ScanOp;
 use super::sort::ordered;
 use super::srf::ProjectSetOp;
 use super::{ExecCtx, column_array, scalar};
-use crate::expr::{EvalCtx, Expr, SortKey, SubqueryKind, quantified};
+use crate::expr::{EvalCtx, Expr, SortKey, quantified};
 use crate::limits::Limits;
-use crate::plan::{ApplyItem, Plan};
+use crate::plan::{ApplyItem, Plan, SubqueryKind};
 
 /// An operator that runs.
 pub(crate) enum Op<'p> {
@@ -464,10 +464,10 @@ async fn subquery_value(
         SubqueryKind::Scalar => scalar(rows),
         SubqueryKind::Exists => Ok(Datum::Bool(!rows.is_empty())),
         SubqueryKind::Array(elem) => Ok(column_array(*elem, rows)),
-        SubqueryKind::Quantified { left, op, all } => {
+        SubqueryKind::Quantified { op, all } => {
             let rows = ctx.slot_rows(rows).await?;
             let left = beside(ctx, before, |eval, row| {
-                left.iter().map(|e| e.eval(eval, row)).collect::<Result<Vec<Datum>>>()
+                item.operands.iter().map(|e| e.eval(eval, row)).collect::<Result<Vec<Datum>>>()
             })?;
             let result = quantified(*op, *all, &left, &rows);
             Ok(result.map_or(Datum::Null, Datum::Bool))

@@ -277,14 +277,7 @@ impl Expr {
                     _ => Datum::Null,
                 }
             }
-            Self::Aggregate(_) => {
-                return Err(SqlError::new(
-                    SqlState::GROUPING_ERROR,
-                    "aggregate functions are not allowed here",
-                ));
-            }
-            Self::Subquery(_) => return Err(SqlError::unsupported("a subquery in this place")),
-            Self::Srf(..) => return Err(sets_refused("this place")),
+
             _ => return Err(SqlError::internal("an expression has no evaluation")),
         })
     }

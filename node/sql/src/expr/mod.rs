@@ -11,7 +11,7 @@ pub(crate) mod posix;
 mod vars;
 mod walk;
 
-use std::sync::Arc;
+use std::convert::Infallible;
 
 use crdb_value::{Datum, Result, SqlType, TypeSpec};
 pub(crate) use env::{Env, NodeEnv, RandomState, Shown, VarChange, backend_pid};
@@ -20,7 +20,6 @@ pub(crate) use vars::Vars;
 
 use crate::func::Builtin;
 use crate::func::agg::AggKind;
-use crate::plan::Plan;
 
 /// One of the six comparisons.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -155,40 +154,18 @@ pub(crate) enum SrfKind {
     JsonValuesText,
 }
 
-/// What a subquery in an expression yields.
-#[derive(Clone, Debug)]
-pub(crate) enum SubqueryKind {
-    /// The value of its only column in its only row.
-    Scalar,
-    /// Whether it has a row.
-    Exists,
-    /// Its only column as an array over a type.
-    Array(SqlType),
-    /// `left op ANY (..)` or ALL; `columns` left operands for a row.
-    Quantified { left: Vec<Expr>, op: CmpOp, all: bool },
-}
-
-/// A subquery in an expression, until the planner takes it out.
-#[derive(Clone, Debug)]
-pub(crate) struct SubqueryExpr {
-    pub(crate) kind: SubqueryKind,
-    pub(crate) plan: Arc<Plan>,
-    /// Whether it reads rows of an enclosing query.
-    pub(crate) correlated: bool,
-    /// Columns of the directly enclosing query that it reads.
-    pub(crate) outer_columns: Vec<usize>,
-}
-
-impl PartialEq for SubqueryExpr {
-    fn eq(&self, other: &Self) -> bool {
-        // Two subqueries are the same only when they are one.
-        Arc::ptr_eq(&self.plan, &other.plan)
-    }
-}
-
-/// A typed scalar expression.
+/// One key of an order.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum Expr {
+pub(crate) struct SortKey {
+    pub(crate) expr: Expr,
+    pub(crate) descending: bool,
+    pub(crate) nulls_first: bool,
+}
+
+/// A typed scalar expression. In the analyzer, `U` holds aggregates, subqueries and the like; in a
+/// plan it has no values, so none of them can reach evaluation.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Expr<U = Infallible> {
     Const(Datum),
     /// A column of the input row.
     Column(usize),
@@ -200,90 +177,61 @@ pub(crate) enum Expr {
     Param(usize),
     /// The value of a subquery that ran before.
     Slot(usize),
-    Binary(BinaryFn, Box<Expr>, Box<Expr>),
-    Compare(CmpOp, Box<Expr>, Box<Expr>),
-    Call(FuncRef, Vec<Expr>),
-    And(Box<Expr>, Box<Expr>),
-    Or(Box<Expr>, Box<Expr>),
-    Not(Box<Expr>),
-    IsNull(Box<Expr>, bool),
+    Binary(BinaryFn, Box<Self>, Box<Self>),
+    Compare(CmpOp, Box<Self>, Box<Self>),
+    Call(FuncRef, Vec<Self>),
+    And(Box<Self>, Box<Self>),
+    Or(Box<Self>, Box<Self>),
+    Not(Box<Self>),
+    IsNull(Box<Self>, bool),
     /// `IS [NOT] TRUE` (value true) or FALSE.
     IsBool {
-        expr: Box<Expr>,
+        expr: Box<Self>,
         value: bool,
         negated: bool,
     },
     /// `IS [NOT] DISTINCT FROM`.
     Distinct {
-        left: Box<Expr>,
-        right: Box<Expr>,
+        left: Box<Self>,
+        right: Box<Self>,
         negated: bool,
     },
     InList {
-        expr: Box<Expr>,
-        list: Vec<Expr>,
+        expr: Box<Self>,
+        list: Vec<Self>,
         negated: bool,
     },
     /// Membership in the rows of a subquery that ran before.
     InSlot {
-        left: Vec<Expr>,
+        left: Vec<Self>,
         slot: usize,
         op: CmpOp,
         all: bool,
     },
     /// `left op ANY (array)` or ALL.
     Quantified {
-        left: Box<Expr>,
+        left: Box<Self>,
         op: CmpOp,
-        array: Box<Expr>,
+        array: Box<Self>,
         all: bool,
     },
     Case {
-        branches: Vec<(Expr, Expr)>,
-        otherwise: Box<Expr>,
+        branches: Vec<(Self, Self)>,
+        otherwise: Box<Self>,
     },
-    Coalesce(Vec<Expr>),
+    Coalesce(Vec<Self>),
     Cast {
-        expr: Box<Expr>,
+        expr: Box<Self>,
         from: SqlType,
         to: TypeSpec,
         explicit: bool,
     },
     Array {
         elem: SqlType,
-        items: Vec<Expr>,
+        items: Vec<Self>,
     },
     /// `array[index]`.
-    Subscript(Box<Expr>, Box<Expr>),
-    /// A function that yields rows; before planning only.
-    Srf(SrfKind, Vec<Expr>),
-    /// Before grouping only.
-    Aggregate(Box<AggCall>),
-    /// Before planning only.
-    Subquery(Box<SubqueryExpr>),
-}
-
-/// An expression with its type.
-#[derive(Clone, Debug)]
-pub(crate) struct Typed {
-    pub(crate) expr: Expr,
-    pub(crate) spec: TypeSpec,
-}
-
-impl Typed {
-    pub(crate) fn new(expr: Expr, ty: SqlType) -> Self {
-        Self { expr, spec: TypeSpec::plain(ty) }
-    }
-
-    pub(crate) fn ty(&self) -> SqlType {
-        self.spec.ty
-    }
-}
-
-/// One key of an order.
-#[derive(Clone, Debug, PartialEq)]
-pub(crate) struct SortKey {
-    pub(crate) expr: Expr,
-    pub(crate) descending: bool,
-    pub(crate) nulls_first: bool,
+    Subscript(Box<Self>, Box<Self>),
+    /// What only an operator of a plan can compute, with its operands.
+    Unplanned(U, Vec<Self>),
 }

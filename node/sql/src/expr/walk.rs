@@ -1,8 +1,10 @@
 //! Walking and rewriting expressions.
 
+use std::convert::Infallible;
+
 use crdb_value::{Result, SqlType};
 
-use super::{Expr, SubqueryKind};
+use super::Expr;
 
 /// The type itself, or that of an array's elements.
 fn element(ty: SqlType) -> SqlType {
@@ -12,63 +14,10 @@ fn element(ty: SqlType) -> SqlType {
     }
 }
 
-impl Expr {
-    /// Calls `f` for every direct part.
-    fn each_part<'a>(&'a self, f: &mut dyn FnMut(&'a Self)) {
-        match self {
-            Self::Const(_)
-            | Self::Column(_)
-            | Self::Outer { .. }
-            | Self::Param(_)
-            | Self::Slot(_) => {}
-            Self::Binary(_, l, r)
-            | Self::Compare(_, l, r)
-            | Self::And(l, r)
-            | Self::Or(l, r)
-            | Self::Subscript(l, r)
-            | Self::Distinct { left: l, right: r, .. }
-            | Self::Quantified { left: l, array: r, .. } => {
-                f(l);
-                f(r);
-            }
-            Self::Not(e)
-            | Self::IsNull(e, _)
-            | Self::IsBool { expr: e, .. }
-            | Self::Cast { expr: e, .. } => f(e),
-            Self::Call(_, items)
-            | Self::Srf(_, items)
-            | Self::Coalesce(items)
-            | Self::Array { items, .. }
-            | Self::InSlot { left: items, .. } => items.iter().for_each(f),
-            Self::InList { expr, list, .. } => {
-                f(expr);
-                list.iter().for_each(f);
-            }
-            Self::Case { branches, otherwise } => {
-                for (when, then) in branches {
-                    f(when);
-                    f(then);
-                }
-                f(otherwise);
-            }
-            Self::Aggregate(call) => {
-                call.args.iter().for_each(&mut *f);
-                call.filter.iter().for_each(&mut *f);
-                call.order_by.iter().for_each(|k| f(&k.expr));
-            }
-            Self::Subquery(sub) => {
-                if let SubqueryKind::Quantified { left, .. } = &sub.kind {
-                    left.iter().for_each(f);
-                }
-            }
-        }
-    }
-
-    pub(crate) fn each_part_mut(
-        &mut self,
-        f: &mut dyn FnMut(&mut Self) -> Result<()>,
-    ) -> Result<()> {
-        match self {
+/// Calls `$f` for every direct part, through a shared or a mutable reference.
+macro_rules! each_part {
+    ($expr:expr, $f:ident) => {
+        match $expr {
             Self::Const(_)
             | Self::Column(_)
             | Self::Outer { .. }
@@ -81,39 +30,47 @@ impl Expr {
             | Self::Subscript(l, r)
             | Self::Distinct { left: l, right: r, .. }
             | Self::Quantified { left: l, array: r, .. } => {
-                f(l)?;
-                f(r)
+                $f(l)?;
+                $f(r)
             }
             Self::Not(e)
             | Self::IsNull(e, _)
             | Self::IsBool { expr: e, .. }
-            | Self::Cast { expr: e, .. } => f(e),
+            | Self::Cast { expr: e, .. } => $f(e),
             Self::Call(_, items)
-            | Self::Srf(_, items)
+            | Self::Unplanned(_, items)
             | Self::Coalesce(items)
             | Self::Array { items, .. }
-            | Self::InSlot { left: items, .. } => items.iter_mut().try_for_each(f),
+            | Self::InSlot { left: items, .. } => items.into_iter().try_for_each($f),
             Self::InList { expr, list, .. } => {
-                f(expr)?;
-                list.iter_mut().try_for_each(f)
+                $f(expr)?;
+                list.into_iter().try_for_each($f)
             }
             Self::Case { branches, otherwise } => {
                 for (when, then) in branches {
-                    f(when)?;
-                    f(then)?;
+                    $f(when)?;
+                    $f(then)?;
                 }
-                f(otherwise)
+                $f(otherwise)
             }
-            Self::Aggregate(call) => {
-                call.args.iter_mut().try_for_each(&mut *f)?;
-                call.filter.iter_mut().try_for_each(&mut *f)?;
-                call.order_by.iter_mut().try_for_each(|k| f(&mut k.expr))
-            }
-            Self::Subquery(sub) => match &mut sub.kind {
-                SubqueryKind::Quantified { left, .. } => left.iter_mut().try_for_each(f),
-                _ => Ok(()),
-            },
         }
+    };
+}
+
+impl<U> Expr<U> {
+    fn each_part(&self, f: &mut dyn FnMut(&Self)) {
+        let mut visit = |part: &Self| {
+            f(part);
+            Ok::<(), Infallible>(())
+        };
+        let Ok(()) = (|| each_part!(self, visit))();
+    }
+
+    pub(crate) fn each_part_mut(
+        &mut self,
+        f: &mut dyn FnMut(&mut Self) -> Result<()>,
+    ) -> Result<()> {
+        each_part!(self, f)
     }
 
     /// Whether this or any part satisfies `f`.
@@ -143,12 +100,10 @@ impl Expr {
         self.each_part_mut(&mut |part| crdb_value::stack::deep(|| part.rewrite_down(f)))
     }
 
-    /// The columns of the input row that are read, those of subqueries included.
+    /// The columns of the input row that are read.
     pub(crate) fn columns(&self, out: &mut Vec<usize>) {
-        match self {
-            Self::Column(i) => out.push(*i),
-            Self::Subquery(sub) => out.extend(&sub.outer_columns),
-            _ => {}
+        if let Self::Column(i) = self {
+            out.push(*i);
         }
         self.each_part(&mut |part| crdb_value::stack::deep(|| part.columns(out)));
     }
@@ -167,7 +122,7 @@ impl Expr {
     /// Whether the value is the same for every input row: no column, nothing volatile.
     pub(crate) fn is_row_independent(&self) -> bool {
         !self.any(&mut |e| match e {
-            Self::Column(_) | Self::Aggregate(_) | Self::Subquery(_) | Self::Srf(..) => true,
+            Self::Column(_) | Self::Unplanned(..) => true,
             Self::Call(f, _) => f.0.volatile,
             _ => false,
         })
@@ -177,9 +132,7 @@ impl Expr {
     pub(crate) fn is_constant(&self) -> bool {
         !self.any(&mut |e| match e {
             Self::Column(_)
-            | Self::Aggregate(_)
-            | Self::Subquery(_)
-            | Self::Srf(..)
+            | Self::Unplanned(..)
             | Self::Outer { .. }
             | Self::Param(_)
             | Self::Slot(_)

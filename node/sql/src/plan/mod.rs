@@ -11,14 +11,14 @@ mod push;
 use std::sync::Arc;
 
 pub(crate) use constraint::{Constraint, KeyLookup, Point};
-use crdb_value::{DateOrder, Result, SqlType, TypeSpec};
+use crdb_value::{DateOrder, Result, SqlType};
 pub(crate) use extreme::read_ends;
 pub(crate) use order::MergeKey;
 pub use prepared::{Column, Prepared};
 pub(crate) use push::{push_filter, use_columns, volatile, with_condition};
 
 use crate::catalog::{TableDesc, VirtualDesc};
-use crate::expr::{AggCall, EvalCtx, Expr, SortKey, SrfKind, SubqueryKind};
+use crate::expr::{AggCall, CmpOp, EvalCtx, Expr, SortKey, SrfKind};
 use crate::func::agg::AggKind;
 
 /// Which rows of a join come out without a partner.
@@ -119,12 +119,27 @@ pub(crate) struct LateralJoin {
     pub(crate) condition: Option<Expr>,
 }
 
+/// What a subquery in an expression yields.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum SubqueryKind {
+    /// The value of its only column in its only row.
+    Scalar,
+    /// Whether it has a row.
+    Exists,
+    /// Its only column as an array over a type.
+    Array(SqlType),
+    /// `operands op ANY (..)` or ALL.
+    Quantified { op: CmpOp, all: bool },
+}
+
 /// A correlated subquery that runs for each row.
 #[derive(Clone, Debug)]
 pub(crate) struct ApplyItem {
     pub(crate) kind: SubqueryKind,
     pub(crate) plan: Arc<Plan>,
-    /// Over the row and what the items before have appended: only if it is true the value is read.
+    /// Over the row and what the items before have appended.
+    pub(crate) operands: Vec<Expr>,
+    /// Over the same: the item runs only if this is true.
     pub(crate) when: Option<Expr>,
 }
 
@@ -339,12 +354,4 @@ impl Plan {
             Some(predicate) => Self::Filter { input: Box::new(self), predicate },
         }
     }
-}
-
-/// Assignment of a column's type to an expression.
-pub(crate) fn cast_expr(expr: Expr, from: SqlType, to: TypeSpec, explicit: bool) -> Expr {
-    if from == to.ty && to.typmod < 0 {
-        return expr;
-    }
-    Expr::Cast { expr: Box::new(expr), from, to, explicit }
 }

@@ -43,7 +43,7 @@ fn sides(condition: &Expr, left_width: usize) -> (bool, bool) {
 }
 
 /// Whether an expression may have another value each time.
-pub(crate) fn volatile(condition: &Expr) -> bool {
+pub(crate) fn volatile<U>(condition: &Expr<U>) -> bool {
     condition.any(&mut |e| matches!(e, Expr::Call(f, _) if f.0.volatile))
 }
 

@@ -1,0 +1,165 @@
+//! The first stage of expressions: typed, and not yet placed in a plan.
+//!
+//! Aggregates, subqueries and set-returning functions need operators of their own. Planning
+//! replaces each by the column that its operator yields, and [`lower`] then makes the second stage.
+//!
+//! ```text
+//! ast::Expr ─ expr ─▶ Raw ─ aggregate_stage, attach, expand_sets ─▶ Raw ─ lower ─▶ Expr
+//! ```
+
+use std::sync::Arc;
+
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
+
+use crate::expr::{AggCall, Expr, SortKey, SrfKind, sets_refused};
+use crate::func::agg::AggKind;
+use crate::plan::{Plan, SubqueryKind};
+
+pub(crate) type Raw = Expr<Unplanned>;
+
+/// A part of an expression that planning has yet to replace.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Unplanned {
+    Set(SrfKind),
+    Aggregate(Box<Aggregate>),
+    Subquery(Box<Subquery>),
+}
+
+/// An aggregate. Its operands are the arguments, the keys of ORDER BY, and last the FILTER.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Aggregate {
+    pub(super) kind: AggKind,
+    pub(super) arg_type: SqlType,
+    pub(super) result: SqlType,
+    pub(super) distinct: bool,
+    /// For each key of ORDER BY: whether it descends, and whether NULL comes first.
+    pub(super) order: Vec<(bool, bool)>,
+    pub(super) filtered: bool,
+}
+
+impl Aggregate {
+    pub(super) fn new(kind: AggKind, arg_type: SqlType, result: SqlType) -> Self {
+        Self { kind, arg_type, result, distinct: false, order: Vec::new(), filtered: false }
+    }
+
+    pub(super) fn call(self, mut args: Vec<Expr>) -> AggCall {
+        let Self { kind, arg_type, result, distinct, order, filtered } = self;
+        let filter = args.pop_if(|_| filtered);
+        let keys = args.split_off(args.len().saturating_sub(order.len()));
+        let key = |(expr, (descending, nulls_first))| SortKey { expr, descending, nulls_first };
+        let order_by = keys.into_iter().zip(order).map(key).collect();
+        AggCall { kind, args, arg_type, result, distinct, filter, order_by }
+    }
+}
+
+/// A subquery. Its operands are what ANY or ALL compares with its rows.
+#[derive(Clone, Debug)]
+pub(crate) struct Subquery {
+    pub(super) kind: SubqueryKind,
+    pub(super) plan: Arc<Plan>,
+    /// Whether it reads rows of an enclosing query.
+    pub(super) correlated: bool,
+    /// Columns of the directly enclosing query that it reads.
+    pub(super) outer_columns: Vec<usize>,
+}
+
+impl PartialEq for Subquery {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.plan, &other.plan)
+    }
+}
+
+/// An expression with its type.
+#[derive(Clone, Debug)]
+pub(crate) struct Typed {
+    pub(crate) expr: Raw,
+    pub(crate) spec: TypeSpec,
+}
+
+impl Typed {
+    pub(crate) fn new(expr: Raw, ty: SqlType) -> Self {
+        Self { expr, spec: TypeSpec::plain(ty) }
+    }
+
+    pub(crate) fn ty(&self) -> SqlType {
+        self.spec.ty
+    }
+}
+
+impl Raw {
+    pub(super) fn has(&self, wanted: impl Fn(&Unplanned) -> bool) -> bool {
+        self.any(&mut |part| matches!(part, Self::Unplanned(it, _) if wanted(it)))
+    }
+
+    pub(super) fn has_aggregate(&self) -> bool {
+        self.has(|it| matches!(it, Unplanned::Aggregate(_)))
+    }
+
+    pub(super) fn yields_rows(&self) -> bool {
+        self.has(|it| matches!(it, Unplanned::Set(_)))
+    }
+
+    /// Whether a part has to run for each row, in an Apply.
+    pub(super) fn needs_apply(&self) -> bool {
+        self.has(|it| matches!(it, Unplanned::Subquery(sub) if sub.correlated))
+    }
+}
+
+/// The second stage of an expression. Fails for a part that its clause has not planned.
+pub(super) fn lower(raw: Raw) -> Result<Expr> {
+    let one = |raw: Box<Raw>| crdb_value::stack::deep(|| lower(*raw).map(Box::new));
+    Ok(match raw {
+        Raw::Const(value) => Expr::Const(value),
+        Raw::Column(at) => Expr::Column(at),
+        Raw::Outer { level, column } => Expr::Outer { level, column },
+        Raw::Param(at) => Expr::Param(at),
+        Raw::Slot(at) => Expr::Slot(at),
+        Raw::Binary(op, l, r) => Expr::Binary(op, one(l)?, one(r)?),
+        Raw::Compare(op, l, r) => Expr::Compare(op, one(l)?, one(r)?),
+        Raw::Call(function, args) => Expr::Call(function, lower_all(args)?),
+        Raw::And(l, r) => Expr::And(one(l)?, one(r)?),
+        Raw::Or(l, r) => Expr::Or(one(l)?, one(r)?),
+        Raw::Not(e) => Expr::Not(one(e)?),
+        Raw::IsNull(e, negated) => Expr::IsNull(one(e)?, negated),
+        Raw::IsBool { expr, value, negated } => Expr::IsBool { expr: one(expr)?, value, negated },
+        Raw::Distinct { left, right, negated } => {
+            Expr::Distinct { left: one(left)?, right: one(right)?, negated }
+        }
+        Raw::InList { expr, list, negated } => {
+            Expr::InList { expr: one(expr)?, list: lower_all(list)?, negated }
+        }
+        Raw::InSlot { left, slot, op, all } => {
+            Expr::InSlot { left: lower_all(left)?, slot, op, all }
+        }
+        Raw::Quantified { left, op, array, all } => {
+            Expr::Quantified { left: one(left)?, op, array: one(array)?, all }
+        }
+        Raw::Case { branches, otherwise } => {
+            let (whens, thens) = branches.into_iter().unzip();
+            let branches = lower_all(whens)?.into_iter().zip(lower_all(thens)?).collect();
+            Expr::Case { branches, otherwise: one(otherwise)? }
+        }
+        Raw::Coalesce(items) => Expr::Coalesce(lower_all(items)?),
+        Raw::Cast { expr, from, to, explicit } => {
+            Expr::Cast { expr: one(expr)?, from, to, explicit }
+        }
+        Raw::Array { elem, items } => Expr::Array { elem, items: lower_all(items)? },
+        Raw::Subscript(array, index) => Expr::Subscript(one(array)?, one(index)?),
+        // Refused here, a statement fails whether or not a row would have reached the part.
+        Raw::Unplanned(part, _) => return Err(misplaced(&part)),
+    })
+}
+
+pub(super) fn lower_all(list: Vec<Raw>) -> Result<Vec<Expr>> {
+    crdb_value::stack::deep(|| list.into_iter().map(lower).collect())
+}
+
+fn misplaced(part: &Unplanned) -> SqlError {
+    match part {
+        Unplanned::Set(_) => sets_refused("this place"),
+        Unplanned::Aggregate(_) => {
+            SqlError::new(SqlState::GROUPING_ERROR, "aggregate functions are not allowed here")
+        }
+        Unplanned::Subquery(_) => SqlError::unsupported("a subquery in this place"),
+    }
+}
