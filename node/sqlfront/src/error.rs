@@ -31,6 +31,8 @@ pub enum ParseErrorKind {
     FeatureNotSupported,
     /// 42602, 22P02 and the like: a malformed name or literal.
     InvalidText,
+    /// 22021: bytes that are no text.
+    InvalidEncoding,
     /// 42P02: a parameter number out of range.
     UndefinedParameter,
 }
@@ -44,6 +46,7 @@ impl ParseErrorKind {
             ParseErrorKind::TooLarge => "54000",
             ParseErrorKind::FeatureNotSupported => "0A000",
             ParseErrorKind::InvalidText => "22P02",
+            ParseErrorKind::InvalidEncoding => "22021",
             ParseErrorKind::UndefinedParameter => "42P02",
         }
     }

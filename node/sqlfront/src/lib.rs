@@ -22,10 +22,11 @@ pub mod ast;
 mod convert;
 mod error;
 mod front;
+mod lexical;
 mod source;
 
 use ast::{Expr, Statement};
-pub use convert::is_reserved;
+pub use convert::{RESERVED, is_reserved};
 pub use error::{ParseError, ParseErrorKind};
 
 /// How deep expressions and queries may nest.

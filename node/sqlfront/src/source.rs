@@ -5,6 +5,7 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer};
 
 use crate::ast::Pos;
 use crate::error::{ParseError, ParseErrorKind};
+use crate::lexical;
 
 /// The dialect everything is read in.
 pub(crate) static DIALECT: PostgreSqlDialect = PostgreSqlDialect {};
@@ -95,7 +96,8 @@ impl<'a> Source<'a> {
 
     /// Tokenises the text and splits it at semicolons; empty statements vanish.
     pub(crate) fn statements(&self) -> Result<Vec<StatementTokens>, ParseError> {
-        let tokens = Tokenizer::new(&DIALECT, self.text)
+        let (text, mut escaped) = lexical::take_escaped(self.text)?;
+        let tokens = Tokenizer::new(&DIALECT, &text)
             .tokenize_with_location()
             .map_err(|error| self.lexical_error(&error.message, error.location))?;
         let mut statements = Vec::new();
@@ -104,14 +106,27 @@ impl<'a> Source<'a> {
             match token.token {
                 Token::SemiColon => self.finish(&mut current, &mut statements),
                 Token::Whitespace(_) | Token::EOF => {}
-                _ => current.push(token),
+                Token::EscapedStringLiteral(text) => {
+                    let text = escaped.remove(&self.span_pos(token.span).0).unwrap_or(text);
+                    current.push(TokenWithSpan { token: Token::SingleQuotedString(text), ..token });
+                }
+                _ => lexical::push(&mut current, token),
             }
+        }
+        // Something else was blanked out as if it were a string: the tokens are not the text's.
+        if let Some(pos) = escaped.into_keys().min() {
+            return Err(ParseError::new(
+                ParseErrorKind::Syntax,
+                "syntax error at or near \"E\"",
+                Pos(pos),
+            ));
         }
         self.finish(&mut current, &mut statements);
         Ok(statements)
     }
 
     fn finish(&self, current: &mut Vec<TokenWithSpan>, statements: &mut Vec<StatementTokens>) {
+        lexical::bare_label(current);
         let tokens = std::mem::take(current);
         if let (Some(first), Some(last)) = (tokens.first(), tokens.last()) {
             let start = self.offset(first.span.start).unwrap_or(0);

@@ -135,8 +135,8 @@ pub struct Copy {
 pub enum CopyWhat {
     /// A table, or some columns of it; no columns for all.
     Table(ObjectName, Vec<Ident>),
-    /// The rows of a query.
-    Query(Box<Query>),
+    /// The rows of a query, or those that a write returns.
+    Query(Box<super::Statement>),
 }
 
 /// The form of a COPY's lines.

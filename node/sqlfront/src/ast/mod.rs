@@ -48,3 +48,6 @@ pub use statement::{
     Statement, TableConstraint, TransactionModes, Truncate, Unsupported, Update,
 };
 pub use zone::{ConfigureZone, ZoneAction, ZoneField, ZoneTarget};
+
+/// The name of the field in `(x).*` and `f(t.*)`.
+pub const ALL_FIELDS: &str = "*";

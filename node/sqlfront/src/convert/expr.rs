@@ -292,6 +292,8 @@ impl Converter<'_> {
     }
 
     fn access_chain(&mut self, root: sp::Expr, chain: Vec<sp::AccessExpr>) -> Result<Expr> {
+        // `(t.a).b` is a field of a column, `t.a.b` a column.
+        let dotted = !matches!(root, sp::Expr::Nested(_));
         let mut expr = match root {
             // `t.a[1]` arrives as the identifier `t`, then `.a`, then `[1]`.
             sp::Expr::Identifier(ident) => Expr::Column(self.column_ref(vec![ident])?),
@@ -307,7 +309,7 @@ impl Converter<'_> {
                 sp::AccessExpr::Dot(sp::Expr::Identifier(field)) => {
                     let field = self.ident(field)?;
                     match expr {
-                        Expr::Column(mut column) => {
+                        Expr::Column(mut column) if dotted => {
                             column.parts.push(field);
                             Expr::Column(column)
                         }

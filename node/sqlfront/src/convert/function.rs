@@ -4,8 +4,8 @@ use sqlparser::ast as sp;
 
 use super::{Converter, Result};
 use crate::ast::{
-    Expr, FunctionArgs, FunctionCall, Ident, Literal, ObjectName, OrderBy, Pos, WindowClause,
-    WindowSpec,
+    ALL_FIELDS, ColumnRef, Expr, FunctionArgs, FunctionCall, Ident, Literal, ObjectName, OrderBy,
+    Pos, WindowClause, WindowSpec,
 };
 
 impl Converter<'_> {
@@ -169,8 +169,10 @@ impl Converter<'_> {
                 sp::FunctionArg::Named { .. } | sp::FunctionArg::ExprNamed { .. } => {
                     return self.unsupported("named function arguments");
                 }
-                sp::FunctionArg::Unnamed(sp::FunctionArgExpr::QualifiedWildcard(_)) => {
-                    return self.unsupported("whole-row function arguments");
+                sp::FunctionArg::Unnamed(sp::FunctionArgExpr::QualifiedWildcard(table)) => {
+                    let parts = self.object_name(table)?.parts;
+                    let expr = Box::new(Expr::Column(ColumnRef { parts }));
+                    items.push(Expr::Field { expr, field: Ident::synthetic(ALL_FIELDS) });
                 }
                 sp::FunctionArg::Unnamed(
                     sp::FunctionArgExpr::Wildcard | sp::FunctionArgExpr::WildcardWithOptions(_),

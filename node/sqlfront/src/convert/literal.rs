@@ -34,7 +34,7 @@ impl Converter<'_> {
                 if self.source.span_text(span).starts_with('B') {
                     bit_string(text, pos)?
                 } else {
-                    Literal::Bytes(text.into_bytes())
+                    Literal::Bytes(crate::lexical::unescape(&text.replace('\'', "''"), pos)?)
                 }
             }
             sp::Value::Placeholder(text) => return self.placeholder(&text, pos),

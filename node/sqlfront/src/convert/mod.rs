@@ -18,7 +18,7 @@ mod types;
 
 use std::collections::HashMap;
 
-pub use reserved::is_reserved;
+pub use reserved::{RESERVED, is_reserved};
 use sqlparser::ast as sp;
 use sqlparser::tokenizer::Location;
 pub(crate) use table::feature;

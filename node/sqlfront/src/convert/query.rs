@@ -234,9 +234,14 @@ impl Converter<'_> {
 
     fn select_item(&mut self, item: sp::SelectItem) -> Result<SelectItem> {
         match item {
-            sp::SelectItem::UnnamedExpr(expr) => {
-                Ok(SelectItem::Expr { expr: self.expr(expr)?, alias: None })
-            }
+            sp::SelectItem::UnnamedExpr(expr) => Ok(match self.expr(expr)? {
+                crate::ast::Expr::Field { expr, field }
+                    if field.value == crate::ast::ALL_FIELDS =>
+                {
+                    SelectItem::ExprWildcard(*expr)
+                }
+                expr => SelectItem::Expr { expr, alias: None },
+            }),
             sp::SelectItem::ExprWithAlias { expr, alias } => {
                 let expr = self.expr(expr)?;
                 Ok(SelectItem::Expr { expr, alias: Some(self.ident(alias)?) })

@@ -1,7 +1,7 @@
 //! PostgreSQL's reserved words.
 
-/// In order, for the search.
-const RESERVED: [&str; 77] = [
+/// The words that cannot be names without quotes, in order.
+pub const RESERVED: [&str; 77] = [
     "all",
     "analyse",
     "analyze",

@@ -16,7 +16,8 @@ impl Converter<'_> {
         match ty {
             sp::DataType::Custom(name, modifiers) => self.custom_type(name, &modifiers),
             sp::DataType::Array(element) => match element {
-                sp::ArrayElemTypeDef::SquareBracket(element, _) => {
+                sp::ArrayElemTypeDef::SquareBracket(element, _)
+                | sp::ArrayElemTypeDef::Qualified(element, _) => {
                     let mut element = self.deeper(|this| this.type_name(*element))?;
                     element.array_depth = element.array_depth.saturating_add(1);
                     Ok(element)

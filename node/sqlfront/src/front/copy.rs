@@ -2,7 +2,6 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use super::alter::rows;
 use super::cursor::Cursor;
 use crate::ast::{Copy, CopyFormat, CopyOptions, CopyWhat, Statement};
 use crate::convert::Result;
@@ -64,7 +63,7 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
 }
 
 /// The query between the parentheses.
-fn query(cursor: &mut Cursor<'_>) -> Result<Box<crate::ast::Query>> {
+fn query(cursor: &mut Cursor<'_>) -> Result<Box<Statement>> {
     let tokens = cursor.take_rest();
     let Some(end) = closing(&tokens) else {
         cursor.replace(tokens);
@@ -73,7 +72,17 @@ fn query(cursor: &mut Cursor<'_>) -> Result<Box<crate::ast::Query>> {
         return cursor.syntax_here();
     };
     cursor.replace(tokens.get(1..end).unwrap_or_default().to_vec());
-    let query = rows(cursor)?;
+    let pos = cursor.pos();
+    let query = Box::new(super::prepass::delegate(cursor)?);
+    let returning = match query.as_ref() {
+        Statement::Insert(insert) => Some(&insert.returning),
+        Statement::Update(update) => Some(&update.returning),
+        Statement::Delete(delete) => Some(&delete.returning),
+        _ => None,
+    };
+    if returning.is_some_and(Vec::is_empty) {
+        return Err(ParseError::unsupported("COPY of a statement without RETURNING", pos));
+    }
     cursor.replace(tokens.get(end + 1..).unwrap_or_default().to_vec());
     Ok(query)
 }

@@ -3,31 +3,32 @@
 //! A token costs some hundred bytes until its statement is planned, a byte of a literal one: so
 //! texts are bounded by their tokens before anything is made of them. Strings, quoted names and
 //! comments count as one token each. Where this reads a text otherwise than the tokenizer does, the
-//! count is off, and nothing else.
+//! count is off; `lexical` checks what it takes from here against the tokenizer.
+
+use std::ops::Range;
 
 /// Counts the tokens of a text, up to `most`.
 pub(super) fn tokens(text: &str, most: usize) -> usize {
-    let mut rest = text.as_bytes();
-    let mut count = 0;
-    while let (Some(&byte), true) = (rest.first(), count < most) {
-        let length = match byte {
-            _ if byte.is_ascii_whitespace() => {
-                rest = rest.get(1..).unwrap_or_default();
-                continue;
-            }
-            b'\'' | b'"' => quoted(rest, byte, false),
-            b'E' | b'e' if rest.get(1) == Some(&b'\'') => {
-                1 + quoted(rest.get(1..).unwrap_or_default(), b'\'', true)
-            }
+    pieces(text).take(most).count()
+}
+
+/// The bytes of the text that each token takes.
+pub(crate) fn pieces(text: &str) -> impl Iterator<Item = Range<usize>> {
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        let rest = text.as_bytes().get(end..)?.trim_ascii_start();
+        let length = match *rest.first()? {
+            quote @ (b'\'' | b'"') => quoted(rest, quote, false),
+            b'E' | b'e' if rest.get(1) == Some(&b'\'') => 1 + quoted(rest.get(1..)?, b'\'', true),
             b'$' => dollar_quoted(rest).unwrap_or_else(|| word(rest)),
             b'-' if rest.starts_with(b"--") => until(rest, b"\n"),
             b'/' if rest.starts_with(b"/*") => comment(rest),
             _ => word(rest),
         };
-        rest = rest.get(length.max(1)..).unwrap_or_default();
-        count += 1;
-    }
-    count
+        let start = text.len() - rest.len();
+        end = start + length.max(1);
+        Some(start..end)
+    })
 }
 
 /// Length of the word or number at the start; of anything else, one.
@@ -36,16 +37,16 @@ fn word(rest: &[u8]) -> usize {
     rest.iter().take_while(inside).count().max(1)
 }
 
-/// Length of what is quoted at the start. A doubled quote ends one string and begins another.
+/// Length of what is quoted at the start.
 fn quoted(rest: &[u8], quote: u8, escapes: bool) -> usize {
-    let mut escaped = false;
-    let inside = rest.get(1..).unwrap_or_default();
-    let end = inside.iter().position(|byte| {
-        let ends = *byte == quote && !escaped;
-        escaped = escapes && *byte == b'\\' && !escaped;
-        ends
-    });
-    end.map_or(rest.len(), |end| end + 2)
+    let mut at = 1;
+    while let Some(&byte) = rest.get(at) {
+        if byte == quote && rest.get(at + 1) != Some(&quote) {
+            return at + 1;
+        }
+        at += if byte == quote || escapes && byte == b'\\' { 2 } else { 1 };
+    }
+    rest.len()
 }
 
 /// Length of a `$tag$ ... $tag$` at the start, if it is one.
@@ -109,7 +110,7 @@ mod tests {
             ("SELECT a1_b, $1 FROM t", 7),
             ("VALUES (1),(22)", 8),
             ("'a b ( c'", 1),
-            ("'it''s, so'", 2),
+            ("'it''s, so'", 1),
             ("E'it\\'s, (so)' x", 2),
             ("'\\' , x", 3),
             ("\"a, b\" c", 2),

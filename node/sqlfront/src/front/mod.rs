@@ -2,7 +2,7 @@
 
 mod alter;
 mod copy;
-mod count;
+pub(crate) mod count;
 mod create;
 mod cursor;
 mod library_error;
@@ -32,7 +32,7 @@ pub(crate) fn parse(sql: &str) -> Result<Vec<Parsed>> {
     if let Some(at) = sql.find('\0') {
         let pos = crate::ast::Pos(u32::try_from(at).unwrap_or(0) + 1);
         return Err(ParseError::new(
-            ParseErrorKind::InvalidText,
+            ParseErrorKind::InvalidEncoding,
             "invalid byte sequence for encoding \"UTF8\": 0x00",
             pos,
         ));

@@ -1,0 +1,256 @@
+//! Where PostgreSQL reads a text into other tokens than the library does.
+//!
+//! | written | becomes |
+//! |---|---|
+//! | `E'\xc3\xa9'`, `E'\t'` | a plain string |
+//! | two strings with a line break between | one string |
+//! | `>=-`, `+-+` | an operator, then signs |
+//! | `x ISNULL` | `x IS NULL` |
+//! | `x NOT LIKE ANY (a)` | `x !~~ ANY (a)` |
+//! | `trim(LEADING FROM x)` | `ltrim(x)` |
+//! | `(x).*` | the field `*` of `x` |
+//! | `top`, and `interval` without a value | a name |
+//! | `1 select` | `1 AS select` |
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer};
+
+use crate::ast::{ALL_FIELDS, Pos};
+use crate::error::{ParseError, ParseErrorKind};
+use crate::front::count::pieces;
+use crate::source::{DIALECT, is_word};
+
+/// The text of each `E'...'` that has a backslash, by its position.
+pub(crate) type Escaped = HashMap<u32, String>;
+
+/// Decodes the strings with escapes, and returns the text with those blanked out, character by
+/// character. The library refuses escapes of bytes beyond ASCII.
+pub(crate) fn take_escaped(text: &str) -> Result<(Cow<'_, str>, Escaped), ParseError> {
+    let mut strings = Escaped::new();
+    if !text.contains('\\') {
+        return Ok((text.into(), strings));
+    }
+    let (mut masked, mut copied, mut chars) = (String::new(), 0, 0);
+    for piece in pieces(text) {
+        let body = text
+            .get(piece.clone())
+            .and_then(|it| it.strip_prefix(['E', 'e'])?.strip_prefix('\'')?.strip_suffix('\''));
+        let Some(body) = body.filter(|body| body.contains('\\')) else { continue };
+        let before = text.get(copied..piece.start).unwrap_or_default();
+        chars += before.chars().count();
+        let pos = Pos(u32::try_from(chars + 1).unwrap_or(0));
+        let decoded = String::from_utf8(unescape(body, pos)?).ok().filter(|it| !it.contains('\0'));
+        let invalid = "invalid byte sequence for encoding \"UTF8\"";
+        strings.insert(
+            pos.0,
+            decoded
+                .ok_or_else(|| ParseError::new(ParseErrorKind::InvalidEncoding, invalid, pos))?,
+        );
+        masked.extend([before, "E'"]);
+        masked.extend(body.chars().map(|c| if c == '\n' { c } else { ' ' }).chain(['\'']));
+        chars += body.chars().count() + "E''".len();
+        copied = piece.end;
+    }
+    masked.push_str(text.get(copied..).unwrap_or_default());
+    Ok((masked.into(), strings))
+}
+
+/// The bytes that the text between the quotes of `E'...'` or `b'...'` stands for.
+pub(crate) fn unescape(mut rest: &str, pos: Pos) -> Result<Vec<u8>, ParseError> {
+    let error = |message| ParseError::new(ParseErrorKind::Syntax, message, pos);
+    let mut out = Vec::with_capacity(rest.len());
+    while let Some(at) = rest.find(['\\', '\'']) {
+        let (plain, escape) = rest.split_at(at);
+        out.extend_from_slice(plain.as_bytes());
+        rest = escape.get(1..).unwrap_or_default();
+        if let Some(byte) =
+            number(&mut rest, "", 8, 1..=3).or_else(|| number(&mut rest, "x", 16, 1..=2))
+        {
+            let [low, ..] = byte.to_le_bytes();
+            out.push(low);
+            continue;
+        }
+        let character = if rest.starts_with(['u', 'U']) {
+            code_point(&mut rest).ok_or_else(|| error("invalid Unicode escape"))?
+        } else {
+            let mut chars = rest.chars();
+            let letter = chars.next().ok_or_else(|| error("unterminated quoted string"))?;
+            rest = chars.as_str();
+            match letter {
+                'b' => '\u{8}',
+                'f' => '\u{c}',
+                'n' => '\n',
+                'r' => '\r',
+                't' => '\t',
+                other => other,
+            }
+        };
+        out.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
+    }
+    out.extend_from_slice(rest.as_bytes());
+    Ok(out)
+}
+
+/// Takes `prefix` and the digits behind it, if there are enough.
+fn number(
+    rest: &mut &str,
+    prefix: &str,
+    radix: u32,
+    digits: std::ops::RangeInclusive<usize>,
+) -> Option<u32> {
+    let text = rest.strip_prefix(prefix)?;
+    let count = text.chars().take(*digits.end()).take_while(|c| c.is_digit(radix)).count();
+    let (number, behind) = text.split_at(count);
+    let value = u32::from_str_radix(number, radix).ok().filter(|_| digits.contains(&count))?;
+    *rest = behind;
+    Some(value)
+}
+
+/// Takes `uXXXX`, `UXXXXXXXX`, or a surrogate pair of UTF-16.
+fn code_point(rest: &mut &str) -> Option<char> {
+    let first = number(rest, "u", 16, 4..=4).or_else(|| number(rest, "U", 16, 8..=8))?;
+    char::from_u32(first).or_else(|| {
+        let pair = [first.try_into().ok()?, number(rest, "\\u", 16, 4..=4)?.try_into().ok()?];
+        char::decode_utf16(pair).next()?.ok()
+    })
+}
+
+/// Appends a token to those of its statement, in the spelling that the library parses rightly.
+pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan) {
+    let span = next.span;
+    let made = |token| TokenWithSpan { token, span };
+    interval_as_name(tokens, &next.token);
+    match &mut next.token {
+        Token::SingleQuotedString(text) => {
+            if let Some(last) = tokens.last_mut()
+                && last.span.end.line < span.start.line
+                && let Token::SingleQuotedString(before) = &mut last.token
+            {
+                before.push_str(text);
+                last.span.end = span.end;
+                return;
+            }
+        }
+        Token::CustomBinaryOperator(spelling) => {
+            if let Some(parts) = split_signs(spelling) {
+                return tokens.extend(parts.into_iter().map(made));
+            }
+        }
+        Token::Mul if matches!(ending(tokens), [Token::RParen, Token::Period]) => {
+            next.token = Token::make_word(ALL_FIELDS, Some('"'))
+        }
+        Token::LParen => quantified_like(tokens),
+        Token::Comma | Token::RParen => bare_label(tokens),
+        Token::Word(word) if word.keyword == Keyword::TOP => word.keyword = Keyword::NoKeyword,
+        Token::Word(word) if word.keyword == Keyword::FROM => {
+            if plain_trim(tokens) {
+                return;
+            }
+            bare_label(tokens);
+        }
+        word if is_word(word, "ISNULL") => {
+            let [last] = ending(tokens);
+            // In these two places any word is a name.
+            if !is_word(last, "AS") && *last != Token::Period {
+                return tokens.extend(["IS", "NULL"].map(Token::make_keyword).map(made));
+            }
+        }
+        _ => {}
+    }
+    tokens.push(next);
+}
+
+/// The last tokens; `EOF` for those before the first.
+fn ending<const N: usize>(tokens: &[TokenWithSpan]) -> [&Token; N] {
+    std::array::from_fn(|i| {
+        (tokens.len() + i)
+            .checked_sub(N)
+            .and_then(|at| tokens.get(at))
+            .map_or(&Token::EOF, |it| &it.token)
+    })
+}
+
+/// An operator made of the standard's characters does not end in a sign (PostgreSQL's manual,
+/// 4.1.3).
+fn split_signs(spelling: &str) -> Option<Vec<Token>> {
+    let (head, signs) = spelling.split_at(spelling.trim_end_matches(['+', '-']).len());
+    if signs.is_empty() || !head.chars().all(|c| "+-*/<>=".contains(c)) {
+        return None;
+    }
+    let mut parts = Tokenizer::new(&DIALECT, head).tokenize().ok()?;
+    parts.extend(signs.chars().map(|sign| if sign == '+' { Token::Plus } else { Token::Minus }));
+    Some(parts)
+}
+
+fn quantified_like(tokens: &mut Vec<TokenWithSpan>) {
+    let [not, like, quantifier] = ending(tokens);
+    let (insensitive, negated) = (is_word(like, "ILIKE"), is_word(not, "NOT"));
+    if !(insensitive || is_word(like, "LIKE"))
+        || !["ANY", "SOME", "ALL"].iter().any(|it| is_word(quantifier, it))
+    {
+        return;
+    }
+    let token = match (negated, insensitive) {
+        (false, false) => Token::DoubleTilde,
+        (false, true) => Token::DoubleTildeAsterisk,
+        (true, false) => Token::ExclamationMarkDoubleTilde,
+        (true, true) => Token::ExclamationMarkDoubleTildeAsterisk,
+    };
+    let Some(quantifier) = tokens.pop() else { return };
+    tokens.truncate(tokens.len() - 1 - usize::from(negated));
+    tokens.extend([TokenWithSpan { token, span: quantifier.span }, quantifier]);
+}
+
+/// Before a FROM: turns a TRIM that names no characters into the start of a plain call.
+fn plain_trim(tokens: &mut Vec<TokenWithSpan>) -> bool {
+    let sides = [("BOTH", "btrim"), ("LEADING", "ltrim"), ("TRAILING", "rtrim")];
+    let function = match ending(tokens) {
+        [_, trim, Token::LParen] if is_word(trim, "TRIM") => "btrim",
+        [trim, Token::LParen, side] if is_word(trim, "TRIM") => {
+            let Some((_, function)) = sides.iter().find(|(it, _)| is_word(side, it)) else {
+                return false;
+            };
+            tokens.pop();
+            function
+        }
+        _ => return false,
+    };
+    if let [.., trim, _] = tokens.as_mut_slice() {
+        trim.token = Token::make_word(function, None);
+    }
+    true
+}
+
+/// At the end of an item of a list: a reserved word that could only begin something is a label.
+pub(crate) fn bare_label(tokens: &mut Vec<TokenWithSpan>) {
+    let [before, Token::Word(label)] = ending(tokens) else { return };
+    let is_operand = match before {
+        Token::Word(word) => word.keyword == Keyword::NoKeyword,
+        other => matches!(other, Token::Number(..) | Token::SingleQuotedString(_)),
+    };
+    if is_operand
+        && matches!(label.keyword, Keyword::SELECT | Keyword::TABLE | Keyword::LATERAL)
+        && let Some(label) = tokens.pop()
+    {
+        tokens
+            .extend([TokenWithSpan { token: Token::make_keyword("AS"), span: label.span }, label]);
+    }
+}
+
+/// The library takes whatever follows INTERVAL for its value. As a plain name it is still the type.
+fn interval_as_name(tokens: &mut [TokenWithSpan], next: &Token) {
+    const FIELDS: [&str; 6] = ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"];
+    if let Some(Token::Word(word)) = tokens.last_mut().map(|last| &mut last.token)
+        && word.keyword == Keyword::INTERVAL
+        && !matches!(
+            next,
+            Token::SingleQuotedString(_) | Token::DollarQuotedString(_) | Token::LParen
+        )
+        && !FIELDS.iter().any(|field| is_word(next, field))
+    {
+        word.keyword = Keyword::NoKeyword;
+    }
+}
