@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::datum::civil::{Civil, DAY, SECOND};
+use crate::datum::civil::{Civil, DAY, PG_EPOCH_DAYS, SECOND};
 use crate::datum::datetime::{DATE_INFINITY, DATE_NEG_INFINITY, TS_INFINITY, TS_NEG_INFINITY};
 use crate::datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json, datetime};
 use crate::error::{Result, SqlError, SqlState};
@@ -270,6 +270,9 @@ pub fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datu
     if let (Some((precision, scale)), Datum::Decimal(d)) = (spec.precision_scale(), &value) {
         return Ok(Datum::decimal(d.fit(precision, scale)?));
     }
+    if let Some(digits) = spec.fraction() {
+        return round_fraction(value, digits);
+    }
     let (Some(limit), Datum::Text(text)) = (spec.max_chars(), &value) else {
         return Ok(value);
     };
@@ -290,4 +293,26 @@ pub fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datu
         return Ok(Datum::text(format!("{text}{}", " ".repeat(limit - length))));
     }
     Ok(value)
+}
+
+/// Rounds a time to `digits` behind the seconds' point. Halves go away from zero, which for
+/// PostgreSQL's timestamps is the year 2000.
+fn round_fraction(value: Datum, digits: u32) -> Result<Datum> {
+    let unit = SECOND / 10i64.pow(digits);
+    let round = |micros: i64| Some(micros.checked_add(micros.signum() * unit / 2)? / unit * unit);
+    let zero = i64::from(PG_EPOCH_DAYS) * DAY;
+    let timestamp = |micros: i64| match micros {
+        TS_INFINITY | TS_NEG_INFINITY => Some(micros),
+        _ => datetime::check_timestamp(round(micros.checked_sub(zero)?)?.checked_add(zero)?),
+    };
+    let rounded = match value {
+        Datum::Time(micros) => round(micros).map(Datum::Time),
+        Datum::Timestamp(micros) => timestamp(micros).map(Datum::Timestamp),
+        Datum::TimestampTz(micros) => timestamp(micros).map(Datum::TimestampTz),
+        Datum::Interval(it) => {
+            round(it.micros).map(|micros| Datum::Interval(Interval { micros, ..it }))
+        }
+        other => Some(other),
+    };
+    rounded.ok_or_else(|| SqlError::new(SqlState::DATETIME_OVERFLOW, "rounded time out of range"))
 }

@@ -361,6 +361,18 @@ impl TypeSpec {
             .then(|| (((self.typmod - 4) >> 16) & 0xffff, (self.typmod - 4) & 0xffff))
     }
 
+    /// A type of times with 0 to 6 digits behind the seconds' point.
+    pub fn with_fraction(ty: SqlType, digits: i32) -> Self {
+        // The upper half of an interval's modifier says that it has all fields.
+        Self { ty, typmod: if ty == SqlType::Interval { 0x7fff << 16 | digits } else { digits } }
+    }
+
+    /// The digits behind the seconds' point, if the type of times limits them.
+    pub fn fraction(self) -> Option<u32> {
+        let of_times = matches!(self.ty.category(), Category::DateTime | Category::Timespan);
+        u32::try_from(self.typmod).ok().filter(|_| of_times).map(|typmod| (typmod & 0xffff).min(6))
+    }
+
     /// The elements of an array, to which its modifier applies; none without a modifier.
     pub fn element(self) -> Option<Self> {
         let SqlType::Array(ty) = self.ty else { return None };
@@ -376,6 +388,9 @@ impl TypeSpec {
             } else {
                 format!("{base}({precision},{scale})")
             }
+        } else if let Some(digits) = self.fraction() {
+            let (name, zone) = base.split_at(base.find(' ').unwrap_or(base.len()));
+            format!("{name}({digits}){zone}")
         } else {
             base
         }

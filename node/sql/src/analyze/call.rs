@@ -92,6 +92,19 @@ impl Analyzer<'_> {
         match name {
             "coalesce" | "ifnull" => return self.coalesce(name, args),
             "nullif" => return self.nullif(args),
+            "current_timestamp" | "current_time" | "localtimestamp" | "localtime" => {
+                if let [Typed { expr: Raw::Const(Datum::Int(digits @ 0..=6)), .. }] =
+                    args.as_slice()
+                {
+                    let now = self.call_function(name, Vec::new())?;
+                    let spec =
+                        TypeSpec::with_fraction(now.ty(), i32::try_from(*digits).unwrap_or(6));
+                    return Ok(Typed {
+                        expr: self.coerce(now, spec, CastContext::Explicit)?,
+                        spec,
+                    });
+                }
+            }
             "if" => return self.if_function(args),
             "pg_typeof" => {
                 let ty = args.first().map_or(SqlType::Unknown, Typed::ty);

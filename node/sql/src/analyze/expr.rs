@@ -3,7 +3,7 @@
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
 use crdb_value::cast::CastContext;
-use crdb_value::{Datum, Decimal, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::raw::{Raw, Typed, lower};
 use super::types::{common_type, type_spec};
@@ -179,12 +179,7 @@ impl Analyzer<'_> {
             ast::Expr::Case { operand, branches, otherwise, pos } => {
                 self.case(scope, operand.as_deref(), branches, otherwise.as_deref(), *pos, place)
             }
-            ast::Expr::Cast { expr, ty, .. } => {
-                let spec = type_spec(ty)?;
-                let typed = self.expr(scope, expr, place)?;
-                let expr = self.coerce(typed, spec, CastContext::Explicit)?;
-                Ok(Typed { expr, spec })
-            }
+            ast::Expr::Cast { expr, ty, .. } => self.cast(scope, expr, ty, place),
             ast::Expr::Collate { expr, collation, pos } => {
                 let name = collation.last().value.to_ascii_lowercase();
                 if !matches!(name.as_str(), "default" | "c" | "posix") {
@@ -266,6 +261,27 @@ impl Analyzer<'_> {
             _ => time,
         };
         self.call_function("timezone", vec![zone, time])
+    }
+
+    fn cast(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        ty: &ast::TypeName,
+        place: Place,
+    ) -> Result<Typed> {
+        if let ast::TypeModifiers::IntervalFields(fields, None) = &ty.modifiers && let ast::Expr::Literal(Literal::String(text), _) = e
+// With these fields `1:2` would be minutes and seconds, which the reader of intervals does not
+// know.
+&& fields != "minute to second" && ty.array_depth == 0
+        {
+            let interval =
+                Interval::parse_down_to(text, fields.rsplit(' ').next().unwrap_or(fields))?;
+            return Ok(Typed::new(Raw::Const(Datum::Interval(interval)), SqlType::Interval));
+        }
+        let spec = type_spec(ty)?;
+        let typed = self.expr(scope, e, place)?;
+        Ok(Typed { expr: self.coerce(typed, spec, CastContext::Explicit)?, spec })
     }
 
     pub(super) fn exprs(

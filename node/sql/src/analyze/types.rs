@@ -56,11 +56,11 @@ pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
                 i32::try_from(scale.unwrap_or(0)).ok().filter(|s| (0..=precision).contains(s));
             spec = TypeSpec::numeric(precision, scale.ok_or_else(|| range("scale"))?);
         }
-        // Six fractional digits are kept whatever is asked for, up to six.
-        ast::TypeModifiers::FractionalSeconds(6) => {}
+        ast::TypeModifiers::FractionalSeconds(digits) => {
+            spec = TypeSpec::with_fraction(ty, i32::try_from(digits).map_or(6, |it| it.min(6)));
+        }
         ast::TypeModifiers::Length(_)
         | ast::TypeModifiers::Precision(..)
-        | ast::TypeModifiers::FractionalSeconds(_)
         | ast::TypeModifiers::IntervalFields(..) => {
             return Err(SqlError::unsupported(format!("a modifier of type {ty}"))
                 .with_position(name.pos.0)

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crdb_value::datetime::parse_zone;
-use crdb_value::{Result, SqlError, SqlState};
+use crdb_value::civil::SECOND;
+use crdb_value::datetime::{offset_text, parse_zone};
+use crdb_value::{Interval, Result, SqlError, SqlState};
 
 use crate::func::POSTGRES_VERSION;
 
@@ -221,6 +222,20 @@ fn is_size(text: &str) -> bool {
     number.parse::<u64>().is_ok() && matches!(unit.trim(), "" | "B" | "kB" | "MB" | "GB" | "TB")
 }
 
+/// The zone that a number of hours or `interval ...` is east of UTC, as POSIX spells it.
+fn zone_of_hours(text: &str) -> Option<String> {
+    let interval =
+        text.strip_prefix("interval ").or_else(|| text.parse::<f64>().is_ok().then_some(text))?;
+    let interval = if interval == text {
+        Interval::parse(&format!("{text} hours"))
+    } else {
+        Interval::parse(interval)
+    };
+    let east = i32::try_from(interval.ok()?.comparable() / i128::from(SECOND)).ok()?;
+    // POSIX allows no colon in the name of a zone.
+    Some(format!("<{}>{}", offset_text(east).replace(':', ""), offset_text(east.checked_neg()?)))
+}
+
 /// A DateStyle from what is named of it; `before` has the order if none is.
 fn date_style(value: &str, before: &str) -> Option<String> {
     let mut order = before.rsplit(", ").next().unwrap_or("MDY").to_owned();
@@ -268,12 +283,8 @@ fn normalize(variable: &Variable, value: &str, before: &str) -> Result<String> {
         Kind::DateStyle => date_style(value, before)
             .ok_or_else(|| unsupported(&["ISO, MDY", "ISO, DMY", "ISO, YMD"]))?,
         Kind::Zone => {
-            // A bare number is hours east of UTC.
             let text = value.trim().trim_matches('\'');
-            let text = match text.parse::<i32>() {
-                Ok(hours) => format!("{hours:+03}"),
-                Err(_) => text.to_owned(),
-            };
+            let text = zone_of_hours(text).unwrap_or_else(|| text.to_owned());
             parse_zone(&text).ok_or_else(bad)?;
             if text.eq_ignore_ascii_case("default") || text.eq_ignore_ascii_case("local") {
                 "UTC".to_owned()

@@ -132,7 +132,9 @@ pub(crate) mod t {
 
 /// All entries.
 fn library() -> impl Iterator<Item = &'static Builtin> {
-    [string::TABLE, math::TABLE, time::TABLE, system::TABLE, json::TABLE].into_iter().flatten()
+    [string::TABLE, math::TABLE, time::TABLE, to_char::TABLE, system::TABLE, json::TABLE]
+        .into_iter()
+        .flatten()
 }
 
 static BY_NAME: LazyLock<HashMap<&'static str, Vec<&'static Builtin>>> = LazyLock::new(|| {

@@ -10,7 +10,8 @@ use crdb_value::datetime::{
     DATE_INFINITY, DATE_NEG_INFINITY, Reading, TS_INFINITY, TS_NEG_INFINITY,
 };
 use crdb_value::{
-    Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType as S, civil, datetime,
+    Datum, Decimal, FormatSettings, Interval, Result, SqlError, SqlState, SqlType as S, civil,
+    datetime,
 };
 
 use super::t::{DATE, FLOAT, INT, INTERVAL, TEXT, TIME, TS, TSTZ};
@@ -302,14 +303,42 @@ fn float_micros(seconds: f64) -> Result<i64> {
     datetime::check_timestamp(micros as i64).ok_or_else(out_of_range)
 }
 
-fn zone_of(args: &[Datum]) -> Result<jiff::tz::TimeZone> {
-    let name = str_at(args, 0);
-    datetime::parse_zone(name).ok_or_else(|| {
-        SqlError::new(
-            SqlState::INVALID_PARAMETER_VALUE,
-            format!("time zone \"{name}\" not recognized"),
-        )
-    })
+/// AT TIME ZONE: the local time of an instant, or the instant of a local time.
+fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let [named, time] = args else { return Ok(Datum::Null) };
+    let zone = match named {
+        Datum::Interval(Interval { months: 0, days: 0, micros }) => {
+            datetime::fixed_zone(micros / SECOND)
+        }
+        other => other.as_str().and_then(datetime::parse_zone),
+    };
+    let zone = zone.ok_or_else(|| {
+        let message =
+            format!("time zone \"{}\" not recognized", named.to_text(S::Text, &ctx.env.format));
+        SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
+    })?;
+    let (format, micros) =
+        (FormatSettings { zone, ..FormatSettings::default() }, micros_at(args, 1));
+    let checked = |moved| {
+        if infinite(micros) {
+            Ok(micros)
+        } else {
+            datetime::check_timestamp(moved).ok_or_else(out_of_range)
+        }
+    };
+    match time {
+        Datum::TimestampTz(_) => checked(to_local(micros, &format)).map(Datum::Timestamp),
+        _ => checked(from_local(micros, &format)).map(Datum::TimestampTz),
+    }
+}
+
+fn to_char(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let micros = micros_at(args, 0);
+    if infinite(micros) {
+        return Ok(Datum::Null);
+    }
+    let zone = matches!(args, [Datum::TimestampTz(_), _]).then_some(&ctx.env.format.zone);
+    super::to_char::timestamp(micros, zone, str_at(args, 1)).map(Datum::text)
 }
 
 pub(super) const TABLE: &[Builtin] = &[
@@ -408,34 +437,12 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("to_timestamp", &[FLOAT], S::TimestampTz, |_, a| {
         Ok(Datum::TimestampTz(float_micros(float_at(a, 0))?))
     }),
-    Builtin::new("timezone", &[TEXT, TSTZ], S::Timestamp, |_, a| {
-        let (zone, utc) = (zone_of(a)?, micros_at(a, 1));
-        Ok(Datum::Timestamp(if infinite(utc) {
-            utc
-        } else {
-            let offset = i64::from(datetime::offset_seconds(&zone, utc)) * SECOND;
-            utc.checked_add(offset).and_then(datetime::check_timestamp).ok_or_else(out_of_range)?
-        }))
-    }),
-    Builtin::new("timezone", &[TEXT, TS], S::TimestampTz, |_, a| {
-        let (zone, local) = (zone_of(a)?, micros_at(a, 1));
-        Ok(Datum::TimestampTz(if infinite(local) {
-            local
-        } else {
-            let utc = datetime::local_to_utc(&zone, local);
-            datetime::check_timestamp(utc).ok_or_else(out_of_range)?
-        }))
-    }),
-    Builtin::new("to_char", &[TS, TEXT], S::Text, |_, a| {
-        Ok(Datum::text(super::to_char::timestamp(micros_at(a, 0), None, str_at(a, 1))?))
-    }),
-    Builtin::new("to_char", &[TSTZ, TEXT], S::Text, |c, a| {
-        let utc = micros_at(a, 0);
-        let offset = datetime::offset_seconds(&c.env.format.zone, utc);
-        let local = to_local(utc, &c.env.format);
-        Ok(Datum::text(super::to_char::timestamp(local, Some(offset), str_at(a, 1))?))
-    })
-    .stable(),
+    Builtin::new("timezone", &[TEXT, TSTZ], S::Timestamp, at_zone),
+    Builtin::new("timezone", &[TEXT, TS], S::TimestampTz, at_zone),
+    Builtin::new("timezone", &[INTERVAL, TSTZ], S::Timestamp, at_zone),
+    Builtin::new("timezone", &[INTERVAL, TS], S::TimestampTz, at_zone),
+    Builtin::new("to_char", &[TS, TEXT], S::Text, to_char),
+    Builtin::new("to_char", &[TSTZ, TEXT], S::Text, to_char).stable(),
     Builtin::new("isfinite", &[TSTZ], S::Bool, |_, a| Ok(Datum::Bool(!infinite(micros_at(a, 0))))),
     Builtin::new("justify_days", &[INTERVAL], S::Interval, |_, a| {
         let i = interval_at(a, 0);

@@ -1,9 +1,15 @@
-//! `to_char` of times: the patterns in common use; others are refused by name.
+//! `to_char` of times and numbers: the patterns in common use; others are refused by name.
 
 use std::fmt::Write as _;
 
+use bigdecimal::RoundingMode;
+use crdb_value::cast::cast;
 use crdb_value::civil::{Civil, HOUR, MINUTE, SECOND};
-use crdb_value::{Result, SqlError};
+use crdb_value::{Datum, Decimal, Result, SqlError, SqlType, datetime};
+use jiff::tz::TimeZone;
+
+use super::{Builtin, t};
+use crate::expr::EvalCtx;
 
 const MONTHS: [&str; 12] = [
     "January",
@@ -24,9 +30,9 @@ const DAYS: [&str; 7] =
 
 /// Longest first, so that `HH24` is not read as `HH`.
 const PATTERNS: &[&str] = &[
-    "HH24", "HH12", "MONTH", "Month", "month", "YYYY", "IYYY", "DDD", "DAY", "Day", "day", "MON",
-    "Mon", "mon", "HH", "MI", "SS", "MS", "US", "AM", "PM", "am", "pm", "YY", "MM", "DD", "DY",
-    "Dy", "dy", "TZ", "OF", "IW", "WW", "ID", "D", "Q", "J",
+    "SSSSS", "SSSS", "TZH", "TZM", "tz", "HH24", "HH12", "MONTH", "Month", "month", "YYYY", "IYYY",
+    "DDD", "DAY", "Day", "day", "MON", "Mon", "mon", "HH", "MI", "SS", "MS", "US", "AM", "PM",
+    "am", "pm", "YY", "MM", "DD", "DY", "Dy", "dy", "TZ", "OF", "IW", "WW", "ID", "D", "Q", "J",
 ];
 
 fn cased(name: &str, pattern: &str) -> String {
@@ -39,9 +45,10 @@ fn cased(name: &str, pattern: &str) -> String {
     }
 }
 
-/// Writes a local time by a template.
-pub(super) fn timestamp(local: i64, offset: Option<i32>, template: &str) -> Result<String> {
-    let c = Civil::from_micros(local);
+/// Writes a local time, or an instant in a zone, by a template.
+pub(super) fn timestamp(micros: i64, zone: Option<&TimeZone>, template: &str) -> Result<String> {
+    let offset = zone.map_or(0, |zone| datetime::offset_seconds(zone, micros));
+    let c = Civil::from_micros(micros.saturating_add(i64::from(offset) * SECOND));
     let mut out = String::new();
     let mut rest = template;
     let mut trim = false;
@@ -69,13 +76,18 @@ pub(super) fn timestamp(local: i64, offset: Option<i32>, template: &str) -> Resu
             continue;
         };
         rest = rest.strip_prefix(pattern).unwrap_or("");
-        write_pattern(&mut out, pattern, c, offset, trim);
+        match *pattern {
+            "TZ" | "tz" => out.extend(
+                zone.map(|zone| cased(&datetime::zone_abbreviation(zone, micros), pattern)),
+            ),
+            _ => write_pattern(&mut out, pattern, c, offset, trim),
+        }
         trim = false;
     }
     Ok(out)
 }
 
-fn write_pattern(out: &mut String, pattern: &str, c: Civil, offset: Option<i32>, trim: bool) {
+fn write_pattern(out: &mut String, pattern: &str, c: Civil, offset: i32, trim: bool) {
     let hour = c.micros / HOUR;
     let number = |out: &mut String, value: i64, width: usize| {
         let width = if trim { 0 } else { width };
@@ -116,22 +128,79 @@ fn write_pattern(out: &mut String, pattern: &str, c: Civil, offset: Option<i32>,
         "IW" => number(out, c.iso_week().1, 2),
         "WW" => number(out, (c.day_of_year() - 1) / 7 + 1, 2),
         "J" => number(out, c.to_micros().unwrap_or(0).div_euclid(24 * HOUR) + 2_440_588, 1),
-        "TZ" | "OF" => {
-            if let Some(offset) = offset {
-                if pattern == "TZ" && offset == 0 {
-                    out.push_str("UTC");
-                } else {
-                    let sign = if offset < 0 { '-' } else { '+' };
-                    let minutes = offset.unsigned_abs() / 60;
-                    write!(out, "{sign}{:02}", minutes / 60)
-                        .expect("writing to a string cannot fail");
-                    if minutes % 60 != 0 {
-                        write!(out, ":{:02}", minutes % 60)
-                            .expect("writing to a string cannot fail");
-                    }
-                }
-            }
-        }
+        "SSSS" | "SSSSS" => number(out, c.micros / SECOND, 1),
+        "OF" => out.push_str(&datetime::offset_text(offset)),
+        "TZH" => out.extend(datetime::offset_text(offset).split(':').next()),
+        "TZM" => number(out, (offset.abs() / 60 % 60).into(), 2),
         _ => {}
     }
+}
+
+pub(super) const TABLE: &[Builtin] = &[
+    Builtin::new("to_char", &[t::NUM, t::TEXT], SqlType::Text, number),
+    Builtin::new("to_char", &[t::INT, t::TEXT], SqlType::Text, number),
+    Builtin::new("to_char", &[t::FLOAT, t::TEXT], SqlType::Text, number),
+];
+
+/// Places that a template of numbers may have: the greatest precision of a column.
+const PLACES_MAX: usize = 1000;
+
+/// A number by a template of the form `[FM][S]9,990.09`; `G` and `D` are comma and point.
+fn number(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let [value, Datum::Text(written)] = args else { return Ok(Datum::Null) };
+    let template = written.to_ascii_uppercase().replace('G', ",").replace('D', ".");
+    let unfilled = template.strip_prefix("FM");
+    let places = unfilled.unwrap_or(&template);
+    let signed = places.strip_prefix('S');
+    let places = signed.unwrap_or(places);
+    let (whole, fraction) = places.split_once('.').unwrap_or((places, ""));
+    let only = |text: &str, known: &str| text.chars().all(|c| known.contains(c));
+    if !only(whole, "90,") || !only(fraction, "90") || !(1..=PLACES_MAX).contains(&places.len()) {
+        return Err(SqlError::unsupported(format!("to_char pattern \"{written}\""))
+            .with_hint("Numbers take FM, S, 9, 0, commas and a point."));
+    }
+    let value = match value {
+        Datum::Decimal(_) => value.clone(),
+        _ => cast(value, SqlType::Float8, SqlType::Numeric, &ctx.env.format)?,
+    };
+    let value = super::decimal_at(&[value], 0);
+    let Decimal::Finite(value) = value.as_ref() else {
+        return Err(SqlError::unsupported("to_char of NaN and infinity"));
+    };
+    let scale = i64::try_from(fraction.len()).unwrap_or(0);
+    let text = value.with_scale_round(scale, RoundingMode::HalfUp).to_plain_string();
+    let sign = match (text.starts_with('-'), signed) {
+        (true, _) => "-",
+        (_, Some(_)) => "+",
+        _ => "",
+    };
+    let digits = fill(text.trim_start_matches('-'), places, unfilled.is_some());
+    // The sign has a place of its own, and stands next to the first digit.
+    let width = if unfilled.is_some() { 0 } else { places.len() + 1 };
+    Ok(Datum::text(format!("{:>width$}", format!("{sign}{digits}"))))
+}
+
+/// Puts the digits of `number` into `places`, without blanks; `trim` drops trailing zeros under a
+/// 9.
+fn fill(number: &str, places: &str, trim: bool) -> String {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let (whole_places, fraction_places) = places.split_once('.').unwrap_or((places, ""));
+    let forced = fraction_places.rfind('0').map_or(0, |at| at + 1);
+    let kept = if trim { fraction.trim_end_matches('0').len().max(forced) } else { fraction.len() };
+    // A lone zero before the point is left out where digits follow.
+    let mut digits: Vec<char> =
+        if whole == "0" && kept > 0 { Vec::new() } else { whole.chars().collect() };
+    let padded_from = whole_places.find('0').unwrap_or(usize::MAX);
+    let mut out = Vec::new();
+    for (at, place) in whole_places.char_indices().rev() {
+        if digits.is_empty() && at < padded_from {
+            break;
+        }
+        out.push(if place == ',' { place } else { digits.pop().unwrap_or('0') });
+    }
+    if !digits.is_empty() {
+        return places.replace(['0', '9'], "#");
+    }
+    let point = places.contains('.').then_some('.');
+    out.into_iter().rev().chain(point).chain(fraction.chars().take(kept)).collect()
 }

@@ -535,7 +535,9 @@ fn literal_text(e: &ast::Expr) -> Result<String> {
         ast::Expr::Unary { op: ast::UnaryOp::Minus, expr, .. } => {
             format!("-{}", literal_text(expr)?)
         }
-        ast::Expr::Cast { expr, .. } => literal_text(expr)?,
+        ast::Expr::Unary { op: ast::UnaryOp::Plus, expr, .. } | ast::Expr::Cast { expr, .. } => {
+            literal_text(expr)?
+        }
         other => {
             return Err(SqlError::syntax("SET takes constants").with_position(other.pos().0));
         }

@@ -270,6 +270,12 @@ impl Session {
                 self.apply_variables()?;
                 return Ok(ExecResult { parameters: told.into_iter().collect(), ..tagged("SET") });
             }
+            SetValue::Values(values)
+                if name == "timezone"
+                    && matches!(values.as_slice(), [ast::Expr::Cast { ty, .. }] if ty.name.last().value == "interval") =>
+            {
+                format!("interval {}", values.iter().map(literal_text).collect::<Result<String>>()?)
+            }
             SetValue::Values(values) => {
                 values.iter().map(literal_text).collect::<Result<Vec<_>>>()?.join(", ")
             }

@@ -171,7 +171,9 @@ fn column(info: &SessionInfo, schema: &str, table: &str, at: usize, c: &ColumnDe
     };
     let digits_of_seconds = match ty {
         S::Date => int(0),
-        S::Time | S::Timestamp | S::TimestampTz | S::Interval => int(6),
+        S::Time | S::Timestamp | S::TimestampTz | S::Interval => {
+            int(c.spec.fraction().unwrap_or(6))
+        }
         _ => Datum::Null,
     };
     vec![

@@ -35,43 +35,64 @@ const MONTHS: [&str; 12] =
 
 /// Offset of a zone from UTC at an instant, in seconds.
 pub fn offset_seconds(zone: &TimeZone, utc_micros: i64) -> i32 {
-    JiffTimestamp::from_microsecond(utc_micros)
-        .or_else(|_| {
-            JiffTimestamp::from_second(if utc_micros < 0 {
-                -377_000_000_000
-            } else {
-                253_000_000_000
-            })
-        })
-        .map_or(0, |ts| zone.to_offset(ts).seconds())
+    zone.to_offset(instant(utc_micros)).seconds()
 }
 
-/// UTC microseconds of a local time in a zone. A local time that a change of the clocks skips or
-/// repeats takes the offset before the change.
+/// The nearest instant for which zones have rules.
+fn instant(utc_micros: i64) -> JiffTimestamp {
+    let seconds = utc_micros.div_euclid(SECOND).clamp(-377_000_000_000, 253_000_000_000);
+    JiffTimestamp::from_second(seconds).unwrap_or_default()
+}
+
+/// UTC microseconds of a local time in a zone. As in PostgreSQL, a time that a change of the clocks
+/// repeats takes the offset after the change, and one that it skips the offset before.
 pub fn local_to_utc(zone: &TimeZone, local_micros: i64) -> i64 {
-    let offset = i64::from(offset_seconds(zone, local_micros)) * SECOND;
-    let guess = local_micros.saturating_sub(offset);
-    let before = i64::from(offset_seconds(zone, guess.saturating_sub(DAY))) * SECOND;
-    let at = local_micros.saturating_sub(before);
-    if i64::from(offset_seconds(zone, at)) * SECOND == before {
-        return at;
+    let offset = |at| i64::from(offset_seconds(zone, at)) * SECOND;
+    let after = offset(local_micros.saturating_add(DAY));
+    let utc = local_micros.saturating_sub(after);
+    if offset(utc) == after {
+        utc
+    } else {
+        local_micros.saturating_sub(offset(local_micros.saturating_sub(DAY)))
     }
-    let after = i64::from(offset_seconds(zone, guess.saturating_add(DAY))) * SECOND;
-    let later = local_micros.saturating_sub(after);
-    if i64::from(offset_seconds(zone, later)) * SECOND == after { later } else { at }
 }
 
-/// The zone a name or an offset means.
+/// The zone of a setting or of AT TIME ZONE. An offset counts westwards there, as in POSIX:
+/// `+01:00` and `UTC+1` are an hour behind UTC.
 pub fn parse_zone(text: &str) -> Option<TimeZone> {
     let text = text.trim();
-    match text.to_ascii_lowercase().as_str() {
-        "utc" | "z" | "zulu" | "gmt" | "default" | "local" => return Some(TimeZone::UTC),
-        _ => {}
+    if ["utc", "z", "zulu", "gmt", "default", "local"]
+        .iter()
+        .any(|it| text.eq_ignore_ascii_case(it))
+    {
+        return Some(TimeZone::UTC);
     }
-    if let Some(seconds) = parse_offset(text) {
-        return Offset::from_seconds(seconds).ok().map(TimeZone::fixed);
+    match parse_offset(text) {
+        Some(west) => fixed_zone(-i64::from(west)),
+        None => TimeZone::get(text).or_else(|_| TimeZone::posix(text)).ok(),
     }
-    TimeZone::get(text).ok()
+}
+
+/// The zone behind the time of a literal, where an offset counts eastwards, as in ISO 8601.
+fn literal_zone(text: &str) -> Option<TimeZone> {
+    parse_offset(text).map_or_else(|| parse_zone(text), |east| fixed_zone(east.into()))
+}
+
+/// The zone that is always `seconds` east of UTC; none beyond 26 hours.
+pub fn fixed_zone(seconds: i64) -> Option<TimeZone> {
+    Offset::from_seconds(seconds.try_into().ok()?).ok().map(TimeZone::fixed)
+}
+
+/// What a zone calls its time at an instant, such as `CST`.
+pub fn zone_abbreviation(zone: &TimeZone, utc_micros: i64) -> String {
+    zone.to_offset_info(instant(utc_micros)).abbreviation().to_owned()
+}
+
+/// An offset as `+02` or `-03:30`.
+pub fn offset_text(seconds: i32) -> String {
+    let (sign, size) = (if seconds < 0 { '-' } else { '+' }, seconds.unsigned_abs());
+    let text = format!("{sign}{:02}:{:02}:{:02}", size / 3600, size / 60 % 60, size % 60);
+    text.trim_end_matches(":00").to_owned()
 }
 
 /// `+02`, `-05:30`, `+0530`, `+05:30:15`: seconds east of UTC.
@@ -235,7 +256,7 @@ fn parse_words(text: &str, order: DateOrder) -> Option<Parsed> {
             let (clock, zone) = split_clock_zone(word);
             parsed.micros = Some(parse_clock(clock)?);
             if !zone.is_empty() {
-                parsed.zone = Some(parse_zone(zone)?);
+                parsed.zone = Some(literal_zone(zone)?);
             }
         } else if lower == "am" || lower == "pm" {
             let micros = parsed.micros?;
@@ -253,7 +274,7 @@ fn parse_words(text: &str, order: DateOrder) -> Option<Parsed> {
         {
             loose.push(word.clone());
         } else {
-            parsed.zone = Some(parse_zone(word)?);
+            parsed.zone = Some(literal_zone(word)?);
         }
     }
     if parsed.date.is_none() && !loose.is_empty() {

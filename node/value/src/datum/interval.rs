@@ -76,7 +76,10 @@ impl Interval {
         if !(whole_months.is_finite() && whole_days.is_finite() && micros.is_finite()) {
             return Err(overflow());
         }
-        if whole_months.abs() > limit || whole_days.abs() > limit || micros.abs() > 9.2e18 {
+        if whole_months.abs() > limit
+            || whole_days.abs() > limit
+            || micros.abs() >= int_to_f64(i64::MAX)
+        {
             return Err(overflow());
         }
         #[expect(clippy::cast_possible_truncation, reason = "bounds checked above")]
@@ -134,6 +137,22 @@ impl Interval {
             return parse_iso(iso).ok_or_else(invalid)?;
         }
         parse_verbose(trimmed).ok_or_else(invalid)?
+    }
+
+    /// Reads `INTERVAL 'text' ... last`, where `last` is the smallest field named: a bare number
+    /// counts in it, and what is smaller is dropped.
+    pub fn parse_down_to(text: &str, last: &str) -> Result<Self> {
+        let is_number = text.trim().parse::<f64>().is_ok();
+        let Self { months, days, micros } =
+            if is_number { Self::parse(&format!("{text} {last}"))? } else { Self::parse(text)? };
+        Ok(match last {
+            "year" => Self { months: months - months % 12, days: 0, micros: 0 },
+            "month" => Self { months, days: 0, micros: 0 },
+            "day" => Self { months, days, micros: 0 },
+            "hour" => Self { months, days, micros: micros - micros % HOUR },
+            "minute" => Self { months, days, micros: micros - micros % MINUTE },
+            _ => Self { months, days, micros },
+        })
     }
 }
 
