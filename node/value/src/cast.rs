@@ -26,7 +26,7 @@ pub fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
     if from == to || from == T::Unknown {
         return Some(Implicit);
     }
-    if let (T::Array(from), T::Array(to)) = (from, to) {
+    if let (T::Array(from), T::Array(to)) = (from.vector_as_array(), to) {
         return cast_context(*from, *to);
     }
     Some(match (from, to) {

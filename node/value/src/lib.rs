@@ -17,8 +17,8 @@ pub mod system_names;
 mod types;
 
 pub use datum::{
-    ArrayValue, DateOrder, Datum, Decimal, FormatSettings, Interval, Json, RelationNames, Row,
-    civil, datetime, json, numeric_overflow, parse_bool, pow10, push_hex,
+    ArrayValue, DateOrder, Datum, Decimal, Fields, FormatSettings, Interval, Json, Record,
+    RelationNames, Row, civil, datetime, json, numeric_overflow, parse_bool, pow10, push_hex,
 };
 pub use error::{ErrorFields, Result, Retry, SqlError, SqlState};
 pub use types::{Category, SqlType, TypeSpec};

@@ -78,6 +78,12 @@ pub enum SqlType {
     Regtype,
     /// `regnamespace`.
     Regnamespace,
+    /// `record`: a row as a value. It is never stored.
+    Record,
+    /// `int2vector` of `pg_catalog`: an array that counts from 0 and is written with blanks.
+    Int2Vector,
+    /// `oidvector`, likewise.
+    OidVector,
     /// No value.
     Void,
     /// A one-dimensional array.
@@ -204,6 +210,9 @@ type_table! {
     (Regtype, 2206, 2211, 4, "regtype", "REGTYPE", Numeric, "regtype");
     (Regnamespace, 4089, 4090, 4, "regnamespace", "REGNAMESPACE", Numeric, "regnamespace");
     (Void, 2278, 0, 4, "void", "VOID", User, "void");
+    (Record, 2249, 2287, -1, "record", "RECORD", User, "record");
+    (Int2Vector, 22, 0, -1, "int2vector", "INT2VECTOR", Array, "int2vector");
+    (OidVector, 30, 0, -1, "oidvector", "OIDVECTOR", Array, "oidvector");
 }
 
 impl SqlType {
@@ -267,6 +276,8 @@ impl SqlType {
             "regnamespace" => Self::Regnamespace,
             "unknown" => Self::Unknown,
             "void" => Self::Void,
+            "int2vector" => Self::Int2Vector,
+            "oidvector" => Self::OidVector,
             other => return other.strip_prefix('_').and_then(Self::from_name)?.array_of(),
         })
     }
@@ -302,6 +313,16 @@ impl SqlType {
             self,
             Self::Oid | Self::Regclass | Self::Regproc | Self::Regtype | Self::Regnamespace
         )
+    }
+
+    /// The array that a vector is to functions and operators; any other type is itself.
+    #[must_use]
+    pub fn vector_as_array(self) -> Self {
+        match self {
+            Self::Int2Vector => Self::Array(&Self::Int2),
+            Self::OidVector => Self::Array(&Self::Oid),
+            other => other,
+        }
     }
 
     /// Whether the category prefers this type when a choice is open.

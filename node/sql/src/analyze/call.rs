@@ -70,12 +70,11 @@ impl Analyzer<'_> {
             .with_position(pos.0));
         };
         let args = self.exprs(scope, args, place)?;
-        if let Some(kind) = srf_kind(&name) {
+        let result = self.call_any(&name, args).map_err(|e| at(e, pos))?;
+        if result.expr.yields_rows() {
             self.check_sets(place).map_err(|e| at(e, pos))?;
-            let (kind, args, ty) = self.srf_args(&name, kind, args).map_err(|e| at(e, pos))?;
-            return Ok(Typed::new(Raw::Unplanned(Unplanned::Set(kind), args), ty));
         }
-        self.call_function(&name, args).map_err(|e| at(e, pos))
+        Ok(result)
     }
 
     /// Fails where rows have no place.
@@ -241,74 +240,6 @@ impl Analyzer<'_> {
         }
         Ok(aggregate_call(aggregate, args, filter))
     }
-
-    /// Types and converts the arguments of a function that yields rows.
-    pub(super) fn srf_args(
-        &mut self,
-        name: &str,
-        kind: SrfKind,
-        args: Vec<Typed>,
-    ) -> Result<(SrfKind, Vec<Raw>, SqlType)> {
-        let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
-        let no = || undefined(name, &types);
-        let (kind, takes, result): (SrfKind, Vec<SqlType>, SqlType) = match kind {
-            SrfKind::Series => {
-                // The step of a series of numbers may make it one of fractions; an interval is none
-                // of them.
-                let numbers = types.iter().filter(|ty| ty.category() != Category::Timespan);
-                let numbers: Vec<SqlType> = numbers.copied().collect();
-                numbers.get(1).ok_or_else(no)?;
-                let first = common_type("generate_series", &numbers)?;
-                match (first, types.len()) {
-                    (t, 2 | 3) if t.is_int() || t == SqlType::Text => {
-                        (kind, vec![SqlType::Int8; types.len()], SqlType::Int8)
-                    }
-                    (SqlType::Numeric, 2 | 3) => {
-                        (SrfKind::SeriesNumeric, vec![first; types.len()], first)
-                    }
-                    (SqlType::Timestamp | SqlType::Date, 3) => (
-                        SrfKind::SeriesTimestamp,
-                        vec![SqlType::Timestamp, SqlType::Timestamp, SqlType::Interval],
-                        SqlType::Timestamp,
-                    ),
-                    (SqlType::TimestampTz, 3) => {
-                        (SrfKind::SeriesTimestampTz, vec![first, first, SqlType::Interval], first)
-                    }
-                    _ => return Err(no()),
-                }
-            }
-            SrfKind::Unnest => match types.as_slice() {
-                [SqlType::Array(elem)] => (kind, types.clone(), **elem),
-                _ => return Err(no()),
-            },
-            SrfKind::Subscripts => match types.as_slice() {
-                [array @ SqlType::Array(_), _] => {
-                    (kind, vec![*array, SqlType::Int8], SqlType::Int8)
-                }
-                _ => return Err(no()),
-            },
-            SrfKind::RegexpSplit => match types.len() {
-                count @ (2 | 3) => (kind, vec![SqlType::Text; count], SqlType::Text),
-                _ => return Err(no()),
-            },
-            SrfKind::JsonElements | SrfKind::JsonValues => {
-                (kind, vec![SqlType::Jsonb], SqlType::Jsonb)
-            }
-            SrfKind::JsonElementsText | SrfKind::JsonKeys | SrfKind::JsonValuesText => {
-                (kind, vec![SqlType::Jsonb], SqlType::Text)
-            }
-            _ => return Err(no()),
-        };
-        if takes.len() != args.len() {
-            return Err(no());
-        }
-        let args = args
-            .into_iter()
-            .zip(takes)
-            .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(ty), CastContext::Assignment))
-            .collect::<Result<_>>()?;
-        Ok((kind, args, result))
-    }
 }
 
 /// Whether an expression makes nothing of the rows but a value of each.
@@ -326,7 +257,7 @@ fn at(error: SqlError, pos: ast::Pos) -> SqlError {
     if error.fields().position.is_some() { error } else { error.with_position(pos.0) }
 }
 
-fn undefined(name: &str, types: &[SqlType]) -> SqlError {
+pub(super) fn undefined(name: &str, types: &[SqlType]) -> SqlError {
     let shown: Vec<String> = types.iter().map(|t| t.format_name()).collect();
     SqlError::new(
         SqlState::UNDEFINED_FUNCTION,
@@ -336,20 +267,6 @@ fn undefined(name: &str, types: &[SqlType]) -> SqlError {
         "No function matches the given name and argument types. You might need to add explicit type \
          casts.",
     )
-}
-
-/// Which functions yield rows.
-pub(super) fn srf_kind(name: &str) -> Option<SrfKind> {
-    Some(match name {
-        "generate_series" => SrfKind::Series,
-        "unnest" => SrfKind::Unnest,
-        "generate_subscripts" => SrfKind::Subscripts,
-        "regexp_split_to_table" => SrfKind::RegexpSplit,
-        "jsonb_array_elements" | "json_array_elements" => SrfKind::JsonElements,
-        "jsonb_array_elements_text" | "json_array_elements_text" => SrfKind::JsonElementsText,
-        "jsonb_object_keys" | "json_object_keys" => SrfKind::JsonKeys,
-        _ => return None,
-    })
 }
 
 fn aggregate_call(aggregate: Aggregate, mut operands: Vec<Raw>, filter: Option<Raw>) -> Typed {

@@ -67,34 +67,9 @@ pub(super) fn comparison(op: &BinaryOp) -> Option<CmpOp> {
 
 /// The static spelling of an operator of the library.
 fn operator_name(op: &BinaryOp) -> Option<&'static str> {
-    Some(match op {
-        BinaryOp::Plus => "+",
-        BinaryOp::Minus => "-",
-        BinaryOp::Multiply => "*",
-        BinaryOp::Divide => "/",
-        BinaryOp::FloorDivide => "//",
-        BinaryOp::Modulo => "%",
-        BinaryOp::Power => "^",
-        BinaryOp::Concat => "||",
-        BinaryOp::BitAnd => "&",
-        BinaryOp::BitOr => "|",
-        BinaryOp::BitXor => "#",
-        BinaryOp::ShiftLeft => "<<",
-        BinaryOp::ShiftRight => ">>",
-        BinaryOp::RegexMatch => "~",
-        BinaryOp::RegexIMatch => "~*",
-        BinaryOp::RegexNotMatch => "!~",
-        BinaryOp::RegexNotIMatch => "!~*",
-        BinaryOp::JsonGet => "->",
-        BinaryOp::JsonGetText => "->>",
-        BinaryOp::JsonGetPath => "#>",
-        BinaryOp::JsonGetPathText => "#>>",
-        BinaryOp::Contains => "@>",
-        BinaryOp::ContainedBy => "<@",
-        BinaryOp::Overlaps => "&&",
-        BinaryOp::Other(other) => ["?", "?|", "?&", "#-"].into_iter().find(|it| it == other)?,
-        _ => return None,
-    })
+    const ALL: &str = "+ - * / // % ^ || & | # << >> ~ ~* !~ !~* ~~ ~~* !~~ !~~* -> ->> #> #>> \
+                       @> <@ && ? ?| ?& #-";
+    ALL.split(' ').find(|it| *it == op.as_str())
 }
 
 fn no_operator(name: &str, left: SqlType, right: SqlType, pos: ast::Pos) -> SqlError {
@@ -190,58 +165,21 @@ impl Analyzer<'_> {
                 self.expr(scope, expr, place)
             }
             ast::Expr::AtTimeZone { expr, zone, .. } => self.at_time_zone(scope, expr, zone, place),
-            ast::Expr::Array(..) | ast::Expr::Subscript { .. } => self.array_expr(scope, e, place),
-            ast::Expr::Function(call) => self.function_call(scope, call, place),
-            ast::Expr::Row(_, pos) => Err(SqlError::unsupported("row values in this place")
-                .with_position(pos.0)
-                .with_hint("Rows can be compared with rows and listed in IN.")),
-            ast::Expr::Field { .. } => {
-                Err(SqlError::unsupported("fields of composite values").with_position(e.pos().0))
+            ast::Expr::Array(items, pos) => {
+                let items = self.exprs(scope, items, place)?;
+                self.array(items, *pos)
             }
+            ast::Expr::Subscript { expr, subscript } => {
+                self.subscript(scope, expr, subscript, place)
+            }
+            ast::Expr::Function(call) => self.function_call(scope, call, place),
+            ast::Expr::Row(items, _) => self.row(scope, items, place),
+            ast::Expr::Field { expr, field } => self.field(scope, expr, field, place),
             ast::Expr::InSubquery { .. }
             | ast::Expr::Quantified(_)
             | ast::Expr::Subquery(..)
             | ast::Expr::Exists { .. }
             | ast::Expr::ArraySubquery(..) => self.subquery_expr(scope, e, place),
-        }
-    }
-
-    fn array_expr(&mut self, scope: &mut Scope, e: &ast::Expr, place: Place) -> Result<Typed> {
-        match e {
-            ast::Expr::Array(items, _) => {
-                let items = self.exprs(scope, items, place)?;
-                if items.is_empty() {
-                    let empty = Raw::Array { elem: SqlType::Text, items: Vec::new() };
-                    return Ok(Typed::new(empty, SqlType::Array(&SqlType::Text)));
-                }
-                let types: Vec<SqlType> = items.iter().map(Typed::ty).collect();
-                let elem = common_type("ARRAY", &types)?;
-                let array = elem.array_of().ok_or_else(|| {
-                    SqlError::unsupported("multi-dimensional arrays").with_position(e.pos().0)
-                })?;
-                let items = items
-                    .into_iter()
-                    .map(|i| self.coerce_implicit(i, elem))
-                    .collect::<Result<_>>()?;
-                Ok(Typed::new(Raw::Array { elem, items }, array))
-            }
-            ast::Expr::Subscript { expr, subscript } => {
-                let array = self.expr(scope, expr, place)?;
-                let ast::Subscript::Index(index) = subscript.as_ref() else {
-                    return Err(SqlError::unsupported("array slices").with_position(e.pos().0));
-                };
-                let index = self.expr(scope, index, place)?;
-                let SqlType::Array(elem) = array.ty() else {
-                    return Err(SqlError::new(
-                        SqlState::DATATYPE_MISMATCH,
-                        format!("cannot subscript type {} because it is not an array", array.ty()),
-                    )
-                    .with_position(e.pos().0));
-                };
-                let index = self.coerce_implicit(index, SqlType::Int8)?;
-                Ok(Typed::new(Raw::Subscript(Box::new(array.expr), Box::new(index)), *elem))
-            }
-            _ => Err(SqlError::internal("not an array expression")),
         }
     }
 
@@ -329,6 +267,9 @@ impl Analyzer<'_> {
             {
                 self.call_function(name, Vec::new())
             }
+            Err(error) if error.code == SqlState::UNDEFINED_COLUMN => {
+                self.whole_row(scope, &reference.parts)?.ok_or(error)
+            }
             column => column,
         }
     }
@@ -402,6 +343,16 @@ impl Analyzer<'_> {
         }
         let l = self.expr(scope, left, place)?;
         let r = self.expr(scope, right, place)?;
+        self.operator(op, l, r, pos)
+    }
+
+    pub(super) fn operator(
+        &mut self,
+        op: &BinaryOp,
+        l: Typed,
+        r: Typed,
+        pos: ast::Pos,
+    ) -> Result<Typed> {
         if let Some(cmp) = comparison(op) {
             return self.compare(cmp, l, r, pos).map(boolean);
         }
@@ -433,6 +384,17 @@ impl Analyzer<'_> {
         pos: ast::Pos,
     ) -> Result<(Raw, Raw)> {
         let (lt, rt) = (l.ty(), r.ty());
+        // Records are compared as they are, so nothing would convert their fields.
+        if (lt, rt) == (SqlType::Record, SqlType::Record) {
+            let types = |it: &Typed| {
+                self.fields(it.clone())
+                    .map(|all| all.iter().map(|(_, it)| it.ty()).collect::<Vec<_>>())
+            };
+            if types(&l)? != types(&r)? {
+                return Err(SqlError::unsupported("comparing records whose fields differ in type")
+                    .with_position(pos.0));
+            }
+        }
         let (l, r) = (self.padded(l, rt)?, self.padded(r, lt)?);
         let ty = op::comparison_type(lt, rt).ok_or_else(|| no_operator(name, lt, rt, pos))?;
         let left = self.coerce(l, TypeSpec::plain(ty), CastContext::Assignment);

@@ -6,8 +6,9 @@ use crdb_sqlfront::ast;
 use crdb_value::system_names::PUBLIC;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
-use super::call::{function_name, srf_kind};
+use super::call::function_name;
 use super::raw::{Raw, Typed, lower, lower_all};
+use super::select::expand_sets;
 use super::{Analyzer, Frame, Named, Place, Relation, Scope, ScopeColumn};
 use crate::catalog::TableDesc;
 use crate::expr::{CmpOp, Expr, SrfKind};
@@ -143,27 +144,26 @@ impl Analyzer<'_> {
         }
         let mut scope = Scope::default();
         let args = self.exprs(&mut scope, args, Place::Plain("functions in FROM"))?;
-        if let Some(columns) = output_columns(&name, &args) {
-            return self.side_by_side(function, &name, columns);
+        let call = self.call_any(&name, args).map_err(|e| e.with_position(pos.0))?;
+        let table =
+            function.alias.as_ref().map_or(function.call.name.last(), |it| &it.name).value.clone();
+        let single = call.ty() != SqlType::Record;
+        // A single column is called as the table, unless the function names it.
+        let column = if name.contains("_array_elements") { "value" } else { &table };
+        let mut exprs = Vec::new();
+        for (name, value) in
+            if single { vec![(column.to_owned(), call)] } else { self.fields(call)? }
+        {
+            scope.columns.push(ScopeColumn {
+                is_function: single && !function.ordinality,
+                ..ScopeColumn::new(Some(table.clone()), name, value.spec)
+            });
+            exprs.push(value.expr);
         }
-        let alias_name = function.alias.as_ref().map_or(name.clone(), |a| a.name.value.clone());
-        let (plan, spec) = match srf_kind(&name) {
-            Some(kind) => {
-                let (kind, args, ty) =
-                    self.srf_args(&name, kind, args).map_err(|e| e.with_position(pos.0))?;
-                let input = Box::new(Plan::one_row());
-                (
-                    Plan::ProjectSet { input, calls: vec![(kind, lower_all(args)?)] },
-                    TypeSpec::plain(ty),
-                )
-            }
-            None => {
-                let call = self.call_function(&name, args).map_err(|e| e.with_position(pos.0))?;
-                (Plan::Values(vec![vec![lower(call.expr)?]]), call.spec)
-            }
-        };
-        // The only column is called as the alias, or as the function.
-        scope.columns.push(ScopeColumn::new(Some(alias_name.clone()), alias_name, spec));
+        let (plan, grown) =
+            self.attach(Plan::one_row(), 0, &mut exprs.iter_mut().collect::<Vec<_>>())?;
+        let input = Box::new(expand_sets(plan, grown, &mut exprs)?);
+        let plan = Plan::Project { input, exprs: lower_all(exprs)? };
         let (plan, mut scope) =
             with_ordinality(plan, scope, function.ordinality, function.alias.as_ref());
         if let Some(alias) = &function.alias {
@@ -172,34 +172,15 @@ impl Analyzer<'_> {
         Ok((plan, scope))
     }
 
-    /// The rows of several calls side by side, each a column of one function.
-    fn side_by_side(
-        &mut self,
-        function: &ast::TableFunction,
-        name: &str,
-        columns: Vec<(&str, SrfKind, Typed)>,
-    ) -> Result<(Plan, Scope)> {
-        let (mut scope, mut calls) = (Scope::default(), Vec::new());
-        for (column, kind, argument) in columns {
-            let (kind, args, ty) = self
-                .srf_args(name, kind, vec![argument])
-                .map_err(|e| e.with_position(function.call.name.pos().0))?;
-            let (table, spec) = (Some(name.to_owned()), TypeSpec::plain(ty));
-            scope.columns.push(ScopeColumn::new(table, column.to_owned(), spec));
-            calls.push((kind, lower_all(args)?));
-        }
-        let plan = Plan::ProjectSet { input: Box::new(Plan::one_row()), calls };
-        let alias = function.alias.as_ref();
-        let (plan, mut scope) = with_ordinality(plan, scope, function.ordinality, alias);
-        if let Some(alias) = alias {
-            apply_alias(&mut scope, alias)?;
-        }
-        Ok((plan, scope))
-    }
-
     fn join(&mut self, join: &ast::Join) -> Result<(Plan, Scope)> {
         let (left, mut left_scope) = self.table_expr(&join.left)?;
-        let right = self.right_side(&mut left_scope, &join.right)?;
+        let mut right = self.right_side(&mut left_scope, &join.right)?;
+        for (scope, kind) in
+            [(&mut left_scope, ast::JoinKind::Right), (&mut right.scope, ast::JoinKind::Left)]
+        {
+            let optional = [kind, ast::JoinKind::Full].contains(&join.kind);
+            scope.columns.iter_mut().for_each(|column| column.optional |= optional);
+        }
         check_aliases(&left_scope, &right.scope)?;
         if right.correlated {
             return self.lateral_join(join, left, left_scope, right);
@@ -503,19 +484,4 @@ fn cross(left: Plan, left_scope: Scope, right: Right) -> (Plan, Scope) {
     let mut scope = left_scope;
     scope.columns.extend(right.scope.columns);
     (plan, scope)
-}
-
-/// The columns of a function that has several, each with the call and argument that yield it.
-fn output_columns(name: &str, args: &[Typed]) -> Option<Vec<(&'static str, SrfKind, Typed)>> {
-    let pairs = |values, object: &Typed| {
-        vec![("key", SrfKind::JsonKeys, object.clone()), ("value", values, object.clone())]
-    };
-    Some(match (name, args) {
-        ("unnest", [_, _, ..]) => {
-            args.iter().map(|array| ("unnest", SrfKind::Unnest, array.clone())).collect()
-        }
-        ("jsonb_each" | "json_each", [object]) => pairs(SrfKind::JsonValues, object),
-        ("jsonb_each_text" | "json_each_text", [object]) => pairs(SrfKind::JsonValuesText, object),
-        _ => return None,
-    })
 }

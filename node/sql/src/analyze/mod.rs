@@ -4,6 +4,7 @@
 //! column that is found further out makes every subquery in between correlated.
 
 mod call;
+mod composite;
 mod expr;
 mod from;
 mod group;
@@ -12,6 +13,7 @@ mod partition;
 mod query;
 mod raw;
 mod select;
+mod sets;
 mod subquery;
 mod table;
 mod types;
@@ -22,7 +24,7 @@ use std::sync::Arc;
 
 use crdb_sqlfront::ast;
 use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
-use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Fields, Result, Retry, SqlError, SqlState, SqlType, TypeSpec};
 pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
 use types::coerce;
@@ -46,6 +48,10 @@ pub(crate) struct ScopeColumn {
     hidden: bool,
     /// Merged into another by USING: found only with its table's name.
     merged: bool,
+    /// On a side of an outer join that may have no row.
+    optional: bool,
+    /// The only column of a function, for which the name of its table stands too.
+    is_function: bool,
     /// The stored table that it is a column of, and its position there.
     origin: Option<(Arc<TableDesc>, usize)>,
     used: bool,
@@ -60,6 +66,8 @@ impl ScopeColumn {
             spec,
             hidden: false,
             merged: false,
+            optional: false,
+            is_function: false,
             origin: None,
             used: false,
         }
@@ -130,6 +138,8 @@ pub(crate) struct Analyzer<'a> {
     /// Something met since this was last looked at may be another value each time.
     volatile: bool,
     slots: Vec<SlotPlan>,
+    /// The fields of the records of the statement, by type modifier.
+    records: Vec<Fields>,
     /// Set inside the arguments of an aggregate.
     in_aggregate: bool,
     /// A query has FOR UPDATE or one of its relatives.
@@ -147,6 +157,7 @@ impl<'a> Analyzer<'a> {
             shared: 0,
             volatile: false,
             slots: Vec::new(),
+            records: Vec::new(),
             in_aggregate: false,
             locks: false,
         }

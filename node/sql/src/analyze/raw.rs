@@ -139,6 +139,7 @@ pub(super) fn lower(raw: Raw) -> Result<Expr> {
             let branches = lower_all(whens)?.into_iter().zip(lower_all(thens)?).collect();
             Expr::Case { branches, otherwise: one(otherwise)? }
         }
+        Raw::Record(fields, items) => Expr::Record(fields, lower_all(items)?),
         Raw::Coalesce(items) => Expr::Coalesce(lower_all(items)?),
         Raw::Cast { expr, from, to, explicit } => {
             Expr::Cast { expr: one(expr)?, from, to, explicit }

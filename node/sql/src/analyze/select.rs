@@ -122,7 +122,10 @@ impl Analyzer<'_> {
                     }
                 }
                 ast::SelectItem::ExprWildcard(e) => {
-                    return Err(SqlError::unsupported("(expr).*").with_position(e.pos().0));
+                    let record = self.expr(scope, e, SELECT)?;
+                    for (name, field) in self.fields(record)? {
+                        items.push(make_item(scope, field, name));
+                    }
                 }
             }
         }
@@ -460,6 +463,7 @@ fn output_name(e: &ast::Expr) -> String {
         ast::Expr::Literal(ast::Literal::Bool(_), _) => "bool".to_owned(),
         ast::Expr::Collate { expr, .. } | ast::Expr::Subscript { expr, .. } => output_name(expr),
         ast::Expr::AtTimeZone { .. } => "timezone".to_owned(),
+        ast::Expr::Field { field, .. } => field.value.clone(),
         ast::Expr::Row(..) => "row".to_owned(),
         ast::Expr::Subquery(query, _) => match &query.body {
             ast::QueryBody::Select(select) => match select.items.first() {

@@ -94,7 +94,7 @@ impl Analyzer<'_> {
                     )
                     .with_position(q.pos.0)
                 };
-                let elem = match array.ty() {
+                let elem = match array.ty().vector_as_array() {
                     SqlType::Array(elem) => *elem,
                     SqlType::Unknown => left.ty(),
                     _ => return Err(not_array()),

@@ -13,7 +13,10 @@ const INTERVAL_BYTES: usize = 16;
 
 /// Whether values of a type may stand in a key.
 pub(crate) fn is_key_type(ty: SqlType) -> bool {
-    !matches!(ty, SqlType::Jsonb | SqlType::Array(_) | SqlType::Unknown | SqlType::Void)
+    !matches!(
+        ty.vector_as_array(),
+        SqlType::Jsonb | SqlType::Array(_) | SqlType::Unknown | SqlType::Void
+    )
 }
 
 /// Whether a key does not hold values of a type exactly.
@@ -61,7 +64,7 @@ pub(crate) fn encode_key_datum(out: &mut Vec<u8>, value: &Datum, descending: boo
             flip(out, start, descending);
         }
         // Refused as key columns by CREATE TABLE; a spelling of their own keeps this total.
-        Datum::Json(_) | Datum::Array(_) => {
+        Datum::Json(_) | Datum::Array(_) | Datum::Record(_) => {
             bytes(out, format!("{value:?}").as_bytes());
         }
     }
@@ -123,7 +126,13 @@ pub(super) fn decode_key_datum(input: &mut &[u8], ty: SqlType, descending: bool)
             *input = rest.get(INTERVAL_BYTES..).ok_or_else(|| corrupt("an interval"))?;
             Datum::Null
         }
-        SqlType::Jsonb | SqlType::Array(_) | SqlType::Unknown | SqlType::Void => {
+        SqlType::Jsonb
+        | SqlType::Array(_)
+        | SqlType::Unknown
+        | SqlType::Record
+        | SqlType::Int2Vector
+        | SqlType::OidVector
+        | SqlType::Void => {
             return Err(corrupt(format!("type {ty} in a key")));
         }
     })

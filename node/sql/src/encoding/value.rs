@@ -84,6 +84,8 @@ fn take_text<'a>(input: &mut &'a [u8]) -> Result<&'a str> {
 pub(super) fn put_datum(out: &mut Vec<u8>, value: &Datum) {
     match value {
         Datum::Null => out.push(NULL),
+        // No column has this type; the tag keeps the function total, and does not decode.
+        Datum::Record(_) => out.push(u8::MAX),
         Datum::Bool(v) => out.push(if *v { TRUE } else { FALSE }),
         Datum::Int(v) => {
             out.push(INT);

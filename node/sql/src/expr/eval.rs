@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use crdb_value::{Datum, Result, Row, SqlError, SqlState, cast};
+use crdb_value::{Datum, Record, Result, Row, SqlError, SqlState, cast};
 
 use super::{CmpOp, Env, Expr};
 
@@ -85,6 +85,28 @@ fn check_size<'d>(ctx: &EvalCtx<'_>, operands: impl IntoIterator<Item = &'d Datu
         SqlState::PROGRAM_LIMIT,
         format!("a value is built from more than {most} bytes"),
     ))
+}
+
+fn checked_record(ctx: &EvalCtx<'_>, record: Record) -> Result<Datum> {
+    check_size(ctx, &record.values)?;
+    let most = ctx.env.node.limits.record_depth;
+    if record.depth() > most {
+        return Err(SqlError::new(
+            SqlState::PROGRAM_LIMIT,
+            format!("records nest more than {most} deep"),
+        ));
+    }
+    Ok(Datum::Record(Arc::new(record)))
+}
+
+fn member<'a>(whole: &'a Datum, index: &Datum) -> Option<&'a Datum> {
+    let Datum::Int(index) = index else { return None };
+    let at = usize::try_from(*index).ok()?.checked_sub(1)?;
+    match whole {
+        Datum::Array(array) => array.items.get(at),
+        Datum::Record(record) => record.values.get(at),
+        _ => None,
+    }
 }
 
 /// Three-valued result as a datum.
@@ -185,7 +207,13 @@ impl Expr {
             },
             Self::Not(expr) => truth(expr.eval_ref(ctx, row)?.as_bool().map(|b| !b)),
             Self::IsNull(expr, negated) => {
-                Datum::Bool(expr.eval_ref(ctx, row)?.is_null() != *negated)
+                Datum::Bool(match expr.eval_ref(ctx, row)?.as_ref() {
+                    // Either test is about all fields, so a record may fail both.
+                    Datum::Record(record) => {
+                        record.values.iter().all(|it| it.is_null() != *negated)
+                    }
+                    value => value.is_null() != *negated,
+                })
             }
             Self::IsBool { expr, value, negated } => {
                 Datum::Bool((expr.eval_ref(ctx, row)?.as_bool() == Some(*value)) != *negated)
@@ -267,15 +295,14 @@ impl Expr {
                     _ => Datum::Null,
                 }
             }
-            Self::Subscript(array, index) => {
-                match (array.eval_ref(ctx, row)?.as_ref(), index.eval_ref(ctx, row)?.as_ref()) {
-                    (Datum::Array(array), Datum::Int(index)) => usize::try_from(*index - 1)
-                        .ok()
-                        .and_then(|i| array.items.get(i))
-                        .cloned()
-                        .unwrap_or_default(),
-                    _ => Datum::Null,
-                }
+            Self::Subscript(whole, index) => {
+                member(whole.eval_ref(ctx, row)?.as_ref(), index.eval_ref(ctx, row)?.as_ref())
+                    .cloned()
+                    .unwrap_or_default()
+            }
+            Self::Record(fields, items) => {
+                let values = items.iter().map(|i| i.eval(ctx, row)).collect::<Result<_>>()?;
+                checked_record(ctx, Record { fields: Arc::clone(fields), values })?
             }
 
             _ => return Err(SqlError::internal("an expression has no evaluation")),

@@ -13,7 +13,7 @@ mod walk;
 
 use std::convert::Infallible;
 
-use crdb_value::{Datum, Result, SqlType, TypeSpec};
+use crdb_value::{Datum, Fields, Result, SqlType, TypeSpec};
 pub(crate) use env::{Env, NodeEnv, RandomState, Shown, VarChange, backend_pid};
 pub(crate) use eval::{EvalCtx, SlotRows, SlotValue, quantified, sets_refused};
 pub(crate) use vars::Vars;
@@ -230,7 +230,8 @@ pub(crate) enum Expr<U = Infallible> {
         elem: SqlType,
         items: Vec<Self>,
     },
-    /// `array[index]`.
+    Record(Fields, Vec<Self>),
+    /// `array[index]`, or the field of a record with that number; both count from 1.
     Subscript(Box<Self>, Box<Self>),
     /// What only an operator of a plan can compute, with its operands.
     Unplanned(U, Vec<Self>),

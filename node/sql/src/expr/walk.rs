@@ -39,6 +39,7 @@ macro_rules! each_part {
             | Self::Cast { expr: e, .. } => $f(e),
             Self::Call(_, items)
             | Self::Unplanned(_, items)
+            | Self::Record(_, items)
             | Self::Coalesce(items)
             | Self::Array { items, .. }
             | Self::InSlot { left: items, .. } => items.into_iter().try_for_each($f),

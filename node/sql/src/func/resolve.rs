@@ -28,7 +28,7 @@ fn implicit(from: SqlType, to: SqlType) -> bool {
 fn element_type(entry: &Builtin, given: &[SqlType]) -> Option<SqlType> {
     let mut found: Option<SqlType> = None;
     for (i, ty) in given.iter().enumerate() {
-        let elem = match (arg_at(entry, i)?, ty) {
+        let elem = match (arg_at(entry, i)?, &ty.vector_as_array()) {
             (_, SqlType::Unknown) => continue,
             (Arg::Elem, ty) => *ty,
             (Arg::Arr, SqlType::Array(elem)) => **elem,

@@ -82,6 +82,7 @@ fn elem_of(value: &Datum) -> S {
         Datum::Uuid(_) => S::Uuid,
         Datum::Json(_) => S::Jsonb,
         Datum::Oid(_) => S::Oid,
+        Datum::Record(_) => S::Record,
         Datum::Null | Datum::Text(_) | Datum::Array(_) => S::Text,
     }
 }

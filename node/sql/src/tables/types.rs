@@ -73,7 +73,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("pronargs", S::Int2),
             ("pronargdefaults", S::Int2),
             ("prorettype", S::Oid),
-            ("proargtypes", S::Array(&S::Oid)),
+            ("proargtypes", S::OidVector),
             ("proallargtypes", S::Array(&S::Oid)),
             ("proargmodes", S::Array(&S::QChar)),
             ("proargnames", S::Array(&S::Text)),
@@ -103,7 +103,7 @@ fn type_row(ty: S) -> Row {
         Category::Array => "A",
         Category::User => "U",
     };
-    let elem = match ty {
+    let elem = match ty.vector_as_array() {
         S::Array(elem) => elem.oid(),
         _ => 0,
     };
@@ -122,7 +122,7 @@ fn type_row(ty: S) -> Row {
         oid(ROOT),
         int(length),
         Datum::Bool((1..=8).contains(&length)),
-        char1(if matches!(ty, S::Unknown | S::Void) { "p" } else { "b" }),
+        char1(if matches!(ty, S::Unknown | S::Void | S::Record) { "p" } else { "b" }),
         char1(category),
         Datum::Bool(ty.is_preferred()),
         Datum::Bool(true),

@@ -60,6 +60,7 @@ impl Datum {
                 out.extend_from_slice(v.to_string().as_bytes());
             }
             Self::Oid(v) => out.extend(v.to_be_bytes()),
+            Self::Record(record) => record.encode_binary(out),
             Self::Array(a) => {
                 // An array that a function began from NULL only guesses the type of its elements.
                 let elem = if let SqlType::Array(elem) = ty { *elem } else { a.elem };
@@ -72,19 +73,21 @@ impl Datum {
                     return;
                 }
                 out.extend(i32::try_from(a.items.len()).unwrap_or(i32::MAX).to_be_bytes());
-                out.extend(1i32.to_be_bytes());
-                for item in &a.items {
-                    if item.is_null() {
-                        out.extend((-1i32).to_be_bytes());
-                        continue;
-                    }
-                    let mut body = Vec::new();
-                    item.encode_binary(elem, &mut body);
-                    out.extend(i32::try_from(body.len()).unwrap_or(i32::MAX).to_be_bytes());
-                    out.extend(body);
-                }
+                let lower_bound = i32::from(ty == ty.vector_as_array());
+                out.extend(lower_bound.to_be_bytes());
+                a.items.iter().for_each(|item| item.encode_member(elem, out));
             }
         }
+    }
+
+    /// Appends a member of an array or a record: its length, -1 for NULL, and its binary form.
+    pub(super) fn encode_member(&self, ty: SqlType, out: &mut Vec<u8>) {
+        let mut body = Vec::new();
+        self.encode_binary(ty, &mut body);
+        let length =
+            if self.is_null() { -1 } else { i32::try_from(body.len()).unwrap_or(i32::MAX) };
+        out.extend(length.to_be_bytes());
+        out.extend(body);
     }
 
     /// Reads the binary form of a value of type `ty`.
@@ -158,6 +161,12 @@ impl Datum {
             | SqlType::Regtype
             | SqlType::Regnamespace => Self::Oid(u32::from_be_bytes(fixed(bytes).ok_or_else(bad)?)),
             SqlType::Void => Self::Null,
+            SqlType::Record => {
+                return Err(SqlError::unsupported("input of anonymous composite types"));
+            }
+            SqlType::Int2Vector | SqlType::OidVector => {
+                Self::decode_binary(ty.vector_as_array(), bytes)?
+            }
             SqlType::Array(elem) => decode_array(ty, *elem, bytes)?,
         })
     }

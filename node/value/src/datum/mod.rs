@@ -10,6 +10,7 @@ pub mod datetime;
 mod decimal;
 mod interval;
 pub mod json;
+mod record;
 mod text;
 
 use std::cmp::Ordering;
@@ -20,6 +21,7 @@ pub use decimal::{Decimal, overflow as numeric_overflow, pow10};
 pub use interval::Interval;
 use jiff::tz::TimeZone;
 pub use json::Json;
+pub use record::{Fields, Record};
 pub(crate) use text::format_float;
 pub use text::{parse_bool, push_hex};
 
@@ -74,6 +76,8 @@ pub enum Datum {
     Oid(u32),
     /// An array.
     Array(Arc<ArrayValue>),
+    /// `record`.
+    Record(Arc<Record>),
 }
 
 /// What the text form of a value depends on besides the value.
@@ -197,6 +201,7 @@ impl Datum {
                 Self::Bytes(b) => b.len() + 16,
                 Self::Decimal(d) => 72 + d.memory(),
                 Self::Json(v) => v.memory(),
+                Self::Record(r) => 56 + r.values.iter().map(Self::memory).sum::<usize>(),
                 Self::Array(a) => 40 + a.items.iter().map(Self::memory).sum::<usize>(),
                 _ => 0,
             }
@@ -219,6 +224,7 @@ impl Datum {
             Self::Uuid(_) => 12,
             Self::Json(_) => 13,
             Self::Array(_) => 14,
+            Self::Record(_) => 15,
         }
     }
 }
@@ -268,6 +274,7 @@ impl Ord for Datum {
             (Self::Uuid(a), Self::Uuid(b)) => a.cmp(b),
             (Self::Json(a), Self::Json(b)) => a.cmp(b),
             (Self::Array(a), Self::Array(b)) => a.items.cmp(&b.items),
+            (Self::Record(a), Self::Record(b)) => a.values.cmp(&b.values),
             (a, b) => a.rank().cmp(&b.rank()),
         }
     }
@@ -292,6 +299,7 @@ impl Hash for Datum {
             Self::Uuid(v) => v.hash(state),
             Self::Json(v) => v.hash(state),
             Self::Array(v) => v.items.hash(state),
+            Self::Record(v) => v.values.hash(state),
         }
     }
 }

@@ -46,6 +46,12 @@ impl Datum {
             Self::Interval(i) => push_display(out, i),
             Self::Uuid(u) => push_display(out, &uuid::Uuid::from_bytes(*u).hyphenated()),
             Self::Json(v) => out.push_str(&v.to_string()),
+            Self::Record(record) => record.encode_text(settings, out),
+            Self::Array(a) if matches!(ty, SqlType::Int2Vector | SqlType::OidVector) => {
+                let items: Vec<String> =
+                    a.items.iter().map(|it| it.to_text(a.elem, settings)).collect();
+                out.push_str(&items.join(" "));
+            }
             Self::Array(a) => {
                 out.push('{');
                 let mut item_text = String::new();
@@ -109,6 +115,17 @@ impl Datum {
             | SqlType::Regtype
             | SqlType::Regnamespace => Self::Oid(parse_oid(ty, text, settings)?),
             SqlType::Void => Self::Null,
+            SqlType::Record => {
+                return Err(SqlError::unsupported("input of anonymous composite types"));
+            }
+            SqlType::Int2Vector | SqlType::OidVector => {
+                let items: Vec<&str> = text.split_whitespace().collect();
+                Self::decode_text(
+                    ty.vector_as_array(),
+                    &format!("{{{}}}", items.join(",")),
+                    settings,
+                )?
+            }
             SqlType::Array(elem) => {
                 let items = array::split(text)?
                     .into_iter()

@@ -37,6 +37,11 @@ pub(super) fn to_json(ctx: &EvalCtx<'_>, value: &Datum) -> Result<Json> {
             Json::Array(a.items.iter().map(|i| to_json(ctx, i)).collect::<Result<_>>()?)
                 .checked()?
         }
+        Datum::Record(record) => {
+            let pairs = record.fields.iter().zip(&record.values);
+            let pairs = pairs.map(|((name, _), value)| Ok((name.clone(), to_json(ctx, value)?)));
+            Json::Object(pairs.collect::<Result<_>>()?).checked()?
+        }
         other => Json::String(other.to_text(S::Text, &ctx.env.format)),
     })
 }
@@ -68,7 +73,7 @@ fn build_object(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         if key.is_null() {
             return Err(invalid("argument 1: key must not be null"));
         }
-        if matches!(key, Datum::Array(_) | Datum::Json(_)) {
+        if matches!(key, Datum::Array(_) | Datum::Json(_) | Datum::Record(_)) {
             return Err(invalid("key value must be scalar, not array, composite, or json"));
         }
         map.insert(key.to_text(S::Text, &ctx.env.format), to_json(ctx, value)?);
@@ -94,12 +99,9 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("jsonb_pretty", &[JSON], S::Text, |_, a| {
         Ok(Datum::text(format!("{:#}", json_at(a, 0))))
     }),
-    Builtin::new("to_jsonb", &[Arg::Any], S::Jsonb, |c, a| {
-        Ok(Datum::json(to_json(c, a.first().unwrap_or(&Datum::Null))?))
-    }),
-    Builtin::new("to_json", &[Arg::Any], S::Jsonb, |c, a| {
-        Ok(Datum::json(to_json(c, a.first().unwrap_or(&Datum::Null))?))
-    }),
+    Builtin::new("to_jsonb", &[Arg::Any], S::Jsonb, convert).stable(),
+    Builtin::new("to_json", &[Arg::Any], S::Jsonb, convert).stable(),
+    Builtin::new("row_to_json", &[Arg::T(S::Record)], S::Jsonb, convert).stable(),
     Builtin::new("jsonb_build_object", &[Arg::Any], S::Jsonb, build_object).variadic().lenient(),
     Builtin::new("json_build_object", &[Arg::Any], S::Jsonb, build_object).variadic().lenient(),
     Builtin::new("jsonb_build_array", &[Arg::Any], S::Jsonb, |c, a| {
@@ -127,6 +129,10 @@ fn set(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let steps = args.get(1).map_or(&[][..], operators::steps);
     let create = args.get(3).and_then(Datum::as_bool).unwrap_or(true);
     path::edit(json_at(args, 0), steps, path::Edit::Set { value: json_at(args, 2), create })
+}
+
+fn convert(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    to_json(ctx, args.first().unwrap_or(&Datum::Null)).map(Datum::json)
 }
 
 fn extract(args: &[Datum]) -> Option<&Json> {

@@ -1,0 +1,206 @@
+//! Values with members: arrays, vectors and records.
+//!
+//! The type `record` does not say which fields a value has. As in PostgreSQL its modifier does: it
+//! is the number under which the analyzer noted them, and travels with the column.
+
+use std::sync::Arc;
+
+use crdb_sqlfront::ast::{self, ALL_FIELDS};
+use crdb_value::{Datum, Fields, Result, SqlError, SqlState, SqlType, TypeSpec};
+
+use super::raw::{Raw, Typed};
+use super::types::common_type;
+use super::{Analyzer, Place, Scope, qualifier_matches};
+use crate::expr::FuncRef;
+use crate::func::{Builtin, array_at, int_at};
+
+/// `array[from:to]`, both included.
+static SLICE: Builtin = Builtin::new("[:]", &[], SqlType::Unknown, |_, args| {
+    let Some(array) = array_at(args, 0) else { return Ok(Datum::Null) };
+    let bound = |at| usize::try_from(int_at(args, at)).unwrap_or(0);
+    let items = array.items.iter().take(bound(2)).skip(bound(1).saturating_sub(1));
+    Ok(Datum::array(array.elem, items.cloned().collect()))
+});
+
+pub(super) fn integer(value: i64) -> Typed {
+    Typed::new(Raw::Const(Datum::Int(value)), SqlType::Int8)
+}
+
+impl Analyzer<'_> {
+    pub(super) fn array(&mut self, items: Vec<Typed>, pos: ast::Pos) -> Result<Typed> {
+        let types: Vec<SqlType> = items.iter().map(Typed::ty).collect();
+        let elem = common_type("ARRAY", &types)?;
+        let array = elem.array_of().ok_or_else(|| {
+            SqlError::unsupported("multi-dimensional arrays").with_position(pos.0)
+        })?;
+        let items =
+            items.into_iter().map(|i| self.coerce_implicit(i, elem)).collect::<Result<_>>()?;
+        Ok(Typed::new(Raw::Array { elem, items }, array))
+    }
+
+    pub(super) fn subscript(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        subscript: &ast::Subscript,
+        place: Place,
+    ) -> Result<Typed> {
+        let array = self.expr(scope, e, place)?;
+        let given = array.ty();
+        let ty @ SqlType::Array(elem) = given.vector_as_array() else {
+            let message = format!("cannot subscript type {given} because it is not an array");
+            return Err(
+                SqlError::new(SqlState::DATATYPE_MISMATCH, message).with_position(e.pos().0)
+            );
+        };
+        let mut index = |e: Option<&ast::Expr>, default| {
+            let Some(e) = e else { return Ok(integer(default).expr) };
+            let index = self.expr(scope, e, place)?;
+            let index = self.rebased(given, index, 1)?;
+            self.coerce_implicit(index, SqlType::Int8)
+        };
+        Ok(match subscript {
+            ast::Subscript::Index(at) => Typed::new(
+                Raw::Subscript(Box::new(array.expr), Box::new(index(Some(at), 1)?)),
+                *elem,
+            ),
+            ast::Subscript::Slice(from, to) => {
+                let args =
+                    vec![array.expr, index(from.as_ref(), 1)?, index(to.as_ref(), i64::MAX)?];
+                Typed::new(Raw::Call(FuncRef(&SLICE), args), ty)
+            }
+        })
+    }
+
+    /// Adds `by` to a subscript of a vector, which counts from 0 where its array counts from 1.
+    pub(super) fn rebased(&mut self, of: SqlType, index: Typed, by: i64) -> Result<Typed> {
+        if of == of.vector_as_array() {
+            return Ok(index);
+        }
+        self.operator(&ast::BinaryOp::Plus, index, integer(by), ast::Pos::UNKNOWN)
+    }
+
+    /// `ROW(...)`.
+    pub(super) fn row(
+        &mut self,
+        scope: &mut Scope,
+        items: &[ast::Expr],
+        place: Place,
+    ) -> Result<Typed> {
+        let mut values = Vec::new();
+        for item in items {
+            let value = self.expr(scope, item, place)?;
+            if matches!(item, ast::Expr::Field { field, .. } if field.value == ALL_FIELDS) {
+                values.extend(self.fields(value)?.into_iter().map(|(_, field)| field));
+            } else {
+                values.push(value);
+            }
+        }
+        self.record((1..).map(|number| format!("f{number}")).zip(values).collect())
+    }
+
+    pub(super) fn record(&mut self, members: Vec<(String, Typed)>) -> Result<Typed> {
+        let (mut fields, mut values) = (Vec::new(), Vec::new());
+        for (name, mut value) in members {
+            if value.ty() == SqlType::Unknown {
+                value = Typed::new(self.coerce_implicit(value, SqlType::Text)?, SqlType::Text);
+            }
+            fields.push((name, value.spec));
+            values.push(value.expr);
+        }
+        let fields = Fields::from(fields);
+        let spec = TypeSpec {
+            ty: SqlType::Record,
+            typmod: i32::try_from(self.records.len()).unwrap_or(-1),
+        };
+        self.records.push(Arc::clone(&fields));
+        Ok(Typed { expr: Raw::Record(fields, values), spec })
+    }
+
+    /// Takes a record apart.
+    pub(super) fn fields(&self, record: Typed) -> Result<Vec<(String, Typed)>> {
+        if record.ty() != SqlType::Record {
+            return Err(SqlError::new(
+                SqlState::WRONG_OBJECT_TYPE,
+                format!("type {} is not composite", record.ty()),
+            ));
+        }
+        let fields = usize::try_from(record.spec.typmod).ok().and_then(|at| self.records.get(at));
+        let fields = fields.ok_or_else(|| {
+            SqlError::unsupported("fields of a record that a function, CASE or UNION yields")
+        })?;
+        let values = match record.expr {
+            Raw::Record(_, values) => values,
+            whole => (1..)
+                .take(fields.len())
+                .map(|at| Raw::Subscript(Box::new(whole.clone()), Box::new(integer(at).expr)))
+                .collect(),
+        };
+        Ok(fields
+            .iter()
+            .cloned()
+            .zip(values)
+            .map(|((name, spec), expr)| (name, Typed { expr, spec }))
+            .collect())
+    }
+
+    /// `(e).name`; the name `*` leaves the record whole.
+    pub(super) fn field(
+        &mut self,
+        scope: &mut Scope,
+        e: &ast::Expr,
+        name: &ast::Ident,
+        place: Place,
+    ) -> Result<Typed> {
+        if let (ast::Expr::Column(table), ALL_FIELDS) = (e, name.as_str())
+            && let Some(row) = self.whole_row(scope, &table.parts)?
+        {
+            return Ok(row);
+        }
+        let record = self.expr(scope, e, place)?;
+        if name.value == ALL_FIELDS {
+            return Ok(record);
+        }
+        let found = self.fields(record)?.into_iter().find(|(field, _)| *field == name.value);
+        found.map(|(_, value)| value).ok_or_else(|| {
+            let message =
+                format!("could not identify column \"{}\" in record data type", name.value);
+            SqlError::new(SqlState::UNDEFINED_COLUMN, message).with_position(name.pos.0)
+        })
+    }
+
+    /// The row of a table of this or an enclosing query; none if no table has the name.
+    pub(super) fn whole_row(
+        &mut self,
+        scope: &mut Scope,
+        table: &[ast::Ident],
+    ) -> Result<Option<Typed>> {
+        let scopes = std::iter::once(&*scope).chain(self.frames.iter().rev().map(|it| &it.scope));
+        let mut columns = scopes.map(|it| {
+            it.columns.iter().filter(|it| qualifier_matches(it, table)).cloned().collect::<Vec<_>>()
+        });
+        let Some(columns) = columns.find(|columns| !columns.is_empty()) else { return Ok(None) };
+        let (mut members, mut absent) = (Vec::new(), Vec::new());
+        for column in &columns {
+            let parts = [table, &[ast::Ident::synthetic(&column.name)]].concat();
+            let value = self.resolve_column(scope, &ast::ColumnRef { parts })?;
+            if column.is_function {
+                return Ok(Some(value));
+            }
+            absent
+                .extend(column.optional.then(|| Raw::IsNull(Box::new(value.expr.clone()), false)));
+            if !column.hidden || column.merged {
+                members.push((column.name.clone(), value));
+            }
+        }
+        let mut row = self.record(members)?;
+        // Where an outer join found no partner, there is no row, not a row of NULLs.
+        if let Some(absent) = Raw::all_of(absent) {
+            row.expr = Raw::Case {
+                branches: vec![(absent, Raw::Const(Datum::Null))],
+                otherwise: Box::new(row.expr),
+            };
+        }
+        Ok(Some(row))
+    }
+}

@@ -1,0 +1,145 @@
+//! Calls of functions that yield rows. One with several columns yields a record whose fields are
+//! calls that run side by side.
+
+use crdb_sqlfront::RESERVED;
+use crdb_value::cast::CastContext;
+use crdb_value::{Category, Datum, Result, SqlType, TypeSpec};
+
+use super::Analyzer;
+use super::call::undefined;
+use super::composite::integer;
+use super::raw::{Raw, Typed, Unplanned};
+use super::types::common_type;
+use crate::expr::SrfKind;
+
+impl Analyzer<'_> {
+    /// Builds the call of a function that is no aggregate, whether it yields a value or rows.
+    pub(super) fn call_any(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
+        if let Some(columns) = columns(name, &args) {
+            let mut fields = Vec::new();
+            for (column, kind, args) in columns {
+                fields.push((column.to_owned(), self.call_set(name, kind, args)?));
+            }
+            return self.record(fields);
+        }
+        let first = args.first().map_or(SqlType::Unknown, Typed::ty);
+        let result = match srf_kind(name) {
+            Some(kind) => self.call_set(name, kind, args)?,
+            None => self.call_function(name, args)?,
+        };
+        match name {
+            "generate_subscripts" | "array_lower" | "array_upper" | "array_position" => {
+                self.rebased(first, result, -1)
+            }
+            _ => Ok(result),
+        }
+    }
+
+    /// Types and converts the arguments of a function that yields rows.
+    fn call_set(&mut self, name: &str, kind: SrfKind, args: Vec<Typed>) -> Result<Typed> {
+        let types: Vec<SqlType> = args.iter().map(|arg| arg.ty().vector_as_array()).collect();
+        let no = || undefined(name, &types);
+        let (kind, takes, result): (SrfKind, Vec<SqlType>, SqlType) = match kind {
+            SrfKind::Series => {
+                // The step of a series of numbers may make it one of fractions; an interval is none
+                // of them.
+                let numbers = types.iter().filter(|ty| ty.category() != Category::Timespan);
+                let numbers: Vec<SqlType> = numbers.copied().collect();
+                numbers.get(1).ok_or_else(no)?;
+                let first = common_type("generate_series", &numbers)?;
+                match (first, types.len()) {
+                    (t, 2 | 3) if t.is_int() || t == SqlType::Text => {
+                        (kind, vec![SqlType::Int8; types.len()], SqlType::Int8)
+                    }
+                    (SqlType::Numeric, 2 | 3) => {
+                        (SrfKind::SeriesNumeric, vec![first; types.len()], first)
+                    }
+                    (SqlType::Timestamp | SqlType::Date, 3) => (
+                        SrfKind::SeriesTimestamp,
+                        vec![SqlType::Timestamp, SqlType::Timestamp, SqlType::Interval],
+                        SqlType::Timestamp,
+                    ),
+                    (SqlType::TimestampTz, 3) => {
+                        (SrfKind::SeriesTimestampTz, vec![first, first, SqlType::Interval], first)
+                    }
+                    _ => return Err(no()),
+                }
+            }
+            SrfKind::Unnest => match types.as_slice() {
+                [SqlType::Array(elem)] => (kind, types.clone(), **elem),
+                _ => return Err(no()),
+            },
+            SrfKind::Subscripts => match types.as_slice() {
+                [array @ SqlType::Array(_), _] => {
+                    (kind, vec![*array, SqlType::Int8], SqlType::Int8)
+                }
+                _ => return Err(no()),
+            },
+            SrfKind::RegexpSplit => match types.len() {
+                count @ (2 | 3) => (kind, vec![SqlType::Text; count], SqlType::Text),
+                _ => return Err(no()),
+            },
+            SrfKind::JsonElements | SrfKind::JsonValues => {
+                (kind, vec![SqlType::Jsonb], SqlType::Jsonb)
+            }
+            SrfKind::JsonElementsText | SrfKind::JsonKeys | SrfKind::JsonValuesText => {
+                (kind, vec![SqlType::Jsonb], SqlType::Text)
+            }
+            _ => return Err(no()),
+        };
+        if takes.len() != args.len() {
+            return Err(no());
+        }
+        let args = args
+            .into_iter()
+            .zip(takes)
+            .map(|(arg, ty)| self.coerce(arg, TypeSpec::plain(ty), CastContext::Assignment))
+            .collect::<Result<_>>()?;
+        Ok(Typed::new(Raw::Unplanned(Unplanned::Set(kind), args), result))
+    }
+}
+
+/// Which functions yield rows.
+fn srf_kind(name: &str) -> Option<SrfKind> {
+    Some(match name {
+        "generate_series" => SrfKind::Series,
+        "unnest" => SrfKind::Unnest,
+        "generate_subscripts" => SrfKind::Subscripts,
+        "regexp_split_to_table" => SrfKind::RegexpSplit,
+        "jsonb_array_elements" | "json_array_elements" => SrfKind::JsonElements,
+        "jsonb_array_elements_text" | "json_array_elements_text" => SrfKind::JsonElementsText,
+        "jsonb_object_keys" | "json_object_keys" => SrfKind::JsonKeys,
+        _ => return None,
+    })
+}
+
+/// The columns of a function that has several, each with the call that yields it.
+fn columns(name: &str, args: &[Typed]) -> Option<Vec<(&'static str, SrfKind, Vec<Typed>)>> {
+    let pairs =
+        |values| vec![("key", SrfKind::JsonKeys, args.to_vec()), ("value", values, args.to_vec())];
+    Some(match (name, args) {
+        ("unnest", [_, _, ..]) => {
+            args.iter().map(|array| ("unnest", SrfKind::Unnest, vec![array.clone()])).collect()
+        }
+        ("jsonb_each" | "json_each", [_]) => pairs(SrfKind::JsonValues),
+        ("jsonb_each_text" | "json_each_text", [_]) => pairs(SrfKind::JsonValuesText),
+        ("information_schema._pg_expandarray", [array]) => vec![
+            ("x", SrfKind::Unnest, vec![array.clone()]),
+            ("n", SrfKind::Subscripts, vec![array.clone(), integer(1)]),
+        ],
+        // All other words can be names, which is what callers want to know.
+        ("pg_get_keywords", []) => {
+            let column = |name, same: Option<&str>| {
+                let items = RESERVED.iter().map(|word| Datum::text(same.unwrap_or(word))).collect();
+                let array = Raw::Const(Datum::array(SqlType::Text, items));
+                (name, SrfKind::Unnest, vec![Typed::new(array, SqlType::Array(&SqlType::Text))])
+            };
+            vec![
+                column("word", None),
+                column("catcode", Some("R")),
+                column("catdesc", Some("reserved")),
+            ]
+        }
+        _ => return None,
+    })
+}

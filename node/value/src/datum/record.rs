@@ -1,0 +1,59 @@
+//! Rows as values, and their text and binary forms.
+
+use std::sync::Arc;
+
+use super::{Datum, FormatSettings};
+use crate::types::TypeSpec;
+
+/// The names and types of the fields of a record.
+pub type Fields = Arc<[(String, TypeSpec)]>;
+
+/// A value of type `record`. It carries its fields, which the type does not say.
+#[derive(Clone, Debug)]
+pub struct Record {
+    /// Shared by all records that one expression makes.
+    pub fields: Fields,
+    /// One for each field.
+    pub values: Vec<Datum>,
+}
+
+impl Record {
+    /// Appends `(1,"a b",)`; NULL is nothing at all.
+    pub(super) fn encode_text(&self, settings: &FormatSettings, out: &mut String) {
+        out.push('(');
+        for (at, ((_, spec), value)) in self.fields.iter().zip(&self.values).enumerate() {
+            if at > 0 {
+                out.push(',');
+            }
+            let text = value.to_text(spec.ty, settings);
+            let special = |c: char| "\"\\(),".contains(c) || c.is_ascii_whitespace();
+            if text.contains(special) || text.is_empty() && !value.is_null() {
+                out.extend(["\"", &text.replace('\\', "\\\\").replace('"', "\"\""), "\""]);
+            } else {
+                out.push_str(&text);
+            }
+        }
+        out.push(')');
+    }
+
+    pub(super) fn encode_binary(&self, out: &mut Vec<u8>) {
+        out.extend(i32::try_from(self.values.len()).unwrap_or(i32::MAX).to_be_bytes());
+        for ((_, spec), value) in self.fields.iter().zip(&self.values) {
+            out.extend(spec.ty.oid().to_be_bytes());
+            value.encode_member(spec.ty, out);
+        }
+    }
+
+    /// How many records and arrays lie inside each other. Each level doubles the quotes of the text
+    /// form.
+    pub fn depth(&self) -> usize {
+        fn depth(value: &Datum) -> usize {
+            match value {
+                Datum::Record(record) => record.depth(),
+                Datum::Array(array) => 1 + array.items.iter().map(depth).max().unwrap_or(0),
+                _ => 0,
+            }
+        }
+        1 + self.values.iter().map(depth).max().unwrap_or(0)
+    }
+}
