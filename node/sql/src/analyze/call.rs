@@ -180,16 +180,30 @@ impl Analyzer<'_> {
                 "aggregate function calls cannot be nested",
             ));
         }
-        if let Place::Plain(clause) = place {
-            return Err(SqlError::new(
-                SqlState::GROUPING_ERROR,
-                format!("aggregate functions are not allowed in {clause}"),
-            ));
-        }
+        let read_before: Vec<usize> = self.frames.iter().map(|frame| frame.columns.len()).collect();
         self.in_aggregate = true;
         let result = self.aggregate_inner(scope, call, name, place);
         self.in_aggregate = false;
-        result
+        let mut result = result?;
+        // An aggregate belongs to the innermost query whose columns it reads.
+        let level = innermost_level(&result.expr);
+        let owner = self.frames.len().saturating_sub(level);
+        let Some((frame, read_before)) = self.frames.get_mut(owner).zip(read_before.get(owner))
+        else {
+            return check_aggregates(place).map(|()| result);
+        };
+        check_aggregates(frame.place)?;
+        if result.expr.needs_apply() {
+            return Err(SqlError::unsupported(
+                "a correlated subquery in an aggregate of an enclosing query",
+            ));
+        }
+        let column = frame.scope.columns.len() + frame.scope.aggregates.len();
+        frame.columns.truncate(*read_before);
+        frame.columns.push(column);
+        let call = std::mem::replace(&mut result.expr, Raw::Outer { level, column });
+        frame.scope.aggregates.push(moved_out(call, level)?);
+        Ok(result)
     }
 
     fn aggregate_inner(
@@ -211,9 +225,7 @@ impl Analyzer<'_> {
             return Ok(aggregate_call(count, Vec::new(), filter));
         };
         let args = self.exprs(scope, args, place)?;
-        if args.iter().any(|arg| reads_outer_only(&arg.expr)) {
-            return Err(SqlError::unsupported("an aggregate over the rows of an enclosing query"));
-        }
+
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         let (kind, takes, result) =
             agg::resolve(name, &types).ok_or_else(|| undefined(name, &types))?;
@@ -247,12 +259,6 @@ fn is_plain(e: &Raw) -> bool {
     !e.yields_rows() && !e.has_aggregate()
 }
 
-/// Whether an expression reads enclosing queries, and not the rows of its own.
-fn reads_outer_only(e: &Raw) -> bool {
-    e.any(&mut |part| matches!(part, Raw::Outer { .. }))
-        && !e.any(&mut |part| matches!(part, Raw::Column(_)))
-}
-
 fn at(error: SqlError, pos: ast::Pos) -> SqlError {
     if error.fields().position.is_some() { error } else { error.with_position(pos.0) }
 }
@@ -274,4 +280,39 @@ fn aggregate_call(aggregate: Aggregate, mut operands: Vec<Raw>, filter: Option<R
     let aggregate = Box::new(Aggregate { filtered: filter.is_some(), ..aggregate });
     operands.extend(filter);
     Typed::new(Raw::Unplanned(Unplanned::Aggregate(aggregate), operands), result)
+}
+
+fn check_aggregates(place: Place) -> Result<()> {
+    let Place::Plain(clause) = place else { return Ok(()) };
+    Err(SqlError::new(
+        SqlState::GROUPING_ERROR,
+        format!("aggregate functions are not allowed in {clause}"),
+    ))
+}
+
+/// How many queries out the nearest column of an expression is; 0 if it reads none.
+fn innermost_level(e: &Raw) -> usize {
+    let mut levels = Vec::new();
+    let reads_own = e.any(&mut |part| match part {
+        Raw::Outer { level, .. } => {
+            levels.push(*level);
+            false
+        }
+        Raw::Unplanned(Unplanned::Subquery(sub), _) => !sub.outer_columns.is_empty(),
+        part => matches!(part, Raw::Column(_)),
+    });
+    levels.into_iter().min().filter(|_| !reads_own).unwrap_or(0)
+}
+
+/// An expression as the query `levels` further out has it.
+fn moved_out(mut e: Raw, levels: usize) -> Result<Raw> {
+    e.rewrite(&mut |part| {
+        match part {
+            Raw::Outer { level, column } if *level == levels => *part = Raw::Column(*column),
+            Raw::Outer { level, .. } => *level -= levels,
+            _ => {}
+        }
+        Ok(())
+    })?;
+    Ok(e)
 }

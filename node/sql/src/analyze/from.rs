@@ -47,7 +47,12 @@ impl Analyzer<'_> {
             return Ok(Right { plan, scope, correlated: false });
         }
         let scope = std::mem::take(left);
-        self.frames.push(Frame { scope, correlated: false, columns: Vec::new() });
+        self.frames.push(Frame {
+            scope,
+            correlated: false,
+            columns: Vec::new(),
+            place: Place::Plain("FROM"),
+        });
         let found = self.table_expr(member);
         let frame = self.frames.pop().ok_or_else(|| SqlError::internal("no frame to leave"))?;
         *left = frame.scope;
@@ -102,7 +107,7 @@ impl Analyzer<'_> {
                     c.schema = Some((self.info.env.database.clone(), table.schema.to_owned()));
                     c
                 });
-                (Plan::Virtual(table.clone()), Scope { columns: columns.collect() })
+                (Plan::Virtual(table.clone()), Scope::of(columns.collect()))
             }
             Named::Cte(relation) => relation_scope(relation, Some(name.last().value.clone())),
         };
@@ -121,7 +126,7 @@ impl Analyzer<'_> {
         let named = columns.into_iter().map(|column| {
             ScopeColumn::new(None, column.name, TypeSpec { ty: column.ty, typmod: column.typmod })
         });
-        let scope = Scope { columns: named.collect() };
+        let scope = Scope::of(named.collect());
         let plan = Plan::Show(Arc::new(source.show.clone()));
         let (plan, mut scope) =
             with_ordinality(plan, scope, source.ordinality, source.alias.as_ref());
@@ -209,33 +214,34 @@ impl Analyzer<'_> {
         };
         let left_width = left_scope.columns.len();
         let right_width = right_scope.columns.len();
-        let mut scope = Scope { columns: left_scope.columns };
+        let mut scope = Scope::of(left_scope.columns);
         scope.columns.extend(right_scope.columns);
-        let node =
-            Join { kind, left, right, left_width, right_width, keys: Vec::new(), condition: None };
+        let node = Join {
+            kind,
+            left,
+            right,
+            left_width,
+            right_width,
+            keys: Vec::new(),
+            condition: None,
+            late: None,
+        };
         if let Some(shared) = shared {
             return self.join_using(node, scope, &shared, join.pos);
         }
         let ast::JoinConstraint::On(condition) = &join.constraint else {
             return Ok((Plan::Join(Box::new(node)), scope));
         };
-        let mut condition =
-            self.condition(&mut scope, condition, Place::Plain("JOIN conditions"), "JOIN/ON")?;
-        let width = left_width + right_width;
-        let correlated = condition.needs_apply();
-        if correlated {
-            if kind != JoinKind::Inner {
-                return Err(SqlError::unsupported("a correlated subquery in an outer join's ON")
-                    .with_position(join.pos.0));
-            }
-            let plan = Plan::Join(Box::new(node));
-            let (plan, _) = self.attach(plan, width, &mut [&mut condition])?;
-            let plan = plan.filter(Some(lower(condition)?));
-            let exprs = (0..width).map(Expr::Column).collect();
-            mark_all(&mut scope);
-            return Ok((Plan::Project { input: Box::new(plan), exprs }, scope));
+        let mut parts = Vec::new();
+        self.condition(&mut scope, condition, Place::Plain("JOIN conditions"), "JOIN/ON")?
+            .conjuncts(&mut parts);
+        let (late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(Raw::needs_apply);
+        let mut node = with_condition(node, self.standalone_all(early, "ON")?);
+        if let Some(mut late) = Raw::all_of(late) {
+            let mut items = Vec::new();
+            self.detach(&mut late, left_width + right_width, None, &mut items)?;
+            node.late = Some((items, lower(late)?));
         }
-        let node = with_condition(node, vec![self.standalone(condition, "ON")?]);
         Ok((Plan::Join(Box::new(node)), scope))
     }
 
@@ -292,7 +298,12 @@ impl Analyzer<'_> {
         let (left_width, right_width) = (node.left_width, node.right_width);
         let mut conditions = Vec::new();
         let mut merged = Vec::new();
-        for name in names {
+        for (at, name) in names.iter().enumerate() {
+            if names.iter().take(at).any(|before| before == name) {
+                let message =
+                    format!("column name \"{name}\" appears more than once in USING clause");
+                return Err(SqlError::new(SqlState::DUPLICATE_COLUMN, message).with_position(pos.0));
+            }
             let side = |columns: &[ScopeColumn], offset: usize, which: &str| {
                 let mut hits =
                     columns.iter().enumerate().filter(|(_, c)| c.name == *name && !c.merged);
@@ -347,7 +358,7 @@ impl Analyzer<'_> {
         }
         let mut plan = plan;
         crate::plan::use_columns(&mut plan, &vec![true; left_width + right_width]);
-        Ok((Plan::Project { input: Box::new(plan), exprs: lower_all(exprs)? }, Scope { columns }))
+        Ok((Plan::Project { input: Box::new(plan), exprs: lower_all(exprs)? }, Scope::of(columns)))
     }
 }
 
@@ -371,7 +382,7 @@ pub(super) fn table_scan(points: usize, table: &Arc<TableDesc>, database: &str) 
         reverse: false,
         limit: None,
     };
-    (Plan::Scan(Box::new(scan)), Scope { columns: columns.collect() })
+    (Plan::Scan(Box::new(scan)), Scope::of(columns.collect()))
 }
 
 fn relation_scope(relation: Relation, table: Option<String>) -> (Plan, Scope) {
@@ -379,7 +390,7 @@ fn relation_scope(relation: Relation, table: Option<String>) -> (Plan, Scope) {
         let spec = TypeSpec { ty: column.ty, typmod: column.typmod };
         ScopeColumn::new(table.clone(), column.name, spec)
     });
-    (relation.plan, Scope { columns: columns.collect() })
+    (relation.plan, Scope::of(columns.collect()))
 }
 
 fn with_ordinality(
@@ -479,6 +490,7 @@ fn cross(left: Plan, left_scope: Scope, right: Right) -> (Plan, Scope) {
             right_width,
             keys: Vec::new(),
             condition: None,
+            late: None,
         }))
     };
     let mut scope = left_scope;

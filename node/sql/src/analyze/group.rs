@@ -67,7 +67,10 @@ impl Grouping<'_> {
         }
         let Raw::Unplanned(Unplanned::Subquery(sub), _) = part else { return Ok(false) };
         for column in sub.outer_columns.iter().copied() {
-            let at = self.place(&Raw::Column(column))?;
+            let aggregate = column
+                .checked_sub(self.scope.columns.len())
+                .and_then(|at| self.scope.aggregates.get(at));
+            let at = self.place(aggregate.unwrap_or(&Raw::Column(column)))?;
             self.front.resize(self.front.len().max(column + 1), Expr::Const(Datum::Null));
             if let Some((slot, at)) = self.front.get_mut(column).zip(at) {
                 *slot = Expr::Column(at);

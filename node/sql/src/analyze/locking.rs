@@ -124,6 +124,7 @@ fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock) -> Found {
         | Plan::Values(_)
         | Plan::Virtual(_)
         | Plan::Show(_)
+        | Plan::Enclosing { .. }
         | Plan::Shared { .. } => Found::default(),
     }
 }

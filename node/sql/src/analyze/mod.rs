@@ -78,6 +78,14 @@ impl ScopeColumn {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope {
     columns: Vec<ScopeColumn>,
+    /// Aggregates over these rows that stand in subqueries, which read them as further columns.
+    aggregates: Vec<Raw>,
+}
+
+impl Scope {
+    fn of(columns: Vec<ScopeColumn>) -> Self {
+        Self { columns, aggregates: Vec::new() }
+    }
 }
 
 /// A query around the one that is analyzed.
@@ -87,6 +95,8 @@ struct Frame {
     correlated: bool,
     /// Columns of this scope that it reads.
     columns: Vec<usize>,
+    /// The clause of this query in which the subquery stands.
+    place: Place,
 }
 
 /// A query of a WITH clause.
@@ -263,7 +273,7 @@ impl Analyzer<'_> {
     }
 
     /// A table of a statement that writes.
-    fn writable_table(&self, name: &ast::ObjectName) -> Result<(Arc<TableDesc>, String)> {
+    fn writable_table(&mut self, name: &ast::ObjectName) -> Result<(Arc<TableDesc>, String)> {
         match self.lookup(name)? {
             Named::Table(table, database) => Ok((table, database)),
             Named::Virtual(table) => Err(SqlError::new(
@@ -280,15 +290,24 @@ impl Analyzer<'_> {
         }
     }
 
-    fn lookup(&self, name: &ast::ObjectName) -> Result<Named> {
+    fn lookup(&mut self, name: &ast::ObjectName) -> Result<Named> {
         if let [only] = name.parts.as_slice() {
             let cte = self.ctes.iter().rev().find_map(|frame| frame.get(&only.value));
             if let Some(cte) = cte {
-                if cte.reads_at.is_some_and(|depth| depth != self.frames.len()) {
-                    let what = "a WITH query that reads an enclosing query, used in a subquery";
-                    return Err(SqlError::unsupported(what).with_position(only.pos.0));
+                let mut relation = cte.relation.clone();
+                // It counts enclosing rows from where it was defined, past the subqueries entered
+                // since.
+                if let Some(at) = cte.reads_at {
+                    self.frames
+                        .iter_mut()
+                        .skip(at.saturating_sub(1))
+                        .for_each(|frame| frame.correlated = true);
+                    relation.plan = Plan::Enclosing {
+                        input: Box::new(relation.plan),
+                        levels: self.frames.len() - at,
+                    };
                 }
-                return Ok(Named::Cte(cte.relation.clone()));
+                return Ok(Named::Cte(relation));
             }
         }
         lookup_table(self.info, self.snapshot, name)

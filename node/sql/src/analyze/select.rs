@@ -56,7 +56,10 @@ impl Analyzer<'_> {
         mark_used(&mut stage.plan, &used);
         let mut exprs: Vec<&mut Raw> = items.iter_mut().map(|i| &mut i.typed.expr).collect();
         exprs.extend(having.iter_mut().chain(&mut sort).chain(on.iter_mut().flatten()));
-        if !groups.is_empty() || select.having.is_some() || exprs.iter().any(|e| e.has_aggregate())
+        if !groups.is_empty()
+            || !scope.aggregates.is_empty()
+            || select.having.is_some()
+            || exprs.iter().any(|e| e.has_aggregate())
         {
             stage = self.aggregate_stage(stage, &scope, groups, exprs)?;
         }
@@ -192,7 +195,8 @@ impl Analyzer<'_> {
                     })?
                 }
             };
-            if typed.expr.has_aggregate() {
+            let reads_aggregate = |it: &Unplanned| matches!(it, Unplanned::Subquery(sub) if sub.outer_columns.iter().any(|at| *at >= scope.columns.len()));
+            if typed.expr.has_aggregate() || typed.expr.has(reads_aggregate) {
                 return Err(SqlError::new(
                     SqlState::GROUPING_ERROR,
                     "aggregate functions are not allowed in GROUP BY",

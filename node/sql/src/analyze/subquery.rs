@@ -9,7 +9,8 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 use super::expr::{boolean, comparison};
 use super::raw::{Raw, Subquery, Typed, Unplanned, lower, lower_all};
 use super::{Analyzer, Frame, Place, Relation, Scope};
-use crate::expr::{CmpOp, Expr};
+use crate::expr::{CmpOp, Expr, FuncRef};
+use crate::func::op;
 use crate::plan::{ApplyItem, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};
 
 /// A subquery with what it reads of the queries around it.
@@ -20,11 +21,12 @@ struct Nested {
 }
 
 impl Analyzer<'_> {
-    fn nested(&mut self, scope: &mut Scope, query: &ast::Query) -> Result<Nested> {
+    fn nested(&mut self, scope: &mut Scope, query: &ast::Query, place: Place) -> Result<Nested> {
         self.frames.push(Frame {
             scope: std::mem::take(scope),
             correlated: false,
             columns: Vec::new(),
+            place: if self.in_aggregate { Place::Plain("aggregate functions") } else { place },
         });
         let in_aggregate = std::mem::take(&mut self.in_aggregate);
         let result = self.query(query);
@@ -44,17 +46,17 @@ impl Analyzer<'_> {
     ) -> Result<Typed> {
         match e {
             ast::Expr::Exists { query, negated, .. } => {
-                let nested = self.nested(scope, query)?;
+                let nested = self.nested(scope, query, place)?;
                 let exists = wrap(nested, SubqueryKind::Exists, Vec::new());
                 Ok(boolean(if *negated { Raw::Not(Box::new(exists)) } else { exists }))
             }
             ast::Expr::Subquery(query, pos) => {
-                let nested = self.nested(scope, query)?;
+                let nested = self.nested(scope, query, place)?;
                 let column = single_column(&nested, *pos)?;
                 Ok(Typed::new(wrap(nested, SubqueryKind::Scalar, Vec::new()), column))
             }
             ast::Expr::ArraySubquery(query, pos) => {
-                let nested = self.nested(scope, query)?;
+                let nested = self.nested(scope, query, place)?;
                 let elem = single_column(&nested, *pos)?;
                 let array = elem.array_of().ok_or_else(|| {
                     SqlError::unsupported("multi-dimensional arrays").with_position(pos.0)
@@ -76,10 +78,7 @@ impl Analyzer<'_> {
         q: &ast::Quantified,
         place: Place,
     ) -> Result<Typed> {
-        let op = comparison(&q.op).ok_or_else(|| {
-            SqlError::unsupported(format!("operator {} with ANY or ALL", q.op.as_str()))
-                .with_position(q.pos.0)
-        })?;
+        let Some(op) = comparison(&q.op) else { return self.match_patterns(scope, q, place) };
         match &q.over {
             ast::Quantifier::Query(query) => {
                 self.quantified(scope, &q.left, op, query, q.all, q.pos, place).map(boolean)
@@ -87,6 +86,14 @@ impl Analyzer<'_> {
             ast::Quantifier::Array(array) => {
                 let left = self.expr(scope, &q.left, place)?;
                 let array = self.expr(scope, array, place)?;
+                // Literals beside a `char(n)` are such: blanks at their end do not count.
+                let array = match (left.ty(), array.ty()) {
+                    (SqlType::Bpchar, SqlType::Unknown) => {
+                        let ty = SqlType::Array(&SqlType::Bpchar);
+                        Typed::new(self.coerce_implicit(array, ty)?, ty)
+                    }
+                    _ => array,
+                };
                 let not_array = || {
                     SqlError::new(
                         SqlState::WRONG_OBJECT_TYPE,
@@ -99,7 +106,7 @@ impl Analyzer<'_> {
                     SqlType::Unknown => left.ty(),
                     _ => return Err(not_array()),
                 };
-                let ty = crate::func::op::comparison_type(left.ty(), elem).ok_or_else(|| {
+                let ty = op::comparison_type(left.ty(), elem).ok_or_else(|| {
                     SqlError::new(
                         SqlState::UNDEFINED_FUNCTION,
                         format!("operator does not exist: {} {} {elem}", left.ty(), op.as_str()),
@@ -114,6 +121,34 @@ impl Analyzer<'_> {
                 Ok(boolean(Raw::Quantified { left, op, array, all: q.all }))
             }
         }
+    }
+
+    /// `text LIKE ANY (patterns)` and its relatives.
+    fn match_patterns(
+        &mut self,
+        scope: &mut Scope,
+        q: &ast::Quantified,
+        place: Place,
+    ) -> Result<Typed> {
+        let name = q.op.as_str();
+        if op::pattern_op(name).is_none() {
+            return Err(SqlError::unsupported(format!("operator {name} with ANY or ALL"))
+                .with_position(q.pos.0));
+        }
+        let text = self.expr(scope, &q.left, place)?;
+        let patterns = match &q.over {
+            ast::Quantifier::Array(array) => self.expr(scope, array, place)?,
+            ast::Quantifier::Query(query) => {
+                self.subquery_expr(scope, &ast::Expr::ArraySubquery(query.clone(), q.pos), place)?
+            }
+        };
+        let args = vec![
+            Raw::Const(Datum::text(name)),
+            Raw::Const(Datum::Bool(q.all)),
+            self.coerce_implicit(text, SqlType::Text)?,
+            self.coerce_implicit(patterns, SqlType::Array(&SqlType::Text))?,
+        ];
+        Ok(boolean(Raw::Call(FuncRef(&op::MATCH_PATTERNS), args)))
     }
 
     #[expect(clippy::too_many_arguments, reason = "the parts of one syntactic form")]
@@ -131,7 +166,7 @@ impl Analyzer<'_> {
             ast::Expr::Row(items, _) => self.exprs(scope, items, place)?,
             single => vec![self.expr(scope, single, place)?],
         };
-        let mut nested = self.nested(scope, query)?;
+        let mut nested = self.nested(scope, query, place)?;
         if nested.relation.columns.len() != left.len() {
             let what = if nested.relation.columns.len() > left.len() { "many" } else { "few" };
             return Err(
@@ -187,7 +222,7 @@ impl Analyzer<'_> {
     }
 
     /// Takes the subqueries out of an expression that is evaluated only `when` a condition is true.
-    fn detach(
+    pub(super) fn detach(
         &mut self,
         e: &mut Raw,
         width: usize,
@@ -275,8 +310,11 @@ fn single_column(nested: &Nested, pos: ast::Pos) -> Result<SqlType> {
     }
 }
 
-fn wrap(nested: Nested, kind: SubqueryKind, operands: Vec<Raw>) -> Raw {
-    // EXISTS needs no more than one row.
+fn wrap(mut nested: Nested, kind: SubqueryKind, operands: Vec<Raw>) -> Raw {
+    // EXISTS needs no more than one row, and none of its values.
+    if let (SubqueryKind::Exists, Plan::Project { exprs, .. }) = (kind, &mut nested.relation.plan) {
+        exprs.clear();
+    }
     let plan = match kind {
         SubqueryKind::Exists => Plan::Limit {
             input: Box::new(nested.relation.plan),

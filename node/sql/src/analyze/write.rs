@@ -209,7 +209,7 @@ impl Analyzer<'_> {
         database: &str,
     ) -> Result<Conflict> {
         if insert.upsert {
-            return Ok(Conflict::Upsert);
+            return Ok(Conflict::Upsert { whole: insert.columns.is_empty() });
         }
         let Some(on) = &insert.on_conflict else { return Ok(Conflict::Fail) };
         match &on.target {
@@ -256,10 +256,7 @@ impl Analyzer<'_> {
         rename_scope(&mut scope, insert.alias.as_ref());
         let (_, mut new) = table_scan(self.info.node.limits.points, table, database);
         rename_scope(&mut new, Some(&ast::Ident::synthetic("excluded")));
-        for column in &mut new.columns {
-            // Unqualified names mean the old row.
-            column.merged = true;
-        }
+
         scope.columns.extend(new.columns);
         let sets = self.assignments(table, &mut scope, assignments)?;
         let filter = match &on.filter {
@@ -355,6 +352,7 @@ impl Analyzer<'_> {
             right_width: right_scope.columns.len(),
             keys: Vec::new(),
             condition: None,
+            late: None,
         };
         scope.columns.extend(right_scope.columns);
         Ok((table, Plan::Join(Box::new(join)), scope))

@@ -232,6 +232,13 @@ pub(super) async fn probe(
         {
             continue;
         }
+        if let Some((items, condition)) = &join.late {
+            pair = super::apply::apply(ctx, pair, items).await?;
+            if !condition.eval_bool(&ctx.eval(), &pair)? {
+                continue;
+            }
+            pair.truncate(join.left_width + join.right_width);
+        }
         found = true;
         if let Some(matched) = matched.get_mut(at) {
             *matched = true;

@@ -5,6 +5,7 @@
 //! against the statement's memory.
 
 mod aggregate;
+mod apply;
 mod count;
 mod cursor;
 mod join;

@@ -14,7 +14,7 @@ use super::merge::MergeOp;
 use super::scan::ScanOp;
 use super::sort::ordered;
 use super::srf::ProjectSetOp;
-use super::{ExecCtx, column_array, scalar};
+use super::{ExecCtx, apply, column_array, scalar};
 use crate::expr::{EvalCtx, Expr, SortKey, quantified};
 use crate::limits::Limits;
 use crate::plan::{ApplyItem, Plan, SubqueryKind};
@@ -62,6 +62,10 @@ pub(crate) enum Op<'p> {
         seen: Seen,
     },
     Combine(Box<super::setop::SetOperation<'p>>),
+    Enclosing {
+        input: Box<Op<'p>>,
+        levels: usize,
+    },
     /// A WITH query that others may have run already.
     Shared {
         number: usize,
@@ -135,6 +139,9 @@ impl<'p> Op<'p> {
             Plan::SetOp { kind, all, left, right } => Self::Combine(Box::new(
                 super::setop::SetOperation::new(*kind, *all, Self::new(left), Self::new(right)),
             )),
+            Plan::Enclosing { input, levels } => {
+                Self::Enclosing { input: boxed(input), levels: *levels }
+            }
             Plan::Shared { number, plan } => Self::Shared { number: *number, plan },
             Plan::Apply { input, items } => {
                 Self::Apply { input: boxed(input), items, pending: Vec::new().into_iter() }
@@ -227,25 +234,18 @@ impl<'p> Op<'p> {
                 let Some(rows) = input.next(ctx).await? else { return Ok(None) };
                 distinct(ctx, rows, *on, seen).await.map(Some)
             }
+            Self::Enclosing { input, levels } => {
+                let inner = ctx.outer.split_off(ctx.outer.len().saturating_sub(*levels));
+                let rows = input.next(ctx).await;
+                ctx.outer.extend(inner);
+                rows
+            }
             Self::Combine(setop) => setop.next(ctx).await,
             Self::Shared { number, plan } => {
                 let rows = ctx.shared(*number, plan).await?;
                 Ok(self.become_rows(rows.to_vec()))
             }
-            Self::Apply { input, items, pending } => {
-                if pending.len() == 0 {
-                    let Some(rows) = input.next(ctx).await? else { return Ok(None) };
-                    *pending = rows.into_iter();
-                }
-                let mut out = Made::new(ctx);
-                while !out.is_full()
-                    && let Some(row) = pending.next()
-                {
-                    ctx.pace.row().await?;
-                    out.push(apply(ctx, row, items).await?)?;
-                }
-                Ok(Some(out.rows))
-            }
+            Self::Apply { input, items, pending } => apply::next(ctx, input, items, pending).await,
         }
     }
 
@@ -391,88 +391,6 @@ pub(super) async fn project(
         out.push(exprs.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?)?;
     }
     Ok(out.rows)
-}
-
-/// Appends the results of correlated subqueries to a row.
-async fn apply(ctx: &mut ExecCtx<'_>, row: Row, items: &[ApplyItem]) -> Result<Row> {
-    let mut results = Vec::with_capacity(items.len());
-    ctx.outer.push(row);
-    let mut failed = None;
-    for item in items {
-        match is_read(ctx, item, &results) {
-            Ok(true) => {}
-            Ok(false) => {
-                results.push(Datum::Null);
-                continue;
-            }
-            Err(error) => {
-                failed = Some(error);
-                break;
-            }
-        }
-        let before = ctx.memory;
-        match Op::new(&item.plan).drain(ctx).await {
-            Ok(rows) => match subquery_value(ctx, item, rows, &results).await {
-                Ok(value) => results.push(value),
-                Err(error) => failed = Some(error),
-            },
-            Err(error) => failed = Some(error),
-        }
-        ctx.memory = before;
-        if failed.is_some() {
-            break;
-        }
-    }
-    let mut row = ctx.outer.pop().unwrap_or_default();
-    if let Some(error) = failed {
-        return Err(error);
-    }
-    row.append(&mut results);
-    Ok(row)
-}
-
-/// Evaluates for the row that a subquery runs for: it reads the row itself, not the rows around it,
-/// and behind it what came `before` the subquery.
-fn beside<T>(
-    ctx: &ExecCtx<'_>,
-    before: &[Datum],
-    eval: impl FnOnce(&EvalCtx<'_>, &[Datum]) -> Result<T>,
-) -> Result<T> {
-    let (row, outer) = ctx
-        .outer
-        .split_last()
-        .ok_or_else(|| SqlError::internal("a subquery runs without its row"))?;
-    let mut extended = row.clone();
-    extended.extend_from_slice(before);
-    let around = EvalCtx { env: &ctx.info.env, params: ctx.params, outer, slots: &ctx.slots };
-    eval(&around, &extended)
-}
-
-/// Whether the value of a subquery will be read.
-fn is_read(ctx: &ExecCtx<'_>, item: &ApplyItem, before: &[Datum]) -> Result<bool> {
-    let Some(when) = &item.when else { return Ok(true) };
-    beside(ctx, before, |eval, row| when.eval_bool(eval, row))
-}
-
-async fn subquery_value(
-    ctx: &mut ExecCtx<'_>,
-    item: &ApplyItem,
-    rows: Vec<Row>,
-    before: &[Datum],
-) -> Result<Datum> {
-    match &item.kind {
-        SubqueryKind::Scalar => scalar(rows),
-        SubqueryKind::Exists => Ok(Datum::Bool(!rows.is_empty())),
-        SubqueryKind::Array(elem) => Ok(column_array(*elem, rows)),
-        SubqueryKind::Quantified { op, all } => {
-            let rows = ctx.slot_rows(rows).await?;
-            let left = beside(ctx, before, |eval, row| {
-                item.operands.iter().map(|e| e.eval(eval, row)).collect::<Result<Vec<Datum>>>()
-            })?;
-            let result = quantified(*op, *all, &left, &rows);
-            Ok(result.map_or(Datum::Null, Datum::Bool))
-        }
-    }
 }
 
 impl LimitOp<'_> {

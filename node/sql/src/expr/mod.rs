@@ -15,7 +15,7 @@ use std::convert::Infallible;
 
 use crdb_value::{Datum, Fields, Result, SqlType, TypeSpec};
 pub(crate) use env::{Env, NodeEnv, RandomState, Shown, VarChange, backend_pid};
-pub(crate) use eval::{EvalCtx, SlotRows, SlotValue, quantified, sets_refused};
+pub(crate) use eval::{EvalCtx, SlotRows, SlotValue, any_all, quantified, sets_refused};
 pub(crate) use vars::Vars;
 
 use crate::func::Builtin;

@@ -7,11 +7,11 @@ use crdb_value::civil::DAY;
 use crdb_value::datetime::{DATE_INFINITY, DATE_NEG_INFINITY};
 use crdb_value::{Category, Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType as S};
 
-use super::{json, math, time, transcendental};
+use super::{Builtin, json, math, time, transcendental};
 use crate::expr::posix::Flags;
-use crate::expr::{BinaryFn, EvalCtx, like};
+use crate::expr::{BinaryFn, EvalCtx, any_all, like};
 
-pub(super) type Op = fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>;
+pub(crate) type Op = fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>;
 
 fn mismatch() -> SqlError {
     SqlError::internal("an operator got operands of other types than it was resolved for")
@@ -371,16 +371,43 @@ fn array_test(l: &Datum, r: &Datum, f: fn(&[Datum], &[Datum]) -> bool) -> Result
     }
 }
 
-fn regex_op(name: &'static str) -> Option<BinaryFn> {
-    let f: Op = match name {
+/// The operator that matches a text with a regular expression, or with a pattern of LIKE.
+pub(crate) fn pattern_op(name: &str) -> Option<Op> {
+    Some(match name {
         "~" => |_, l, r| matches(l, r, false, false),
         "~*" => |_, l, r| matches(l, r, true, false),
         "!~" => |_, l, r| matches(l, r, false, true),
         "!~*" => |_, l, r| matches(l, r, true, true),
+        "~~" => |_, l, r| is_like(l, r, false, false),
+        "~~*" => |_, l, r| is_like(l, r, true, false),
+        "!~~" => |_, l, r| is_like(l, r, false, true),
+        "!~~*" => |_, l, r| is_like(l, r, true, true),
         _ => return None,
-    };
-    Some(BinaryFn { name, left: S::Text, right: S::Text, result: S::Bool, f })
+    })
 }
+
+fn is_like(l: &Datum, r: &Datum, insensitive: bool, negated: bool) -> Result<Datum> {
+    let (text, pattern) = l.as_str().zip(r.as_str()).ok_or_else(mismatch)?;
+    Ok(Datum::Bool(like::like(text, pattern, Some('\\'), insensitive)? != negated))
+}
+
+/// A [`pattern_op`] with ANY or ALL; takes its name, whether ALL is meant, the text and the array.
+pub(crate) static MATCH_PATTERNS: Builtin = Builtin::new("any", &[], S::Bool, |ctx, args| {
+    let [Datum::Text(name), Datum::Bool(all), text, Datum::Array(patterns)] = args else {
+        return Ok(Datum::Null);
+    };
+    let op = pattern_op(name).ok_or_else(mismatch)?;
+    let results = patterns.items.iter().map(|pattern| {
+        if text.is_null() || pattern.is_null() {
+            Ok(None)
+        } else {
+            op(ctx, text, pattern).map(|it| it.as_bool())
+        }
+    });
+    Ok(any_all(*all, results.collect::<Result<Vec<_>>>()?.into_iter())
+        .map_or(Datum::Null, Datum::Bool))
+})
+.lenient();
 
 fn shift(name: &'static str, l: S) -> Option<BinaryFn> {
     let f: Op = match name {
@@ -405,7 +432,8 @@ pub(crate) fn binary(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     }
     if name.contains('~') {
         let textual = |ty: S| ty.is_string() || ty == S::Unknown;
-        return if textual(l) && textual(r) { regex_op(name) } else { None };
+        let f = pattern_op(name).filter(|_| textual(l) && textual(r))?;
+        return Some(BinaryFn { name, left: S::Text, right: S::Text, result: S::Bool, f });
     }
     if let Some(op) = array_op(name, l, r) {
         return Some(op);

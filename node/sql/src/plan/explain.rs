@@ -104,6 +104,7 @@ impl Plan {
                 line(out, depth, "ordinality");
                 input.explain(next, out);
             }
+            Self::Enclosing { input, .. } => input.explain(depth, out),
             Self::Join(join) => join.explain(depth, out),
             Self::LateralJoin(join) => join.explain(depth, out),
             Self::Aggregate { input, groups, aggs } => {

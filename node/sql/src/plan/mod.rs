@@ -104,6 +104,8 @@ pub(crate) struct Join {
     pub(crate) keys: Vec<(Expr, Expr)>,
     /// The rest of the condition, over both rows.
     pub(crate) condition: Option<Expr>,
+    /// Subqueries that run for each pair that is left, and the condition over what they append.
+    pub(crate) late: Option<(Vec<ApplyItem>, Expr)>,
 }
 
 /// A join whose right side reads the row of the left side, one level out.
@@ -200,6 +202,11 @@ pub(crate) enum Plan {
         number: usize,
         plan: Arc<Plan>,
     },
+    /// Runs its input as a part of the query that is `levels` further out.
+    Enclosing {
+        input: Box<Plan>,
+        levels: usize,
+    },
     /// Appends a column for each correlated subquery.
     Apply {
         input: Box<Plan>,
@@ -237,8 +244,8 @@ pub(crate) struct QueryPlan {
 pub(crate) enum Conflict {
     /// An error.
     Fail,
-    /// The row replaces the old one; columns not named keep their value.
-    Upsert,
+    /// The row replaces the old one. Unless `whole`, columns that are not named keep their value.
+    Upsert { whole: bool },
     /// The new row is left out.
     DoNothing,
     /// The old row is changed; expressions over old row ++ new row.

@@ -38,8 +38,11 @@ fn comes_in_pieces(plan: &InsertPlan) -> bool {
             | Plan::Aggregate { input, .. }
             | Plan::Distinct { input, .. }
             | Plan::Sort { input, .. }
+            | Plan::Enclosing { input, .. }
             | Plan::Limit { input, .. } => apart(input, table),
-            Plan::Join(join) => apart(&join.left, table) && apart(&join.right, table),
+            Plan::Join(join) => {
+                join.late.is_none() && apart(&join.left, table) && apart(&join.right, table)
+            }
             Plan::LateralJoin(join) => apart(&join.left, table) && apart(&join.right, table),
             Plan::SetOp { left, right, .. } => apart(left, table) && apart(right, table),
             Plan::Apply { input, items } => {
@@ -136,8 +139,8 @@ async fn insert_input(
     match &plan.conflict {
         Conflict::Fail => unproven = insert_new(ctx, table, rows, look).await?,
         // Should the number ever name a row that exists, that row must stay.
-        Conflict::Upsert if drawn => unproven = insert_new(ctx, table, rows, look).await?,
-        Conflict::Upsert => proven = upsert(ctx, plan, rows, seen).await?,
+        Conflict::Upsert { .. } if drawn => unproven = insert_new(ctx, table, rows, look).await?,
+        Conflict::Upsert { .. } => proven = upsert(ctx, plan, rows, seen).await?,
         Conflict::DoNothing | Conflict::DoUpdate { .. } => {
             let resolved = insert_or_update(ctx, plan, rows, alone, seen).await?;
             (proven, unproven) = (resolved.rows, resolved.moved);
@@ -228,8 +231,9 @@ async fn upsert(
         }
     }
     // Columns that are not named keep the value of the row that exists.
-    let all_named =
-        plan.sources.iter().enumerate().all(|(i, s)| s.is_some() || table.is_key_column(i));
+    let whole = matches!(plan.conflict, Conflict::Upsert { whole: true });
+    let all_named = whole
+        || plan.sources.iter().enumerate().all(|(i, s)| s.is_some() || table.is_key_column(i));
     // The row to replace may be in another partition.
     let blind = all_named && !table.is_implicitly_partitioned();
     let mut out = Vec::with_capacity(rows.len());
@@ -240,7 +244,7 @@ async fn upsert(
             ctx.pace.row().await?;
             if let Some((old_key, old)) = found.remove(&identity(table, &key, &row)) {
                 for ((slot, old), source) in row.iter_mut().zip(old).zip(&plan.sources) {
-                    if source.is_none() {
+                    if source.is_none() && !whole {
                         *slot = old;
                     }
                 }

@@ -1,0 +1,70 @@
+//! Apply: what runs once for each row, and appends its value to the row.
+
+use crdb_value::{Datum, Result, Row};
+
+use super::op::{Made, Op};
+use super::{ExecCtx, column_array, scalar};
+use crate::expr::quantified;
+use crate::plan::{ApplyItem, Plan, SubqueryKind};
+
+/// The next rows of `input` with their values; `pending` are those that were read and have none
+/// yet.
+pub(super) async fn next(
+    ctx: &mut ExecCtx<'_>,
+    input: &mut Op<'_>,
+    items: &[ApplyItem],
+    pending: &mut std::vec::IntoIter<Row>,
+) -> Result<Option<Vec<Row>>> {
+    if pending.len() == 0 {
+        let Some(rows) = input.next(ctx).await? else { return Ok(None) };
+        *pending = rows.into_iter();
+    }
+    let mut out = Made::new(ctx);
+    while !out.is_full()
+        && let Some(row) = pending.next()
+    {
+        ctx.pace.row().await?;
+        out.push(apply(ctx, row, items).await?)?;
+    }
+    Ok(Some(out.rows))
+}
+
+/// Appends the value of each item to a row; NULL for one that nothing will read.
+pub(super) async fn apply(ctx: &mut ExecCtx<'_>, mut row: Row, items: &[ApplyItem]) -> Result<Row> {
+    for item in items {
+        if let Some(when) = &item.when
+            && !when.eval_bool(&ctx.eval(), &row)?
+        {
+            row.push(Datum::Null);
+            continue;
+        }
+        let operands: Row =
+            item.operands.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?;
+        let before = ctx.memory;
+        ctx.outer.push(row);
+        let value = subquery(ctx, item.kind, &item.plan, &operands).await;
+        // Also after an error: a subquery that nothing reads may fail while its statement goes on.
+        row = ctx.outer.pop().unwrap_or_default();
+        ctx.memory = before;
+        row.push(value?);
+    }
+    Ok(row)
+}
+
+async fn subquery(
+    ctx: &mut ExecCtx<'_>,
+    kind: SubqueryKind,
+    plan: &Plan,
+    operands: &[Datum],
+) -> Result<Datum> {
+    let rows = Op::new(plan).drain(ctx).await?;
+    match kind {
+        SubqueryKind::Scalar => scalar(rows),
+        SubqueryKind::Exists => Ok(Datum::Bool(!rows.is_empty())),
+        SubqueryKind::Array(elem) => Ok(column_array(elem, rows)),
+        SubqueryKind::Quantified { op, all } => {
+            let rows = ctx.slot_rows(rows).await?;
+            Ok(quantified(op, all, operands, &rows).map_or(Datum::Null, Datum::Bool))
+        }
+    }
+}

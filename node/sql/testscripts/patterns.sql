@@ -1,0 +1,8 @@
+-- LIKE and regular expressions with ANY and ALL; strings over two lines.
+
+SELECT 'ab' LIKE ANY (ARRAY['b%', 'a%']), 'ab' NOT LIKE ALL (ARRAY['b%']), 'A' ILIKE ANY ('{a}'), 'a' ~ ALL (ARRAY['a', NULL]), NULL LIKE ANY ('{}'), 'a' ~~ '_'
+
+SELECT 'ab' LIKE ANY (SELECT 'a%'), 'a'::char(3) = ANY ('{"a "}')
+
+SELECT 'a'
+'b'
