@@ -10,6 +10,7 @@ use super::{Analyzer, Place, Scope};
 use crate::expr::{FuncRef, SrfKind, sets_refused};
 use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};
+use crate::plan::{LockWait, WaitingFn};
 
 /// Functions that only window clauses give a meaning.
 const WINDOW_ONLY: &[&str] = &[
@@ -120,6 +121,15 @@ impl Analyzer<'_> {
             _ => {}
         }
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
+        if let Some((function, takes, result)) = waiting_function(name, args.len()) {
+            self.volatile = true;
+            self.locks |= matches!(function, WaitingFn::AdvisoryLock(_));
+            let args = args
+                .into_iter()
+                .map(|arg| self.coerce_implicit(arg, takes))
+                .collect::<Result<_>>()?;
+            return Ok(Typed::new(Raw::Unplanned(Unplanned::Call(function), args), result));
+        }
         let resolved = resolve(name, &types)?;
         self.volatile |= resolved.entry.volatile;
         let args = args
@@ -315,4 +325,20 @@ fn moved_out(mut e: Raw, levels: usize) -> Result<Raw> {
         Ok(())
     })?;
     Ok(e)
+}
+
+/// The function that waits, the type of all its arguments, and that of its result.
+fn waiting_function(name: &str, arguments: usize) -> Option<(WaitingFn, SqlType, SqlType)> {
+    use SqlType::{Bool, Float8, Int8, Regclass, Void};
+    Some(match (name, arguments) {
+        ("pg_sleep", 1) => (WaitingFn::Sleep, Float8, Void),
+        ("pg_table_size" | "pg_relation_size" | "pg_total_relation_size", 1) => {
+            (WaitingFn::TableSize, Regclass, Int8)
+        }
+        ("pg_advisory_xact_lock", 1 | 2) => (WaitingFn::AdvisoryLock(LockWait::Block), Int8, Void),
+        ("pg_try_advisory_xact_lock", 1 | 2) => {
+            (WaitingFn::AdvisoryLock(LockWait::Fail), Int8, Bool)
+        }
+        _ => return None,
+    })
 }

@@ -11,7 +11,7 @@ use super::raw::{Raw, Typed, lower, lower_all};
 use super::select::expand_sets;
 use super::{Analyzer, Frame, Named, Place, Relation, Scope, ScopeColumn};
 use crate::catalog::TableDesc;
-use crate::expr::{CmpOp, Expr, SrfKind};
+use crate::expr::CmpOp;
 use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, with_condition};
 
 impl Analyzer<'_> {
@@ -104,7 +104,7 @@ impl Analyzer<'_> {
                         (*column).to_owned(),
                         TypeSpec::plain(*ty),
                     );
-                    c.schema = Some((self.info.env.database.clone(), table.schema.to_owned()));
+                    c.schema = Some((table.database.clone(), table.schema.to_owned()));
                     c
                 });
                 (Plan::Virtual(table.clone()), Scope::of(columns.collect()))

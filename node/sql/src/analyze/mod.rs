@@ -437,7 +437,10 @@ fn lookup_table(
     let missing = || undefined_table(&shown(name)).with_position(name.pos().0);
     // Unqualified names find the system's tables first, as in PostgreSQL.
     if let Some(table) = (info.tables.find)(&database, schema, object) {
-        return Ok(Named::Virtual(table));
+        let exists = database.is_empty()
+            || database == info.env.database
+            || snapshot.database(&database).is_some();
+        return if exists { Ok(Named::Virtual(table)) } else { Err(missing()) };
     }
     if schema.is_some_and(|s| s != PUBLIC) {
         return Err(missing());

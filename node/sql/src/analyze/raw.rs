@@ -13,7 +13,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use crate::expr::{AggCall, Expr, SortKey, SrfKind, sets_refused};
 use crate::func::agg::AggKind;
-use crate::plan::{Plan, SubqueryKind};
+use crate::plan::{Plan, SubqueryKind, WaitingFn};
 
 pub(crate) type Raw = Expr<Unplanned>;
 
@@ -21,6 +21,7 @@ pub(crate) type Raw = Expr<Unplanned>;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Unplanned {
     Set(SrfKind),
+    Call(WaitingFn),
     Aggregate(Box<Aggregate>),
     Subquery(Box<Subquery>),
 }
@@ -101,7 +102,10 @@ impl Raw {
 
     /// Whether a part has to run for each row, in an Apply.
     pub(super) fn needs_apply(&self) -> bool {
-        self.has(|it| matches!(it, Unplanned::Subquery(sub) if sub.correlated))
+        self.has(|it| match it {
+            Unplanned::Subquery(sub) => sub.correlated,
+            other => matches!(other, Unplanned::Call(_)),
+        })
     }
 }
 
@@ -161,6 +165,7 @@ fn misplaced(part: &Unplanned) -> SqlError {
         Unplanned::Aggregate(_) => {
             SqlError::new(SqlState::GROUPING_ERROR, "aggregate functions are not allowed here")
         }
+        Unplanned::Call(_) => SqlError::unsupported("a function that waits in this place"),
         Unplanned::Subquery(_) => SqlError::unsupported("a subquery in this place"),
     }
 }

@@ -11,7 +11,7 @@ use super::raw::{Raw, Subquery, Typed, Unplanned, lower, lower_all};
 use super::{Analyzer, Frame, Place, Relation, Scope};
 use crate::expr::{CmpOp, Expr, FuncRef};
 use crate::func::op;
-use crate::plan::{ApplyItem, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};
+use crate::plan::{Applied, ApplyItem, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};
 
 /// A subquery with what it reads of the queries around it.
 struct Nested {
@@ -210,6 +210,9 @@ impl Analyzer<'_> {
 
     /// Plans an expression of a clause that has no operator to run a subquery for each row.
     pub(super) fn standalone(&mut self, mut e: Raw, clause: &str) -> Result<Expr> {
+        if e.has(|it| matches!(it, Unplanned::Call(_))) {
+            return lower(e);
+        }
         if e.needs_apply() {
             return Err(SqlError::unsupported(format!("a correlated subquery in {clause}")));
         }
@@ -263,15 +266,22 @@ impl Analyzer<'_> {
             }
             _ => e.each_part_mut(&mut |part| self.detach(part, width, when, items))?,
         }
-        let Raw::Unplanned(Unplanned::Subquery(sub), operands) = e else { return Ok(()) };
-        let operands = std::mem::take(operands);
-        *e = if sub.correlated {
-            let (operands, when) = (lower_all(operands)?, so_far.map(lower).transpose()?);
-            items.push(ApplyItem { kind: sub.kind, plan: Arc::clone(&sub.plan), operands, when });
-            Raw::Column(width + items.len() - 1)
-        } else {
-            self.slot(sub, operands)
+        let Raw::Unplanned(part, operands) = e else { return Ok(()) };
+        let what = match part {
+            Unplanned::Subquery(sub) if sub.correlated => {
+                Applied::Subquery(sub.kind, Arc::clone(&sub.plan))
+            }
+            Unplanned::Subquery(sub) => {
+                *e = self.slot(sub, std::mem::take(operands));
+                return Ok(());
+            }
+            Unplanned::Call(function) => Applied::Call(*function),
+            Unplanned::Set(_) | Unplanned::Aggregate(_) => return Ok(()),
         };
+        let (operands, when) =
+            (lower_all(std::mem::take(operands))?, so_far.map(lower).transpose()?);
+        items.push(ApplyItem { what, operands, when });
+        *e = Raw::Column(width + items.len() - 1);
         Ok(())
     }
 

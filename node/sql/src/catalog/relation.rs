@@ -14,6 +14,8 @@ const INDEX_BIT: u32 = 1 << 30;
 /// A table whose rows are computed, as a plan names it.
 #[derive(Clone, Debug)]
 pub(crate) struct VirtualDesc {
+    /// The database whose objects it lists.
+    pub(crate) database: String,
     pub(crate) schema: &'static str,
     pub(crate) name: &'static str,
     pub(crate) columns: &'static [(&'static str, SqlType)],

@@ -5,7 +5,7 @@ use crdb_value::{Datum, Result, Row};
 use super::op::{Made, Op};
 use super::{ExecCtx, column_array, scalar};
 use crate::expr::quantified;
-use crate::plan::{ApplyItem, Plan, SubqueryKind};
+use crate::plan::{Applied, ApplyItem, Plan, SubqueryKind};
 
 /// The next rows of `input` with their values; `pending` are those that were read and have none
 /// yet.
@@ -42,7 +42,12 @@ pub(super) async fn apply(ctx: &mut ExecCtx<'_>, mut row: Row, items: &[ApplyIte
             item.operands.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?;
         let before = ctx.memory;
         ctx.outer.push(row);
-        let value = subquery(ctx, item.kind, &item.plan, &operands).await;
+        let value = match &item.what {
+            Applied::Subquery(kind, plan) => subquery(ctx, *kind, plan, &operands).await,
+            Applied::Call(function) => {
+                Box::pin(super::waiting::call(ctx, *function, &operands)).await
+            }
+        };
         // Also after an error: a subquery that nothing reads may fail while its statement goes on.
         row = ctx.outer.pop().unwrap_or_default();
         ctx.memory = before;

@@ -17,6 +17,7 @@ mod setop;
 mod sort;
 mod srf;
 mod txn;
+mod waiting;
 mod write;
 
 use std::collections::HashMap;

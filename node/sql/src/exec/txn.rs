@@ -74,8 +74,7 @@ impl<'a> StatementTxn<'a> {
 
     /// Reads without locks, though intents of others are waited for.
     pub(crate) async fn read(&mut self, batch: Batch) -> Result<Reply> {
-        let options =
-            ReadOptions { wait_policy: WaitPolicy::WaitBlock, lock_timeout: self.lock_timeout };
+        let options = self.options(LockWait::Block);
         let responses = self.kv()?.read(batch.into_requests(), options).await.map_err(txn_error)?;
         Ok(Reply { responses })
     }
@@ -88,12 +87,7 @@ impl<'a> StatementTxn<'a> {
         table: &TableDesc,
     ) -> Result<Reply> {
         let Some(lock) = lock else { return self.read(batch).await };
-        let wait_policy = match lock.wait {
-            LockWait::Block => WaitPolicy::WaitBlock,
-            LockWait::Fail => WaitPolicy::WaitError,
-            LockWait::Skip => WaitPolicy::WaitSkip,
-        };
-        let options = ReadOptions { wait_policy, lock_timeout: self.lock_timeout };
+        let options = self.options(lock.wait);
         match self.kv()?.read(batch.into_requests(), options).await {
             Ok(responses) => Ok(Reply { responses }),
             Err(TxnError::LockConflict { timed_out: false, .. }) => Err(SqlError::new(
@@ -102,6 +96,30 @@ impl<'a> StatementTxn<'a> {
             )),
             Err(error) => Err(txn_error(error)),
         }
+    }
+
+    fn options(&self, wait: LockWait) -> ReadOptions {
+        let wait_policy = match wait {
+            LockWait::Block => WaitPolicy::WaitBlock,
+            LockWait::Fail => WaitPolicy::WaitError,
+            LockWait::Skip => WaitPolicy::WaitSkip,
+        };
+        ReadOptions { wait_policy, lock_timeout: self.lock_timeout }
+    }
+
+    /// Locks a key that holds no row, by an intent, which a new leaseholder finds as well. False if
+    /// another transaction has the lock and `wait` says not to wait.
+    pub(super) async fn lock_durably(&mut self, key: Key, wait: LockWait) -> Result<bool> {
+        let mut batch = Batch::new();
+        batch.get_locked(key.clone(), LockStrength::LockExclusive, true);
+        let options = self.options(wait);
+        match self.kv()?.read(batch.into_requests(), options).await {
+            Err(TxnError::LockConflict { timed_out: false, .. }) => return Ok(false),
+            read => read.map_err(txn_error)?,
+        };
+        self.delete(key).await?;
+        self.kv()?.flush().await.map_err(txn_error)?;
+        Ok(true)
     }
 
     /// Writes a row.

@@ -2,7 +2,7 @@
 //!
 //! Evaluation is synchronous: nothing here leads to ranges, peers or other sessions.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crdb_keys::NodeId;
 use crdb_keys::hlc::Clock;
@@ -30,6 +30,8 @@ pub(crate) struct Env {
     pub(crate) statement_micros: i64,
     /// The transaction, for the variables that show it.
     pub(crate) shown: Shown,
+    /// Drawn when the transaction first asks for it.
+    identity: Arc<OnceLock<TxnIdentity>>,
     /// What the statement sets by `set_config`; the session takes it over once the statement is
     /// done.
     pub(crate) changes: Arc<Mutex<Vec<VarChange>>>,
@@ -54,6 +56,13 @@ pub(crate) struct Shown {
     pub(crate) status: &'static str,
     /// The timestamp of its reads, for `cluster_logical_timestamp()`; none until they have one.
     pub(crate) read_timestamp: Option<crdb_keys::Timestamp>,
+}
+
+/// What `txid_current()` and `cluster_logical_timestamp()` say, the same throughout a transaction.
+#[derive(Clone, Copy)]
+pub(crate) struct TxnIdentity {
+    pub(crate) id: i64,
+    pub(crate) timestamp: crdb_keys::Timestamp,
 }
 
 impl Shown {
@@ -82,6 +91,7 @@ impl Env {
             catalog: None,
             statement_micros: 0,
             shown: Shown::none(),
+            identity: Arc::default(),
             changes: Arc::default(),
         }
     }
@@ -97,6 +107,20 @@ impl Env {
             "transaction_status" => self.shown.status,
             name => return self.vars.get(name),
         })
+    }
+
+    pub(crate) fn transaction_identity(&self) -> TxnIdentity {
+        *self.identity.get_or_init(|| TxnIdentity {
+            id: self.node.unique_row_id(),
+            timestamp: self.shown.read_timestamp.unwrap_or_else(|| self.node.clock.now()),
+        })
+    }
+
+    /// Forgets the identity of the transaction before.
+    pub(crate) fn begin_transaction(&mut self) {
+        if self.identity.get().is_some() {
+            self.identity = Arc::default();
+        }
     }
 
     /// The schemas that unqualified names are looked up in.

@@ -106,7 +106,7 @@ pub(crate) fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
         )
         .with_hint("Could not choose a best candidate function. You might need to add explicit type casts.")),
         Some((_, resolved)) => Ok(resolved),
-        None if is_planned(name) => Err(SqlError::unsupported(format!("{name}()"))),
+        None if name.contains("_advisory_") => Err(SqlError::unsupported(format!("{name}()")).with_hint("Hold pg_advisory_xact_lock() in an open transaction instead.")), None if is_planned(name) => Err(SqlError::unsupported(format!("{name}()"))),
         None => Err(SqlError::new(
             SqlState::UNDEFINED_FUNCTION,
             format!("function {name}({}) does not exist", shown.join(", ")),
@@ -125,7 +125,7 @@ fn is_planned(name: &str) -> bool {
         "default_to_database_primary_region",
         "gateway_region",
     ];
-    multi_region.contains(&name)
-        || name.starts_with("pg_advisory_")
-        || name.starts_with("pg_try_advisory_")
+    // PostgreSQL reserves these prefixes, and has hundreds of such functions about its insides.
+    let reserved = ["pg_", "txid_"].iter().any(|it| name.starts_with(it));
+    multi_region.contains(&name) || reserved && candidates(name).is_empty()
 }

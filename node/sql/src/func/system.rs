@@ -1,6 +1,6 @@
 //! Functions about the session, the catalog and the database itself; arrays; identifiers.
 
-use crdb_value::system_names::PUBLIC;
+use crdb_value::system_names::{PUBLIC, ROOT_OID};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 use md5::{Digest, Md5};
 
@@ -105,6 +105,13 @@ fn array_append(array: Option<&Datum>, item: Option<&Datum>, front: bool) -> Dat
 
 fn oid_at(args: &[Datum]) -> u32 {
     u32::try_from(int_at(args, 0)).unwrap_or(0)
+}
+
+/// Whether the bare name of a relation finds it; none if there is no such relation.
+fn table_is_visible(ctx: &EvalCtx<'_>, oid: u32) -> Option<bool> {
+    let oid = ctx.env.catalog.as_ref()?.indexed_table(oid).map_or(oid, |table| table.oid());
+    let names = ctx.env.format.names.as_ref()?;
+    Some(names.relation_oid(&names.relation_name(oid)?) == Some(oid))
 }
 
 /// The definition of an index, or of one of its columns.
@@ -269,9 +276,17 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .stable(),
     Builtin::new("format_type", &[OID, INT], S::Text, |_, a| format_type(a)).lenient(),
-    Builtin::new("pg_get_userbyid", &[OID], S::Name, |_, _| text("root")),
-    Builtin::new("pg_table_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Bool(true))),
-    Builtin::new("pg_type_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Bool(true))),
+    Builtin::new("pg_get_userbyid", &[OID], S::Name, |_, a| match oid_at(a) {
+        ROOT_OID => text("root"),
+        other => text(format!("unknown (OID={other})")),
+    }),
+    Builtin::new("pg_table_is_visible", &[OID], S::Bool, |c, a| {
+        Ok(table_is_visible(c, oid_at(a)).map_or(Datum::Null, Datum::Bool))
+    })
+    .stable(),
+    Builtin::new("pg_type_is_visible", &[OID], S::Bool, |_, a| {
+        Ok(S::from_oid(oid_at(a)).map_or(Datum::Null, |_| Datum::Bool(true)))
+    }),
     Builtin::new("pg_encoding_to_char", &[INT], S::Name, |_, a| {
         text(if int_at(a, 0) == 6 { "UTF8" } else { "" })
     }),
@@ -281,7 +296,9 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("shobj_description", &[OID, TEXT], S::Text, |_, _| Ok(Datum::Null)),
     Builtin::new("pg_get_expr", &[TEXT, OID], S::Text, |_, a| text(str_at(a, 0))),
     Builtin::new("pg_get_expr", &[TEXT, OID, BOOL], S::Text, |_, a| text(str_at(a, 0))),
-    Builtin::new("pg_function_is_visible", &[OID], S::Bool, |_, _| Ok(Datum::Bool(true))),
+    Builtin::new("pg_function_is_visible", &[OID], S::Bool, |_, a| {
+        Ok(super::procs::name_of(oid_at(a)).map_or(Datum::Null, |_| Datum::Bool(true)))
+    }),
     Builtin::new("pg_get_function_result", &[OID], S::Text, |_, a| Ok(signature(a, false))),
     Builtin::new("pg_get_function_arguments", &[OID], S::Text, |_, a| Ok(signature(a, true))),
     // There are no extended statistics, and tablespaces have no place of their own.
@@ -352,9 +369,8 @@ pub(super) const TABLE: &[Builtin] = &[
     })
     .lenient()
     .returns(Ret::Arr),
-    Builtin::new("pg_sleep", &[super::t::FLOAT], S::Void, |_, _| {
-        Err(SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, "unimplemented: pg_sleep")
-            .with_hint("Let the client wait."))
+    Builtin::new("txid_current", &[], S::Int8, |c, _| {
+        Ok(Datum::Int(c.env.transaction_identity().id))
     })
-    .volatile(),
+    .stable(),
 ];

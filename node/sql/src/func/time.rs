@@ -274,9 +274,9 @@ fn transaction_now(ctx: &EvalCtx<'_>) -> i64 {
     ctx.env.format.now_micros
 }
 
-/// The timestamp that the transaction reads at, or would if it began to now.
+/// The timestamp that the transaction read at, or would have, when it first asked.
 fn logical_now(ctx: &EvalCtx<'_>) -> Result<Datum> {
-    let at = ctx.env.shown.read_timestamp.unwrap_or_else(|| ctx.env.node.clock.now());
+    let at = ctx.env.transaction_identity().timestamp;
     Ok(Datum::decimal(Decimal::parse(&logical_text(at))?))
 }
 

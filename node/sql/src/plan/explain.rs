@@ -142,8 +142,8 @@ impl Plan {
             Self::Apply { input, items } => {
                 line(out, depth, "apply");
                 input.explain(next, out);
-                for item in items {
-                    item.plan.explain(next, out);
+                for plan in items.iter().filter_map(|item| item.plan()) {
+                    plan.explain(next, out);
                 }
             }
         }

@@ -134,15 +134,38 @@ pub(crate) enum SubqueryKind {
     Quantified { op: CmpOp, all: bool },
 }
 
-/// A correlated subquery that runs for each row.
+/// A function that waits for time, locks or ranges, and so cannot be part of an expression.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WaitingFn {
+    Sleep,
+    TableSize,
+    AdvisoryLock(LockWait),
+}
+
+/// What an Apply runs.
+#[derive(Clone, Debug)]
+pub(crate) enum Applied {
+    Subquery(SubqueryKind, Arc<Plan>),
+    Call(WaitingFn),
+}
+
+/// A value that is computed for each row.
 #[derive(Clone, Debug)]
 pub(crate) struct ApplyItem {
-    pub(crate) kind: SubqueryKind,
-    pub(crate) plan: Arc<Plan>,
+    pub(crate) what: Applied,
     /// Over the row and what the items before have appended.
     pub(crate) operands: Vec<Expr>,
     /// Over the same: the item runs only if this is true.
     pub(crate) when: Option<Expr>,
+}
+
+impl ApplyItem {
+    pub(crate) fn plan(&self) -> Option<&Plan> {
+        match &self.what {
+            Applied::Subquery(_, plan) => Some(plan),
+            Applied::Call(_) => None,
+        }
+    }
 }
 
 /// An operator with its inputs.

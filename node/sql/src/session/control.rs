@@ -83,6 +83,7 @@ impl Session {
     pub(super) fn open(&mut self, modes: Modes, explicit: bool) {
         let modes = self.allowed(modes);
         let vars = self.info.env.vars.clone();
+        self.info.env.begin_transaction();
         let answers = self.results_buffer();
         let limits = &self.info.node.limits;
         let log = LogLimits { steps: limits.log_steps, asked: limits.log_bytes, answers };

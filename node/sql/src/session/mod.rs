@@ -283,6 +283,9 @@ impl Session {
     fn set_transaction_time(&mut self, began: Option<i64>) {
         let now = self.now_micros();
         self.info.env.statement_micros = now;
+        if began.is_none() {
+            self.info.env.begin_transaction();
+        }
         self.info.env.format.now_micros = began.unwrap_or(now);
     }
 

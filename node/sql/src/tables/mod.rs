@@ -80,16 +80,26 @@ fn describe(database: &str, schema: Option<&str>, name: &str) -> Option<VirtualD
     let in_system = database == SYSTEM && schema.is_none_or(|schema| schema == PUBLIC);
     let table =
         find(schema, name).or_else(|| of_system().find(|it| in_system && it.name == name))?;
-    Some(VirtualDesc { schema: table.schema, name: table.name, columns: table.columns })
+    Some(VirtualDesc {
+        database: database.to_owned(),
+        schema: table.schema,
+        name: table.name,
+        columns: table.columns,
+    })
 }
 
 fn rows<'a>(info: &'a SessionInfo, desc: &'a VirtualDesc) -> FetchedRows<'a> {
     Box::pin(async move {
+        let mut info = info.clone();
+        // The empty name is how clients of CockroachDB reach tables that belong to no database.
+        if !desc.database.is_empty() {
+            info.env.database.clone_from(&desc.database);
+        }
         let table =
             all().chain(of_system()).find(|it| (it.schema, it.name) == (desc.schema, desc.name));
         match table.ok_or_else(|| undefined_table(desc.name))?.rows {
-            Rows::Computed(rows) => rows(info),
-            Rows::Fetched(rows) => rows(info).await,
+            Rows::Computed(rows) => rows(&info),
+            Rows::Fetched(rows) => rows(&info).await,
         }
     })
 }

@@ -27,8 +27,12 @@ impl CatalogNames {
 impl RelationNames for CatalogNames {
     fn relation_oid(&self, name: &str) -> Option<u32> {
         let catalog = &self.catalog;
+        let mut quoted = false;
         let parts: Vec<String> = name
-            .split('.')
+            .split(|c| {
+                quoted ^= c == '"';
+                c == '.' && !quoted
+            })
             .map(|p| match p.strip_prefix('"').and_then(|p| p.strip_suffix('"')) {
                 Some(quoted) => quoted.replace("\"\"", "\""),
                 None => p.trim().to_lowercase(),

@@ -2,7 +2,7 @@
 
 use crdb_value::system_names::{
     CRDB_INTERNAL, CRDB_INTERNAL_OID, INFORMATION_SCHEMA, INFORMATION_SCHEMA_OID, PG_CATALOG,
-    PG_CATALOG_OID, PUBLIC, PUBLIC_OID, schema_oid,
+    PG_CATALOG_OID, PUBLIC, PUBLIC_OID, ROOT_OID, schema_oid,
 };
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
@@ -10,8 +10,6 @@ use super::{Rows, VirtualTable, int, tables, text};
 use crate::catalog::{TableDesc, index_definition, index_oid};
 use crate::context::SessionInfo;
 
-/// Object id of the only role.
-pub(super) const ROOT: u32 = 10;
 /// Object id of the only collation.
 const DEFAULT_COLLATION: u32 = 100;
 
@@ -85,7 +83,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
                 (CRDB_INTERNAL_OID, CRDB_INTERNAL),
             ]
             .into_iter()
-            .map(|(id, name)| vec![oid(id), text(name), oid(ROOT), Datum::Null])
+            .map(|(id, name)| vec![oid(id), text(name), oid(ROOT_OID), Datum::Null])
             .collect())
         },
     ),
@@ -142,7 +140,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
                     vec![
                         oid(u32::try_from(d.id).unwrap_or(u32::MAX)),
                         text(d.name.as_str()),
-                        oid(ROOT),
+                        oid(ROOT_OID),
                         int(6),
                         text("en_US.utf8"),
                         text("en_US.utf8"),
@@ -279,7 +277,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
         ],
         |_| {
             let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
-            let mut row = vec![oid(ROOT), text("root"), yes(), yes(), yes(), yes(), yes()];
+            let mut row = vec![oid(ROOT_OID), text("root"), yes(), yes(), yes(), yes(), yes()];
             row.extend([no(), no(), int(-1), Datum::Null]);
             Ok(vec![row])
         },
@@ -331,7 +329,7 @@ fn class(id: u32, name: &str, namespace: u32, kind: &str, columns: usize, indexe
         text(name),
         oid(namespace),
         oid(0),
-        oid(ROOT),
+        oid(ROOT_OID),
         oid(if kind == "i" { 2631 } else { 0 }),
         oid(0),
         Datum::Null,

@@ -1,14 +1,16 @@
 //! What PostgreSQL's tools ask of a server: its users, its sessions, its tablespaces.
 
+use std::collections::HashMap;
+
 use crdb_sqlfront::ast::Activity;
-use crdb_value::system_names::PG_CATALOG;
+use crdb_value::system_names::{PG_CATALOG, ROOT_OID};
 use crdb_value::{Datum, Result, Row, SqlType as S};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::activity::{SESSIONS, table_rows};
-use super::pg_catalog::{ROOT, oid, table};
-use super::{Rows, VirtualTable, text};
+use super::pg_catalog::{oid, table};
+use super::{Rows, VirtualTable, locks, text};
 use crate::context::SessionInfo;
 
 pub(super) const TABLES: &[VirtualTable] = &[
@@ -22,7 +24,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("spcacl", S::Array(&S::Text)),
             ("spcoptions", S::Array(&S::Text)),
         ],
-        |_| Ok(vec![vec![oid(1663), text("pg_default"), oid(ROOT), Datum::Null, Datum::Null]]),
+        |_| Ok(vec![vec![oid(1663), text("pg_default"), oid(ROOT_OID), Datum::Null, Datum::Null]]),
     ),
     table(
         12_011,
@@ -40,7 +42,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
         ],
         |_| {
             let (yes, no) = (|| Datum::Bool(true), || Datum::Bool(false));
-            let mut row = vec![text("root"), oid(ROOT), yes(), yes(), no(), no()];
+            let mut row = vec![text("root"), oid(ROOT_OID), yes(), yes(), no(), no()];
             row.extend([text("********"), Datum::Null, Datum::Null]);
             Ok(vec![row])
         },
@@ -70,6 +72,30 @@ pub(super) const TABLES: &[VirtualTable] = &[
         ],
         rows: Rows::Fetched(activity),
     },
+    VirtualTable {
+        schema: PG_CATALOG,
+        name: "pg_locks",
+        oid: 12_090,
+        columns: &[
+            ("locktype", S::Text),
+            ("database", S::Oid),
+            ("relation", S::Oid),
+            ("page", S::Int4),
+            ("tuple", S::Int2),
+            ("virtualxid", S::Text),
+            ("transactionid", S::Int8),
+            ("classid", S::Oid),
+            ("objid", S::Oid),
+            ("objsubid", S::Int2),
+            ("virtualtransaction", S::Text),
+            ("pid", S::Int4),
+            ("mode", S::Text),
+            ("granted", S::Bool),
+            ("fastpath", S::Bool),
+            ("waitstart", S::TimestampTz),
+        ],
+        rows: Rows::Fetched(|info| row_locks(info).boxed()),
+    },
 ];
 
 /// The sessions of the cluster. Columns that no session tells of are NULL.
@@ -82,10 +108,7 @@ fn activity(info: &SessionInfo) -> BoxFuture<'_, Result<Vec<Row>>> {
 }
 
 fn activity_row(session: &[Datum]) -> Row {
-    let of = |name: &str| {
-        let at = SESSIONS.iter().position(|(column, _)| *column == name);
-        at.and_then(|at| session.get(at)).cloned().unwrap_or_default()
-    };
+    let of = |name| cell(SESSIONS, session, name);
     let (address, port) = match of("client_address").as_str().and_then(|at| at.rsplit_once(':')) {
         Some((host, port)) => (text(host), port.parse().map_or(Datum::Null, Datum::Int)),
         None => (Datum::Null, Datum::Null),
@@ -101,7 +124,7 @@ fn activity_row(session: &[Datum]) -> Row {
         Datum::Null,
         Datum::Null,
         of("pg_backend_pid"),
-        oid(ROOT),
+        oid(ROOT_OID),
         of("user_name"),
         of("application_name"),
         address,
@@ -116,4 +139,37 @@ fn activity_row(session: &[Datum]) -> Row {
         if is_running { running } else { of("last_active_query") },
         text("client backend"),
     ]
+}
+
+fn cell(columns: &[(&str, S)], row: &[Datum], name: &str) -> Datum {
+    let at = columns.iter().position(|(column, _)| *column == name);
+    at.and_then(|at| row.get(at)).cloned().unwrap_or_default()
+}
+
+/// The holders and waiters of the rows of tables, with the sessions of their transactions.
+async fn row_locks(info: &SessionInfo) -> Result<Vec<Row>> {
+    let sessions = table_rows(info, Activity::Sessions, false).await;
+    let shown = |txn: Datum| txn.to_text(S::Uuid, &info.env.format);
+    let pids: HashMap<String, Datum> = sessions
+        .iter()
+        .map(|it| (shown(cell(SESSIONS, it, "kv_txn")), cell(SESSIONS, it, "pg_backend_pid")))
+        .collect();
+    let row = |lock: &Row| {
+        let of = |name| cell(&locks::COLUMNS, lock, name);
+        let Datum::Int(table) = of("table_id") else { return None };
+        let table = info.env.catalog.as_ref()?.table_by_id(table.cast_unsigned())?;
+        let txn = shown(of("txn_id"));
+        let pid = pids.get(&txn).filter(|_| !txn.is_empty()).cloned().unwrap_or_default();
+        let mode = if of("lock_strength").as_str() == Some("Exclusive") {
+            "ExclusiveLock"
+        } else {
+            "ShareLock"
+        };
+        let mut row = vec![text("tuple"), oid(table.database.try_into().ok()?), oid(table.oid())];
+        // From `page` to `objsubid`: rows have no address here but their key.
+        row.extend(std::iter::repeat_n(Datum::Null, 7));
+        row.extend([text(txn), pid, text(mode), of("granted"), Datum::Bool(false), Datum::Null]);
+        Some(row)
+    };
+    Ok(locks::rows(info).await?.iter().filter_map(row).collect())
 }

@@ -1,9 +1,9 @@
 //! `pg_type` and `pg_proc`: the types, and the functions that read and write them.
 
-use crdb_value::system_names::PG_CATALOG_OID;
+use crdb_value::system_names::{PG_CATALOG_OID, ROOT_OID};
 use crdb_value::{Category, Datum, Result, Row, SqlType as S};
 
-use super::pg_catalog::{ROOT, char1, oid, table};
+use super::pg_catalog::{char1, oid, table};
 use super::{VirtualTable, int, text};
 use crate::context::SessionInfo;
 use crate::func::procs;
@@ -119,7 +119,7 @@ fn type_row(ty: S) -> Row {
         oid(ty.oid()),
         text(ty.pg_name()),
         oid(PG_CATALOG_OID),
-        oid(ROOT),
+        oid(ROOT_OID),
         int(length),
         Datum::Bool((1..=8).contains(&length)),
         char1(if matches!(ty, S::Unknown | S::Void | S::Record) { "p" } else { "b" }),
@@ -158,7 +158,7 @@ fn functions(_: &SessionInfo) -> Result<Vec<Row>> {
             oid(one.oid),
             text(one.name.as_str()),
             oid(PG_CATALOG_OID),
-            oid(ROOT),
+            oid(ROOT_OID),
             oid(INTERNAL_LANGUAGE),
             Datum::Float(1.0),
             Datum::Float(0.0),

@@ -46,7 +46,8 @@ fn comes_in_pieces(plan: &InsertPlan) -> bool {
             Plan::LateralJoin(join) => apart(&join.left, table) && apart(&join.right, table),
             Plan::SetOp { left, right, .. } => apart(left, table) && apart(right, table),
             Plan::Apply { input, items } => {
-                apart(input, table) && items.iter().all(|item| apart(&item.plan, table))
+                apart(input, table)
+                    && items.iter().all(|item| item.plan().is_some_and(|plan| apart(plan, table)))
             }
             Plan::Shared { plan, .. } => apart(plan, table),
             Plan::Show(_) => false,

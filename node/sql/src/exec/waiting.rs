@@ -1,0 +1,89 @@
+//! Functions that wait: `pg_sleep`, the sizes of tables, and advisory locks.
+
+use std::time::Duration;
+
+use crdb_keys::{Key, Span, layout};
+use crdb_value::{Datum, Result, SqlError, SqlState};
+
+use super::ExecCtx;
+use crate::encoding::encode_key_datum;
+use crate::kv::{Batch, sql};
+use crate::plan::{LockWait, WaitingFn};
+
+/// The id, below those of users' tables, under which the keys of advisory locks lie.
+const ADVISORY_LOCKS: u64 = 90;
+
+pub(super) async fn call(
+    ctx: &mut ExecCtx<'_>,
+    function: WaitingFn,
+    args: &[Datum],
+) -> Result<Datum> {
+    match (function, args) {
+        _ if args.iter().any(Datum::is_null) => Ok(Datum::Null),
+        (WaitingFn::Sleep, [Datum::Float(seconds)]) => {
+            ctx.info
+                .node
+                .timer
+                .sleep(Duration::try_from_secs_f64(seconds.max(0.0)).unwrap_or(Duration::MAX))
+                .await;
+            Ok(Datum::text(""))
+        }
+        (WaitingFn::TableSize, [Datum::Oid(oid)]) => table_size(ctx, *oid).await,
+        (WaitingFn::AdvisoryLock(wait), numbers) => {
+            let key = advisory_key(ctx, numbers)?;
+            let taken = ctx.txn.lock_durably(key, wait).await?;
+            Ok(if wait == LockWait::Block { Datum::text("") } else { Datum::Bool(taken) })
+        }
+        _ => Err(SqlError::internal("a function got arguments of other types")),
+    }
+}
+
+/// Each database has its own locks, and one number never names the same lock as two.
+fn advisory_key(ctx: &ExecCtx<'_>, numbers: &[Datum]) -> Result<Key> {
+    let env = &ctx.info.env;
+    let database = env.catalog.as_ref().and_then(|catalog| catalog.database(&env.database));
+    let database = database.ok_or_else(|| {
+        SqlError::new(
+            SqlState::INVALID_CATALOG_NAME,
+            format!("database \"{}\" does not exist", env.database),
+        )
+    })?;
+    let mut key = layout::index_prefix(ADVISORY_LOCKS, numbers.len() as u64);
+    for number in [Datum::Int(database.id.cast_signed())].iter().chain(numbers) {
+        encode_key_datum(&mut key, number, false);
+    }
+    Ok(key.into())
+}
+
+/// Bytes of the live keys and values of one replica; NULL for what is not stored.
+async fn table_size(ctx: &mut ExecCtx<'_>, oid: u32) -> Result<Datum> {
+    let info = ctx.info;
+    let table = info
+        .env
+        .catalog
+        .as_ref()
+        .and_then(|it| it.table_by_id(oid.into()).or_else(|| it.indexed_table(oid)));
+    let Some(table) = table else { return Ok(Datum::Null) };
+    let span = layout::index_span(table.id, table.primary.id);
+    let (mut bytes, mut shared) = (0, Vec::new());
+    for range in crate::ranges::load(&info.node, &span, true).await? {
+        let inside = span.start <= *range.start() && *range.end() <= span.end;
+        match range.status.as_ref().and_then(|status| status.stats).filter(|_| inside) {
+            Some(stats) => bytes += stats.live_bytes,
+            None => shared.push(Span::new(
+                range.start().max(&span.start).clone(),
+                range.end().min(&span.end).clone(),
+            )),
+        }
+    }
+    // The statistics of the ranges at both ends count other tables too.
+    while let Some(span) = shared.pop() {
+        let mut batch = Batch::new();
+        batch.scan(&span, ctx.limits.scan_rows, ctx.limits.scan_bytes, false);
+        for row in ctx.txn.read(batch).await?.page(0)?.leaving(&mut shared) {
+            ctx.pace.row().await?;
+            bytes += (row.key.len() + row.value.len()) as u64;
+        }
+    }
+    Ok(Datum::Int(bytes.cast_signed()))
+}
