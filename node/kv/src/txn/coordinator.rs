@@ -9,7 +9,8 @@ use crdb_keys::Timestamp;
 use crdb_proto::abort;
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, BatchResponse, GetResponse, Isolation, LockStrength, Request,
-    Response, Routing, ScanRequest, ScanResponse, TxnMeta, TxnStatus, request, response,
+    Response, Routing, ScanRequest, ScanResponse, TxnMeta, TxnStatus, WaitPolicy, request,
+    response,
 };
 use crdb_storage::evaluate::RECORD_WINDOW;
 use parking_lot::Mutex;
@@ -283,7 +284,12 @@ impl Txn {
                 Some(value) => response::Kind::Get(GetResponse { value, own_intent: true }),
                 None => {
                     vague |= self.is_vague(&request);
-                    self.overlay(request, answers.next(), at)?
+                    self.overlay(
+                        request,
+                        answers.next(),
+                        at,
+                        options.wait_policy == WaitPolicy::WaitSkip,
+                    )?
                 }
             };
             responses.push(Response { kind: Some(response) });
@@ -336,19 +342,26 @@ impl Txn {
     }
 
     /// Lays the own writes over an answer and notes what was read.
+    ///
+    /// A read that `skips` locked rows claims nothing about the rows that it leaves out, so only
+    /// the rows that it locks are validated. Else each worker of a queue would fail by the others.
     fn overlay(
         &mut self,
         request: Request,
         answer: Option<Response>,
         at: Timestamp,
+        skips: bool,
     ) -> Result<response::Kind, TxnError> {
+        self.unread = false;
         match (request.kind, answer.and_then(|answer| answer.kind)) {
             (Some(request::Kind::Get(get)), Some(response::Kind::Get(value))) => {
                 if self.footprint.is_laid(&get.key) && !value.own_intent {
                     return Err(self.found_aborted());
                 }
                 let locked = get.lock() != LockStrength::LockNone;
-                self.note(get.key, Bytes::new(), at, locked);
+                if !skips || locked && (value.value.is_some() || get.lock_absent) {
+                    self.note(get.key, Bytes::new(), at, locked);
+                }
                 Ok(response::Kind::Get(value))
             }
             (Some(request::Kind::Scan(scan)), Some(response::Kind::Scan(read))) => {
@@ -356,14 +369,20 @@ impl Txn {
                 if read.own_intents < self.footprint.count_laid(start, end) {
                     return Err(self.found_aborted());
                 }
+                let locked = scan.lock() != LockStrength::LockNone;
+                if skips && locked {
+                    for row in &read.rows {
+                        self.note(row.key.clone(), Bytes::new(), at, true);
+                    }
+                }
                 let read = if self.buffer.touches(&scan.start, &scan.end) {
                     self.buffer.overlay(&scan, read)
                 } else {
                     read
                 };
-                let locked = scan.lock() != LockStrength::LockNone;
+
                 let (start, end) = served(&scan, &read);
-                if start < end {
+                if start < end && !skips {
                     self.note(start.clone(), end.clone(), at, locked);
                 }
                 Ok(response::Kind::Scan(read))
@@ -407,7 +426,6 @@ impl Txn {
     }
 
     fn note(&mut self, start: Bytes, end: Bytes, at: Timestamp, locked: bool) {
-        self.unread = false;
         // The past does not change.
         if self.options.as_of.is_none() {
             self.refresher.add(start, end, at, locked);

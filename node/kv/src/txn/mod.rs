@@ -41,7 +41,8 @@
 //!
 //! Invariants:
 //! 1. All that one statement reads (under SERIALIZABLE: all that the transaction reads) is one
-//!    snapshot, the commit's under SERIALIZABLE.
+//!    snapshot, the commit's under SERIALIZABLE. Of a read that skips locked rows, only the rows
+//!    that it locks count.
 //! 2. A batch that may have committed the transaction is never sent again; if its fate cannot be
 //!    learned from the record, the client hears so.
 //! 3. `Ok` of a commit is said only when the commit is durable: versions in one range, or a STAGING

@@ -255,8 +255,8 @@ impl<'p> ScanOp<'p> {
         let Some(span) = spans.pop() else { return Ok(Vec::new()) };
         let mut batch = Batch::new();
         batch.scan(&span, self.page_rows(ctx), ctx.limits.scan_bytes, self.scan.reverse);
-        // NOWAIT waits for nobody's intents either; SKIP LOCKED cannot tell them from rows.
-        let no_wait = self.scan.lock.filter(|lock| lock.wait == LockWait::Fail);
+        // NOWAIT and SKIP LOCKED do not wait for intents either.
+        let no_wait = self.scan.lock.filter(|lock| lock.wait != LockWait::Block);
         let mut reply = ctx.txn.read_locking(batch, no_wait, &self.scan.table).await?;
         let pairs = reply.page(0)?.leaving(spans);
         let wanted = left.and_then(|left| usize::try_from(left).ok()).unwrap_or(usize::MAX);
