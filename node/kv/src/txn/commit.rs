@@ -6,7 +6,8 @@ use bytes::Bytes;
 use crdb_keys::Timestamp;
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, EndTxnAction, EndTxnRequest, EndTxnResponse, GetRequest, Isolation,
-    LockStrength, Request, Savepoints, TxnStatus, WaitPolicy, request, response,
+    LockStrength, ReleaseLocksRequest, Request, Savepoints, TxnStatus, WaitPolicy, request,
+    response,
 };
 use crdb_storage::evaluate::RECORD_WINDOW;
 use prost::Message as _;
@@ -160,8 +161,8 @@ impl Txn {
     /// counts as read.
     pub async fn rollback_to(&mut self, savepoint: SavepointId) -> Result<(), TxnError> {
         self.check_active()?;
-        self.buffer.rollback_to(savepoint.0);
-        let reverts = self.footprint.revert_to(savepoint.0);
+        self.buffer.rollback_to(savepoint.sequence);
+        let reverts = self.footprint.revert_to(savepoint.sequence);
         if reverts.is_empty() {
             return Ok(());
         }
@@ -179,6 +180,37 @@ impl Txn {
         }
         self.state = State::Active;
         Ok(())
+    }
+
+    /// Releases the locks taken since `savepoint`, after a rollback to it. Locks whose release
+    /// fails stay to the end of the transaction, which is always safe.
+    pub async fn unlock_since(&mut self, savepoint: SavepointId) {
+        let spans = self.footprint.locked_since(savepoint.locks);
+        // The commit no longer visits these keys, so it cannot release what is left here.
+        self.stray_locks |= !spans.is_empty();
+        self.refresher.unlock(&spans);
+        let release = |span: crdb_proto::kv::Span| {
+            let release = ReleaseLocksRequest {
+                start: span.start,
+                end: span.end,
+                txn_id: self.meta.id.clone(),
+                ended: false,
+            };
+            Request { kind: Some(request::Kind::ReleaseLocks(release)) }
+        };
+        let releases: Vec<Request> = spans.into_iter().map(release).collect();
+        let limits = *self.client.limits();
+        let size = |request: &Request| request.encoded_len();
+        for requests in pieces(&releases, limits.cleanup_requests, limits.cleanup_bytes, size) {
+            let batch = BatchRequest { header: None, requests: requests.to_vec() };
+            if self.client.sender().send(batch).await.is_err() {
+                return;
+            }
+        }
+        // A read that was given up may still come to its lock.
+        if !self.unanswered {
+            self.footprint.released_since(savepoint.locks);
+        }
     }
 
     /// Commits, whatever it has to wait for. After an error the transaction has ended, too;

@@ -643,13 +643,13 @@ impl Txn {
     /// A point to go back to.
     pub fn savepoint(&mut self) -> SavepointId {
         self.buffer.keep(self.sequence);
-        SavepointId(self.sequence)
+        SavepointId { sequence: self.sequence, locks: self.footprint.locks_taken() }
     }
 
     /// Gives a savepoint up, once for each time that [`Txn::savepoint`] returned it: nothing more
     /// is kept for it. The transaction must not go back to it any more.
     pub fn release(&mut self, savepoint: SavepointId) {
-        self.buffer.release(savepoint.0);
+        self.buffer.release(savepoint.sequence);
     }
 }
 

@@ -31,8 +31,8 @@ const OVERHEAD: usize = 64;
 /// Locks and intents of one transaction; see the page of the module.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Footprint {
-    /// Start and end of spans with unreplicated locks; an empty end is the single key.
-    locked: Vec<(Bytes, Bytes)>,
+    locked: Vec<Locked>,
+    locks_taken: u64,
     /// Keys where intents may be.
     intents: BTreeMap<Bytes, Writes>,
     /// Bytes that `intents` takes.
@@ -48,6 +48,21 @@ struct Writes {
     latest: u32,
     /// Sequence of the first that is certain to be there.
     laid: Option<u32>,
+}
+
+/// A span with unreplicated locks; an empty end is the single key.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Locked {
+    start: Bytes,
+    end: Bytes,
+    /// How many spans were locked before the first lock in this one.
+    number: u64,
+}
+
+impl Locked {
+    fn exclusive_end(&self) -> Bytes {
+        if self.end.is_empty() { next_key(&self.start).into() } else { self.end.clone() }
+    }
 }
 
 /// A span with intents that are not known one by one.
@@ -81,10 +96,11 @@ impl Footprint {
 
     /// Notes that keys of a span are about to be locked.
     pub(crate) fn lock(&mut self, start: Bytes, end: Bytes, limits: &Limits) {
-        if self.locked.last().is_some_and(|last| *last == (start.clone(), end.clone())) {
+        if self.locked.last().is_some_and(|last| last.start == start && last.end == end) {
             return;
         }
-        self.locked.push((own(&start), own(&end)));
+        self.locked.push(Locked { start: own(&start), end: own(&end), number: self.locks_taken });
+        self.locks_taken += 1;
         if self.locked.len() > limits.locked_spans {
             self.condense_locked();
         }
@@ -96,14 +112,44 @@ impl Footprint {
         self.locked = spans
             .chunks(2)
             .filter_map(|pair| {
-                let (start, _) = pair.first()?;
-                let ends = pair.iter().map(|(start, end)| match end.is_empty() {
-                    true => Bytes::from(next_key(start)),
-                    false => end.clone(),
-                });
-                Some((start.clone(), ends.max()?))
+                Some(Locked {
+                    start: pair.first()?.start.clone(),
+                    end: pair.iter().map(Locked::exclusive_end).max()?,
+                    number: pair.iter().map(|it| it.number).min()?,
+                })
             })
             .collect();
+    }
+
+    pub(crate) fn locks_taken(&self) -> u64 {
+        self.locks_taken
+    }
+
+    /// The spans that only reads after the first `taken` have locked.
+    pub(crate) fn locked_since(&self, taken: u64) -> Vec<Span> {
+        let (mut older, newer): (Vec<&Locked>, Vec<&Locked>) =
+            self.locked.iter().partition(|it| it.number < taken);
+        older.sort();
+        let older: Vec<_> = older.iter().map(|it| (&it.start, it.exclusive_end())).collect();
+        let mut spans = Vec::new();
+        for new in newer {
+            let (mut start, end) = (new.start.clone(), new.exclusive_end());
+            for (kept, kept_end) in older.iter().take_while(|(kept, _)| **kept < end) {
+                if start < **kept {
+                    spans.push(Span { start: start.clone(), end: (*kept).clone() });
+                }
+                if start < *kept_end {
+                    start = kept_end.clone();
+                }
+            }
+            spans.extend((start < end).then_some(Span { start, end }));
+        }
+        spans
+    }
+
+    /// Notes that [`Self::locked_since`] was released.
+    pub(crate) fn released_since(&mut self, taken: u64) {
+        self.locked.retain(|it| it.number < taken);
     }
 
     /// Notes that an intent is about to be laid at a key of the write buffer.
@@ -222,7 +268,12 @@ impl Footprint {
             let release = ReleaseLocksRequest { start, end, txn_id: txn_id.clone(), ended };
             Request { kind: Some(request::Kind::ReleaseLocks(release)) }
         };
-        self.locked.iter().cloned().chain(intents).map(release).collect()
+        self.locked
+            .iter()
+            .map(|it| (it.start.clone(), it.end.clone()))
+            .chain(intents)
+            .map(release)
+            .collect()
     }
 }
 

@@ -124,6 +124,17 @@ impl Refresher {
         }
     }
 
+    /// The locks in `spans` were released with all that was written under them: under READ
+    /// COMMITTED their rows may change again.
+    pub(crate) fn unlock(&mut self, spans: &[Span]) {
+        if self.isolation == Isolation::ReadCommitted {
+            self.spans.retain(|read| {
+                let end = read.exclusive_end();
+                !spans.iter().any(|span| span.start <= read.start && end <= span.end)
+            });
+        }
+    }
+
     /// Whether all of a span was read before, so that a version above the read timestamp is of a
     /// transaction that ended after this one had begun; an empty end is the single key `start`.
     pub(crate) fn has_read(&self, start: &Bytes, end: &Bytes) -> bool {

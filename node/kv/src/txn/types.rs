@@ -44,7 +44,12 @@ pub struct ReadOptions {
 
 /// A point of a transaction that [`super::Txn::rollback_to`] goes back to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SavepointId(pub(crate) u32);
+pub struct SavepointId {
+    /// Of the latest write before it.
+    pub(crate) sequence: u32,
+    /// How many locking reads came before it.
+    pub(crate) locks: u64,
+}
 
 /// The way a transaction committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

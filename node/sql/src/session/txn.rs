@@ -372,6 +372,7 @@ impl Open {
         if let Some(id) = id {
             let kv = self.begun().ok_or_else(no_transaction)?;
             kv.rollback_to(id).await.map_err(crate::kv::txn_error)?;
+            kv.unlock_since(id).await;
         }
         self.savepoints.truncate(at + 1);
         Ok(vars)

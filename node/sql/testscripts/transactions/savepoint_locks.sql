@@ -1,0 +1,18 @@
+-- ROLLBACK TO SAVEPOINT releases the locks taken since, and only those.
+a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
+a> INSERT INTO t VALUES (1, 0), (2, 0), (3, 0), (10, 0)
+a> BEGIN ISOLATION LEVEL READ COMMITTED
+a> UPDATE t SET v = 1 WHERE k = 2
+a> SAVEPOINT s
+a> UPDATE t SET v = 2 WHERE k = 10
+a> SELECT pg_advisory_xact_lock(1)
+b& UPDATE t SET v = v + 10 WHERE k = 10
+a> ROLLBACK TO s
+b.
+b> SELECT pg_try_advisory_xact_lock(1)
+a> SELECT k FROM t WHERE k < 5 FOR UPDATE
+a> ROLLBACK TO s
+b> SELECT k FROM t FOR UPDATE SKIP LOCKED
+a> SET application_name = 'not run again'
+a> COMMIT
+b> TABLE t
