@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_value::{Result, SqlError, SqlState};
+use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either, select};
 
 use super::Session;
@@ -44,7 +45,8 @@ impl Session {
     /// How long a write may wait for a lock once it is on its way, when nobody stops it any more:
     /// no longer than the statement may take. Zero: as long as it takes.
     pub(super) fn write_patience(&self) -> Duration {
-        let limit = self.time_limit().map(|(limit, _)| limit.max(Duration::from_millis(1)));
+        // Timers round to milliseconds; that of the statement must be the first to end.
+        let limit = self.time_limit().map(|(limit, _)| limit + Duration::from_millis(2));
         let lock = Some(self.lock_timeout).filter(|timeout| !timeout.is_zero());
         [limit, lock].into_iter().flatten().min().unwrap_or_default()
     }
@@ -71,6 +73,10 @@ impl Limit {
         let timed_out = || SqlError::new(SqlState::QUERY_CANCELED, why);
         let Some(over) = over else { return Err(timed_out()) };
         match select(work, over).await {
+            // The wait of a write ends when this limit does, and may be heard of first.
+            Either::Left((Err(error), over)) if error.code == SqlState::LOCK_NOT_AVAILABLE => {
+                Err(over.now_or_never().map_or(error, |()| timed_out()))
+            }
             Either::Left((result, _)) => result,
             Either::Right(((), work)) if flag.in_flight() => {
                 cancel.set_overdue(true);
