@@ -31,6 +31,9 @@ crdb_settings::limits! {
         pub result_columns: usize = 32_767, min 32_767;
         /// Records and arrays that may lie inside each other; more is 54000.
         pub record_depth: usize = 4, min 4;
+        /// Bytes of a text that a pattern with look-around or back references is matched with; more
+        /// is 54000. Such a match may take quadratic time, and cannot give way.
+        pub backtracking_bytes: usize = 8 << 10, min 64;
         /// Bytes of a string that a function builds; more is 54000.
         pub string_bytes: usize = 16 << 20, min 16 << 20;
         /// Bytes of the operands of one function or operator; more is 54000. What they build is a

@@ -6,3 +6,9 @@ SELECT 'ab' LIKE ANY (SELECT 'a%'), 'a'::char(3) = ANY ('{"a "}')
 
 SELECT 'a'
 'b'
+
+-- Look-around and back references.
+
+SELECT 'ab' ~ 'a(?=b)', 'ab' ~ 'a(?!b)', 'aa' ~ '(a)\1', regexp_replace('1234567', '(?<=\d)(?=(?:\d{3})+$)', ',', 'g')
+
+SELECT repeat('a ', 2000000) ~ '\mb'

@@ -157,7 +157,7 @@ async fn call(ctx: &mut ExecCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Ve
         (SrfKind::Subscripts, [Datum::Array(array), Datum::Int(1)]) => {
             Ok((1..=array.items.len()).map(|i| Datum::Int(i64::try_from(i).unwrap_or(0))).collect())
         }
-        (SrfKind::RegexpSplit, _) => regexp_split(args),
+        (SrfKind::RegexpSplit, _) => regexp_split(&ctx.eval(), args),
         (_, [Datum::Json(value)]) => json_members(kind, value),
         _ => Ok(Vec::new()),
     }

@@ -1,14 +1,15 @@
-//! LIKE, ILIKE, SIMILAR TO and POSIX regular expressions, compiled to `regex` and cached.
+//! LIKE, ILIKE, SIMILAR TO and POSIX regular expressions, compiled and cached.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 
 use crdb_value::{Result, SqlError, SqlState};
-use regex::{Regex, RegexBuilder};
+use fancy_regex::{Regex, RegexBuilder};
 
 use super::posix;
 use super::posix::Flags;
+use crate::limits::Limits;
 
 /// Compiled patterns of a kind that a thread keeps, and kinds.
 const CACHE: usize = 64;
@@ -49,19 +50,42 @@ fn compile(source: &str, insensitive: bool) -> Result<Regex> {
     RegexBuilder::new(source)
         .case_insensitive(insensitive)
         .dot_matches_new_line(true)
-        .size_limit(1 << 20)
+        .delegate_size_limit(1 << 20)
         .build()
-        .map_err(|error| {
-            // The lines before the last one draw the translated pattern, which no user wrote.
-            let error = error.to_string();
-            let cause = error.lines().last().unwrap_or_default().trim_start_matches("error: ");
-            SqlError::new(SqlState::INVALID_REGEX, format!("invalid regular expression: {cause}"))
-        })
+        .map_err(failure)
 }
 
-/// A compiled regular expression.
-pub(crate) fn regex(pattern: &str, flags: Flags) -> Result<Rc<Regex>> {
-    let build = || compile(&posix::translate(pattern, flags)?, flags.insensitive);
+/// The library's own texts point into the translated pattern, which no user wrote.
+pub(crate) fn failure(error: fancy_regex::Error) -> SqlError {
+    use fancy_regex::{Error, ParseError};
+    let cause = match error {
+        Error::RuntimeError(_) => {
+            return SqlError::new(SqlState::PROGRAM_LIMIT, "regular expression is too complex")
+                .with_hint("Patterns without look-around and back references have no such limit.");
+        }
+        Error::ParseError(_, ParseError::UnclosedOpenParen | ParseError::GeneralParseError(_)) => {
+            "parentheses () not balanced"
+        }
+        Error::ParseError(_, ParseError::InvalidClass) => "brackets [] not balanced",
+        Error::ParseError(_, ParseError::TargetNotRepeatable | ParseError::InvalidRepeat) => {
+            "quantifier operand invalid"
+        }
+        Error::ParseError(_, ParseError::TrailingBackslash | ParseError::InvalidEscape(_)) => {
+            "invalid escape \\ sequence"
+        }
+        _ => "a range, count or reference is invalid, or the pattern is too large",
+    };
+    SqlError::new(SqlState::INVALID_REGEX, format!("invalid regular expression: {cause}"))
+}
+
+/// A compiled regular expression, to be matched with `text`.
+pub(crate) fn regex(limits: &Limits, text: &str, pattern: &str, flags: Flags) -> Result<Rc<Regex>> {
+    let most = limits.backtracking_bytes;
+    if text.len() > most && posix::translate(pattern, flags).backtracks {
+        let message = format!("look-around and back references take texts of up to {most} bytes");
+        return Err(SqlError::new(SqlState::PROGRAM_LIMIT, message));
+    }
+    let build = || compile(&posix::translate(pattern, flags).source, flags.insensitive);
     cached(Kind::Regex(flags), pattern, build)
 }
 
@@ -123,17 +147,17 @@ fn matches_regex(
                             "LIKE pattern must not end with escape character",
                         )
                     })?;
-                    source.push_str(&regex::escape(literal.encode_utf8(&mut [0; 4])));
+                    source.push_str(&fancy_regex::escape(literal.encode_utf8(&mut [0; 4])));
                 }
                 '%' => source.push_str(".*"),
                 '_' => source.push('.'),
-                c => source.push_str(&regex::escape(c.encode_utf8(&mut [0; 4]))),
+                c => source.push_str(&fancy_regex::escape(c.encode_utf8(&mut [0; 4]))),
             }
         }
         source.push('$');
         compile(&source, insensitive)
     })?;
-    Ok(regex.is_match(text))
+    regex.is_match(text).map_err(failure)
 }
 
 /// Whether `text SIMILAR TO pattern`.
@@ -145,7 +169,7 @@ pub(crate) fn similar(text: &str, pattern: &str, escape: Option<char>) -> Result
             match c {
                 c if Some(c) == escape => {
                     if let Some(literal) = chars.next() {
-                        source.push_str(&regex::escape(literal.encode_utf8(&mut [0; 4])));
+                        source.push_str(&fancy_regex::escape(literal.encode_utf8(&mut [0; 4])));
                     }
                 }
                 '%' => source.push_str(".*"),
@@ -154,13 +178,13 @@ pub(crate) fn similar(text: &str, pattern: &str, escape: Option<char>) -> Result
                     chars = posix::bracket(chars.as_str(), Flags::default(), &mut source).chars()
                 }
                 '|' | '*' | '+' | '?' | '{' | '}' | '(' | ')' => source.push(c),
-                c => source.push_str(&regex::escape(c.encode_utf8(&mut [0; 4]))),
+                c => source.push_str(&fancy_regex::escape(c.encode_utf8(&mut [0; 4]))),
             }
         }
         source.push_str(")$");
         compile(&source, false)
     })?;
-    Ok(regex.is_match(text))
+    regex.is_match(text).map_err(failure)
 }
 
 #[cfg(test)]

@@ -1,7 +1,6 @@
-//! PostgreSQL's regular expressions in the syntax of the `regex` crate.
+//! PostgreSQL's regular expressions in the syntax of the `fancy-regex` crate.
 //!
-//! That crate matches in linear time, so no pattern can hold a thread for long. The price is that
-//! look-around and back references are refused.
+//! That crate matches in linear time unless a pattern has look-around or back references.
 
 use crdb_value::{Result, SqlError, SqlState};
 
@@ -52,10 +51,16 @@ impl Flags {
     }
 }
 
+pub(super) struct Translated {
+    pub(super) source: String,
+    pub(super) backtracks: bool,
+}
+
 /// Rewrites what the two syntaxes spell differently.
-pub(super) fn translate(pattern: &str, flags: Flags) -> Result<String> {
+pub(super) fn translate(pattern: &str, flags: Flags) -> Translated {
+    let mut backtracks = false;
     if flags.literal {
-        return Ok(regex::escape(pattern));
+        return Translated { source: fancy_regex::escape(pattern).into_owned(), backtracks };
     }
     let modes =
         [(flags.within_lines, "(?-s)"), (flags.line_anchors, "(?m)"), (flags.expanded, "(?x)")];
@@ -70,19 +75,21 @@ pub(super) fn translate(pattern: &str, flags: Flags) -> Result<String> {
                 Some('Y') => out.push_str(r"\B"),
                 Some('Z') => out.push_str(r"\z"),
                 Some(sign @ ('<' | '>')) => out.push(sign),
-                Some('1'..='9') => {
-                    return Err(SqlError::unsupported("back references in regular expressions"));
+                Some(digit @ '1'..='9') => {
+                    backtracks = true;
+                    out.extend(['\\', digit]);
                 }
                 other => out.extend(['\\'].into_iter().chain(other)),
             },
             '(' if ["?=", "?!", "?<=", "?<!"].iter().any(|it| chars.as_str().starts_with(it)) => {
-                return Err(SqlError::unsupported("look-around in regular expressions"));
+                backtracks = true;
+                out.push(c);
             }
             '[' => chars = bracket(chars.as_str(), flags, &mut out).chars(),
             c => out.push(c),
         }
     }
-    Ok(out)
+    Translated { source: out, backtracks }
 }
 
 /// Translates the bracket expression that `text` continues, and returns what follows it.

@@ -299,11 +299,18 @@ fn temporal(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     }
 }
 
-fn matches(l: &Datum, r: &Datum, insensitive: bool, negated: bool) -> Result<Datum> {
+fn matches(
+    ctx: &EvalCtx<'_>,
+    l: &Datum,
+    r: &Datum,
+    insensitive: bool,
+    negated: bool,
+) -> Result<Datum> {
     match (l, r) {
         (Datum::Text(text), Datum::Text(pattern)) => {
             let flags = Flags { insensitive, ..Flags::default() };
-            Ok(Datum::Bool(like::regex(pattern, flags)?.is_match(text) != negated))
+            let regex = like::regex(&ctx.env.node.limits, text, pattern, flags)?;
+            Ok(Datum::Bool(regex.is_match(&**text).map_err(like::failure)? != negated))
         }
         _ => Err(mismatch()),
     }
@@ -374,10 +381,10 @@ fn array_test(l: &Datum, r: &Datum, f: fn(&[Datum], &[Datum]) -> bool) -> Result
 /// The operator that matches a text with a regular expression, or with a pattern of LIKE.
 pub(crate) fn pattern_op(name: &str) -> Option<Op> {
     Some(match name {
-        "~" => |_, l, r| matches(l, r, false, false),
-        "~*" => |_, l, r| matches(l, r, true, false),
-        "!~" => |_, l, r| matches(l, r, false, true),
-        "!~*" => |_, l, r| matches(l, r, true, true),
+        "~" => |c, l, r| matches(c, l, r, false, false),
+        "~*" => |c, l, r| matches(c, l, r, true, false),
+        "!~" => |c, l, r| matches(c, l, r, false, true),
+        "!~*" => |c, l, r| matches(c, l, r, true, true),
         "~~" => |_, l, r| is_like(l, r, false, false),
         "~~*" => |_, l, r| is_like(l, r, true, false),
         "!~~" => |_, l, r| is_like(l, r, false, true),

@@ -113,10 +113,16 @@ fn translate(args: &[Datum]) -> Result<Datum> {
 }
 
 /// The pieces of a text between the matches of a pattern, which optional flags follow.
-pub(crate) fn regexp_split(args: &[Datum]) -> Result<Vec<Datum>> {
-    let regex = like::regex(str_at(args, 1), Flags::parse(str_at(args, 2))?)?;
+pub(crate) fn regexp_split(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Vec<Datum>> {
+    let regex = like::regex(
+        &ctx.env.node.limits,
+        str_at(args, 0),
+        str_at(args, 1),
+        Flags::parse(str_at(args, 2))?,
+    )?;
     let (source, mut from, mut pieces) = (str_at(args, 0), 0, Vec::new());
     for found in regex.find_iter(source) {
+        let found = found.map_err(like::failure)?;
         // An empty match at either end, or right after another match, separates nothing.
         if found.end() > from && found.start() < source.len() {
             pieces.extend(source.get(from..found.start()).map(Datum::text));
@@ -129,7 +135,12 @@ pub(crate) fn regexp_split(args: &[Datum]) -> Result<Vec<Datum>> {
 
 fn regexp_replace(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let all = str_at(args, 3).contains('g');
-    let regex = like::regex(str_at(args, 1), Flags::parse(&str_at(args, 3).replace('g', ""))?)?;
+    let regex = like::regex(
+        &ctx.env.node.limits,
+        str_at(args, 0),
+        str_at(args, 1),
+        Flags::parse(&str_at(args, 3).replace('g', ""))?,
+    )?;
     // `\1` and `\&` become what the library expects; its own `$` is a plain character here.
     let mut replacement = String::new();
     let mut chars = str_at(args, 2).chars();
@@ -154,6 +165,7 @@ fn regexp_replace(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let mut out = String::new();
     let mut copied = 0;
     for captures in regex.captures_iter(source).take(if all { usize::MAX } else { 1 }) {
+        let captures = captures.map_err(like::failure)?;
         let Some(found) = captures.get(0) else { break };
         out.push_str(source.get(copied..found.start()).unwrap_or_default());
         captures.expand(&replacement, &mut out);
@@ -164,9 +176,14 @@ fn regexp_replace(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     text(out)
 }
 
-fn regexp_match(args: &[Datum]) -> Result<Datum> {
-    let regex = like::regex(str_at(args, 1), Flags::parse(str_at(args, 2))?)?;
-    Ok(match regex.captures(str_at(args, 0)) {
+fn regexp_match(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
+    let regex = like::regex(
+        &ctx.env.node.limits,
+        str_at(args, 0),
+        str_at(args, 1),
+        Flags::parse(str_at(args, 2))?,
+    )?;
+    Ok(match regex.captures(str_at(args, 0)).map_err(like::failure)? {
         None => Datum::Null,
         Some(captures) => {
             let skip = usize::from(captures.len() > 1);
@@ -331,9 +348,10 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("substring", &[TEXT, INT, INT], S::Text, |_, a| {
         substring(str_at(a, 0), int_at(a, 1), Some(int_at(a, 2)))
     }),
-    Builtin::new("substring", &[TEXT, TEXT], S::Text, |_, a| {
-        let regex = like::regex(str_at(a, 1), Flags::default())?;
-        Ok(match regex.captures(str_at(a, 0)) {
+    Builtin::new("substring", &[TEXT, TEXT], S::Text, |ctx, a| {
+        let regex =
+            like::regex(&ctx.env.node.limits, str_at(a, 0), str_at(a, 1), Flags::default())?;
+        Ok(match regex.captures(str_at(a, 0)).map_err(like::failure)? {
             Some(c) => {
                 c.get(usize::from(c.len() > 1)).map_or(Datum::Null, |m| Datum::text(m.as_str()))
             }
@@ -440,9 +458,9 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("regexp_replace", &[TEXT, TEXT, TEXT, TEXT], S::Text, |ctx, a| {
         regexp_replace(ctx, a)
     }),
-    Builtin::new("regexp_match", &[TEXT, TEXT], S::Text, |_, a| regexp_match(a))
+    Builtin::new("regexp_match", &[TEXT, TEXT], S::Text, regexp_match)
         .returns(Ret::T(S::Array(&S::Text))),
-    Builtin::new("regexp_match", &[TEXT, TEXT, TEXT], S::Text, |_, a| regexp_match(a))
+    Builtin::new("regexp_match", &[TEXT, TEXT, TEXT], S::Text, regexp_match)
         .returns(Ret::T(S::Array(&S::Text))),
     Builtin::new("md5", &[TEXT], S::Text, |_, a| {
         text(super::system::md5_hex(str_at(a, 0).as_bytes()))
@@ -458,11 +476,11 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("array_to_string", &[Arg::Arr, TEXT, TEXT], S::Text, array_to_string).lenient(),
     Builtin::new("string_to_array", &[TEXT, TEXT], TEXTS, string_to_array).lenient(),
     Builtin::new("string_to_array", &[TEXT, TEXT, TEXT], TEXTS, string_to_array).lenient(),
-    Builtin::new("regexp_split_to_array", &[TEXT, TEXT], TEXTS, |_, a| {
-        Ok(Datum::array(S::Text, regexp_split(a)?))
+    Builtin::new("regexp_split_to_array", &[TEXT, TEXT], TEXTS, |c, a| {
+        Ok(Datum::array(S::Text, regexp_split(c, a)?))
     }),
-    Builtin::new("regexp_split_to_array", &[TEXT, TEXT, TEXT], TEXTS, |_, a| {
-        Ok(Datum::array(S::Text, regexp_split(a)?))
+    Builtin::new("regexp_split_to_array", &[TEXT, TEXT, TEXT], TEXTS, |c, a| {
+        Ok(Datum::array(S::Text, regexp_split(c, a)?))
     }),
 ];
 
