@@ -28,7 +28,7 @@ const INPUT_LINES_MAX: usize = 64;
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ShellArgs {
     /// Run these statements or commands and exit; repeatable.
-    #[arg(long, short = 'e', value_name = "SQL")]
+    #[arg(long, short = 'e', value_name = "SQL", allow_hyphen_values = true)]
     pub execute: Vec<String>,
     /// Run the statements of this file and exit.
     #[arg(long, short = 'f', value_name = "FILE", conflicts_with = "execute")]
@@ -248,7 +248,7 @@ async fn read_lines(shell: &mut Shell, mut reader: Box<dyn BufRead + Send>) -> R
                 shell.end_of_input().await?;
                 return Ok(());
             }
-            Some(Ok(line)) => shell.line(line.trim_end_matches(['\n', '\r'])).await?,
+            Some(Ok(line)) => shell.line(line.trim_end_matches('\n')).await?,
             Some(Err(error)) => {
                 shell.session.complain(&format!("ERROR: cannot read the input: {error}"))?;
                 shell.failed = true;

@@ -50,10 +50,13 @@ impl Shell {
 
     /// Takes a line; runs the statements it completes, or the command it is.
     pub(crate) async fn line(&mut self, line: &str) -> Result<Flow, Stop> {
+        // Files may begin with a byte order mark, and may have been joined.
+        let is_idle = self.buffer.open().is_none() && !self.buffer.is_statement();
+        let line = line.strip_prefix('\u{feff}').filter(|_| is_idle).unwrap_or(line);
         // A backslash within a quote is text, and a word within a statement is SQL.
         let may_be_command = self.buffer.open().is_none()
             && (!self.buffer.is_statement() || line.trim_start().starts_with('\\'));
-        if may_be_command && let Some(parsed) = meta::parse(line) {
+        if may_be_command && let Some(parsed) = meta::parse(line.trim_end_matches('\r')) {
             return match parsed {
                 Ok(meta) => Box::pin(self.command(meta)).await,
                 Err(error) => {
@@ -91,7 +94,8 @@ impl Shell {
 
     /// Runs a whole text, such as that of `-e` or a file.
     pub(crate) async fn text(&mut self, text: &str) -> Result<Flow, Stop> {
-        for line in text.lines() {
+        // Not `lines`: a carriage return inside a string is data.
+        for line in text.split_terminator('\n') {
             let flow = self.line(line).await?;
             if flow != Flow::Continue {
                 return Ok(flow);

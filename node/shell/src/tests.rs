@@ -83,7 +83,7 @@ fn answer(statement: &str) -> Answer {
         ]
         .concat(),
         "no rows" => [columns(&[("id", 20)]), complete("SELECT 0"), ready(b'I')].concat(),
-        "create" => [complete("CREATE TABLE"), ready(b'I')].concat(),
+        "create" | "say 'a\r\nb'" => [complete("CREATE TABLE"), ready(b'I')].concat(),
         "notice" => [
             problem(b'N', "NOTICE", "00000", "mind the gap", "step over"),
             complete("DO"),
@@ -513,4 +513,22 @@ async fn files_include_files_beside_them() {
         -- saw [create | two rows]
     "#]]
     .assert_eq(&text);
+}
+
+#[tokio::test]
+async fn input_from_windows_loses_its_mark_and_keeps_its_strings() {
+    let input = "\u{feff}create;\r\n\\echo hello\r\nsay 'a\r\nb';\r\n";
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("input.sql");
+    std::fs::write(&file, input).unwrap();
+    for file in [None, Some(file)] {
+        let text = run(ShellArgs { file, ..ShellArgs::default() }, input, vec![greeting()]).await;
+        assert!(text.contains("hello\n") && text.contains("[create | say 'a\r\nb']"), "{text:?}");
+    }
+}
+
+#[test]
+fn a_statement_of_a_flag_may_begin_with_a_comment() {
+    let command = <ShellArgs as clap::Args>::augment_args(clap::Command::new("sql"));
+    command.try_get_matches_from(["sql", "-e", "-- note"]).unwrap();
 }
