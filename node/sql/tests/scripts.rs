@@ -52,4 +52,4 @@ macro_rules! scripts {
     };
 }
 
-scripts! { texts numerics jsonb splits cluster_settings ddl dml expressions queries subqueries lateral primary_key errors clients evaluation sets times catalog settings types psql sqlstates zones partitions partition_keys partition_zones zone_errors multi_region time_zones records correlation patterns upsert system_functions }
+scripts! { texts numerics jsonb splits cluster_settings ddl dml expressions queries subqueries lateral primary_key errors clients evaluation sets times catalog settings types psql sqlstates zones partitions partition_keys partition_zones zone_errors multi_region time_zones records correlation patterns upsert system_functions recursion ranking }

@@ -28,8 +28,6 @@ ALTER TABLE t ADD COLUMN a INT
 
 CREATE INDEX ON t (a)
 
-SELECT row_number() OVER ()
-
 SELECT 'a' COLLATE "de_DE"
 
 SELECT * FROM nosuchdb.public.t
@@ -47,8 +45,6 @@ SELECT generate_series(1, 3, 0)
 SELECT * FROM generate_series(1, 100000000) AS g ORDER BY -g
 
 SELECT 1::NOSUCH
-
-WITH RECURSIVE r AS (SELECT 1) SELECT * FROM r
 
 SELECT ARRAY[ARRAY[1]]
 

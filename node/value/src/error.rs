@@ -81,6 +81,7 @@ states! {
     CANNOT_COERCE = "42846", "No cast between the types.";
     GROUPING_ERROR = "42803", "A column is neither grouped nor aggregated.";
     WINDOWING_ERROR = "42P20", "A window function is misplaced.";
+    INVALID_RECURSION = "42P19", "A recursive query names itself where it may not.";
     INVALID_NAME = "42602", "A name is malformed.";
     NAME_TOO_LONG = "42622", "A name is too long.";
     DATATYPE_MISMATCH = "42804", "An expression has the wrong type.";

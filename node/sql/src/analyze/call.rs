@@ -46,9 +46,7 @@ impl Analyzer<'_> {
         let name = function_name(&call.name);
         let pos = call.name.pos();
         if call.over.is_some() || WINDOW_ONLY.contains(&name.as_str()) {
-            return Err(SqlError::unsupported("window functions").with_position(pos.0).with_hint(
-                "Aggregates with GROUP BY are available; windows come with a later version.",
-            ));
+            return self.window_call(scope, call, &name, place).map_err(|e| at(e, pos));
         }
         if !call.within_group.is_empty() {
             return Err(SqlError::unsupported("WITHIN GROUP").with_position(pos.0));

@@ -118,6 +118,7 @@ fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock) -> Found {
             mark(&mut join.left, name, lock).and(mark(&mut join.right, name, lock))
         }
         Plan::Aggregate { .. } => Found::merged("aggregate functions"),
+        Plan::Rank { .. } => Found::merged("window functions"),
         Plan::Distinct { .. } => Found::merged("DISTINCT clause"),
         Plan::SetOp { .. } => Found::merged("UNION/INTERSECT/EXCEPT"),
         Plan::Scan(_)
@@ -125,6 +126,8 @@ fn mark(plan: &mut Plan, name: Option<&str>, lock: RowLock) -> Found {
         | Plan::Virtual(_)
         | Plan::Show(_)
         | Plan::Enclosing { .. }
+        | Plan::Recursive(_)
+        | Plan::WorkTable(_)
         | Plan::Shared { .. } => Found::default(),
     }
 }

@@ -17,6 +17,8 @@ mod sets;
 mod subquery;
 mod table;
 mod types;
+mod window;
+mod with;
 mod write;
 
 use std::collections::HashMap;
@@ -30,6 +32,7 @@ pub(crate) use table::{new_table, with_primary_key};
 use types::coerce;
 
 use self::raw::{Raw, Typed, lower};
+use self::with::Cte;
 use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, undefined_table};
 use crate::context::SessionInfo;
 use crate::expr::EvalCtx;
@@ -99,13 +102,6 @@ struct Frame {
     place: Place,
 }
 
-/// A query of a WITH clause.
-struct Cte {
-    relation: Relation,
-    /// How many queries were around it, if it reads any of their rows.
-    reads_at: Option<usize>,
-}
-
 /// A query that was analyzed.
 #[derive(Clone, Debug)]
 pub(crate) struct Relation {
@@ -143,7 +139,7 @@ pub(crate) struct Analyzer<'a> {
     params: Vec<Option<SqlType>>,
     frames: Vec<Frame>,
     ctes: Vec<HashMap<String, Cte>>,
-    /// WITH queries that run once.
+    /// WITH queries that have a number: those that run once, and recursive ones.
     shared: usize,
     /// Something met since this was last looked at may be another value each time.
     volatile: bool,
@@ -291,24 +287,10 @@ impl Analyzer<'_> {
     }
 
     fn lookup(&mut self, name: &ast::ObjectName) -> Result<Named> {
-        if let [only] = name.parts.as_slice() {
-            let cte = self.ctes.iter().rev().find_map(|frame| frame.get(&only.value));
-            if let Some(cte) = cte {
-                let mut relation = cte.relation.clone();
-                // It counts enclosing rows from where it was defined, past the subqueries entered
-                // since.
-                if let Some(at) = cte.reads_at {
-                    self.frames
-                        .iter_mut()
-                        .skip(at.saturating_sub(1))
-                        .for_each(|frame| frame.correlated = true);
-                    relation.plan = Plan::Enclosing {
-                        input: Box::new(relation.plan),
-                        levels: self.frames.len() - at,
-                    };
-                }
-                return Ok(Named::Cte(relation));
-            }
+        if let [only] = name.parts.as_slice()
+            && let Some(relation) = self.cte(only)?
+        {
+            return Ok(Named::Cte(relation));
         }
         lookup_table(self.info, self.snapshot, name)
     }

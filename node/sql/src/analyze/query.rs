@@ -1,7 +1,4 @@
-//! Queries: bodies, WITH, set operations, ORDER BY and LIMIT around them.
-
-use std::collections::HashMap;
-use std::sync::Arc;
+//! Queries: bodies, set operations, ORDER BY and LIMIT around them.
 
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
@@ -9,7 +6,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::raw::{Raw, Typed, lower_all};
 use super::types::common_type;
-use super::{Analyzer, Cte, Place, Relation, Scope};
+use super::{Analyzer, Place, Relation, Scope};
 use crate::expr::{Expr, SortKey};
 use crate::plan::{Column, Plan, SetKind};
 
@@ -131,66 +128,7 @@ impl Analyzer<'_> {
         self.limit(relation, query.limit.as_ref(), query.offset.as_ref())
     }
 
-    /// Makes the named queries of a WITH known. True when a frame was pushed.
-    pub(super) fn with(&mut self, with: Option<&ast::With>) -> Result<bool> {
-        let Some(with) = with else { return Ok(false) };
-        if with.recursive {
-            return Err(SqlError::unsupported("WITH RECURSIVE").with_position(with.pos.0));
-        }
-        self.ctes.push(HashMap::new());
-        for cte in &with.ctes {
-            let ast::Statement::Query(query) = cte.statement.as_ref() else {
-                self.ctes.pop();
-                return Err(SqlError::unsupported("INSERT, UPDATE or DELETE in WITH")
-                    .with_position(with.pos.0));
-            };
-            let analyzed = self.with_query(query, &cte.alias);
-            match (analyzed, self.ctes.last_mut()) {
-                (Ok(query), Some(frame)) => {
-                    let name = &cte.alias.name;
-                    if frame.insert(name.value.clone(), query).is_some() {
-                        self.ctes.pop();
-                        let message =
-                            format!("WITH query name \"{}\" specified more than once", name.value);
-                        return Err(SqlError::new(SqlState::DUPLICATE_ALIAS, message)
-                            .with_position(name.pos.0));
-                    }
-                }
-                (Err(error), _) => {
-                    self.ctes.pop();
-                    return Err(error);
-                }
-                (Ok(_), None) => return Err(SqlError::internal("no WITH to add to")),
-            }
-        }
-        Ok(true)
-    }
-
-    /// One query of a WITH clause. It runs once, also if it is read several times, where that makes
-    /// a difference: if chance has a say in it, or if it locks rows.
-    fn with_query(&mut self, query: &ast::Query, alias: &ast::TableAlias) -> Result<Cte> {
-        let known: Vec<bool> = self.frames.iter().map(|frame| frame.correlated).collect();
-        self.frames.iter_mut().for_each(|frame| frame.correlated = false);
-        let before = (std::mem::take(&mut self.volatile), std::mem::take(&mut self.locks));
-        let relation = self.query(query);
-        let reads = self.frames.iter().any(|frame| frame.correlated);
-        for (frame, known) in self.frames.iter_mut().zip(known) {
-            frame.correlated |= known;
-        }
-        let once = self.volatile || self.locks;
-        self.volatile |= before.0;
-        self.locks |= before.1;
-        let mut relation = relation?;
-        settle_unknown(&mut self.params, &mut relation)?;
-        rename(&mut relation, alias)?;
-        if once && !reads {
-            self.shared += 1;
-            relation.plan = Plan::Shared { number: self.shared, plan: Arc::new(relation.plan) };
-        }
-        Ok(Cte { relation, reads_at: reads.then_some(self.frames.len()) })
-    }
-
-    fn body(&mut self, body: &ast::QueryBody) -> Result<Relation> {
+    pub(super) fn body(&mut self, body: &ast::QueryBody) -> Result<Relation> {
         crdb_value::stack::deep(|| self.body_inner(body))
     }
 
@@ -238,7 +176,7 @@ impl Analyzer<'_> {
         Ok(Relation { plan: Plan::Values(exprs), columns })
     }
 
-    fn set_op(
+    pub(super) fn set_op(
         &mut self,
         op: ast::SetOp,
         all: bool,
@@ -273,7 +211,7 @@ impl Analyzer<'_> {
     }
 
     /// A plan whose columns have the given types.
-    fn convert(&mut self, mut relation: Relation, types: &[SqlType]) -> Result<Plan> {
+    pub(super) fn convert(&mut self, mut relation: Relation, types: &[SqlType]) -> Result<Plan> {
         if relation.columns.iter().zip(types).all(|(c, ty)| c.ty == *ty) {
             return Ok(relation.plan);
         }
@@ -390,18 +328,4 @@ pub(super) fn sort_key(key: &ast::OrderBy, expr: Expr) -> SortKey {
         descending: key.descending,
         nulls_first: key.nulls_first.unwrap_or(!key.descending),
     }
-}
-
-fn rename(relation: &mut Relation, alias: &ast::TableAlias) -> Result<()> {
-    if alias.columns.len() > relation.columns.len() {
-        return Err(SqlError::new(
-            SqlState::INVALID_COLUMN_REFERENCE,
-            format!("WITH query \"{}\" has fewer columns than names", alias.name.value),
-        )
-        .with_position(alias.name.pos.0));
-    }
-    for (column, name) in relation.columns.iter_mut().zip(&alias.columns) {
-        column.name.clone_from(&name.value);
-    }
-    Ok(())
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
+use super::window::Ranked;
 use crate::expr::{AggCall, Expr, SortKey, SrfKind, sets_refused};
 use crate::func::agg::AggKind;
 use crate::plan::{Plan, SubqueryKind, WaitingFn};
@@ -22,6 +23,7 @@ pub(crate) type Raw = Expr<Unplanned>;
 pub(crate) enum Unplanned {
     Set(SrfKind),
     Call(WaitingFn),
+    Window(Box<Ranked>),
     Aggregate(Box<Aggregate>),
     Subquery(Box<Subquery>),
 }
@@ -164,6 +166,9 @@ fn misplaced(part: &Unplanned) -> SqlError {
         Unplanned::Set(_) => sets_refused("this place"),
         Unplanned::Aggregate(_) => {
             SqlError::new(SqlState::GROUPING_ERROR, "aggregate functions are not allowed here")
+        }
+        Unplanned::Window(_) => {
+            SqlError::new(SqlState::WINDOWING_ERROR, "window functions are not allowed here")
         }
         Unplanned::Call(_) => SqlError::unsupported("a function that waits in this place"),
         Unplanned::Subquery(_) => SqlError::unsupported("a subquery in this place"),

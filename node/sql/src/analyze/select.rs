@@ -6,6 +6,7 @@ use crdb_value::{Result, SqlError, SqlState, SqlType};
 use super::call::function_name;
 use super::query::{output_position, sort_key};
 use super::raw::{Raw, Typed, Unplanned, lower, lower_all};
+use super::window::plan_windows;
 use super::{Analyzer, Place, Relation, Scope};
 use crate::expr::{Expr, SortKey};
 use crate::plan::{Column, Plan, push_filter, read_ends, use_columns};
@@ -283,8 +284,9 @@ impl Analyzer<'_> {
             sort.into_iter().map(|(key, e)| sort_key(key, Expr::Column(place(e)))).collect();
         let on = on.map(|on| on.into_iter().map(|e| Expr::Column(place(e))).collect::<Vec<_>>());
         let mut refs: Vec<&mut Raw> = exprs.iter_mut().collect();
-        let (mut plan, grown) = self.attach(stage.plan, stage.width, &mut refs)?;
-        plan = expand_sets(plan, stage.width + grown, &mut exprs)?;
+        let (plan, grown) = self.attach(stage.plan, stage.width, &mut refs)?;
+        let stage = plan_windows(Stage { plan, width: stage.width + grown }, &mut exprs)?;
+        let mut plan = expand_sets(stage.plan, stage.width, &mut exprs)?;
         let exprs = lower_all(exprs)?;
         let total = exprs.len();
         // An order that the rows have already needs no sort.

@@ -276,7 +276,7 @@ impl Analyzer<'_> {
                 return Ok(());
             }
             Unplanned::Call(function) => Applied::Call(*function),
-            Unplanned::Set(_) | Unplanned::Aggregate(_) => return Ok(()),
+            Unplanned::Set(_) | Unplanned::Aggregate(_) | Unplanned::Window(_) => return Ok(()),
         };
         let (operands, when) =
             (lower_all(std::mem::take(operands))?, so_far.map(lower).transpose()?);

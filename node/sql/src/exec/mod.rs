@@ -12,6 +12,8 @@ mod join;
 mod lateral;
 mod merge;
 mod op;
+mod rank;
+mod recursive;
 mod scan;
 mod setop;
 mod sort;
@@ -60,6 +62,8 @@ pub(crate) struct ExecCtx<'a> {
     /// Rows of WITH queries that run once, and their bytes.
     shared: HashMap<usize, Arc<Vec<Row>>>,
     shared_bytes: usize,
+    /// The rows that the running round of each recursion reads.
+    work_tables: HashMap<usize, Vec<Row>>,
     /// Of the table that the statement writes to.
     lookups: Lookups,
     /// New rows of that table were not looked up, and are not held for the error of one that
@@ -91,6 +95,7 @@ impl<'a> ExecCtx<'a> {
             scan_bytes: 0,
             shared: HashMap::new(),
             shared_bytes: 0,
+            work_tables: HashMap::new(),
             lookups: Lookups::default(),
             unseen: false,
         }

@@ -11,13 +11,15 @@ use super::count::CountOp;
 use super::join::JoinOp;
 use super::lateral::LateralOp;
 use super::merge::MergeOp;
+use super::rank::RankOp;
+use super::recursive::RecursiveOp;
 use super::scan::ScanOp;
 use super::sort::ordered;
 use super::srf::ProjectSetOp;
-use super::{ExecCtx, apply, column_array, scalar};
-use crate::expr::{EvalCtx, Expr, SortKey, quantified};
+use super::{ExecCtx, apply};
+use crate::expr::{Expr, SortKey};
 use crate::limits::Limits;
-use crate::plan::{ApplyItem, Plan, SubqueryKind};
+use crate::plan::{ApplyItem, Plan};
 
 /// An operator that runs.
 pub(crate) enum Op<'p> {
@@ -49,6 +51,9 @@ pub(crate) enum Op<'p> {
     Lateral(Box<LateralOp<'p>>),
     Aggregate(Box<AggregateOp<'p>>),
     Count(Box<CountOp<'p>>),
+    Rank(Box<RankOp<'p>>),
+    Recursive(Box<RecursiveOp<'p>>),
+    WorkTable(usize),
     Sort {
         input: Box<Op<'p>>,
         keys: &'p [SortKey],
@@ -141,6 +146,11 @@ impl<'p> Op<'p> {
             )),
             Plan::Enclosing { input, levels } => {
                 Self::Enclosing { input: boxed(input), levels: *levels }
+            }
+            Plan::Recursive(plan) => Self::Recursive(Box::new(RecursiveOp::new(plan))),
+            Plan::WorkTable(number) => Self::WorkTable(*number),
+            Plan::Rank { input, window } => {
+                Self::Rank(Box::new(RankOp::new(Self::new(input), window)))
             }
             Plan::Shared { number, plan } => Self::Shared { number: *number, plan },
             Plan::Apply { input, items } => {
@@ -239,6 +249,12 @@ impl<'p> Op<'p> {
                 let rows = input.next(ctx).await;
                 ctx.outer.extend(inner);
                 rows
+            }
+            Self::Rank(rank) => rank.next(ctx).await,
+            Self::Recursive(recursive) => recursive.next(ctx).await,
+            Self::WorkTable(number) => {
+                let rows = ctx.work_tables.get(number).cloned();
+                Ok(self.become_rows(rows.ok_or_else(|| SqlError::internal("no recursion runs"))?))
             }
             Self::Combine(setop) => setop.next(ctx).await,
             Self::Shared { number, plan } => {

@@ -74,6 +74,10 @@ impl LateralJoin {
 impl Plan {
     fn explain(&self, depth: usize, out: &mut Vec<String>) {
         let next = depth + 1;
+        let mut over = |name: &str, inputs: &[&Self]| {
+            line(out, depth, name);
+            inputs.iter().for_each(|input| input.explain(next, out));
+        };
         match self {
             Self::Values(rows) => {
                 line(out, depth, "values");
@@ -88,23 +92,14 @@ impl Plan {
                 line(out, depth, "show");
                 detail(out, depth, &format!("statement: {show}"));
             }
-            Self::Filter { input, .. } => {
-                line(out, depth, "filter");
-                input.explain(next, out);
-            }
-            Self::Project { input, .. } => {
-                line(out, depth, "render");
-                input.explain(next, out);
-            }
-            Self::ProjectSet { input, .. } => {
-                line(out, depth, "project set");
-                input.explain(next, out);
-            }
-            Self::Ordinality(input) => {
-                line(out, depth, "ordinality");
-                input.explain(next, out);
-            }
+            Self::Filter { input, .. } => over("filter", &[input]),
+            Self::Project { input, .. } => over("render", &[input]),
+            Self::ProjectSet { input, .. } => over("project set", &[input]),
+            Self::Ordinality(input) => over("ordinality", &[input]),
             Self::Enclosing { input, .. } => input.explain(depth, out),
+            Self::Recursive(it) => over("recursive cte", &[&it.first, &it.step]),
+            Self::WorkTable(_) => over("work table", &[]),
+            Self::Rank { input, .. } => over("window", &[input]),
             Self::Join(join) => join.explain(depth, out),
             Self::LateralJoin(join) => join.explain(depth, out),
             Self::Aggregate { input, groups, aggs } => {
@@ -116,10 +111,7 @@ impl Plan {
                 detail(out, depth, &format!("keys: {}", keys.len()));
                 input.explain(next, out);
             }
-            Self::Limit { input, .. } => {
-                line(out, depth, "limit");
-                input.explain(next, out);
-            }
+            Self::Limit { input, .. } => over("limit", &[input]),
             Self::Distinct { input, on } => {
                 let streams = input.is_grouped(on.as_deref());
                 line(out, depth, if streams { "distinct (streaming)" } else { "distinct (hash)" });

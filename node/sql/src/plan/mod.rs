@@ -121,6 +121,32 @@ pub(crate) struct LateralJoin {
     pub(crate) condition: Option<Expr>,
 }
 
+#[derive(Clone, Debug)]
+pub(crate) struct Recursive {
+    pub(crate) number: usize,
+    pub(crate) first: Plan,
+    pub(crate) step: Plan,
+    /// UNION ALL: a row is new although an equal one came before.
+    pub(crate) all: bool,
+}
+
+/// The window functions that need no frame.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Ranking {
+    RowNumber,
+    Rank,
+    DenseRank,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Window {
+    pub(crate) function: Ranking,
+    /// The expressions of PARTITION BY, then those of ORDER BY.
+    pub(crate) keys: Vec<Expr>,
+    /// How many of the keys are of PARTITION BY.
+    pub(crate) partitioning: usize,
+}
+
 /// What a subquery in an expression yields.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SubqueryKind {
@@ -224,6 +250,16 @@ pub(crate) enum Plan {
     Shared {
         number: usize,
         plan: Arc<Plan>,
+    },
+    /// WITH RECURSIVE: the rows of `first`, then those of `step` over the newest rows, until none
+    /// is new.
+    Recursive(Box<Recursive>),
+    /// The newest rows of the recursion with this number.
+    WorkTable(usize),
+    /// Appends the rank of each row; the input is sorted by the window.
+    Rank {
+        input: Box<Plan>,
+        window: Window,
     },
     /// Runs its input as a part of the query that is `levels` further out.
     Enclosing {

@@ -30,7 +30,8 @@ fn comes_in_pieces(plan: &InsertPlan) -> bool {
     fn apart(plan: &Plan, table: u64) -> bool {
         match plan {
             Plan::Scan(scan) => scan.table.id != table,
-            Plan::Values(_) | Plan::Virtual(_) => true,
+            Plan::Values(_) | Plan::Virtual(_) | Plan::WorkTable(_) => true,
+            Plan::Recursive(it) => apart(&it.first, table) && apart(&it.step, table),
             Plan::Filter { input, .. }
             | Plan::Project { input, .. }
             | Plan::ProjectSet { input, .. }
@@ -39,6 +40,7 @@ fn comes_in_pieces(plan: &InsertPlan) -> bool {
             | Plan::Distinct { input, .. }
             | Plan::Sort { input, .. }
             | Plan::Enclosing { input, .. }
+            | Plan::Rank { input, .. }
             | Plan::Limit { input, .. } => apart(input, table),
             Plan::Join(join) => {
                 join.late.is_none() && apart(&join.left, table) && apart(&join.right, table)

@@ -1,0 +1,190 @@
+//! WITH: named queries, recursive or not. Each use of a name gets a copy of its plan.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crdb_sqlfront::ast;
+use crdb_value::{Result, SqlError, SqlState, SqlType};
+
+use super::query::settle_unknown;
+use super::{Analyzer, Place, Relation};
+use crate::plan::{Column, Plan, Recursive};
+
+/// What the name of a WITH query means.
+pub(super) enum Cte {
+    Query {
+        relation: Relation,
+        /// How many queries were around it, if it reads any of their rows.
+        reads_at: Option<usize>,
+    },
+    /// Within its own definition.
+    Itself {
+        /// There for one use, in the recursive term.
+        work_table: Option<Relation>,
+        /// How many queries are around it.
+        depth: usize,
+    },
+}
+
+impl Analyzer<'_> {
+    /// Makes the named queries of a WITH known. True when a frame was pushed.
+    pub(super) fn with(&mut self, with: Option<&ast::With>) -> Result<bool> {
+        let Some(with) = with else { return Ok(false) };
+
+        self.ctes.push(HashMap::new());
+        for cte in &with.ctes {
+            let ast::Statement::Query(query) = cte.statement.as_ref() else {
+                self.ctes.pop();
+                return Err(SqlError::unsupported("INSERT, UPDATE or DELETE in WITH")
+                    .with_position(with.pos.0));
+            };
+            let analyzed = self.with_query(query, &cte.alias, with.recursive);
+            match (analyzed, self.ctes.last_mut()) {
+                (Ok(query), Some(frame)) => {
+                    let name = &cte.alias.name;
+                    if frame.insert(name.value.clone(), query).is_some() {
+                        self.ctes.pop();
+                        let message =
+                            format!("WITH query name \"{}\" specified more than once", name.value);
+                        return Err(SqlError::new(SqlState::DUPLICATE_ALIAS, message)
+                            .with_position(name.pos.0));
+                    }
+                }
+                (Err(error), _) => {
+                    self.ctes.pop();
+                    return Err(error);
+                }
+                (Ok(_), None) => return Err(SqlError::internal("no WITH to add to")),
+            }
+        }
+        Ok(true)
+    }
+
+    /// One query of a WITH clause. It runs once, also if it is read several times, where that makes
+    /// a difference: if chance has a say in it, or if it locks rows.
+    fn with_query(
+        &mut self,
+        query: &ast::Query,
+        alias: &ast::TableAlias,
+        recursive: bool,
+    ) -> Result<Cte> {
+        let known: Vec<bool> = self.frames.iter().map(|frame| frame.correlated).collect();
+        self.frames.iter_mut().for_each(|frame| frame.correlated = false);
+        let before = (std::mem::take(&mut self.volatile), std::mem::take(&mut self.locks));
+        let relation =
+            if recursive { self.recursive_query(query, alias) } else { self.query(query) };
+        let reads = self.frames.iter().any(|frame| frame.correlated);
+        for (frame, known) in self.frames.iter_mut().zip(known) {
+            frame.correlated |= known;
+        }
+        let once = self.volatile || self.locks;
+        self.volatile |= before.0;
+        self.locks |= before.1;
+        let mut relation = relation?;
+        settle_unknown(&mut self.params, &mut relation)?;
+        rename(&mut relation, alias)?;
+        // Inside a recursion it may read the work table, which each round replaces.
+        let recurs =
+            self.ctes.iter().flat_map(HashMap::values).any(|it| matches!(it, Cte::Itself { .. }));
+        if once && !reads && !recurs {
+            self.shared += 1;
+            relation.plan = Plan::Shared { number: self.shared, plan: Arc::new(relation.plan) };
+        }
+        Ok(Cte::Query { relation, reads_at: reads.then_some(self.frames.len()) })
+    }
+
+    /// A query of WITH RECURSIVE, which may or may not name itself.
+    fn recursive_query(&mut self, query: &ast::Query, alias: &ast::TableAlias) -> Result<Relation> {
+        let (name, depth) = (&alias.name.value, self.frames.len());
+        let itself =
+            |work_table| HashMap::from([(name.clone(), Cte::Itself { work_table, depth })]);
+        let bare = query.with.is_none()
+            && query.order_by.is_empty()
+            && query.limit.is_none()
+            && query.offset.is_none()
+            && query.locking.is_empty();
+        self.ctes.push(itself(None));
+        let (ast::QueryBody::SetOp { op: op @ ast::SetOp::Union, all, left, right, pos }, true) =
+            (&query.body, bare)
+        else {
+            let relation = self.query(query);
+            self.ctes.pop();
+            return relation;
+        };
+        let first = self.body(left);
+        self.ctes.pop();
+        let mut first = first?;
+        settle_unknown(&mut self.params, &mut first)?;
+        rename(&mut first, alias)?;
+        // Later rounds keep the types of the first, but not its lengths and precisions.
+        let columns: Vec<Column> =
+            first.columns.iter().map(|it| Column::new(&it.name, it.ty)).collect();
+        self.shared += 1;
+        let number = self.shared;
+        self.ctes.push(itself(Some(Relation {
+            plan: Plan::WorkTable(number),
+            columns: columns.clone(),
+        })));
+        let step = self.body(right);
+        let recurs = matches!(
+            self.ctes.pop().and_then(|mut it| it.remove(name)),
+            Some(Cte::Itself { work_table: None, .. })
+        );
+        let step = step?;
+        if !recurs || step.columns.len() != columns.len() {
+            return self.set_op(*op, *all, first, step, *pos);
+        }
+        let types: Vec<SqlType> = columns.iter().map(|column| column.ty).collect();
+        let recursive =
+            Recursive { number, first: first.plan, step: self.convert(step, &types)?, all: *all };
+        Ok(Relation { plan: Plan::Recursive(Box::new(recursive)), columns })
+    }
+
+    /// The WITH query of a name.
+    pub(super) fn cte(&mut self, name: &ast::Ident) -> Result<Option<Relation>> {
+        match self.ctes.iter_mut().rev().find_map(|frame| frame.get_mut(&name.value)) {
+            None => Ok(None),
+            Some(Cte::Query { relation, reads_at }) => {
+                let mut relation = relation.clone();
+                // It counts enclosing rows from where it was defined, past the subqueries entered
+                // since.
+                if let Some(at) = *reads_at {
+                    self.frames
+                        .iter_mut()
+                        .skip(at.saturating_sub(1))
+                        .for_each(|frame| frame.correlated = true);
+                    relation.plan = Plan::Enclosing {
+                        input: Box::new(relation.plan),
+                        levels: self.frames.len() - at,
+                    };
+                }
+                Ok(Some(relation))
+            }
+            Some(Cte::Itself { work_table, depth }) => {
+                let in_from =
+                    self.frames.iter().skip(*depth).all(|it| it.place == Place::Plain("FROM"));
+                work_table.take().filter(|_| in_from).map(Some).ok_or_else(|| {
+                    let message =
+                        format!("invalid recursive reference to query \"{}\"", name.value);
+                    SqlError::new(SqlState::INVALID_RECURSION, message)
+                        .with_hint("Name it once, in the FROM of the term behind UNION.")
+                        .with_position(name.pos.0)
+                })
+            }
+        }
+    }
+}
+
+fn rename(relation: &mut Relation, alias: &ast::TableAlias) -> Result<()> {
+    if alias.columns.len() > relation.columns.len() {
+        return Err(SqlError::new(
+            SqlState::INVALID_COLUMN_REFERENCE,
+            format!("WITH query \"{}\" has fewer columns than names", alias.name.value),
+        )
+        .with_position(alias.name.pos.0));
+    }
+    for (column, name) in relation.columns.iter_mut().zip(&alias.columns) {
+        column.name.clone_from(&name.value);
+    }
+    Ok(())
+}

@@ -1,0 +1,47 @@
+//! `row_number`, `rank` and `dense_rank` over rows that come in the order of their window.
+
+use crdb_value::{Datum, Result, Row};
+
+use super::ExecCtx;
+use super::op::Op;
+use crate::plan::{Ranking, Window};
+
+pub(crate) struct RankOp<'p> {
+    input: Op<'p>,
+    window: &'p Window,
+    /// The keys of the row before.
+    last: Option<Row>,
+    /// Rows of the partition so far.
+    rows: i64,
+    rank: i64,
+}
+
+impl<'p> RankOp<'p> {
+    pub(super) fn new(input: Op<'p>, window: &'p Window) -> Self {
+        Self { input, window, last: None, rows: 0, rank: 0 }
+    }
+
+    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
+        for row in &mut rows {
+            ctx.pace.row().await?;
+            let keys: Row =
+                self.window.keys.iter().map(|e| e.eval(&ctx.eval(), row)).collect::<Result<_>>()?;
+            let partition = ..self.window.partitioning;
+            if self.last.as_ref().is_some_and(|last| last.get(partition) != keys.get(partition)) {
+                (self.rows, self.rank) = (0, 0);
+            }
+            self.rows += 1;
+            self.rank = match self.window.function {
+                Ranking::Rank | Ranking::DenseRank if self.last.as_ref() == Some(&keys) => {
+                    self.rank
+                }
+                Ranking::RowNumber | Ranking::Rank => self.rows,
+                Ranking::DenseRank => self.rank + 1,
+            };
+            self.last = Some(keys);
+            row.push(Datum::Int(self.rank));
+        }
+        Ok(Some(rows))
+    }
+}

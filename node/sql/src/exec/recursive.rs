@@ -1,0 +1,59 @@
+//! WITH RECURSIVE. It runs one round at a time, so that a LIMIT above ends an endless recursion.
+
+use std::collections::HashSet;
+
+use crdb_value::{Result, Row};
+
+use super::op::Op;
+use super::{ExecCtx, row_memory};
+use crate::plan::Recursive;
+
+pub(crate) struct RecursiveOp<'p> {
+    plan: &'p Recursive,
+    /// The rows of the last round; none before the first.
+    newest: Option<Vec<Row>>,
+    /// How many of them were handed on.
+    sent: usize,
+    /// All rows so far, unless the recursion is a UNION ALL.
+    seen: HashSet<Row>,
+}
+
+impl<'p> RecursiveOp<'p> {
+    pub(super) fn new(plan: &'p Recursive) -> Self {
+        Self { plan, newest: None, sent: 0, seen: HashSet::new() }
+    }
+
+    pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
+        if self.newest.as_ref().is_none_or(|rows| !rows.is_empty() && self.sent == rows.len()) {
+            self.round(ctx).await?;
+        }
+        let unsent =
+            self.newest.as_ref().and_then(|rows| rows.get(self.sent..)).unwrap_or_default();
+        let rows: Vec<Row> = unsent.iter().take(ctx.limits.batch_rows).cloned().collect();
+        self.sent += rows.len();
+        Ok((!rows.is_empty()).then_some(rows))
+    }
+
+    async fn round(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
+        let plan = if self.newest.is_some() { &self.plan.step } else { &self.plan.first };
+        let work = self.newest.take().unwrap_or_default();
+        // A round gives back all that it held, and the rows of the round before unless `seen` has
+        // them.
+        let freed = if self.plan.all { work.iter().map(|row| row_memory(row)).sum() } else { 0 };
+        let held = ctx.memory.saturating_sub(freed);
+        ctx.work_tables.insert(self.plan.number, work);
+        let rows = Op::new(plan).drain(ctx).await?;
+        ctx.work_tables.remove(&self.plan.number);
+        ctx.memory = held;
+        let mut newest = Vec::with_capacity(rows.len());
+        for row in rows {
+            ctx.pace.row().await?;
+            if self.plan.all || self.seen.insert(row.clone()) {
+                ctx.hold_row(&row)?;
+                newest.push(row);
+            }
+        }
+        (self.newest, self.sent) = (Some(newest), 0);
+        Ok(())
+    }
+}
