@@ -29,3 +29,5 @@ SELECT count(*) FROM defaultdb.information_schema.tables WHERE table_name = 't'
 SELECT count(*) FROM nope.information_schema.tables
 
 SELECT pg_current_wal_lsn()
+
+SELECT pg_database_size('defaultdb') / 1000, '"pg_catalog"."int8"'::regtype, 'trigger'::regtype, pg_collation_is_visible(100)

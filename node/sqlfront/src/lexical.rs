@@ -7,6 +7,7 @@
 //! | `>=-`, `+-+` | an operator, then signs |
 //! | `x ISNULL` | `x IS NULL` |
 //! | `x NOT LIKE ANY (a)` | `x !~~ ANY (a)` |
+//! | `x OPERATOR(pg_catalog.=) ANY (a)` | `x = ANY (a)` |
 //! | `trim(LEADING FROM x)` | `ltrim(x)` |
 //! | `(x).*` | the field `*` of `x` |
 //! | `top`, and `interval` without a value | a name |
@@ -142,7 +143,13 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan) {
         Token::Mul if matches!(ending(tokens), [Token::RParen, Token::Period]) => {
             next.token = Token::make_word(ALL_FIELDS, Some('"'))
         }
-        Token::LParen => quantified_like(tokens),
+        Token::LParen
+            if ["ANY", "SOME", "ALL"]
+                .iter()
+                .any(|it| tokens.last().is_some_and(|last| is_word(&last.token, it))) =>
+        {
+            quantified_operator(tokens)
+        }
         Token::Comma | Token::RParen => bare_label(tokens),
         Token::Word(word) if word.keyword == Keyword::TOP => word.keyword = Keyword::NoKeyword,
         Token::Word(word) if word.keyword == Keyword::FROM => {
@@ -185,22 +192,26 @@ fn split_signs(spelling: &str) -> Option<Vec<Token>> {
     Some(parts)
 }
 
-fn quantified_like(tokens: &mut Vec<TokenWithSpan>) {
-    let [not, like, quantifier] = ending(tokens);
-    let (insensitive, negated) = (is_word(like, "ILIKE"), is_word(not, "NOT"));
-    if !(insensitive || is_word(like, "LIKE"))
-        || !["ANY", "SOME", "ALL"].iter().any(|it| is_word(quantifier, it))
-    {
-        return;
-    }
-    let token = match (negated, insensitive) {
-        (false, false) => Token::DoubleTilde,
-        (false, true) => Token::DoubleTildeAsterisk,
-        (true, false) => Token::ExclamationMarkDoubleTilde,
-        (true, true) => Token::ExclamationMarkDoubleTildeAsterisk,
+/// Behind ANY or ALL: the library takes only a plain operator before them.
+fn quantified_operator(tokens: &mut Vec<TokenWithSpan>) {
+    let (token, spelled_in) = match ending::<7>(tokens) {
+        [operator, Token::LParen, schema, Token::Period, token, Token::RParen, _]
+            if is_word(operator, "OPERATOR") && is_word(schema, "pg_catalog") =>
+        {
+            (token.clone(), 6)
+        }
+        [.., not, like, _] if is_word(like, "LIKE") || is_word(like, "ILIKE") => {
+            match (is_word(not, "NOT"), is_word(like, "ILIKE")) {
+                (false, false) => (Token::DoubleTilde, 1),
+                (false, true) => (Token::DoubleTildeAsterisk, 1),
+                (true, false) => (Token::ExclamationMarkDoubleTilde, 2),
+                (true, true) => (Token::ExclamationMarkDoubleTildeAsterisk, 2),
+            }
+        }
+        _ => return,
     };
     let Some(quantifier) = tokens.pop() else { return };
-    tokens.truncate(tokens.len() - 1 - usize::from(negated));
+    tokens.truncate(tokens.len() - spelled_in);
     tokens.extend([TokenWithSpan { token, span: quantifier.span }, quantifier]);
 }
 

@@ -10,6 +10,8 @@ pub const INFORMATION_SCHEMA: &str = "information_schema";
 pub const CRDB_INTERNAL: &str = "crdb_internal";
 /// The database of what the cluster keeps for itself.
 pub const SYSTEM: &str = "system";
+/// Object id of the only collation.
+pub const DEFAULT_COLLATION: u32 = 100;
 /// Object id of the only role.
 pub const ROOT_OID: u32 = 10;
 /// Object id of `public`.

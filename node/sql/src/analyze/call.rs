@@ -2,12 +2,12 @@
 
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
-use crdb_value::{Category, Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::raw::{Aggregate, Raw, Typed, Unplanned};
 use super::types::common_type;
 use super::{Analyzer, Place, Scope};
-use crate::expr::{FuncRef, SrfKind, sets_refused};
+use crate::expr::{FuncRef, sets_refused};
 use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};
 use crate::plan::{LockWait, WaitingFn};
@@ -333,6 +333,7 @@ fn waiting_function(name: &str, arguments: usize) -> Option<(WaitingFn, SqlType,
         ("pg_table_size" | "pg_relation_size" | "pg_total_relation_size", 1) => {
             (WaitingFn::TableSize, Regclass, Int8)
         }
+        ("pg_database_size", 1) => (WaitingFn::DatabaseSize, SqlType::Name, Int8),
         ("pg_advisory_xact_lock", 1 | 2) => (WaitingFn::AdvisoryLock(LockWait::Block), Int8, Void),
         ("pg_try_advisory_xact_lock", 1 | 2) => {
             (WaitingFn::AdvisoryLock(LockWait::Fail), Int8, Bool)

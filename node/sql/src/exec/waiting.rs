@@ -6,8 +6,9 @@ use crdb_keys::{Key, Span, layout};
 use crdb_value::{Datum, Result, SqlError, SqlState};
 
 use super::ExecCtx;
+use crate::catalog::{CatalogData, TableDesc};
 use crate::encoding::encode_key_datum;
-use crate::kv::{Batch, sql};
+use crate::kv::Batch;
 use crate::plan::{LockWait, WaitingFn};
 
 /// The id, below those of users' tables, under which the keys of advisory locks lie.
@@ -18,6 +19,9 @@ pub(super) async fn call(
     function: WaitingFn,
     args: &[Datum],
 ) -> Result<Datum> {
+    let env = &ctx.info.env;
+    let catalog =
+        env.catalog.as_ref().ok_or_else(|| SqlError::internal("a call without a catalog"))?;
     match (function, args) {
         _ if args.iter().any(Datum::is_null) => Ok(Datum::Null),
         (WaitingFn::Sleep, [Datum::Float(seconds)]) => {
@@ -28,9 +32,21 @@ pub(super) async fn call(
                 .await;
             Ok(Datum::text(""))
         }
-        (WaitingFn::TableSize, [Datum::Oid(oid)]) => table_size(ctx, *oid).await,
+        (WaitingFn::TableSize, [Datum::Oid(oid)]) => {
+            match catalog.table_by_id((*oid).into()).or_else(|| catalog.indexed_table(*oid)) {
+                Some(table) => table_size(ctx, table).await.map(Datum::Int),
+                None => Ok(Datum::Null),
+            }
+        }
+        (WaitingFn::DatabaseSize, [Datum::Text(name)]) => {
+            let mut bytes = 0;
+            for table in catalog.tables(database_id(catalog, name)?).cloned().collect::<Vec<_>>() {
+                bytes += table_size(ctx, &table).await?;
+            }
+            Ok(Datum::Int(bytes))
+        }
         (WaitingFn::AdvisoryLock(wait), numbers) => {
-            let key = advisory_key(ctx, numbers)?;
+            let key = advisory_key(database_id(catalog, &env.database)?, numbers);
             let taken = ctx.txn.lock_durably(key, wait).await?;
             Ok(if wait == LockWait::Block { Datum::text("") } else { Datum::Bool(taken) })
         }
@@ -39,34 +55,25 @@ pub(super) async fn call(
 }
 
 /// Each database has its own locks, and one number never names the same lock as two.
-fn advisory_key(ctx: &ExecCtx<'_>, numbers: &[Datum]) -> Result<Key> {
-    let env = &ctx.info.env;
-    let database = env.catalog.as_ref().and_then(|catalog| catalog.database(&env.database));
-    let database = database.ok_or_else(|| {
-        SqlError::new(
-            SqlState::INVALID_CATALOG_NAME,
-            format!("database \"{}\" does not exist", env.database),
-        )
-    })?;
+fn advisory_key(database: u64, numbers: &[Datum]) -> Key {
     let mut key = layout::index_prefix(ADVISORY_LOCKS, numbers.len() as u64);
-    for number in [Datum::Int(database.id.cast_signed())].iter().chain(numbers) {
+    for number in [Datum::Int(database.cast_signed())].iter().chain(numbers) {
         encode_key_datum(&mut key, number, false);
     }
-    Ok(key.into())
+    key.into()
 }
 
-/// Bytes of the live keys and values of one replica; NULL for what is not stored.
-async fn table_size(ctx: &mut ExecCtx<'_>, oid: u32) -> Result<Datum> {
-    let info = ctx.info;
-    let table = info
-        .env
-        .catalog
-        .as_ref()
-        .and_then(|it| it.table_by_id(oid.into()).or_else(|| it.indexed_table(oid)));
-    let Some(table) = table else { return Ok(Datum::Null) };
+fn database_id(catalog: &CatalogData, name: &str) -> Result<u64> {
+    catalog.database(name).map(|it| it.id).ok_or_else(|| {
+        SqlError::new(SqlState::INVALID_CATALOG_NAME, format!("database \"{name}\" does not exist"))
+    })
+}
+
+/// Bytes of the live keys and values of one replica.
+async fn table_size(ctx: &mut ExecCtx<'_>, table: &TableDesc) -> Result<i64> {
     let span = layout::index_span(table.id, table.primary.id);
     let (mut bytes, mut shared) = (0, Vec::new());
-    for range in crate::ranges::load(&info.node, &span, true).await? {
+    for range in crate::ranges::load(&ctx.info.node, &span, true).await? {
         let inside = span.start <= *range.start() && *range.end() <= span.end;
         match range.status.as_ref().and_then(|status| status.stats).filter(|_| inside) {
             Some(stats) => bytes += stats.live_bytes,
@@ -85,5 +92,5 @@ async fn table_size(ctx: &mut ExecCtx<'_>, oid: u32) -> Result<Datum> {
             bytes += (row.key.len() + row.value.len()) as u64;
         }
     }
-    Ok(Datum::Int(bytes.cast_signed()))
+    Ok(bytes.cast_signed())
 }

@@ -127,6 +127,7 @@ const WITHOUT_EFFECT: &[Variable] = &[
     var("default_tablespace", "", Kind::Text),
     var("effective_cache_size", "4GB", Kind::Size),
     var("enable_bitmapscan", "on", ON_OFF),
+    var("enable_experimental_alter_column_type_general", "off", ON_OFF),
     var("enable_hashagg", "on", ON_OFF),
     var("enable_hashjoin", "on", ON_OFF),
     var("enable_indexonlyscan", "on", ON_OFF),

@@ -1,6 +1,6 @@
 //! Functions about the session, the catalog and the database itself; arrays; identifiers.
 
-use crdb_value::system_names::{PUBLIC, ROOT_OID};
+use crdb_value::system_names::{DEFAULT_COLLATION, PUBLIC, ROOT_OID};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 use md5::{Digest, Md5};
 
@@ -286,6 +286,9 @@ pub(super) const TABLE: &[Builtin] = &[
     .stable(),
     Builtin::new("pg_type_is_visible", &[OID], S::Bool, |_, a| {
         Ok(S::from_oid(oid_at(a)).map_or(Datum::Null, |_| Datum::Bool(true)))
+    }),
+    Builtin::new("pg_collation_is_visible", &[OID], S::Bool, |_, a| {
+        Ok(if oid_at(a) == DEFAULT_COLLATION { Datum::Bool(true) } else { Datum::Null })
     }),
     Builtin::new("pg_encoding_to_char", &[INT], S::Name, |_, a| {
         text(if int_at(a, 0) == 6 { "UTF8" } else { "" })

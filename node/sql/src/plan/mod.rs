@@ -165,6 +165,7 @@ pub(crate) enum SubqueryKind {
 pub(crate) enum WaitingFn {
     Sleep,
     TableSize,
+    DatabaseSize,
     AdvisoryLock(LockWait),
 }
 

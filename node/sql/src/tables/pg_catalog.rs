@@ -1,8 +1,8 @@
 //! `pg_catalog`.
 
 use crdb_value::system_names::{
-    CRDB_INTERNAL, CRDB_INTERNAL_OID, INFORMATION_SCHEMA, INFORMATION_SCHEMA_OID, PG_CATALOG,
-    PG_CATALOG_OID, PUBLIC, PUBLIC_OID, ROOT_OID, schema_oid,
+    CRDB_INTERNAL, CRDB_INTERNAL_OID, DEFAULT_COLLATION, INFORMATION_SCHEMA,
+    INFORMATION_SCHEMA_OID, PG_CATALOG, PG_CATALOG_OID, PUBLIC, PUBLIC_OID, ROOT_OID, schema_oid,
 };
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
@@ -10,8 +10,7 @@ use super::{Rows, VirtualTable, int, tables, text};
 use crate::catalog::{TableDesc, index_definition, index_oid};
 use crate::context::SessionInfo;
 
-/// Object id of the only collation.
-const DEFAULT_COLLATION: u32 = 100;
+pub(super) const DEFAULT_TABLESPACE: u32 = 1663;
 
 pub(super) const fn table(
     oid: u32,
@@ -131,6 +130,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("datistemplate", S::Bool),
             ("datallowconn", S::Bool),
             ("datconnlimit", S::Int4),
+            ("dattablespace", S::Oid),
             ("datacl", S::Array(&S::Text)),
         ],
         |info| {
@@ -147,6 +147,7 @@ pub(super) const TABLES: &[VirtualTable] = &[
                         Datum::Bool(false),
                         Datum::Bool(true),
                         int(-1),
+                        oid(DEFAULT_TABLESPACE),
                         Datum::Null,
                     ]
                 })

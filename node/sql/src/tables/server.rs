@@ -9,7 +9,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
 use super::activity::{SESSIONS, table_rows};
-use super::pg_catalog::{oid, table};
+use super::pg_catalog::{DEFAULT_TABLESPACE, oid, table};
 use super::{Rows, VirtualTable, locks, text};
 use crate::context::SessionInfo;
 
@@ -24,7 +24,15 @@ pub(super) const TABLES: &[VirtualTable] = &[
             ("spcacl", S::Array(&S::Text)),
             ("spcoptions", S::Array(&S::Text)),
         ],
-        |_| Ok(vec![vec![oid(1663), text("pg_default"), oid(ROOT_OID), Datum::Null, Datum::Null]]),
+        |_| {
+            Ok(vec![vec![
+                oid(DEFAULT_TABLESPACE),
+                text("pg_default"),
+                oid(ROOT_OID),
+                Datum::Null,
+                Datum::Null,
+            ]])
+        },
     ),
     table(
         12_011,

@@ -154,15 +154,34 @@ fn parse_oid(ty: SqlType, text: &str, settings: &FormatSettings) -> Result<u32> 
         SqlType::Regproc => {
             (names.and_then(|it| it.function_oid(name)), SqlState::UNDEFINED_FUNCTION, "function")
         }
-        SqlType::Regtype => {
-            let lower = name.to_ascii_lowercase();
-            let ty = SqlType::from_name(lower.strip_prefix("pg_catalog.").unwrap_or(&lower));
-            (ty.map(SqlType::oid), SqlState::UNDEFINED_OBJECT, "type")
-        }
+        SqlType::Regtype => (type_oid(name), SqlState::UNDEFINED_OBJECT, "type"),
         SqlType::Regnamespace => (schema_oid(name), SqlState::INVALID_SCHEMA_NAME, "schema"),
         _ => return Err(invalid(SqlType::Oid, text)),
     };
     found.ok_or_else(|| SqlError::new(code, format!("{what} \"{text}\" does not exist")))
+}
+
+/// Types that the signatures of functions name, and no column can have.
+const PSEUDO_TYPES: [(u32, &str); 7] = [
+    (2249, "record"),
+    (2275, "cstring"),
+    (2276, "any"),
+    (2277, "anyarray"),
+    (2279, "trigger"),
+    (2281, "internal"),
+    (2283, "anyelement"),
+];
+
+fn type_oid(name: &str) -> Option<u32> {
+    let name = name.to_ascii_lowercase();
+    let name = ["pg_catalog.", "\"pg_catalog\"."]
+        .iter()
+        .find_map(|it| name.strip_prefix(it))
+        .unwrap_or(&name);
+    // First with its quotes, by which `"char"` differs from `char`.
+    let bare = name.replace('"', "");
+    let ty = SqlType::from_name(name).or_else(|| SqlType::from_name(&bare));
+    ty.map(SqlType::oid).or_else(|| PSEUDO_TYPES.iter().find(|it| it.1 == bare).map(|it| it.0))
 }
 
 /// A name cut to 63 bytes at a character border.
@@ -180,7 +199,9 @@ fn push_oid(out: &mut String, oid: u32, ty: SqlType, settings: &FormatSettings) 
     let names = settings.names.as_deref();
     let name = match ty {
         SqlType::Regproc => names.and_then(|it| it.function_name(oid)),
-        SqlType::Regtype => SqlType::from_oid(oid).map(SqlType::format_name),
+        SqlType::Regtype => SqlType::from_oid(oid)
+            .map(SqlType::format_name)
+            .or_else(|| PSEUDO_TYPES.iter().find(|it| it.0 == oid).map(|it| it.1.to_owned())),
         SqlType::Regclass => names.and_then(|it| it.relation_name(oid)),
         SqlType::Regnamespace => schema_name(oid).map(ToOwned::to_owned),
         _ => None,
