@@ -72,6 +72,13 @@ const FOR_LAB: &[Package] = &[
     Package { name: "iproute2", sign: Sign::Program("ip") },
     Package { name: "util-linux", sign: Sign::Program("nsenter") },
 ];
+
+const FOR_CLIENTS: &[Package] = &[
+    Package { name: "postgresql-client", sign: Sign::Program("psql") },
+    Package { name: "default-jdk-headless", sign: Sign::Program("javac") },
+    Package { name: "maven", sign: Sign::Program("mvn") },
+    Package { name: "npm", sign: Sign::Program("npm") },
+];
 const FOR_KUBERNETES: &[Package] = &[
     Package { name: "docker.io", sign: Sign::Program("dockerd") },
     Package { name: "containerd", sign: Sign::Program("ctr") },
@@ -90,6 +97,17 @@ pub(crate) fn ready_to_build(progress: &Progress) -> Result<()> {
 /// Installs what the lab needs besides.
 pub(crate) fn ready_for_lab(progress: &Progress) -> Result<()> {
     install(FOR_LAB.iter(), progress)
+}
+
+/// Checks and installs the tool chains of the drivers that the tier `clients` runs.
+pub(crate) fn ready_for_clients(progress: &Progress) -> Result<()> {
+    install(FOR_CLIENTS.iter(), progress)?;
+    let why = "to run the drivers of its language";
+    check_tools(&[
+        Tool { lowest: (3, 11), why, ..PYTHON },
+        Tool { lowest: (1, 25), why, ..GO },
+        Tool { command: &["node", "--print", "process.versions.node"], lowest: (20, 19), why },
+    ])
 }
 
 /// Checks and installs what a local Kubernetes needs besides.

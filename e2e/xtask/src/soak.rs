@@ -12,6 +12,9 @@ use crate::{machine, passed};
 /// What is soaked, and for how long.
 #[derive(Debug, Args)]
 pub(crate) struct Soak {
+    /// Run all drivers and frameworks instead, also those too slow for `make test`
+    #[arg(value_parser = ["clients"])]
+    suite: Option<String>,
     /// Minutes of each run of a workload under a nemesis: 1, or as many as `--transactions` need
     #[arg(long, value_name = "N", value_parser = minutes)]
     minutes: Option<Duration>,
@@ -64,6 +67,10 @@ fn minutes(text: &str) -> Result<Duration, String> {
 const TELLING: &str = "bank,register,monotonic,long-fork,g2,list-append";
 
 pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
+    if let Some(tier) = &soak.suite {
+        // The empty name selects every test, the ignored ones too.
+        return crate::tiers::test(workspace, Some(tier), Some(""));
+    }
     if soak.sim {
         return crate::sim(workspace, Profile::Release, soak.seeds, soak.from);
     }

@@ -46,6 +46,8 @@ enum Part {
     WithPrograms(&'static str),
     /// Test programs that run the programs of ours and HAProxy in network namespaces.
     InNamespaces(&'static str),
+    /// Test programs that run drivers of other languages against our node.
+    WithClients(&'static str),
     /// Test programs that run a control plane as plain processes.
     WithControlPlane(&'static str),
     /// Test programs, one after the other, that get one Kubernetes cluster, the images in it and
@@ -96,6 +98,11 @@ const TIERS: &[Tier] = &[
         parts: &[Part::InNamespaces("test --workspace --test lab")],
     },
     Tier {
+        name: "clients",
+        deadline: minutes(40),
+        parts: &[Part::WithClients("test --workspace --test clients")],
+    },
+    Tier {
         name: "operator",
         deadline: minutes(40),
         parts: &[Part::WithControlPlane("test --workspace --test operator --test manifests")],
@@ -111,8 +118,17 @@ const TIERS: &[Tier] = &[
 ];
 
 /// Test targets that other tiers run.
-const NOT_UNIT_TESTS: &[&str] =
-    &["cluster", "kind", "kubernetes", "lab", "manifests", "operator", "process", "tidy"];
+const NOT_UNIT_TESTS: &[&str] = &[
+    "clients",
+    "cluster",
+    "kind",
+    "kubernetes",
+    "lab",
+    "manifests",
+    "operator",
+    "process",
+    "tidy",
+];
 
 /// Runs all tiers, or one, and prints the sum.
 pub(crate) fn test(workspace: &Workspace, tier: Option<&str>, filter: Option<&str>) -> Result<()> {
@@ -195,8 +211,11 @@ fn run_part(
             let cargo = cargo.env("PATH", proxies::search_path(workspace)?);
             run_tests(workspace, cargo, left, filter)
         }
-        Part::InNamespaces(line) => {
-            machine::ready_for_lab(workspace.progress())?;
+        Part::InNamespaces(line) | Part::WithClients(line) => {
+            match part {
+                Part::WithClients(_) => machine::ready_for_clients(workspace.progress())?,
+                _ => machine::ready_for_lab(workspace.progress())?,
+            }
             build_programs(workspace, left)?;
             let cargo = workspace.cargo(line).envs(&our_programs(workspace));
             run_tests(workspace, cargo, left, filter)

@@ -1,0 +1,177 @@
+//! Real drivers and frameworks connect to a real node, and create, read, update and delete rows.
+//!
+//! Each directory here holds the programs of one tool chain, with the versions of what they import.
+//! It is copied into the cache and installed there once. A program gets a node of its own with the
+//! empty table `item`, checks its own answers, and says by its exit status how that went.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use crdb_kind::cache::{Cache, Key};
+use crdb_kind::{Cmd, Progress};
+use crdb_workload::process::TestCluster;
+
+const ITEM: &str = "CREATE TABLE item (id INT8 PRIMARY KEY, name TEXT, price NUMERIC(6, 2), \
+                    at TIMESTAMPTZ(3), tags TEXT[], doc JSONB)";
+
+/// A directory with programs, and the shell commands that install and start them.
+struct ToolChain {
+    dir: &'static str,
+    install: &'static str,
+    start: &'static str,
+}
+
+const PYTHON: ToolChain = ToolChain {
+    dir: "python",
+    install: "python3 -m pip install --no-compile --target . --requirement requirements.txt",
+    start: "python3 clients.py",
+};
+const NODE: ToolChain = ToolChain {
+    dir: "node",
+    install: "npm ci --no-audit --ignore-scripts",
+    start: "node clients.mjs",
+};
+const GO: ToolChain =
+    ToolChain { dir: "go", install: "go build -buildvcs=false", start: "./clients" };
+const JAVA: ToolChain = ToolChain {
+    dir: "java",
+    install: "mvn dependency:copy -DoutputDirectory=. -Dartifact=org.postgresql:postgresql:42.7.15",
+    start: "java -cp '*' Client.java",
+};
+const PRISMA: ToolChain = ToolChain {
+    dir: "prisma",
+    // The client needs no engine, but the generator downloads one unless it is shown a file.
+    install: "npm install --no-audit --ignore-scripts && \
+              CHECKPOINT_DISABLE=1 PRISMA_SCHEMA_ENGINE_BINARY=/bin/true npx prisma generate",
+    start: "node client.mjs",
+};
+const SQLX: ToolChain = ToolChain {
+    dir: "sqlx",
+    install: "cargo build --target-dir target",
+    start: "target/debug/client",
+};
+
+impl ToolChain {
+    fn installed(&self) -> Result<PathBuf> {
+        let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/clients").join(self.dir);
+        let mut files = Vec::new();
+        for entry in fs::read_dir(sources)? {
+            let entry = entry?;
+            files.push((entry.file_name(), fs::read(entry.path())?));
+        }
+        files.sort();
+        let key = Key::of(
+            files.iter().map(|(_, bytes)| bytes.as_slice()).chain([self.install.as_bytes()]),
+        );
+        Cache::open()?.get(&format!("clients-{}", self.dir), &key, &Progress::new(), |site| {
+            files.iter().try_for_each(|(name, bytes)| fs::write(site.join(name), bytes))?;
+            Cmd::new("sh").args_of(&["-c", self.install]).dir(site).seconds(900).run()
+        })
+    }
+
+    async fn run(&self, client: &str) -> Result<()> {
+        let dir = self.installed()?;
+        let (_cluster, env) = database().await?;
+        let home = tempfile::tempdir()?;
+        let program = Cmd::new("sh").arg("-c").arg(format_args!("exec {} {client}", self.start));
+        program
+            .dir(&dir)
+            .envs(&env)
+            .env("XDG_CONFIG_HOME", home.path().display())
+            .seconds(120)
+            .run()
+    }
+}
+
+/// A node with the table `item`, and the variables by which clients find it.
+async fn database() -> Result<(TestCluster, Vec<(String, String)>)> {
+    let mut cluster = TestCluster::start(1).await?;
+    let node = cluster.node(1)?;
+    node.execute_retrying(ITEM).await?;
+    let (port, url) =
+        (node.port.to_string(), format!("postgresql://root@{}/defaultdb", node.address()));
+    let env = [
+        ("PGHOST", "127.0.0.1"),
+        ("PGPORT", &port),
+        ("PGUSER", "root"),
+        ("PGDATABASE", "defaultdb"),
+        ("DATABASE_URL", &url),
+    ];
+    Ok((cluster, env.map(|(name, value)| (name.to_owned(), value.to_owned())).into()))
+}
+
+macro_rules! clients {
+    ($($(#[$attribute:meta])? $name:ident: $chain:ident $client:literal;)*) => {
+        $(#[tokio::test]
+        $(#[$attribute])?
+        async fn $name() -> Result<()> {
+            $chain.run($client).await
+        })*
+    };
+}
+
+clients! {
+    asyncpg: PYTHON "asyncpg";
+    psycopg: PYTHON "psycopg";
+    sqlalchemy_over_psycopg2: PYTHON "sqlalchemy psycopg2";
+    sqlalchemy_over_psycopg: PYTHON "sqlalchemy psycopg";
+    sqlalchemy_over_asyncpg: PYTHON "sqlalchemy_asyncpg";
+    django: PYTHON "django django.db.backends.postgresql";
+    django_cockroachdb: PYTHON "django django_cockroachdb";
+    pgcli: PYTHON "pgcli";
+    node_postgres: NODE "pg";
+    postgres_js: NODE "postgres";
+    typeorm_as_postgres: NODE "typeorm postgres";
+    typeorm_as_cockroachdb: NODE "typeorm cockroachdb";
+    pgx: GO "pgx";
+    gorm: GO "gorm";
+    pgjdbc: JAVA "";
+    #[ignore = "takes minutes to install: cargo xtask soak clients"]
+    prisma: PRISMA "";
+    #[ignore = "takes minutes to compile: cargo xtask soak clients"]
+    sqlx: SQLX "";
+}
+
+#[tokio::test]
+async fn psql() -> Result<()> {
+    let (_cluster, env) = database().await?;
+    for (command, expected) in [
+        ("INSERT INTO item (id) VALUES (1)", "INSERT 0 1"),
+        ("UPDATE item SET price = 12.5", "UPDATE 1"),
+        ("TABLE item", "12.50"),
+        (r"\d", "item"),
+        (r"\d item", "timestamp(3) with time zone"),
+        (r"\d+ item", "item_pkey"),
+        (r"\d item_pkey", "primary key"),
+        (r"\dt+", "bytes"),
+        (r"\di+", "item_pkey"),
+        (r"\dn+", "public"),
+        (r"\du", "root"),
+        (r"\df lower", "text"),
+        (r"\dTS", "jsonb"),
+        (r"\dp", "item"),
+        (r"\dx", "(0 rows)"),
+        (r"\l", "defaultdb"),
+        ("DELETE FROM item", "DELETE 1"),
+    ] {
+        let output =
+            Cmd::new("psql").args_of(&["--no-psqlrc", "--command", command]).envs(&env).output()?;
+        ensure!(output.contains(expected), "{command} does not show {expected}:\n{output}");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn tokio_postgres() -> Result<()> {
+    let (mut cluster, _) = database().await?;
+    let mut client = cluster.node(1)?.connect().await?;
+    let txn = client.transaction().await?;
+    txn.execute("INSERT INTO item (id, tags) VALUES ($1, $2)", &[&1i64, &vec!["a"]]).await?;
+    txn.execute("UPDATE item SET name = $1", &[&"b"]).await?;
+    txn.commit().await?;
+    let row = client.query_one("SELECT name, tags FROM item", &[]).await?;
+    assert_eq!((row.get(0), row.get(1)), ("b", vec!["a"]));
+    assert_eq!(client.execute("DELETE FROM item", &[]).await?, 1);
+    Ok(())
+}
