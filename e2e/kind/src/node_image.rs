@@ -137,6 +137,7 @@ fn install_kind_files(cache: &Cache, root: &Path) -> Result<()> {
         copy(&from, &root.join(to))?;
         executable(&root.join(to))
     };
+    // kind drives a node through these scripts and units, so they come from its own sources.
     program(base.join("usr/local/bin/entrypoint"), "usr/local/bin/entrypoint")?;
     for name in files_of(&base.join("kind/bin"))? {
         program(base.join("kind/bin").join(&name), &format!("kind/bin/{name}"))?;

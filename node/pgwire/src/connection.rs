@@ -191,6 +191,7 @@ where
         session.check_database().await?;
         Ok::<_, SqlError>(session)
     };
+    // The check of the database may wait for ranges, which must not hold up a shutdown.
     let session = tokio::select! {
         session = opened => session,
         () = server.stopping.cancelled() => Err(shutting_down().0),
@@ -576,6 +577,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 self.failed(&error).await;
                 return self.ready().await;
             }
+            // A client goes on sending after its COPY has failed; the protocol says to drop that.
             Message::CopyData(_) | Message::CopyDone | Message::CopyFail(_) => return Ok(()),
             _ => {}
         }

@@ -126,6 +126,7 @@ pub(crate) async fn read<R: AsyncRead + Unpin>(
                     Ok(_) => {}
                 }
             }
+            // Reading past the message keeps the stream in step, so the session survives the error.
             Err(FrameError::TooLong(bytes, most)) if bytes <= config.skipped_bytes_max => {
                 if !skip(reader, &mut buffer, bytes + 1, config.read_bytes).await {
                     return Reading::HungUp;

@@ -120,6 +120,7 @@ impl<E: Engine> Store<E> {
         for message in batch.messages {
             self.take_message(now, &meta, message)?;
         }
+        // Heartbeats travel in a compact form, because most batches hold nothing else.
         let kinds = [
             (batch.heartbeats, MessageType::MsgHeartbeat),
             (batch.heartbeat_responses, MessageType::MsgHeartbeatResponse),

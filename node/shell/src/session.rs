@@ -165,6 +165,7 @@ impl Session {
                 event = self.connection.next() => event,
                 () = &mut interrupted => {
                     interrupts += 1;
+                    // The first interrupt only cancels: the server's answer says what took effect.
                     if interrupts > 1 {
                         self.complain("gave up waiting for the statement; whether it took effect is unknown")?;
                         self.connection.abandon();

@@ -236,6 +236,7 @@ impl Connection {
         target: &Target,
         peer: SocketAddr,
     ) -> Result<Vec<ServerMessage>, ConnectError> {
+        // Nonsense means that something else listens there; other errors may pass.
         let protocol = |error: io::Error| match error.kind() {
             io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput => {
                 ConnectError::Protocol { address: target.address(), error }

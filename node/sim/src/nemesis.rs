@@ -26,6 +26,7 @@ impl World {
         let short = self.rng.within(0..400 * MS);
         let long = self.rng.within(200 * MS..2_500 * MS);
         let until = self.now + long;
+        // Runs that concentrate on one kind of fault still get some of all others.
         let usual = self.rng.chance(15);
         match self.plan.flavour {
             Flavour::Handovers if !usual => {

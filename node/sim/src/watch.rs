@@ -29,6 +29,7 @@ impl World {
         self.check_records()?;
         let elapsed = self.now - self.phase_started;
         match self.phase {
+            // Faults begin only once the ranges have the replicas to survive them.
             Phase::Forming if self.converged().is_ok() => {
                 self.enter(Phase::Faulty);
                 for index in 0..self.nodes.len() {

@@ -10,7 +10,6 @@ use crdb_kv::TxnClient;
 use crdb_proto::peer::SqlSession;
 use crdb_settings::Settings;
 use parking_lot::Mutex;
-use rand::{Rng, SeedableRng};
 
 use crate::activity::{Registry, SqlPeers, Target};
 use crate::catalog::Catalog;

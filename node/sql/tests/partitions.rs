@@ -203,7 +203,7 @@ fn repartitioning_beside_writers_neither_hides_nor_duplicates_a_row() {
 fn ttls(catalog: &CatalogData) -> impl Fn(&[i64]) -> u64 + use<> {
     let table = catalog.table(catalog.database("defaultdb").unwrap().id, "t").unwrap();
     let (prefix, configs) =
-        (layout::index_prefix(table.id, table.index_id), catalog.span_configs());
+        (layout::index_prefix(table.id, table.primary.id), catalog.span_configs());
     move |values| {
         let mut key = prefix.clone();
         values.iter().for_each(|value| encoding::encode_int_asc(&mut key, *value));

@@ -90,6 +90,7 @@ impl Zone {
             let holder = StoreId(holder.map_or(0, |replica| replica.store_id));
             let found = Conformance::of(descriptor, holder, &seen.stores, &self.config);
             let live = status.as_ref().map_or(0, |status| status.live_voters as usize);
+            // A range that still spans two zones has to split before it can obey either.
             let span = Span::new(descriptor.start_key.clone(), descriptor.end_key.clone());
             ranges_to_go += u64::from(found.pending || configs.boundary(&span).is_some());
             counts.total += 1;

@@ -212,6 +212,7 @@ impl Ledger {
         let config = &zone.config;
         let rule =
             if config.confines() { constraint::text(&config.constraints) } else { String::new() };
+        // Constraints are inherited, so a change of a parent may change this zone's rule.
         let concerns = |id| id == zone.id || zone.parents.contains(&id);
         let changes =
             check.changes.iter().filter(|it| it.version > self.version && concerns(it.zone));

@@ -202,6 +202,7 @@ impl ZoneConfigs {
         if stored == Some(&next) {
             return Ok(Changed::Nothing(true));
         }
+        // Fields that are valid alone may contradict those that the zone inherits.
         let own = built_in(id).map_or_else(|| next.clone(), |first| next.over(&first));
         own.check_own()?;
         let whole = own.over(&self.inherited(path.parents()));

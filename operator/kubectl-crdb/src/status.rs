@@ -100,6 +100,7 @@ fn staleness(status: &CrdbClusterStatus, now: Timestamp) -> Option<String> {
 }
 
 fn head(cluster: &CrdbCluster, status: &CrdbClusterStatus, palette: Palette) -> String {
+    // What the operator has not measured is shown as such, never as a zero.
     let unknown = || "unknown".to_owned();
     let summary = crdb_api::conditions::find(&status.conditions, "Ready").map_or_else(
         || palette.paint(Tone::Note, "unknown"),
@@ -225,6 +226,7 @@ fn next_steps(name: &str, namespace: &str, status: &CrdbClusterStatus) -> Vec<St
             | "NodeDown"
             | "NodeLost",
         ) => {
+            // Only Kubernetes knows more of these causes, and a few pods are enough to see it.
             let troubled = status.node_rows.iter().filter(|row| {
                 !row.ready || matches!(row.liveness, Liveness::Dead | Liveness::Suspect)
             });

@@ -197,6 +197,7 @@ pub(crate) fn plan(
 ) -> Plan {
     let mut plan = Plan { recheck_after: WHEN_SETTLED, ..Plan::default() };
     plan.initialized = is_initialized(status, observed);
+    // First of all: no step is safe while a volume may belong to another cluster.
     match identity(status, observed) {
         Ok(cluster_id) => plan.cluster_id = cluster_id,
         Err(message) => {
@@ -327,6 +328,7 @@ fn plan_bootstrap(
 ) -> Result<(), String> {
     let recorded = status.operation.as_ref();
     let recorded = recorded.filter(|operation| operation.type_ == OperationType::Bootstrap);
+    // The recorded store may be initialized already; choosing another could make two clusters.
     if let Some(operation) = recorded {
         let target = plan.slots.iter().find(|p| p.slot.stateful_set() == operation.slot);
         let (Some(target), Some(cluster_id)) = (target, plan.cluster_id.clone()) else {

@@ -38,6 +38,7 @@ impl Desired {
 
 /// Checks the spec; the error lists everything that is wrong, each with its field.
 pub(crate) fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
+    // All faults are collected, so that one edit can mend the spec.
     let mut faults = Vec::new();
     let spec = &cluster.spec;
     let name = cluster.metadata.name.clone().unwrap_or_default();

@@ -269,6 +269,7 @@ fn sum_up(
         fail: tally.failed,
         info: tally.unknown,
     };
+    // Each fault may cost every stream a call, which says nothing against the database.
     let interrupted = STREAMS as u64 * deeds.done.values().sum::<u64>();
     if let Some(why) = too_little(calls, plan.least_calls / WORTH, interrupted, &kinds(&tally)) {
         verdict.unknown(why);

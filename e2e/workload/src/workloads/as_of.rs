@@ -196,6 +196,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
             _ => {}
         }
     }
+    // Elements are only added, so a later reading of a set holds all of an earlier one.
     let mut before: Option<(i64, i64, &BTreeSet<i64>)> = None;
     for ((set, at), (seen, call)) in &reads {
         if let Some((_, earlier, less)) = before.filter(|(of, ..)| of == set)

@@ -170,6 +170,7 @@ pub async fn drive<E: Engine>(
         let next = poll_fn(|cx| {
             loop {
                 let progress = evaluation.poll(site.mono(), cx.waker());
+                // A push is only worth its traffic while the request still waits for that lock.
                 if !matches!(progress, Progress::WaitLock(_)) {
                     beside.push = None;
                     beside.waiting = None;

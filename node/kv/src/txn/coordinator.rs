@@ -104,6 +104,7 @@ impl Txn {
             isolation: options.isolation.into(),
             gateway_node_id: client.node_id().get(),
         };
+        // A read of the past asks for one timestamp, and owes nothing to later writes.
         let uncertainty_limit = match options.as_of {
             Some(_) => None,
             None => Some(after(now, client.max_offset())),

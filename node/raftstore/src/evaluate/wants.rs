@@ -43,6 +43,7 @@ impl Writes {
 pub(super) fn locks(batch: &BatchRequest, read: Timestamp) -> LockRequest {
     let header = batch.header.as_ref();
     let uncertain = header.and_then(|header| header.uncertainty_limit).map(Timestamp::from);
+    // An intent within the uncertainty interval may belong to a commit before this read began.
     let upto = read.max(uncertain.unwrap_or_default());
     let commits = header.is_some_and(|header| header.one_phase)
         || header.is_none_or(|header| header.txn.is_none()) && batch.has_writes();

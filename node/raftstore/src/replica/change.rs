@@ -78,6 +78,7 @@ fn plan(
             conf = retype(&mut next, *store, ReplicaType::NonVoter, ReplicaType::Learner)?;
         }
         ReplicaChange::AddLearner(store) => {
+            // An id is never reused, so messages for a removed replica reach no new one.
             let replica_id = next.next_replica_id;
             next.next_replica_id += 1;
             next.replicas.push(ReplicaDescriptor {

@@ -175,6 +175,7 @@ impl<E: Engine> StoreHandle<E> {
     ) -> Result<SnapshotSend<E>, SnapshotError> {
         let SnapshotRequest { range_id: range, mut message, .. } = request;
         let snapshot = self.shared.engine.snapshot();
+        // A replica that is taking in a snapshot itself has no consistent data to send.
         if record::read::<SnapshotFiles>(&snapshot, range, RangeLocal::Applying)?.is_some() {
             return Err(SnapshotError::Abandoned);
         }

@@ -57,6 +57,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             _ = ticks.tick() => {
                 let now = shared.clock.now();
                 for peer in shared.view.peers(shared.node_id(), now, elapsed()) {
+                    // One call per peer, so that calls to a silent one do not pile up.
                     if busy.contains(&peer) {
                         continue;
                     }

@@ -407,6 +407,7 @@ impl HttpSource for Shared {
     }
 
     fn metrics(&self) -> String {
+        // A node that is no member yet still answers, with zeros, so that scrapes do not fail.
         let stats = self.own_stats().unwrap_or_default();
         let live = self.view.live_nodes(self.clock.now(), elapsed());
         let up = self.clock.wall_nanos().saturating_sub(self.started_at.wall_nanos);

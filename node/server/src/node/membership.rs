@@ -351,6 +351,7 @@ impl Shared {
         picture: &Picture<'_>,
     ) -> NodeDeparture {
         let (node, limits) = (record.node, self.limits());
+        // The mildest terms: only what no flag could overcome is shown as a blocker.
         let terms = Terms { strict: false, allow_degraded: true, allow_single: true };
         let mut row = NodeDeparture {
             node_id: node.get(),

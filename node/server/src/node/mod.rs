@@ -249,6 +249,7 @@ impl Node {
         let ident = dir.load()?;
         let io = IoRuntime::start(config.limits.server.io_threads).map_err(StartError::Serve)?;
         let listeners = {
+            // A socket belongs to the runtime that opens it, and these must never wait behind SQL.
             let _carried = io.handle().enter();
             listeners::open(&config)?
         };

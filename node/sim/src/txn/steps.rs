@@ -343,6 +343,7 @@ impl Job {
         for key in self.keys.within(&start, &end) {
             let value = rows.remove(&key);
             let locked = lock != LockStrength::LockNone && value.is_some();
+            // A scan that skips locked rows says nothing by leaving one out.
             if value.is_some() || !skips {
                 self.saw(course, key, value, locked)?;
             }

@@ -235,6 +235,7 @@ impl Analyzer<'_> {
         let mut parts = Vec::new();
         self.condition(&mut scope, condition, Place::Plain("JOIN conditions"), "JOIN/ON")?
             .conjuncts(&mut parts);
+        // Subqueries are costly, so they run only for the pairs that pass all else.
         let (late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(Raw::needs_apply);
         let mut node = with_condition(node, self.standalone_all(early, "ON")?);
         if let Some(mut late) = Raw::all_of(late) {

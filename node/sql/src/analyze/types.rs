@@ -16,6 +16,7 @@ pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
         )
         .with_position(name.pos.0)
     };
+    // In quotes it is the one-byte type of `pg_catalog`, without them `char(1)`.
     let ty = if last.quoted && last.value == "char" {
         SqlType::QChar
     } else {

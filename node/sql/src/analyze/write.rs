@@ -124,6 +124,7 @@ impl Analyzer<'_> {
             let (exprs, columns) = self.returning(&mut scope, &insert.returning)?;
             (Some(exprs), Some(columns))
         };
+        // Last, because ON CONFLICT and RETURNING may add subqueries.
         let query = self.finish(query);
         let plan = InsertPlan { table, query, sources, defaults, conflict, returning };
         Ok((StatementPlan::Insert(Box::new(plan)), columns))
@@ -218,6 +219,7 @@ impl Analyzer<'_> {
                 for name in names {
                     columns.push(target(table, name)?);
                 }
+                // The primary key is the only unique constraint, in whatever order it is named.
                 let mut key: Vec<usize> = table.declared_key().iter().map(|k| k.column).collect();
                 key.sort_unstable();
                 columns.sort_unstable();
@@ -286,6 +288,7 @@ impl Analyzer<'_> {
                 .with_position(name.pos.0));
             }
             let column = table.columns.get(at).ok_or_else(|| undefined_column(table, name))?;
+            // DEFAULT is no expression: what it means depends on the column.
             let expr = if matches!(value, ast::Expr::Default(_)) {
                 this.default_expr(column)?.unwrap_or(Raw::Const(Datum::Null))
             } else {

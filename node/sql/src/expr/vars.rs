@@ -256,6 +256,7 @@ fn date_style(value: &str, before: &str) -> Option<String> {
 fn normalize(variable: &Variable, value: &str, before: &str) -> Result<String> {
     let name = variable.name;
     let bad = || invalid(name, value);
+    // PostgreSQL has more choices, so another value is a missing feature and not a mistake.
     let unsupported = |choices: &[&str]| {
         SqlError::unsupported(format!("setting \"{name}\" to \"{value}\""))
             .with_hint(format!("Available: {}.", choices.join(", ")))

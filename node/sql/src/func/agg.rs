@@ -73,6 +73,7 @@ pub(crate) fn resolve(name: &str, args: &[S]) -> Option<(AggKind, Vec<S>, S)> {
     let known = if arg == S::Unknown { S::Text } else { arg };
     let (takes, result) = match kind {
         AggKind::Count => (known, S::Int8),
+        // A sum of integers has the next wider type, so that it does not overflow.
         AggKind::Sum => match arg {
             S::Int2 | S::Int4 => (arg, S::Int8),
             S::Int8 => (arg, S::Numeric),
@@ -172,6 +173,7 @@ impl Accumulator {
             return Ok(grown);
         }
         match self.kind {
+            // These two collect NULLs as well; all others pass them over.
             AggKind::ArrayAgg => {
                 self.items.push(value.clone());
                 return Ok(grown + value.memory());

@@ -5,14 +5,11 @@ use std::time::Duration;
 
 use crdb_keys::NodeId;
 use crdb_keys::hlc::{Clock, ManualClock};
-use crdb_kv::local::LocalSender;
-use crdb_kv::{TxnClient, TxnClientConfig};
 use crdb_value::cast::{apply_typmod, cast, cast_context};
-use crdb_value::{Datum, Decimal, FormatSettings, Interval, SqlType as S, TypeSpec, json};
-use futures::future::{BoxFuture, FutureExt as _, ready};
+use crdb_value::{Datum, Decimal, FormatSettings, Interval, Record, SqlType as S, TypeSpec, json};
 
 use super::{Arg, BY_NAME, Builtin, op};
-use crate::expr::{Env, EvalCtx, NodeEnv, RandomState, Shown, Vars};
+use crate::expr::{Env, EvalCtx, NodeEnv, RandomState, Vars};
 use crate::limits::Limits;
 
 fn env() -> Env {
@@ -124,6 +121,16 @@ fn extremes(ty: S) -> Vec<Datum> {
         S::Oid | S::Regclass | S::Regproc | S::Regtype | S::Regnamespace => {
             [0, 20, 1259, 2200, u32::MAX].map(Datum::Oid).into()
         }
+        S::Int2Vector => extremes(S::Array(&S::Int2)),
+        S::OidVector => extremes(S::Array(&S::Oid)),
+        S::Record => {
+            let of = |ty: S| {
+                let values = extremes(ty);
+                let fields = values.iter().map(|_| ("f".to_owned(), ty.into())).collect();
+                Datum::Record(Arc::new(Record { fields, values }))
+            };
+            [S::Void, S::Int8, S::Text, S::Array(&S::Date)].map(of).into()
+        }
         S::Void => vec![Datum::Null],
         S::Array(elem) => {
             let mut items = extremes(*elem);
@@ -174,8 +181,8 @@ fn show(value: &Datum, ty: S, format: &FormatSettings) {
     assert!(value.is_null() || text.len() < usize::MAX);
 }
 
-fn call(entry: &Builtin, env: &SessionInfo) {
-    let ctx = EvalCtx { env: &env.env, params: &[], outer: &[], slots: &[] };
+fn call(entry: &Builtin, env: &Env) {
+    let ctx = EvalCtx { env, params: &[], outer: &[], slots: &[] };
     let mut args = entry.args.to_vec();
     if entry.variadic {
         args.extend(args.last().copied());
@@ -192,7 +199,7 @@ fn call(entry: &Builtin, env: &SessionInfo) {
         if let Ok(value) = (entry.f)(&ctx, &args)
             && let super::Ret::T(ty) = entry.ret
         {
-            show(&value, ty, &env.env.format);
+            show(&value, ty, &env.format);
         }
     }
 }
@@ -222,7 +229,7 @@ fn operators_take_any_value() {
             found += 1;
             for args in argument_lists(&[extremes(operator.left), extremes(operator.right)], 120) {
                 if let Ok(value) = (operator.f)(&ctx, &args[0], &args[1]) {
-                    show(&value, operator.result, &env.env.format);
+                    show(&value, operator.result, &env.format);
                 }
             }
         }
@@ -246,13 +253,13 @@ fn casts_take_any_value() {
             continue;
         }
         for value in extremes(from) {
-            let Ok(cast) = cast(&value, from, to, &env.env.format) else { continue };
-            show(&cast, to, &env.env.format);
+            let Ok(cast) = cast(&value, from, to, &env.format) else { continue };
+            show(&cast, to, &env.format);
             for spec in [TypeSpec::with_length(to, 1), TypeSpec::numeric(3, 2)] {
                 if spec.ty == to
                     && let Ok(fitted) = apply_typmod(cast.clone(), spec, true)
                 {
-                    show(&fitted, to, &env.env.format);
+                    show(&fitted, to, &env.format);
                 }
             }
         }
@@ -266,15 +273,15 @@ fn parameters_of_any_bytes_are_values_or_errors() {
     for ty in S::scalars() {
         for all in [*ty].into_iter().chain(ty.array_of()) {
             for text in texts.iter().filter_map(Datum::as_str) {
-                if let Ok(value) = Datum::decode_text(all, text, &env.env.format) {
-                    show(&value, all, &env.env.format);
+                if let Ok(value) = Datum::decode_text(all, text, &env.format) {
+                    show(&value, all, &env.format);
                 }
             }
             for length in 0..40usize {
                 for fill in [0u8, 1, 0x7f, 0x80, 0xff] {
                     let bytes = vec![fill; length];
                     if let Ok(value) = Datum::decode_binary(all, &bytes) {
-                        show(&value, all, &env.env.format);
+                        show(&value, all, &env.format);
                     }
                 }
             }

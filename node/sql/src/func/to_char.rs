@@ -93,6 +93,7 @@ fn write_pattern(out: &mut String, pattern: &str, c: Civil, offset: i32, trim: b
         let width = if trim { 0 } else { width };
         write!(out, "{value:0width$}").expect("writing to a string cannot fail");
     };
+    // Names are padded to the longest, as in PostgreSQL, unless FM says not to.
     let name = |out: &mut String, names: &[&str], index: i64, width: usize| {
         let name = usize::try_from(index).ok().and_then(|i| names.get(i)).copied().unwrap_or("");
         let name = cased(name, pattern);

@@ -145,6 +145,8 @@ impl Constraint {
                 }
                 continue;
             }
+            // Behind a range the keys are no longer ordered by the next column, so this is the
+            // last.
             conditions.retain(|condition| match atom(condition, key.column) {
                 Some(Atom::Low(value, inclusive)) if constraint.low.is_none() => {
                     constraint.low = Some((value, inclusive));

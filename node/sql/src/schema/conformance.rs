@@ -81,6 +81,7 @@ impl SqlNode {
         let seen = self.observe().await?;
         self.catalog().adopt_latest().await?;
         let catalog = self.catalog().pin().await?.data();
+        // Changes newer than this catalog are left to the next check, which sees their effect.
         let mut known = layout::zone_change_span();
         known.end = layout::zone_change_key(catalog.version() + 1, 0);
         let changes: Vec<_> = self.records(known).await?.into_iter().map(|(_, it)| it).collect();

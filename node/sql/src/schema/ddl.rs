@@ -402,6 +402,8 @@ impl SqlNode {
                         format!("database \"{name}\" does not exist"),
                     ));
                 };
+                // One version marks the database and all its tables, so none can be created in
+                // between.
                 let mut change = Change::new(snapshot);
                 let mut ids = Vec::new();
                 for table in snapshot.all_tables(database.id) {

@@ -125,6 +125,7 @@ impl Session {
             }
             columns.push((column.name.clone(), column.spec.ty));
         }
+        // A hidden row id gets its default, as in an INSERT without a list of columns.
         if named.is_empty() {
             let visible = table.columns.iter().filter(|column| !column.hidden);
             columns.extend(visible.map(|column| (column.name.clone(), column.spec.ty)));
@@ -204,7 +205,7 @@ impl Session {
                 prepared
             }
         };
-        let written = self.execute(&prepared, &copy.values, cancel, false).await;
+        let written = Box::pin(self.execute(&prepared, &copy.values, cancel, false)).await;
         if let Some(open) = &mut self.txn {
             open.log = None;
         }

@@ -120,6 +120,7 @@ impl Session {
         for (name, value) in &args.settings {
             session.set_variable(&name.to_ascii_lowercase(), value)?;
         }
+        // RESET goes back to what the client asked for when it connected; pools rely on that.
         session.info.env.vars.keep_as_initial();
         Ok(session)
     }

@@ -126,6 +126,8 @@ impl Session {
                 }
                 Ok(Ran::Begun(mut result, left)) => {
                     result.columns.clone_from(&prepared.columns);
+                    // The client is about to see rows, so from here on nothing can run again
+                    // unseen.
                     self.open(modes, false);
                     self.open_transaction()?.adopt(home, &snapshot);
                     let rest = self.leave(left, Text::Parsed(Arc::clone(&prepared.parsed)))?;
@@ -269,6 +271,7 @@ impl Session {
         let (snapshot, plan) = self.plan_of(prepared, cancel, as_of).await?;
         let reads = matches!(plan.statement, StatementPlan::Query(_) | StatementPlan::Explain(_));
         let moves = self.open_transaction()?.modes.isolation == Isolation::ReadCommitted;
+        // Results that are still being read must not see the new snapshot or the new writes.
         if moves || !reads {
             self.hold_results(cancel).await?;
         }

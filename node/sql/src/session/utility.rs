@@ -48,6 +48,7 @@ impl Session {
         if let Some(result) = Box::pin(self.control(statement, cancel)).await? {
             return Ok(result);
         }
+        // A schema change waits for all users of the old catalog, this session's transaction too.
         if let Some(what) = schema_change(statement)
             && let Some(done) = self.before_schema_change(what, statement, cancel).await?
         {

@@ -428,6 +428,7 @@ fn attributes(info: &SessionInfo) -> Result<Vec<Row>> {
                 c.hidden,
             );
         }
+        // An index is a relation with columns of its own; psql and JDBC read them.
         for (i, k) in t.declared_key().iter().enumerate() {
             if let Some(c) = t.columns.get(k.column) {
                 push(index_oid(&t), i, &c.name, c.spec.ty, c.spec.typmod, false, false, false);

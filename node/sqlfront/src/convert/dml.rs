@@ -38,6 +38,7 @@ impl Converter<'_> {
     }
 
     fn insert(&mut self, insert: sp::Insert, with: Option<With>) -> Result<Insert> {
+        // Without `..`: a clause that a newer library learns cannot be dropped in silence.
         let sp::Insert {
             insert_token,
             optimizer_hints: _,

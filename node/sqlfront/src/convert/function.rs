@@ -121,6 +121,7 @@ impl Converter<'_> {
         if null_treatment.is_some() {
             return self.unsupported("IGNORE NULLS and RESPECT NULLS");
         }
+        // The library reads ROW(...) as a call.
         if let (FunctionArgs::List(items), [only]) = (&args, name.parts.as_slice())
             && only.value == "row"
             && !only.quoted

@@ -180,6 +180,7 @@ impl Converter<'_> {
         } = select;
         let pos = self.source.span_pos(select_token.0.span);
         self.last_pos = pos;
+        // The library accepts the clauses of many dialects; those of others are syntax errors.
         self.absent(select_modifiers.is_some(), "SELECT")?;
         self.absent(top.is_some(), "TOP")?;
         self.absent(exclude.is_some(), "EXCLUDE")?;
@@ -483,6 +484,7 @@ impl Converter<'_> {
         if sample.is_some() {
             return self.unsupported("TABLESAMPLE");
         }
+        // The pre-pass took hints and SHOW out of the tokens, and noted them by position.
         let hint = name.0.last().and_then(|part| match part {
             sp::ObjectNamePart::Identifier(ident) => self.index_hints.remove(&ident.span.start),
             sp::ObjectNamePart::Function(_) => None,

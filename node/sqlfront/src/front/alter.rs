@@ -68,6 +68,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     if is_table {
         cursor.eat_word("ONLY");
     }
+    // The rest is the same for both, because a table's ranges are those of its primary index.
     let of = named(cursor)?;
     if cursor.eat_words(&["SPLIT", "AT"]) {
         let (rows, expiration) = rows_with_expiration(cursor)?;

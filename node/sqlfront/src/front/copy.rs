@@ -11,6 +11,7 @@ use crate::error::ParseError;
 pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let pos = cursor.pos();
     cursor.expect_word("COPY")?;
+    // The oldest spelling of the format, unless a table has that name.
     let binary = cursor.peek_word().as_deref() == Some("BINARY")
         && !matches!(cursor.peek_nth_word(1).as_deref(), None | Some("FROM" | "TO"))
         && cursor.eat_word("BINARY");

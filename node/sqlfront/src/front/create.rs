@@ -169,6 +169,7 @@ fn column(cursor: &mut Cursor<'_>) -> Result<ColumnDef> {
                 return Err(ParseError::unsupported("column families", pos));
             }
         }
+        // The library would accept these options of other dialects.
         if matches!(
             cursor.peek_word().as_deref(),
             Some("COMMENT" | "AUTO_INCREMENT" | "AUTOINCREMENT")

@@ -247,6 +247,7 @@ fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
         cursor.eat_equals();
         let value = cursor.setting_text()?;
         options += 1;
+        // Tools spell out the defaults, so values that change nothing are accepted.
         let acceptable = match option.as_str() {
             "OWNER" => true,
             "TEMPLATE" => matches!(value.as_str(), "template0" | "template1" | "default"),

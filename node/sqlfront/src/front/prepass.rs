@@ -204,6 +204,7 @@ impl Rewrite {
         if words(&["BETWEEN", "SYMMETRIC"]) {
             return Err(ParseError::unsupported("BETWEEN SYMMETRIC", pos));
         }
+        // It only spells out the default, and the library does not know the word.
         if words(&["BETWEEN", "ASYMMETRIC"]) {
             self.tokens.push(token.clone());
             return Ok(2);

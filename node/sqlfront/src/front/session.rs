@@ -109,6 +109,7 @@ fn modes(cursor: &mut Cursor<'_>) -> Result<TransactionModes> {
 
 fn mode(cursor: &mut Cursor<'_>) -> Result<BeginMode> {
     if cursor.eat_words(&["ISOLATION", "LEVEL"]) {
+        // Every level parses; the session decides which stronger one serves it.
         let level = if cursor.eat_words(&["READ", "UNCOMMITTED"]) {
             IsolationLevel::ReadUncommitted
         } else if cursor.eat_words(&["READ", "COMMITTED"]) {
@@ -165,6 +166,7 @@ fn set(cursor: &mut Cursor<'_>) -> Result<Statement> {
         return Ok(Statement::SetSessionCharacteristics(modes(cursor)?));
     }
     let mut scope = SetScope::Session;
+    // Before = or TO, the words LOCAL and SESSION are names of variables.
     let after_scope = cursor.ahead(1);
     if !matches!(after_scope, Token::Eq) && cursor.peek_nth_word(1).as_deref() != Some("TO") {
         if cursor.eat_word("LOCAL") {

@@ -285,6 +285,7 @@ fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
         "SAVEPOINT",
         "FINGERPRINTS",
     ];
+    // Taken for variables, these would be reported as unknown settings.
     if NOT_YET.contains(&head) {
         return Err(ParseError::unsupported(format!("SHOW {head}"), pos));
     }

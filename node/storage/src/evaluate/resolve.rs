@@ -80,6 +80,7 @@ impl<R: Reader> Evaluation<'_, R> {
             let mut stats = MvccStats::default() - MvccStats::of_intent(key.len(), &intent);
             if let Fate::Version(at) = fate {
                 let written = lock::timestamp(&intent);
+                // Reads below the intent have passed it by, so its version must not appear there.
                 if written > at {
                     return Err(invalid(format!(
                         "the intent at {} is at {written} and cannot be committed at {at}",

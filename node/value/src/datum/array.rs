@@ -89,6 +89,7 @@ pub(super) fn split(text: &str) -> Result<Vec<Option<String>>> {
         while chars.peek().is_some_and(|c| c.is_whitespace()) {
             chars.next();
         }
+        // Quotes or a backslash turn the word NULL into text.
         items.push(if !quoted && item.eq_ignore_ascii_case("null") { None } else { Some(item) });
         match chars.next() {
             None => return Ok(items),

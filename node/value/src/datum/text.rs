@@ -354,6 +354,7 @@ pub(crate) fn format_float(value: f64, single: bool, extra: i32) -> String {
     } else {
         mantissa
     };
+    // The rule of C's %g, which PostgreSQL follows.
     if !(-4..base_digits).contains(&exponent) {
         let sign = if exponent < 0 { '-' } else { '+' };
         return format!("{mantissa}e{sign}{:02}", exponent.abs());

@@ -116,6 +116,7 @@ pub(super) fn policy(desired: &Desired, operator: &OperatorIdentity) -> NetworkP
         match_labels: Some(labels),
         ..LabelSelector::default()
     };
+    // The port of the peers takes administrative calls, so only nodes and the operator reach it.
     let members = NetworkPolicyPeer {
         pod_selector: Some(labels(keys::node_selector(&desired.name))),
         ..NetworkPolicyPeer::default()

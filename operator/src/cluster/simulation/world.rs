@@ -282,6 +282,7 @@ impl World {
             };
             observed.slots.insert(slot.clone(), view);
         }
+        // Kubernetes still shows a pod that is cut off, but its node does not answer.
         for (slot, pod) in self.pods.iter().filter(|(_, pod)| !pod.cut_off) {
             let store_uuid = pod.store.clone();
             let node = self.nodes.iter().find(|(_, node)| node.store == pod.store);

@@ -335,6 +335,7 @@ impl Pass<'_> {
 
     fn progressing(&self, ready: u32, wanted: u32) -> Verdict {
         let verdict = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
+        // What stops all progress comes first, because the condition has room for one reason.
         if let Some(halt) = &self.plan.halt {
             return verdict(State::False, halt.reason.as_str(), halt.message.clone());
         }
