@@ -52,4 +52,10 @@ macro_rules! scripts {
     };
 }
 
-scripts! { texts numerics jsonb splits cluster_settings ddl dml expressions queries subqueries lateral primary_key errors clients evaluation sets times catalog settings types psql sqlstates zones partitions partition_keys partition_zones zone_errors multi_region time_zones records correlation patterns upsert system_functions recursion ranking }
+scripts! {
+    bulk_changes casts catalog clients cluster_settings correlation ddl errors evaluation functions
+    grouping joined_changes joins jsonb lateral multi_region numerics operators ordering
+    partition_keys partition_zones partitions patterns primary_key psql ranking records recursion
+    row_changes row_sources sets settings splits sqlstates subqueries system_functions texts
+    time_zones times types upsert zone_errors zones
+}

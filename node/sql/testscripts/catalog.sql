@@ -1,3 +1,5 @@
+-- What pg_catalog and information_schema say of tables.
+
 CREATE TABLE t (id INT PRIMARY KEY, v VARCHAR(5) NOT NULL DEFAULT 'x')
 
 SELECT relname, relkind FROM pg_catalog.pg_class WHERE relnamespace = 2200 ORDER BY 1

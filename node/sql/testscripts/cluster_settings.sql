@@ -1,3 +1,5 @@
+-- Cluster settings are set, shown and reset.
+
 SHOW CLUSTER SETTINGS
 
 SHOW ALL CLUSTER SETTINGS

@@ -1,3 +1,5 @@
+-- Databases and tables are created, shown and dropped.
+
 CREATE TABLE t (id INT PRIMARY KEY, name STRING NOT NULL, price DECIMAL(10,2) DEFAULT 1.5, at TIMESTAMPTZ DEFAULT now())
 
 SHOW CREATE TABLE t

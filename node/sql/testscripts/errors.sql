@@ -1,3 +1,5 @@
+-- Statements that are refused, with their codes and messages.
+
 SELECT * FROM nosuch
 
 SELECT nosuch FROM (SELECT 1 AS a) t

@@ -1,3 +1,5 @@
+-- Members of FROM that read the members before them.
+
 CREATE TABLE a (id INT PRIMARY KEY, n INT, tags STRING[])
 
 CREATE TABLE b (id INT, part INT, v STRING, PRIMARY KEY (id, part))

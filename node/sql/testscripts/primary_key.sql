@@ -1,3 +1,5 @@
+-- A table gets its primary key after its rows.
+
 CREATE TABLE t (a INT, b STRING, c INT)
 
 INSERT INTO t SELECT i, 'v' || i::STRING, i % 7 FROM generate_series(1, 1200) AS g(i)

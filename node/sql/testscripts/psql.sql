@@ -1,3 +1,5 @@
+-- The queries behind the backslash commands of psql.
+
 CREATE TABLE t (id INT PRIMARY KEY, name STRING NOT NULL DEFAULT 'x', price DECIMAL(10,2), at TIMESTAMPTZ DEFAULT now(), tags STRING[])
 
 CREATE TABLE pairs (a INT, b STRING, v INT, PRIMARY KEY (a, b DESC))

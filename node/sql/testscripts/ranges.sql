@@ -1,3 +1,4 @@
+-- Ranges are listed, split and moved.
 SHOW RANGES
 
 CREATE TABLE t (a INT, b STRING, c INT, PRIMARY KEY (a, b))

@@ -1,3 +1,5 @@
+-- Session variables are set, shown and reset.
+
 SHOW application_name
 
 SET application_name = 'me'

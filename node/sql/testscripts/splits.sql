@@ -1,3 +1,5 @@
+-- SPLIT AT and UNSPLIT.
+
 CREATE TABLE t (a INT PRIMARY KEY, b STRING)
 
 INSERT INTO t VALUES (0, 'zero'), (3, 'three')

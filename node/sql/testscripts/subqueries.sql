@@ -1,3 +1,5 @@
+-- Subqueries as values and as conditions.
+
 CREATE TABLE d (id INT PRIMARY KEY, name STRING)
 
 CREATE TABLE e (id INT PRIMARY KEY, did INT, pay INT)

@@ -1,3 +1,5 @@
+-- Values of each type are stored and read back.
+
 CREATE TABLE k (a DECIMAL, b FLOAT, c TIMESTAMPTZ, d UUID, e DATE, f INTERVAL, g BYTES, h BOOL, PRIMARY KEY (a, b, c, d, e, f, g, h))
 
 INSERT INTO k VALUES (1.10, -0.5, '2024-01-01 00:00:00+00', '00000000-0000-0000-0000-000000000001', '2024-01-01', '1 mon', '\x00ff', true), (1.1, -0.5, '2024-01-01 00:00:00+00', '00000000-0000-0000-0000-000000000001', '2024-01-01', '30 days', '\x00ff', false)

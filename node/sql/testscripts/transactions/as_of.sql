@@ -1,3 +1,4 @@
+-- Reads of the past.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10)
 advance 10000

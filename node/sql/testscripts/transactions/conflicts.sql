@@ -1,3 +1,4 @@
+-- Serializable transactions that conflict.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10), (2, 20), (3, 30)
 

@@ -1,3 +1,4 @@
+-- Locking reads, and the waits for their locks.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10), (2, 20), (3, 30), (4, 40)
 

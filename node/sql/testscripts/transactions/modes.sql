@@ -1,3 +1,4 @@
+-- Isolation, priority and READ ONLY.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> BEGIN READ ONLY
 a> SELECT * FROM t

@@ -1,3 +1,4 @@
+-- What the statements of a READ COMMITTED transaction see.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10), (2, 20)
 

@@ -1,3 +1,4 @@
+-- Savepoints, and the protocol of restarts by the client.
 a> CREATE TABLE t (k INT PRIMARY KEY, v INT)
 a> INSERT INTO t VALUES (1, 10)
 a> SAVEPOINT s
