@@ -4,4 +4,5 @@
 #![expect(clippy::indexing_slicing, reason = "metadata of another shape shall fail the test")]
 
 mod dependencies;
+mod floors;
 mod text;

@@ -8,6 +8,10 @@ use std::process::Command;
 const MOST_LINES: usize = 800;
 /// A Rust file of more lines opens with a description.
 const LINES_WITHOUT_DESCRIPTION: usize = 60;
+
+/// rustfmt wraps code there, and leaves comments alone.
+const COMMENT_COLUMNS: usize = 100;
+const SUBJECT_COLUMNS: usize = 72;
 /// Marks of unfinished work, written so that this file does not contain them.
 const UNFINISHED: &[&str] =
     &[concat!("TO", "DO"), concat!("FIX", "ME"), concat!("unimple", "mented!(")];
@@ -31,9 +35,9 @@ pub(crate) fn root() -> &'static Path {
 }
 
 /// A file of the repository that is text.
-struct File {
-    path: PathBuf,
-    text: String,
+pub(crate) struct File {
+    pub(crate) path: PathBuf,
+    pub(crate) text: String,
 }
 
 impl File {
@@ -43,7 +47,7 @@ impl File {
 }
 
 /// What git tracks, and what it would track, and is there.
-fn files() -> Vec<File> {
+pub(crate) fn files() -> Vec<File> {
     let list = Command::new("git")
         .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"])
         .current_dir(root())
@@ -171,11 +175,13 @@ fn golden_scripts_say_what_they_are_about() {
         .iter()
         .filter(|file| {
             file.path.components().any(|part| {
-                ["testdata", "testscripts"].iter().any(|name| part.as_os_str() == *name)
+                ["testdata", "testscripts", "txnscripts"]
+                    .iter()
+                    .any(|name| part.as_os_str() == *name)
             })
         })
-        .filter(|file| file.path.extension().is_none())
-        .filter(|file| !file.text.starts_with("# "))
+        .filter(|file| file.path.extension().is_none_or(|extension| extension == "sql"))
+        .filter(|file| !file.text.starts_with("# ") && !file.text.starts_with("-- "))
         .map(|file| file.path.display().to_string())
         .collect();
     none("a golden script opens with a comment that says what it shows", &offences);
@@ -210,4 +216,84 @@ fn samples_are_objects() {
         }
     }
     none("samples parse", &offences);
+}
+
+#[test]
+fn comments_fit_their_lines() {
+    let in_block = std::cell::Cell::new(false);
+    let offences = lines_that(
+        &files(),
+        |file| file.has_extension(&["rs"]),
+        |line| {
+            let Some(comment) = line.trim_start().strip_prefix("//") else { return false };
+            let comment = comment.trim_start_matches(['/', '!', ' ']);
+            // Drawings and rows of tables cannot be wrapped.
+            in_block.set(in_block.get() != comment.starts_with("```"));
+            !in_block.get() && !comment.starts_with('|') && line.chars().count() > COMMENT_COLUMNS
+        },
+    );
+    none(&format!("a line of a comment has at most {COMMENT_COLUMNS} columns"), &offences);
+}
+
+#[test]
+fn imports_are_not_nested() {
+    let mut offences = Vec::new();
+    for file in files().iter().filter(|file| file.has_extension(&["rs"])) {
+        let imports = file.text.split("\nuse ").skip(1).filter_map(|rest| rest.split(';').next());
+        let nested = imports
+            .filter(|import| import.split_once('{').is_some_and(|(_, list)| list.contains("::")));
+        offences.extend(nested.map(|import| format!("{}: use {import}", file.path.display())));
+    }
+    none("each module has a `use` of its own", &offences);
+}
+
+#[test]
+fn subjects_of_recent_commits_are_short() {
+    let log = Command::new("git")
+        .args(["log", "-50", "--no-merges", "--format=%s"])
+        .current_dir(root())
+        .output()
+        .expect("git is there");
+    let log = String::from_utf8_lossy(&log.stdout);
+    // Subjects that a tool wrote, as for a revert or a fixup, name no area and cannot be helped.
+    let by_hand =
+        |subject: &&str| subject.split(' ').next().is_some_and(|area| area.ends_with([':', ',']));
+    let long =
+        log.lines().filter(by_hand).filter(|subject| subject.chars().count() > SUBJECT_COLUMNS);
+    none(
+        &format!("a subject has at most {SUBJECT_COLUMNS} characters"),
+        &long.map(str::to_owned).collect::<Vec<_>>(),
+    );
+}
+
+#[test]
+fn no_file_is_dead() {
+    let files = files();
+    let is_named = |within: &Path, words: &str| {
+        files.iter().any(|file| {
+            file.path.starts_with(within)
+                && file.has_extension(&["rs"])
+                && file.text.contains(words)
+        })
+    };
+    let is_dead = |file: &&File| {
+        let path = &file.path;
+        let (Some(dir), Some(stem)) = (path.parent(), path.file_stem().and_then(|it| it.to_str()))
+        else {
+            return false;
+        };
+        if file.has_extension(&["out"]) {
+            return !root().join(path).with_extension("sql").exists();
+        }
+        // Cargo finds these by itself.
+        let is_root = ["lib", "main", "mod", "build"].contains(&stem)
+            || root().join(dir).with_file_name("Cargo.toml").exists() && !dir.ends_with("src")
+            || dir.ends_with("bin");
+        file.has_extension(&["rs"])
+            && !is_root
+            && !is_named(dir.parent().unwrap_or(dir), &format!("mod {stem};"))
+    };
+    let offences: Vec<String> =
+        files.iter().filter(is_dead).map(|file| file.path.display().to_string()).collect();
+    none("every module is declared, and every golden answer has its script", &offences);
 }
