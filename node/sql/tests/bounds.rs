@@ -306,3 +306,15 @@ fn an_existing_key_fails_its_own_statement_and_a_savepoint_takes_the_rest_back()
     sql("COMMIT").unwrap();
     assert_eq!(sql("SELECT count(*) FROM t").unwrap().rows, [[Datum::Int(401)]]);
 }
+
+#[test]
+fn only_patterns_that_backtrack_refuse_long_texts() {
+    let (_cluster, mut session) = session(Limits { backtracking_bytes: 100, ..Limits::default() });
+    let matches = |bytes, pattern| format!("SELECT (repeat('a', {bytes}) ~ '{pattern}')::int");
+    for pattern in ["a(?=a)", r"(a)\1"] {
+        assert_eq!(number(&mut session, &matches(100, pattern)), 1);
+        let error = block_on(run(&mut session, &matches(101, pattern))).unwrap_err();
+        assert_eq!(error.code, SqlState::PROGRAM_LIMIT);
+    }
+    assert_eq!(number(&mut session, &matches(101, "(?:a)+")), 1);
+}
