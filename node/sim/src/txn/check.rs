@@ -271,5 +271,4 @@ fn check_real_time(log: &Log, commits: &[Option<Timestamp>], state: &State) -> R
 }
 
 #[cfg(test)]
-#[path = "check_tests.rs"]
 mod tests;
