@@ -124,7 +124,7 @@ proptest! {
             let (key, value) = (encode_row_key(&table, &row), encode_row_value(&table, &row));
             let read = decoder.decode(&key, &value).unwrap();
             for (read, (written, column)) in read.iter().zip(row.iter().zip(&table.columns)) {
-                let shown = |d: &Datum| d.to_text(column.spec.ty, &crate::FormatSettings::default());
+                let shown = |d: &Datum| d.to_text(column.spec.ty, &crdb_value::FormatSettings::default());
                 prop_assert_eq!(read, written);
                 prop_assert_eq!(shown(read), shown(written));
             }
@@ -177,7 +177,7 @@ proptest! {
             value.encode_binary(ty, &mut bytes);
             let read = Datum::decode_binary(ty, &bytes).unwrap();
             prop_assert_eq!(&read, value);
-            let settings = crate::FormatSettings::default();
+            let settings = crdb_value::FormatSettings::default();
             prop_assert_eq!(read.to_text(ty, &settings), value.to_text(ty, &settings));
         }
     }

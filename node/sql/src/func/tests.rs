@@ -126,7 +126,7 @@ fn extremes(ty: S) -> Vec<Datum> {
         S::Record => {
             let of = |ty: S| {
                 let values = extremes(ty);
-                let fields = values.iter().map(|_| ("f".to_owned(), ty.into())).collect();
+                let fields = values.iter().map(|_| ("f".to_owned(), TypeSpec::plain(ty))).collect();
                 Datum::Record(Arc::new(Record { fields, values }))
             };
             [S::Void, S::Int8, S::Text, S::Array(&S::Date)].map(of).into()
