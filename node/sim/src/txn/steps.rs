@@ -143,6 +143,7 @@ impl Job {
     async fn back(&self, course: &mut Course) -> Result<(), Stop> {
         let Some((savepoint, own)) = course.saves.pop() else { return Ok(()) };
         course.txn.rollback_to(savepoint).await?;
+        course.txn.unlock_since(savepoint).await;
         course.own = own;
         Ok(())
     }
