@@ -51,3 +51,5 @@ SELECT to_char(n, '9,999.99'), to_char(n, 'FM9G990D09'), to_char(n, 'S0999'), to
 SELECT to_char(7, '009'), to_char(1.5::float8, '9.99')
 
 SELECT to_char(7, 'RN')
+
+SELECT INTERVAL(0) '1 day 1.6 s', TIME(1) '01:00:00.26'

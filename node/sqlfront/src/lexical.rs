@@ -11,6 +11,7 @@
 //! | `trim(LEADING FROM x)` | `ltrim(x)` |
 //! | `(x).*` | the field `*` of `x` |
 //! | `top`, and `interval` without a value | a name |
+//! | `INTERVAL(0) '1.6'` | `INTERVAL '1.6' SECOND(0)` |
 //! | `1 select` | `1 AS select` |
 
 use std::borrow::Cow;
@@ -133,6 +134,14 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan) {
                 before.push_str(text);
                 last.span.end = span.end;
                 return;
+            }
+            // The library drops a precision that stands before the value.
+            if let [name, Token::LParen, Token::Number(..), Token::RParen] = ending(tokens)
+                && is_word(name, "INTERVAL")
+            {
+                let precision = tokens.split_off(tokens.len() - 3);
+                tokens.extend([next, made(Token::make_keyword("SECOND"))]);
+                return tokens.extend(precision);
             }
         }
         Token::CustomBinaryOperator(spelling) => {

@@ -208,10 +208,11 @@ impl Analyzer<'_> {
         ty: &ast::TypeName,
         place: Place,
     ) -> Result<Typed> {
-        if let ast::TypeModifiers::IntervalFields(fields, None) = &ty.modifiers && let ast::Expr::Literal(Literal::String(text), _) = e
-// With these fields `1:2` would be minutes and seconds, which the reader of intervals does not
-// know.
-&& fields != "minute to second" && ty.array_depth == 0
+        // With MINUTE TO SECOND, `1:2` is minutes and seconds, which the reader does not know.
+        if let ast::TypeModifiers::IntervalFields(fields, None) = &ty.modifiers
+            && let ast::Expr::Literal(Literal::String(text), _) = e
+            && fields != "minute to second"
+            && ty.array_depth == 0
         {
             let interval =
                 Interval::parse_down_to(text, fields.rsplit(' ').next().unwrap_or(fields))?;

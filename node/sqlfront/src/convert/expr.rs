@@ -350,7 +350,8 @@ impl Converter<'_> {
             return self.syntax("INTERVAL", pos);
         }
         let modifiers = match (leading_field, last_field) {
-            (None, _) => match leading_precision {
+            // The second is the smallest field, so it restricts nothing.
+            (None, _) | (Some(sp::DateTimeField::Second), None) => match leading_precision {
                 None => crate::ast::TypeModifiers::None,
                 Some(digits) => crate::ast::TypeModifiers::FractionalSeconds(digits),
             },
