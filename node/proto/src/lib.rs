@@ -47,3 +47,9 @@ mod shape;
 
 pub use known::{CheckKnown, UnknownValue};
 pub use shape::{Effect, Place};
+
+/// What a trusted proxy sends to a node's SQL port to have its sessions ended between transactions.
+///
+/// It is a PROXY v2 header with the command LOCAL and one TLV of type 0xE0, from the range that the
+/// protocol reserves for applications. The node answers by closing the connection.
+pub const RETIRE_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\x0e\xe0\0\x0bcrdb-retire";

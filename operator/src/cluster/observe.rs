@@ -71,7 +71,7 @@ pub(crate) async fn observe(
     observed.external_address = external_address(&services, subject);
     let pods = list::<Pod>(client, subject).await?;
     let now = super::now();
-    observed.balancer = balancer::observe::view(subject.name, &services, &pods, &now);
+    observed.balancer = balancer::observe::view(subject.name, &services, &pods);
     let mut pods: BTreeMap<SlotName, Pod> = pods
         .into_iter()
         .filter_map(|pod| Some((slot_of(&pod.metadata, subject)?, pod)))

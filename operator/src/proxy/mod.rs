@@ -5,13 +5,14 @@
 //! ```text
 //! ConfigMap -> endpoints file -> parse -> render -> rename into place -> the proxy loads it
 //! kubelet -> /readyz -> a handshake through the proxy with a node
-//! SIGTERM -> not ready -> wait for the sessions to end -> stop the proxy
+//! SIGTERM -> not ready -> drain time -> ask the nodes to end the sessions -> stop the proxy
 //! ```
 //!
 //! Invariants:
 //! 1. The proxy sees only whole configurations. An unusable endpoints file changes nothing.
 //! 2. Ready means that a node answers through the proxy, so it also accepts its PROXY header.
 //! 3. This process ends when the proxy does, and the kubelet restarts both.
+//! 4. A drain does not depend on the operator, which may be down or late.
 
 mod program;
 
@@ -25,10 +26,12 @@ use axum::http::StatusCode;
 use axum::routing::get;
 use crdb_api::names::{HTTP_PORT, PROXY_STATS_PORT, SQL_PORT};
 use crdb_balancer::{Endpoint, Locality, Proxy};
+use crdb_proto::RETIRE_HEADER;
 use program::Program;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -36,7 +39,9 @@ use tokio_util::sync::CancellationToken;
 const POLL: Duration = Duration::from_millis(250);
 /// How long after SIGTERM Kubernetes may still send new connections here.
 const UNROUTED_AFTER: Duration = Duration::from_secs(5);
-/// How long the handshake of a readiness probe may take.
+/// Time between two requests to a node to end the sessions of this proxy.
+const RETIRE_INTERVAL: Duration = Duration::from_secs(1);
+/// How long a readiness probe, or such a request, may take.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
 /// PostgreSQL's SSLRequest: a node answers with one byte and opens no session.
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
@@ -76,6 +81,9 @@ pub(crate) struct Options {
     /// Names each client to the node in a PROXY v2 header.
     #[arg(long)]
     proxy_protocol: bool,
+    /// Seconds after SIGTERM from which the nodes end the sessions between transactions.
+    #[arg(long)]
+    drain_seconds: u64,
     /// Seconds after SIGTERM at which the remaining sessions are cut.
     #[arg(long)]
     stop_seconds: u64,
@@ -110,27 +118,29 @@ pub(crate) async fn run(options: Options) -> Result<()> {
     let endpoints = options.read_endpoints()?;
     let mut child = options.program.start(&options.work_dir, &proxy, &endpoints).await?;
     let draining = CancellationToken::new();
+    let loaded = watch::Sender::new(endpoints);
     tokio::select! {
         status = child.wait() => bail!("the proxy ended by itself: {}", status?),
         served = serve_readiness(&options, draining.clone()) => served?,
-        () = follow_endpoints(&options, &proxy, endpoints) => {}
+        () = follow_endpoints(&options, &proxy, &loaded) => {}
+        () = retire_sessions(&options, &loaded, &draining), if options.proxy_protocol => {}
         () = drain(&options, terminate, &draining) => {}
     }
     child.kill().await.context("cannot stop the proxy")
 }
 
 /// Hands each change of the endpoints file to the proxy, and repeats what fails. Never returns.
-async fn follow_endpoints(options: &Options, proxy: &Proxy, mut loaded: Vec<Endpoint>) {
+async fn follow_endpoints(options: &Options, proxy: &Proxy, loaded: &watch::Sender<Vec<Endpoint>>) {
     let mut last_failure = None;
     loop {
         sleep(POLL).await;
         let update = async {
             let endpoints = options.read_endpoints()?;
-            if endpoints != loaded {
+            if endpoints != *loaded.borrow() {
                 ensure!(!endpoints.is_empty(), "the new list has no nodes");
                 options.program.update(&options.work_dir, proxy, &endpoints).await?;
                 tracing::info!(nodes = endpoints.len(), "the endpoints changed");
-                loaded = endpoints;
+                loaded.send_replace(endpoints);
             }
             Ok(())
         };
@@ -181,6 +191,32 @@ async fn drain(options: &Options, mut terminate: Signal, draining: &Cancellation
     };
     if timeout(Duration::from_secs(options.stop_seconds), drained).await.is_err() {
         tracing::warn!(sessions = ?sessions(), "cutting the sessions that are left");
+    }
+}
+
+/// From the end of the drain time on, asks each node to end the sessions of this proxy: only a node
+/// knows when a session is between transactions. Never returns.
+async fn retire_sessions(
+    options: &Options,
+    loaded: &watch::Sender<Vec<Endpoint>>,
+    draining: &CancellationToken,
+) {
+    draining.cancelled().await;
+    sleep(Duration::from_secs(options.drain_seconds)).await;
+    tracing::info!("asking the nodes to end the sessions between transactions");
+    // The request is repeated, because it may be lost and a late client may still have connected.
+    loop {
+        let address = |node: &Endpoint| SocketAddr::new(node.host, node.sql_port);
+        let nodes: Vec<_> = loaded.borrow().iter().map(address).collect();
+        let requests = nodes.into_iter().map(|node| async move {
+            let send = async { TcpStream::connect(node).await?.write_all(RETIRE_HEADER).await };
+            if let Err(error) = timeout(PROBE_TIMEOUT, send).await.unwrap_or_else(|e| Err(e.into()))
+            {
+                tracing::warn!(%node, %error, "cannot reach a node; trying again");
+            }
+        });
+        futures::future::join_all(requests).await;
+        sleep(RETIRE_INTERVAL).await;
     }
 }
 

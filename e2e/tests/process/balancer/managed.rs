@@ -47,7 +47,7 @@ impl Proxy {
         let args = format!(
             "proxy {program} --endpoints=nodes.json --address=127.0.0.1 --region=east --zone=a \
              --sql-port={sql} --stats-port={stats} --health-port={health} \
-             --max-connections=200 --proxy-protocol --stop-seconds=600 --work-dir"
+             --max-connections=200 --proxy-protocol --drain-seconds=1 --stop-seconds=600 --work-dir"
         );
         let mut command = Command::new(binary()?.with_file_name("crdb-operator"));
         command.args(args.split(' ')).arg(dir.path()).current_dir(&dir);
@@ -167,7 +167,8 @@ async fn a_drain_lets_transactions_finish(mut proxy: Proxy, node: &Node) -> Resu
 
     kill_process(Pid::from_child(&proxy.running.child), Signal::TERM)?;
     answers(proxy.health, "GET /readyz", 503).await?;
-    set(std::slice::from_ref(node), TRUSTED, "").await?;
+    until("the node hears of the drain", async || Ok(node.log_line_with("a proxy is stopping")))
+        .await?;
     // Longer than a proxy without sessions stays.
     let begun = Instant::now();
     until("a long transaction", async || {

@@ -3,6 +3,7 @@
 use std::slice;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_proto::RETIRE_HEADER;
 use crdb_workload::cluster::LOGIN;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -79,6 +80,24 @@ async fn only_a_whole_v2_header_of_a_trusted_proxy_is_accepted() -> Result<()> {
     let session = Session::over(say(&node, HEADER).await?).await?;
     ensure!(own(&session.client, "client_address").await? == "192.0.2.7:12345");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sessions_of_a_proxy_end_when_it_asks_or_is_no_longer_trusted() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
+    node.start()?;
+    refuses(&node, RETIRE_HEADER, "PROXY header from an address that is not in").await?;
+    set(slice::from_ref(&node), TRUSTED, "127.0.0.1").await?;
+    let direct = Session::over(say(&node, b"").await?).await?;
+    let earlier = Session::over(say(&node, HEADER).await?).await?;
+    refuses(&node, RETIRE_HEADER, "a proxy is stopping").await?;
+    let later = Session::over(say(&node, HEADER).await?).await?;
+    earlier.ends_with("taken out of service").await?;
+    rows(&later.client, "SELECT 1").await?;
+    set(slice::from_ref(&node), TRUSTED, "").await?;
+    later.ends_with("taken out of service").await?;
+    rows(&direct.client, "SELECT 1").await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

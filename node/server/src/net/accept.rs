@@ -6,7 +6,7 @@
 //! all of it.
 //!
 //! A trusted proxy may put one PROXY header in front, which is consumed; the same rules then apply
-//! to the bytes behind it.
+//! to the bytes behind it. With a header of its own, the proxy retires the sessions that it relays.
 //!
 //! Bounds: [`Bounds::deadline`] to say what it speaks, [`Bounds::room`] connections that have not
 //! done so, or not said yet who they are; more wait in the kernel's queue. A connection's place is
@@ -26,7 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
-use super::proxy_protocol::{self, SIGNATURE, SIGNATURE_V1};
+use super::proxy_protocol::{self, Header, SIGNATURE, SIGNATURE_V1};
 use super::reject::reject;
 use crate::limits::Limits;
 
@@ -102,6 +102,9 @@ pub(crate) trait SqlHandler: Send + Sync {
     /// Whether a PROXY header is accepted from an address.
     fn trusts_proxy(&self, address: IpAddr) -> bool;
 
+    /// Ends the sessions that a proxy has opened so far, each between transactions.
+    fn retire_proxy(&self, address: IpAddr);
+
     /// Serves one connection until it ends; drops `admission` once it has said who it is.
     fn serve(
         self: Arc<Self>,
@@ -167,6 +170,8 @@ enum Opening {
     Tls,
     ProxyV1,
     ProxyV2,
+    /// A trusted proxy retires its sessions.
+    Retire,
     Unknown(u8),
 }
 
@@ -192,10 +197,14 @@ async fn identify(
     if opening != Opening::ProxyV2 || !sql.trusts_proxy(remote.ip()) {
         return Ok((opening, Peer { client: remote, proxy: None }));
     }
-    let client = before(&mut expired, proxy_protocol::read(stream)).await.inspect_err(|error| {
+    let header = before(&mut expired, proxy_protocol::read(stream)).await.inspect_err(|error| {
         warn!(peer = %remote, %error, "connection refused: truncated or malformed PROXY header");
     })?;
-    let peer = Peer { client: client.unwrap_or(remote), proxy: Some(remote.ip()) };
+    let proxy = Some(remote.ip());
+    let Header::Client(client) = header else {
+        return Ok((Opening::Retire, Peer { client: remote, proxy }));
+    };
+    let peer = Peer { client: client.unwrap_or(remote), proxy };
     Ok((before(&mut expired, first_bytes(stream)).await?, peer))
 }
 
@@ -260,6 +269,7 @@ async fn dispatch(
         (Opening::Http2, Accepts::Sql) => {
             warn!(%peer, "RPC connection refused: this address serves SQL alone");
         }
+        (Opening::Retire, _) => destinations.sql.retire_proxy(peer.client.ip()),
         (Opening::ProxyV1 | Opening::ProxyV2, _) if peer.proxy.is_some() => {
             warn!(%peer, "connection refused: a second PROXY header follows the first");
         }
@@ -307,6 +317,8 @@ mod tests {
         fn trusts_proxy(&self, _: IpAddr) -> bool {
             true
         }
+
+        fn retire_proxy(&self, _: IpAddr) {}
 
         fn serve(
             self: Arc<Self>,

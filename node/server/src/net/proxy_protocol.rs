@@ -5,11 +5,12 @@
 //! ```
 //!
 //! This module only decodes; the listener decides who may send a header and how long that may take.
-//! It reads the header and not one byte more, and skips the TLVs.
+//! It reads the header and not one byte more, and skips all TLVs but that of [`RETIRE_HEADER`].
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 
+use crdb_proto::RETIRE_HEADER;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
 /// The first bytes of a header of version 2.
@@ -26,9 +27,17 @@ const TCP_V4: u8 = 0x11;
 const TCP_V6: u8 = 0x21;
 const UNIX_STREAM: u8 = 0x31;
 
-/// Reads a header whose signature the caller has peeked at. Returns the client, or `None` if the
-/// header names no client with an IP address.
-pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<SocketAddr>> {
+/// What a header says.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Header {
+    /// The bytes of a client follow; `None` if it has no IP address.
+    Client(Option<SocketAddr>),
+    /// The proxy is about to stop, and nothing follows.
+    Retire,
+}
+
+/// Reads a header whose signature the caller has peeked at.
+pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Header> {
     let mut fixed = [0; 16];
     stream.read_exact(&mut fixed).await?;
     let [.., command, family, high, low] = fixed;
@@ -36,13 +45,15 @@ pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Op
     stream.read_exact(&mut body).await?;
     let invalid = |text: String| io::Error::new(io::ErrorKind::InvalidData, text);
     let client = match (command, family) {
-        (LOCAL, _) | (PROXY, UNSPECIFIED | UNIX_STREAM) => return Ok(None),
+        _ if RETIRE_HEADER.strip_prefix(&fixed) == Some(&body) => return Ok(Header::Retire),
+        (LOCAL, _) | (PROXY, UNSPECIFIED | UNIX_STREAM) => return Ok(Header::Client(None)),
         (PROXY, TCP_V4) => source::<4>(&body),
         (PROXY, TCP_V6) => source::<16>(&body),
         (PROXY, _) => return Err(invalid(format!("transport {family:#04x} is not TCP"))),
         _ => return Err(invalid(format!("unknown version and command {command:#04x}"))),
     };
-    client.map(Some).ok_or_else(|| invalid("the addresses are cut short".to_owned()))
+    let client = client.ok_or_else(|| invalid("the addresses are cut short".to_owned()))?;
+    Ok(Header::Client(Some(client)))
 }
 
 /// The source in a block of source address, destination address, source port, destination port.
@@ -78,8 +89,19 @@ mod tests {
         ] {
             let bytes = [&header[..], b"rest"].concat();
             let mut stream = &bytes[..];
-            let found = read(&mut stream).await.unwrap().map(|client| client.to_string());
-            assert_eq!((found.as_deref(), stream), (client, &b"rest"[..]));
+            let expected = Header::Client(client.map(|client| client.parse().unwrap()));
+            assert_eq!((read(&mut stream).await.unwrap(), stream), (expected, &b"rest"[..]));
+        }
+    }
+
+    #[tokio::test]
+    async fn only_the_exact_header_retires() {
+        for (header, expected) in [
+            (header(LOCAL, UNSPECIFIED, b"\xe0\0\x0bcrdb-retire"), Header::Retire),
+            (header(LOCAL, UNSPECIFIED, b"\xe0\0\x0bcrdb-resume"), Header::Client(None)),
+            (header(PROXY, UNSPECIFIED, b"\xe0\0\x0bcrdb-retire"), Header::Client(None)),
+        ] {
+            assert_eq!(read(&mut &header[..]).await.unwrap(), expected, "{header:?}");
         }
     }
 

@@ -1,9 +1,10 @@
 //! The way of SQL clients into the node: turned away while it cannot serve, counted while it does.
 
+use std::collections::HashMap;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crdb_keys::NodeId;
@@ -13,7 +14,7 @@ use crdb_sql::SqlNode;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
-use tracing::debug;
+use tracing::{debug, info};
 
 use super::shared::{Phase, Shared};
 use crate::clock::elapsed;
@@ -39,6 +40,12 @@ impl SqlGate {
 impl SqlHandler for SqlGate {
     fn trusts_proxy(&self, address: IpAddr) -> bool {
         self.shared.settings.covers(PROXY_TRUSTED_CIDRS, address)
+    }
+
+    fn retire_proxy(&self, address: IpAddr) {
+        if self.shared.running.get().is_some_and(|running| running.pg.proxies.retire(address)) {
+            info!(proxy = %address, "a proxy is stopping: its sessions end between transactions");
+        }
     }
 
     fn serve(
@@ -77,12 +84,37 @@ impl SqlHandler for SqlGate {
     }
 }
 
+/// For each proxy with open sessions, the flag that retires them.
+#[derive(Default)]
+struct Proxies(Mutex<HashMap<IpAddr, Weak<AtomicBool>>>);
+
+impl Proxies {
+    /// The flag for a new session of a proxy.
+    fn join(&self, proxy: IpAddr) -> Arc<AtomicBool> {
+        let mut flags = self.0.lock();
+        flags.get(&proxy).and_then(Weak::upgrade).unwrap_or_else(|| {
+            flags.retain(|_, flag| flag.strong_count() > 0);
+            let flag = Arc::default();
+            flags.insert(proxy, Arc::downgrade(&flag));
+            flag
+        })
+    }
+
+    /// Raises the flag of a proxy's sessions; false if it has none. Later sessions get a new flag,
+    /// because another proxy may have the address by then.
+    fn retire(&self, proxy: IpAddr) -> bool {
+        let flag = self.0.lock().remove(&proxy).and_then(|flag| flag.upgrade());
+        flag.inspect(|flag| flag.store(true, Ordering::Relaxed)).is_some()
+    }
+}
+
 /// The sessions of the node.
 pub(crate) struct PgFront {
     /// Drained once; then another takes its place.
     server: Mutex<Arc<PgServer>>,
     refusing: AtomicBool,
     aged_out: AtomicU64,
+    proxies: Proxies,
     sql: Arc<SqlNode>,
     node: NodeId,
     config: Config,
@@ -95,6 +127,7 @@ pub(crate) fn server(sql: Arc<SqlNode>, node: NodeId, seed: u64, config: Config)
         server,
         refusing: AtomicBool::new(false),
         aged_out: AtomicU64::new(0),
+        proxies: Proxies::default(),
         sql,
         node,
         config,
@@ -158,24 +191,26 @@ impl PgFront {
     async fn serve(&self, shared: &Shared, stream: TcpStream, peer: Peer, admission: Admission) {
         let (server, client) = (self.current(), peer.client.to_string());
         let retirement = Retirement::default();
+        let retired = peer.proxy.map(|proxy| self.proxies.join(proxy)).unwrap_or_default();
         let mut session = pin!(server.serve_admitted(stream, &client, admission, &retirement));
         tokio::select! {
             biased;
             () = &mut session => return,
-            reason = self.due(shared, peer) => retirement.request(reason),
+            reason = self.due(shared, peer, &retired) => retirement.request(reason),
         }
         session.await;
     }
 
     /// Waits until a new connection is due to be retired, and returns why. The settings are read
     /// each time, so a change also reaches the connections that are open.
-    async fn due(&self, shared: &Shared, peer: Peer) -> &'static str {
+    async fn due(&self, shared: &Shared, peer: Peer, retired: &AtomicBool) -> &'static str {
         let (settings, opened) = (&shared.settings, elapsed());
         // A pool opens its connections together; they should not all end together.
         let share = 1.0 - MAX_AGE_JITTER * rand::random::<f64>();
         loop {
             tokio::time::sleep(shared.limits().retirement_interval).await;
-            if peer.proxy.is_some_and(|proxy| !settings.covers(PROXY_TRUSTED_CIDRS, proxy)) {
+            let distrusted = |proxy| !settings.covers(PROXY_TRUSTED_CIDRS, proxy);
+            if retired.load(Ordering::Relaxed) || peer.proxy.is_some_and(distrusted) {
                 return "the proxy of this connection is being taken out of service";
             }
             let max_age = settings.get(CONNECTION_MAX_AGE);
@@ -184,5 +219,30 @@ impl PgFront {
                 return "the connection has reached server.sql.connection_max_age";
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_proxy_retires_only_the_sessions_that_it_has_opened_so_far() {
+        let (proxies, [one, other]) = (Proxies::default(), [1, 2].map(|n| [10, 0, 0, n].into()));
+        let before = [proxies.join(one), proxies.join(one), proxies.join(other)];
+        assert!(proxies.retire(one));
+        let later = proxies.join(one);
+        assert_eq!(before.each_ref().map(|flag| flag.load(Ordering::Relaxed)), [true, true, false]);
+        assert!(!later.load(Ordering::Relaxed));
+    }
+
+    #[test]
+    fn proxies_without_sessions_are_forgotten() {
+        let proxies = Proxies::default();
+        for n in 0..100 {
+            drop(proxies.join([10, 0, 0, n].into()));
+        }
+        assert_eq!(proxies.0.lock().len(), 1);
+        assert!(!proxies.retire([10, 0, 0, 99].into()));
     }
 }

@@ -6,7 +6,7 @@
 //! client -> SQL Service -> [proxy of the zone -> Service of one slot ->] node
 //!
 //! switch: start the new proxies -> nodes trust them -> they become ready -> the selector moves
-//!     -> delete the old ones -> drain time -> nodes stop trusting them and end their sessions
+//!     -> delete the old ones, which drain by themselves -> nodes stop trusting them
 //! ```
 //!
 //! Proxies reach a node through a Service of its slot. Its address outlives the pod, so the list of
@@ -17,7 +17,7 @@
 //! 2. It selects a type of proxy once that is ready in every zone that has a ready node, and
 //!    selects the nodes again when no proxy is ready.
 //! 3. The proxies of a type are deleted only after the Service was seen to select something else.
-//! 4. Nodes trust a proxy from when it has an address until its drain time is over.
+//! 4. Nodes trust a proxy from when it has an address until its pod has ended.
 
 mod execute;
 pub(super) mod observe;
@@ -25,7 +25,6 @@ mod settings;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::time::Duration;
 
 use crdb_api::names::{self, HTTP_PORT, SQL_PORT, SlotName};
 use crdb_api::v1alpha1::{CrdbClusterStatus, LoadBalancerType, Pool};
@@ -36,10 +35,6 @@ use super::observed::{Kind, Observed, Trouble};
 use super::plan::Plan;
 use super::validate::Desired;
 
-/// Time after a proxy's drain time in which open transactions can finish.
-pub(super) const TRANSACTIONS_SECONDS: u32 = 15;
-/// By how much the grace period of a proxy's pod exceeds its drain time.
-pub(super) const GRACE_MARGIN_SECONDS: u32 = TRANSACTIONS_SECONDS + 5;
 /// The most characters of a zone in the name of an object.
 const SUFFIX_CHARS_MAX: usize = 28;
 
@@ -67,8 +62,8 @@ pub(crate) struct ProxyPod {
     pub(crate) ip: Option<IpAddr>,
     /// Whether it is Ready and not being deleted.
     pub(crate) ready: bool,
-    /// What is left of its drain time, once it is being deleted.
-    pub(crate) drain_left: Option<Duration>,
+    /// Whether it is being deleted.
+    pub(crate) draining: bool,
     /// Hash of the endpoints that its kubelet was last prompted to fetch.
     pub(crate) endpoints_hash: String,
     pub(crate) trouble: Option<Trouble>,
@@ -174,9 +169,6 @@ pub(super) fn plan_balancer(
         settings: settings::changes(wanted, view, plan.members),
         node_drain_seconds: settings::drain_seconds(view).or(known_drain),
     };
-    // Nothing in Kubernetes changes when a drain time ends.
-    let drains = view.proxies.iter().filter_map(|pod| pod.drain_left);
-    plan.recheck_after = drains.filter(|left| !left.is_zero()).fold(plan.recheck_after, Ord::min);
 }
 
 fn serving(wanted: LoadBalancerType, view: &BalancerView, zones: &[Zone]) -> LoadBalancerType {

@@ -1,22 +1,20 @@
 //! Reads the state of the load balancer from Services, pods and the cluster settings.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use crdb_api::keys;
 use crdb_api::names::{self, SlotName};
 use crdb_api::v1alpha1::LoadBalancerType;
 use k8s_openapi::api::core::v1::{Pod, Service};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 
-use super::{BalancerView, GRACE_MARGIN_SECONDS, ProxyPod};
+use super::{BalancerView, ProxyPod};
 use crate::admin::{NodeAdmin, Target};
 use crate::cluster::observed::Observed;
 use crate::cluster::trouble::trouble_of;
 
 /// What the Services and pods of a cluster say; the settings are left empty.
-pub(crate) fn view(cluster: &str, services: &[Service], pods: &[Pod], now: &Time) -> BalancerView {
+pub(crate) fn view(cluster: &str, services: &[Service], pods: &[Pod]) -> BalancerView {
     let sql = services.iter().find(|service| service.name_any() == names::sql_service(cluster));
     let selector = sql.and_then(|service| service.spec.as_ref()?.selector.as_ref());
     let addresses = services.iter().filter_map(|service| {
@@ -26,7 +24,7 @@ pub(crate) fn view(cluster: &str, services: &[Service], pods: &[Pod], now: &Time
     BalancerView {
         serving: selector.and_then(proxy_type).unwrap_or_default(),
         addresses: addresses.collect(),
-        proxies: pods.iter().filter_map(|pod| proxy(pod, now)).collect(),
+        proxies: pods.iter().filter_map(proxy).collect(),
         settings: BTreeMap::new(),
     }
 }
@@ -35,17 +33,13 @@ fn proxy_type(labels: &BTreeMap<String, String>) -> Option<LoadBalancerType> {
     LoadBalancerType::parse(labels.get(keys::LABEL_PROXY)?)
 }
 
-fn proxy(pod: &Pod, now: &Time) -> Option<ProxyPod> {
+fn proxy(pod: &Pod) -> Option<ProxyPod> {
     let (type_, status) = (proxy_type(pod.labels())?, pod.status.as_ref()?);
     // A pod that has ended still shows its address, which another pod may have by now.
     if matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")) {
         return None;
     }
-    // The deletion timestamp is the end of the grace period.
-    let drain_left = pod.metadata.deletion_timestamp.as_ref().map(|end| {
-        let grace_left = Duration::try_from(end.0.duration_since(now.0)).unwrap_or_default();
-        grace_left.saturating_sub(Duration::from_secs(GRACE_MARGIN_SECONDS.into()))
-    });
+    let draining = pod.metadata.deletion_timestamp.is_some();
     let mut conditions = status.conditions.iter().flatten();
     let ready = conditions.any(|found| found.type_ == "Ready" && found.status == "True");
     let endpoints_hash = pod.annotations().get(keys::ANNOTATION_ENDPOINTS);
@@ -56,8 +50,8 @@ fn proxy(pod: &Pod, now: &Time) -> Option<ProxyPod> {
         zone: pod.labels().get(keys::LABEL_ZONE)?.clone(),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
         ip: status.pod_ip.as_ref().and_then(|ip| ip.parse().ok()),
-        ready: ready && drain_left.is_none(),
-        drain_left,
+        ready: ready && !draining,
+        draining,
         endpoints_hash: endpoints_hash.cloned().unwrap_or_default(),
         trouble: trouble_of(pod),
     })

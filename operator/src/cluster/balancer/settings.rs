@@ -51,8 +51,7 @@ pub(super) fn changes(
 
 fn trusted(current: &str, view: &BalancerView) -> String {
     let of_users = current.split(',').filter(|entry| entry.contains('/')).map(str::to_owned);
-    let proxies = view.proxies.iter().filter(|pod| pod.drain_left != Some(Duration::ZERO));
-    let proxies: BTreeSet<_> = proxies.filter_map(|pod| pod.ip).collect();
+    let proxies: BTreeSet<_> = view.proxies.iter().filter_map(|pod| pod.ip).collect();
     of_users.chain(proxies.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",")
 }
 

@@ -24,13 +24,17 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use super::network::port;
 use super::slot::{pod_security, probe, restricted};
 use super::{CONTAINER, Object, OperatorIdentity, cluster_metadata};
-use crate::cluster::balancer::{GRACE_MARGIN_SECONDS, TRANSACTIONS_SECONDS, Zone};
+use crate::cluster::balancer::Zone;
 use crate::cluster::plan::Plan;
 use crate::cluster::validate::Desired;
 
 const ENDPOINTS_DIR: &str = "/etc/crdb-proxy";
 const ENDPOINTS_FILE: &str = "endpoints.json";
 const WORK_DIR: &str = "/run/crdb-proxy";
+/// Time after a proxy's drain time in which open transactions can finish.
+const TRANSACTIONS_SECONDS: u32 = 15;
+/// By how much the grace period of a proxy's pod exceeds its drain time.
+const GRACE_MARGIN_SECONDS: u32 = TRANSACTIONS_SECONDS + 5;
 
 /// Builds the objects, each before those that depend on it.
 pub(super) fn objects(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Vec<Object> {
@@ -247,6 +251,7 @@ impl Proxies<'_> {
             format!("--endpoints={ENDPOINTS_DIR}/{ENDPOINTS_FILE}"),
             format!("--work-dir={WORK_DIR}"),
             format!("--max-connections={}", spec.max_connections),
+            format!("--drain-seconds={}", spec.drain_seconds),
             format!("--stop-seconds={}", spec.drain_seconds.saturating_add(TRANSACTIONS_SECONDS)),
         ];
         args.extend(spec.proxy_protocol.then(|| "--proxy-protocol".to_owned()));

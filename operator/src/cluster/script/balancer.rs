@@ -1,17 +1,16 @@
 //! The commands of scripts about the load balancer.
 //!
-//! `lb proxy TYPE ZONE IP ready|starting|image-pull|draining|gone [left=SECONDS]` and
+//! `lb proxy TYPE ZONE IP ready|starting|image-pull|draining|gone [machine=NAME]` and
 //! `lb setting NAME VALUE` set the scene. `lb pass` prints what a pass reports and changes, and
 //! makes those changes in the scene.
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write as _;
-use std::time::Duration;
 
 use crdb_api::v1alpha1::LoadBalancerType;
 
-use super::{Scene, number};
+use super::Scene;
 use crate::cluster::balancer::ProxyPod;
 use crate::cluster::observed::{Kind, Trouble, TroubleKind};
 
@@ -26,7 +25,6 @@ impl Scene {
             ["pass"] => return self.balancer_pass(),
             ["setting", name, value] => drop(view.settings.insert(name.into(), value.into())),
             ["proxy", type_, zone, ip, state] => {
-                let left = Duration::from_secs(number(keys, "left")?);
                 let trouble = Trouble { kind: TroubleKind::ImagePull, message: "no image".into() };
                 let pod = ProxyPod {
                     name: format!("{type_}-{ip}"),
@@ -35,7 +33,7 @@ impl Scene {
                     machine: keys.get("machine").cloned(),
                     ip: Some(ip.parse()?),
                     ready: state == "ready",
-                    drain_left: (state == "draining").then_some(left),
+                    draining: state == "draining",
                     trouble: (state == "image-pull").then_some(trouble),
                     ..ProxyPod::default()
                 };

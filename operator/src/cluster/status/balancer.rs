@@ -10,7 +10,7 @@ impl Pass<'_> {
         let (spec, view) = (&self.desired.spec.load_balancer, &self.observed.balancer);
         let mut status = self.before.load_balancer.clone().unwrap_or_default();
         status.serving = view.serving;
-        status.draining_proxies = count(view.proxies.iter().filter_map(|pod| pod.drain_left));
+        status.draining_proxies = count(view.proxies.iter().filter(|pod| pod.draining));
         // A halted pass plans no zones.
         if self.plan.halt.is_some() {
             return status;
@@ -39,8 +39,7 @@ impl Pass<'_> {
             return verdict(State::False, "NoReadyEndpoints", "no node is ready for SQL".into());
         }
         let meanwhile = format!("clients are served by type {serving}");
-        let mut staying =
-            view.proxies.iter().filter(|it| it.type_ == wanted && it.drain_left.is_none());
+        let mut staying = view.proxies.iter().filter(|it| it.type_ == wanted && !it.draining);
         if let Some((pod, trouble)) = staying.find_map(|it| Some((&it.name, it.trouble.as_ref()?)))
         {
             let text = format!("{meanwhile}; proxy {pod} does not run: {}", trouble.message);
