@@ -265,7 +265,7 @@ impl<E: Engine> Store<E> {
         let replica = Replica::load(&self.handle, range, to, |term, _| {
             Promise::after_start(deadline, bound, term)
         })?;
-        self.replicas.insert(range, replica);
+        self.replicas.insert(range, Box::new(replica));
         self.dirty.insert(range);
         Ok(true)
     }
@@ -283,9 +283,10 @@ impl<E: Engine> Store<E> {
         };
         tracing::info!(range = %left, right = %range, "splits");
         // A replica that was waiting for its first snapshot may have made a promise.
-        let promise = self.replicas.remove(&range).map(Replica::into_promise).unwrap_or_default();
+        let promise =
+            self.replicas.remove(&range).map(|old| old.into_promise()).unwrap_or_default();
         let replica = Replica::load(&self.handle, range, replica_id, |_, _| promise)?;
-        self.replicas.insert(range, replica);
+        self.replicas.insert(range, Box::new(replica));
         self.dirty.insert(range);
         let first = self.with(now, left, |left, _| left.leads_by_lease()) == Some(true);
         self.with(now, range, |replica, ctx| {
@@ -377,7 +378,7 @@ impl<E: Engine> Store<E> {
 
     /// Whether the replica `from` of `range` was removed, as far as is applied here.
     fn sender_is_gone(&self, range: RangeId, from: u64) -> bool {
-        let here = self.replicas.get(&range).and_then(Replica::descriptor);
+        let here = self.replicas.get(&range).and_then(|here| here.descriptor());
         here.is_some_and(|descriptor| {
             from < descriptor.next_replica_id
                 && !descriptor.replicas.iter().any(|replica| replica.replica_id == from)
@@ -385,7 +386,7 @@ impl<E: Engine> Store<E> {
     }
 
     fn tell_gone(&mut self, to: StoreId, range: RangeId, replica_id: u64) {
-        let descriptor = self.replicas.get(&range).and_then(Replica::descriptor).cloned();
+        let descriptor = self.replicas.get(&range).and_then(|here| here.descriptor()).cloned();
         self.outbox.gone(to, ReplicaGone { range_id: range.get(), replica_id, descriptor });
     }
 

@@ -105,7 +105,7 @@ impl<E: Engine> Store<E> {
                 }
                 Some(_) | None => Promise::default(),
             })?;
-            replicas.insert(range, replica);
+            replicas.insert(range, Box::new(replica));
         }
         remove_stale_files(&handle, &replicas).map_err(fail)?;
         tracing::info!(store = %store_id, replicas = replicas.len(), "opened the store");
@@ -118,7 +118,7 @@ impl<E: Engine> Store<E> {
 /// Removes the files of snapshots that no replica took over, which a crash left behind.
 fn remove_stale_files<E: Engine>(
     handle: &StoreHandle<E>,
-    replicas: &BTreeMap<RangeId, Replica<E>>,
+    replicas: &BTreeMap<RangeId, Box<Replica<E>>>,
 ) -> Result<(), RecordError> {
     let engine = &handle.shared.engine;
     for files in engine.files()? {

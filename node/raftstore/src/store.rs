@@ -59,13 +59,16 @@ use crate::snapshot::SnapshotWork;
 /// All replicas of one data directory.
 pub struct Store<E: Engine> {
     pub(crate) handle: StoreHandle<E>,
-    pub(crate) replicas: BTreeMap<RangeId, Replica<E>>,
+    /// Boxed, so that the tree stays small enough for the processor's cache.
+    pub(crate) replicas: BTreeMap<RangeId, Box<Replica<E>>>,
     pub(crate) outbox: Outbox,
     /// Replicas that may have something ready.
     pub(crate) dirty: BTreeSet<RangeId>,
     /// Replicas that each step looks at although nothing arrived for them: a step must not cost
     /// more for every range that the store has.
     pub(crate) watched: BTreeSet<RangeId>,
+    /// Replicas that owe their leader a lease acknowledgement.
+    owing: BTreeSet<RangeId>,
     pub(crate) stores: Vec<StoreInfo>,
     pub(crate) span_configs: Arc<SpanConfigs>,
     /// Counts the changes of the stores for which each range has to be looked at.
@@ -114,7 +117,7 @@ impl<E: Engine> std::fmt::Debug for Store<E> {
 impl<E: Engine> Store<E> {
     pub(crate) fn assemble(
         handle: StoreHandle<E>,
-        replicas: BTreeMap<RangeId, Replica<E>>,
+        replicas: BTreeMap<RangeId, Box<Replica<E>>>,
         stamp: Option<Timestamp>,
         restart_bound: Timestamp,
         now: Mono,
@@ -127,6 +130,7 @@ impl<E: Engine> Store<E> {
             early_messages: EarlyMessages::new(&config.limits),
             dirty: replicas.keys().copied().collect(),
             watched: BTreeSet::new(),
+            owing: BTreeSet::new(),
             handle,
             replicas,
             stores: Vec::new(),
@@ -242,14 +246,20 @@ impl<E: Engine> Store<E> {
             self.ticks += 1;
             self.early_messages.expire(now);
             let count = self.ticks;
-            self.for_each(now, |replica, ctx| replica.tick(ctx, count));
             let interval = self.config().settings.side_transport_interval();
             // A tick that comes a little early is one.
             let since = now.after(self.config().timing.tick / 2).since(self.closed_aside_at);
-            if !interval.is_zero() && since >= interval {
+            let closes = !interval.is_zero() && since >= interval;
+            if closes {
                 self.closed_aside_at = now;
-                self.for_each(now, Replica::close_aside);
             }
+            // One visit for both: fetching a replica from memory costs more than either.
+            self.for_each(now, |replica, ctx| {
+                replica.tick(ctx, count);
+                if closes {
+                    replica.close_aside(ctx);
+                }
+            });
         }
         self.for_watched(now, Replica::advance_transfer);
         self.collect(now)?;
@@ -391,8 +401,8 @@ impl<E: Engine> Store<E> {
         if !self.stamp_covers() {
             return;
         }
-        for range in &self.watched {
-            let ack = self.replicas.get_mut(range).and_then(Replica::take_ack);
+        for range in std::mem::take(&mut self.owing) {
+            let ack = self.replicas.get_mut(&range).and_then(|replica| replica.take_ack());
             if let Some((store, ack)) = ack {
                 self.outbox.lease_ack(store, ack);
             }
@@ -455,8 +465,11 @@ impl<E: Engine> Store<E> {
             outputs: &mut self.outputs,
             draining: self.draining || self.ails,
         };
-        let turn = replica.turn();
+        let (turn, owed) = (replica.turn(), replica.owes_ack());
         let result = work(replica, &mut ctx);
+        if !owed && replica.owes_ack() {
+            self.owing.insert(range);
+        }
         let next = replica.turn();
         if next != turn {
             if let Some(turn) = turn {

@@ -158,6 +158,8 @@ pub(crate) struct Replica<E: Engine> {
     transfer_waiters: Vec<(Completion, Mono)>,
     /// Whether the descriptor says that this replica is no more.
     removed: bool,
+    /// Whether it says that the replicas are changing; every visit asks.
+    changing: bool,
 }
 
 /// The stored descriptor of a range, if all in it is known to this binary.
@@ -249,6 +251,7 @@ impl<E: Engine> Replica<E> {
             side_closed: None,
             transfer_waiters: Vec::new(),
             removed: false,
+            changing: false,
         };
         if let Some(descriptor) = descriptor {
             replica.set_descriptor(descriptor);
@@ -305,6 +308,7 @@ impl<E: Engine> Replica<E> {
         }
         let own = self.replica_id.get();
         self.removed = !descriptor.replicas.iter().any(|replica| replica.replica_id == own);
+        self.changing = descriptor.is_changing();
         self.descriptor = Some(descriptor);
     }
 

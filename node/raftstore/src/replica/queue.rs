@@ -84,7 +84,7 @@ impl<E: Engine> Replica<E> {
 
     /// Whether this replica leads a range that is changing its replicas.
     pub(crate) fn is_moving(&self) -> bool {
-        self.is_leader() && self.descriptor.as_ref().is_some_and(RangeDescriptor::is_changing)
+        self.changing && self.is_leader()
     }
 
     /// With what the range waits for its turn to change its replicas, if it does.

@@ -171,7 +171,6 @@ impl<E: Engine> Replica<E> {
     /// Whether a step must look at this replica although nothing arrived for it.
     pub(crate) fn is_watched(&self) -> bool {
         self.promise.has_held()
-            || self.owed_ack.is_some()
             || self.removed
             || self.leadership.as_ref().is_some_and(Leadership::is_transferring)
     }
@@ -234,6 +233,10 @@ impl<E: Engine> Replica<E> {
             incarnation: meta.incarnation,
             sequence: owed.map_or(0, |owed| owed.sequence).max(meta.sequence),
         });
+    }
+
+    pub(crate) fn owes_ack(&self) -> bool {
+        self.owed_ack.is_some()
     }
 
     /// The acknowledgement owed, once the step is durable; nothing if the leader is none any more.
