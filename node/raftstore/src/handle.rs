@@ -437,7 +437,7 @@ impl<E: Engine> StoreHandle<E> {
         &self.shared.config
     }
 
-    /// What the store knows about each of its ranges, as of the last tick.
+    /// What the store knows about each of its ranges, as of the last tick, in the order of ids.
     #[must_use]
     pub fn ranges(&self) -> Vec<RangeStatus> {
         let ranges = self.shared.ranges.read();

@@ -125,7 +125,9 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             }
         };
         let ranges = running.store.ranges();
-        sweeps.retain(|id, _| ranges.iter().any(|r| r.descriptor.range_id == id.get()));
+        sweeps.retain(|id, _| {
+            ranges.binary_search_by_key(&id.get(), |r| r.descriptor.range_id).is_ok()
+        });
         let protected = protected(&shared);
         for range in ranges.into_iter().filter(|range| range.is_leaseholder) {
             let ttl = kept_for(&configs, &range);

@@ -126,7 +126,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let configs = known.borrow_and_update().clone();
         let Some(configs) = configs.filter(|_| !shared.is_draining()) else { continue };
         let ranges = running.store.ranges();
-        tries.retain(|id, _| ranges.iter().any(|range| range.descriptor.range_id == *id));
+        tries.retain(|id, _| ranges.binary_search_by_key(id, |r| r.descriptor.range_id).is_ok());
         let mut wanted = Vec::new();
         for range in ranges {
             let Some(cut) = due(&range, &configs, limits) else {
