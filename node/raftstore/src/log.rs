@@ -46,6 +46,8 @@ pub(crate) struct LogStore<E: Engine> {
     cache: VecDeque<Entry>,
     cache_bytes: usize,
     cache_bytes_max: usize,
+    /// What was applied at the last [`Self::expire_cache`].
+    applied_before: u64,
     /// Encoded bytes of each entry behind the truncated index: the leader that cuts the log must
     /// not have to read it.
     sizes: VecDeque<u32>,
@@ -100,6 +102,7 @@ impl<E: Engine> LogStore<E> {
             cache: VecDeque::new(),
             cache_bytes: 0,
             cache_bytes_max,
+            applied_before: 0,
             bytes: sizes.iter().copied().map(u64::from).sum(),
             sizes,
         })
@@ -267,6 +270,18 @@ impl<E: Engine> LogStore<E> {
         }
     }
 
+    /// Lets go of the cached entries that were already applied at the last call. While a replica is
+    /// away no log is truncated, and every range would otherwise keep a full cache.
+    pub(crate) fn expire_cache(&mut self) {
+        let expired = std::mem::replace(&mut self.applied_before, self.applied.0);
+        while self.cache.front().is_some_and(|entry| entry.index <= expired) {
+            self.pop_cached();
+        }
+        if self.cache.is_empty() {
+            self.cache.shrink_to_fit();
+        }
+    }
+
     fn pop_cached(&mut self) {
         if let Some(entry) = self.cache.pop_front() {
             self.cache_bytes = self.cache_bytes.saturating_sub(size(&entry));
@@ -386,5 +401,30 @@ impl<E: Engine> Storage for LogStore<E> {
         metadata.term = self.applied.1;
         metadata.set_conf_state(self.conf.to_raft());
         Ok(snapshot)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_storage::{Durability, MemoryEngine};
+
+    use super::*;
+
+    #[test]
+    fn applied_entries_leave_the_cache_at_the_second_look_and_stay_readable() {
+        let (engine, conf) = (MemoryEngine::new(), ConfState::default());
+        let mut log =
+            LogStore::load(engine.clone(), RangeId(4), conf.clone(), (0, 0), 1 << 20).unwrap();
+        let entries: Vec<Entry> =
+            (1..=5).map(|index| Entry { index, term: 1, ..Entry::default() }).collect();
+        let mut batch = WriteBatch::new();
+        log.append(&entries, &mut batch).unwrap();
+        engine.write(&batch, Durability::Synced).unwrap();
+        log.set_applied((3, 1), &conf);
+        for cached in [5, 2, 2] {
+            log.expire_cache();
+            assert_eq!(log.cache.len(), cached);
+            assert_eq!(log.entries(1, 6, None, GetEntriesContext::empty(false)).unwrap(), entries);
+        }
     }
 }

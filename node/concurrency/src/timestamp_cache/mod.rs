@@ -17,7 +17,9 @@
 //! the caller that gets one sets the mark.
 //!
 //! Two generations bound the size: when the current one is full it becomes the old one, and the
-//! largest timestamp of the one before becomes the low-water mark.
+//! largest timestamp of the one before becomes the low-water mark. The same happens earlier once
+//! all reads of the old one are closed, so a store's caches follow its recent reads, not the number
+//! of its ranges.
 //!
 //! Invariants:
 //! 1. (I3) What [`TimestampCache::floor`] answers for a key is above every read that was added for
@@ -40,6 +42,9 @@ use crdb_keys::{Key, Span, Timestamp};
 
 pub use self::summary::{PointRead, ReadSummary, SpanRead};
 use crate::Limits;
+
+/// A cache of so many points and bounds, about 12 KiB, is not worth expiring.
+const SMALL: usize = 256;
 
 /// The transaction that read, by the 16 bytes of its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -135,6 +140,10 @@ struct Generation {
 }
 
 impl Generation {
+    fn len(&self) -> usize {
+        self.points.len() + self.spans.len()
+    }
+
     fn add_point(&mut self, hash: u64, read: Mark) {
         self.points.entry(hash).or_default().raise(read);
         self.latest_point.raise(read);
@@ -274,11 +283,22 @@ impl TimestampCache {
         self.low_water.timestamp
     }
 
+    /// Forgets the old generation if all its reads are at or below `closed`. No write goes there
+    /// any more, so this holds up none.
+    pub fn expire(&mut self, closed: Timestamp) {
+        if self.current.len() + self.old.len() > SMALL && self.old.latest.timestamp <= closed {
+            self.rotate();
+        }
+    }
+
     fn rotate_if_full(&mut self) {
         let (points, spans) = (self.current.points.len(), self.current.spans.len());
-        if points <= self.limits.read_points_max && spans <= self.limits.read_spans_max {
-            return;
+        if points > self.limits.read_points_max || spans > self.limits.read_spans_max {
+            self.rotate();
         }
+    }
+
+    fn rotate(&mut self) {
         self.low_water.raise(self.old.latest);
         self.old = std::mem::take(&mut self.current);
     }

@@ -175,3 +175,19 @@ proptest! {
         prop_assert!(small.old.points.len() <= points + 1 && small.old.spans.len() <= spans + 3);
     }
 }
+
+#[test]
+fn reads_expire_once_they_are_closed_and_no_floor_sinks() {
+    let (mut cache, at) = (TimestampCache::default(), |nanos| Timestamp::new(nanos, 0));
+    for key in 0..1000 {
+        cache.add(&span(&format!("k{key}")), at(10), None);
+    }
+    cache.expire(at(9));
+    cache.add(&span("recent"), at(20), None);
+    cache.expire(at(9));
+    assert_eq!((cache.old.len(), cache.low_water()), (1000, Timestamp::ZERO));
+    cache.expire(at(10));
+    assert_eq!(cache.old.len() + cache.current.len(), 1);
+    assert_eq!(cache.floor_of_key(b"k7", None), at(10).next());
+    assert_eq!(cache.floor_of_key(b"recent", None), at(20).next());
+}

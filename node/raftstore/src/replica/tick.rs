@@ -14,6 +14,12 @@ use crate::io::Lookup;
 impl<E: Engine> Replica<E> {
     /// One tick of the store, the `count`-th.
     pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_, E>, count: u64) {
+        let due = count.is_multiple_of(ctx.config.limits.queue_ticks);
+        if due {
+            self.raw.mut_store().expire_cache();
+            let closed = self.handle.history.closed();
+            self.handle.reads.lock().expire(closed);
+        }
         if self.is_leader() {
             self.raw.tick();
             self.after_raft(ctx);
@@ -21,7 +27,6 @@ impl<E: Engine> Replica<E> {
             self.propose_waiting(ctx);
             let served = self.handle.served.load(Ordering::Relaxed);
             self.upkeep.meter.sample(ctx.now, served, ctx.config.limits.load_sample);
-            let due = count.is_multiple_of(ctx.config.limits.queue_ticks);
             if self.is_leader() && (due || self.is_log_long(ctx)) {
                 self.maybe_truncate(ctx);
             }
