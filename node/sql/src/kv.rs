@@ -106,6 +106,19 @@ impl Batch {
         }));
     }
 
+    /// Makes every get and scan lock what it reads.
+    pub(crate) fn lock_reads(&mut self) {
+        // Two statements with shared locks on a row that both write would deadlock.
+        let lock = kv::LockStrength::LockExclusive.into();
+        for request in &mut self.requests {
+            match &mut request.kind {
+                Some(kv::request::Kind::Get(get)) => (get.lock, get.lock_absent) = (lock, true),
+                Some(kv::request::Kind::Scan(scan)) => scan.lock = lock,
+                _ => {}
+            }
+        }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.requests.is_empty()
     }

@@ -85,6 +85,8 @@ crdb_settings::limits! {
         pub liveness_pause: Duration = Duration::from_millis(50), min Duration::from_millis(1);
         /// How often a statement is run again after a conflict before it fails with 40001.
         pub retries: u32 = 10, min 0;
+        /// Conflicts after which a write that is alone in its transaction locks all that it reads.
+        pub optimistic_tries: u32 = 3, min 1;
         /// Steps of a transaction that may run again by itself; beyond, a conflict is 40001.
         pub log_steps: usize = 1000, min 0;
         /// Bytes of the trees and parameters of these steps, about; beyond, a conflict is 40001.

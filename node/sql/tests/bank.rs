@@ -7,7 +7,7 @@
 
 mod harness;
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crdb_sql::{Datum, Session, SqlError, SqlState};
 use futures::FutureExt as _;
@@ -140,4 +140,37 @@ fn serializable_transactions_lose_no_money() {
 #[test]
 fn read_committed_transactions_that_lock_lose_no_money() {
     bank("READ COMMITTED");
+}
+
+/// A client changes a row between any two requests of the statement, so no plain try can commit.
+#[test]
+fn a_write_that_reads_hot_rows_comes_to_its_end() {
+    let cluster = Cluster::new(2);
+    let (mut slow, mut busy) = (cluster.session(0), cluster.session(1));
+    for sql in [
+        "CREATE TABLE hot (k INT PRIMARY KEY, v INT)",
+        "CREATE TABLE totals (n INT PRIMARY KEY)",
+        "INSERT INTO hot VALUES (1, 0), (2, 0)",
+    ] {
+        block_on(run(&mut slow, sql)).unwrap();
+    }
+    block_on(cluster.heartbeat());
+    let done = AtomicBool::new(false);
+    let mut updates = async {
+        while !done.load(Ordering::Relaxed) {
+            run(&mut busy, "UPDATE hot SET v = v + 1 WHERE k = 1").await.unwrap();
+        }
+    }
+    .boxed();
+    let mut total = run(&mut slow, "INSERT INTO totals SELECT sum(v) FROM hot").boxed();
+    let outcome = loop {
+        if let Some(outcome) = (&mut total).now_or_never() {
+            break outcome;
+        }
+        (0..20).for_each(|_| assert!((&mut updates).now_or_never().is_none()));
+    };
+    assert_eq!(outcome.unwrap().tag, "INSERT 0 1");
+    // The update that waited for the statement's locks goes on.
+    done.store(true, Ordering::Relaxed);
+    block_on(updates);
 }

@@ -20,6 +20,8 @@ pub(crate) struct StatementTxn<'a> {
     /// The statement is all there is in its transaction, which commits with it: whether a new key
     /// exists already may be left to the commit.
     pub(crate) alone: bool,
+    /// Plain reads lock their rows too, because the statement keeps losing to writers of them.
+    pub(crate) locks_reads: bool,
     lock_timeout: Duration,
 }
 
@@ -49,12 +51,12 @@ pub(super) fn strength(lock: Option<RowLock>) -> LockStrength {
 
 impl<'a> StatementTxn<'a> {
     pub(crate) fn new(kv: &'a mut crdb_kv::Txn, alone: bool, lock_timeout: Duration) -> Self {
-        Self { held: Held::Borrowed(kv), alone, lock_timeout }
+        Self { held: Held::Borrowed(kv), alone, locks_reads: false, lock_timeout }
     }
 
     /// For a query that runs piece by piece.
     pub(super) fn lent(lent: Lent, lock_timeout: Duration) -> Self {
-        Self { held: Held::Lent(Box::new(lent)), alone: false, lock_timeout }
+        Self { held: Held::Lent(Box::new(lent)), alone: false, locks_reads: false, lock_timeout }
     }
 
     /// The other way round.
@@ -72,8 +74,11 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
-    /// Reads without locks, though intents of others are waited for.
-    pub(crate) async fn read(&mut self, batch: Batch) -> Result<Reply> {
+    /// Reads rows that the statement does not ask to lock; intents of others are waited for.
+    pub(crate) async fn read(&mut self, mut batch: Batch) -> Result<Reply> {
+        if self.locks_reads {
+            batch.lock_reads();
+        }
         let options = self.options(LockWait::Block);
         let responses = self.kv()?.read(batch.into_requests(), options).await.map_err(txn_error)?;
         Ok(Reply { responses })

@@ -43,6 +43,8 @@ struct Run<'a> {
     lock_timeout: Duration,
     /// The statement is all there is in its transaction.
     alone: bool,
+    /// See [`StatementTxn::locks_reads`].
+    locks_reads: bool,
     /// Bytes of rows that a query may come to before it returns what it has.
     buffer: usize,
 }
@@ -66,6 +68,14 @@ impl Tries {
         session.info.node.count_auto_retry();
         session.seat.retried(&error.message);
         if self.count > session.info.node.limits.retries { Err(self.give_up()) } else { Ok(()) }
+    }
+
+    /// Whether the next try of a statement that is alone locks what it reads. Only a serializable
+    /// write has to find its reads unchanged at its commit.
+    fn locks_reads(&self, session: &Session, isolation: Isolation, plan: &StatementPlan) -> bool {
+        self.count >= session.info.node.limits.optimistic_tries
+            && isolation == Isolation::Serializable
+            && !matches!(plan, StatementPlan::Query(_))
     }
 
     /// What the client is told.
@@ -116,6 +126,7 @@ impl Session {
                 cancel,
                 lock_timeout: self.lock_timeout,
                 alone: true,
+                locks_reads: tries.locks_reads(self, modes.isolation, &plan.statement),
                 buffer,
             };
             let mut home = Some(kv);
@@ -295,6 +306,7 @@ impl Session {
             cancel,
             lock_timeout: self.lock_timeout,
             alone: false,
+            locks_reads: false,
             buffer,
         };
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
@@ -441,7 +453,8 @@ impl Run<'_> {
 
     fn ctx<'a>(&'a self, home: &'a mut Option<Txn>) -> Result<ExecCtx<'a>> {
         let kv = home.as_mut().ok_or_else(no_transaction)?;
-        let txn = StatementTxn::new(kv, self.alone, self.lock_timeout);
+        let mut txn = StatementTxn::new(kv, self.alone, self.lock_timeout);
+        txn.locks_reads = self.locks_reads;
         Ok(ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn))
     }
 
