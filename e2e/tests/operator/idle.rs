@@ -64,12 +64,12 @@ async fn grow(client: &Client, port: u16, from: u8, to: u8) -> Result<Vec<Databa
         ensure!(Instant::now() < deadline, "{} of {to} are ready", all_ready(client).await?);
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    // What became ready last is reported, and calls for a last pass.
-    tokio::time::sleep(Duration::from_secs(10)).await;
     Ok(databases)
 }
 
 async fn figures(plane: &Running, operator: &Process, clusters: usize) -> Result<()> {
+    // What became ready last is reported, and calls for a last pass.
+    tokio::time::sleep(Duration::from_secs(10)).await;
     let (calls, before) = (plane.calls_of_operator()?, operator.usage()?);
     tokio::time::sleep(WATCHED).await;
     let (calls_after, after) = (plane.calls_of_operator()?, operator.usage()?);
@@ -99,8 +99,11 @@ async fn idle() -> Result<()> {
     ];
     let env = [("KUBECONFIG", plane.kubeconfig("operator").display().to_string())];
     let operator = Process::start(&program("crdb-operator")?, &args, &env, &plane.log("idle"))?;
-    let _first = grow(&client, port, 0, 1).await?;
+    let mut databases = grow(&client, port, 0, 1).await?;
     figures(plane, &operator, 1).await?;
-    let _more = grow(&client, port, 1, 50).await?;
+    // Each kubelet polls until its cluster is ready, and 49 at once starve the API server.
+    for from in (1..50).step_by(7) {
+        databases.extend(grow(&client, port, from, from + 7).await?);
+    }
     figures(plane, &operator, 50).await
 }
