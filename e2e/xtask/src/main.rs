@@ -62,7 +62,7 @@ enum Verb {
     Check,
     /// Run the tests: all tiers, or one
     Test {
-        /// One tier: check, unit, sim, process, operator or e2e
+        /// One tier: check, unit, sim, process, lab, clients, operator or e2e
         tier: Option<String>,
         /// Only tests whose name contains this
         name: Option<String>,
