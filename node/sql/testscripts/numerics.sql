@@ -24,6 +24,12 @@ SELECT exp(6001.0)
 
 SELECT div(999999999999999999999, 1000000000000000000000), div(-7.5, 2), trunc(9.9e2500::numeric, -2500) = 9e2500
 
+-- A value just below the upper bound is in the last bucket, and the bounds may fall.
+
+SELECT width_bucket(0, -1e100::float8, 1, 10), width_bucket(1, 0, 1, 10), width_bucket(7.5, 10, 0, 4)
+
+SELECT width_bucket(1, 2, 2, 10)
+
 -- The spread of values that lie close together, and of those that are no numbers.
 
 SELECT var_pop(x::float8), var_samp(x), stddev_pop(x) FROM (VALUES (100000003), (100000004), (100000006), (100000007)) AS t (x)
