@@ -196,7 +196,10 @@ impl Analyzer<'_> {
                     })?
                 }
             };
-            let reads_aggregate = |it: &Unplanned| matches!(it, Unplanned::Subquery(sub) if sub.outer_columns.iter().any(|at| *at >= scope.columns.len()));
+            let reads_aggregate = |it: &Unplanned| {
+                let Unplanned::Subquery(sub) = it else { return false };
+                sub.outer_columns.iter().any(|at| *at >= scope.columns.len())
+            };
             if typed.expr.has_aggregate() || typed.expr.has(reads_aggregate) {
                 return Err(SqlError::new(
                     SqlState::GROUPING_ERROR,

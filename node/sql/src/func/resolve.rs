@@ -104,9 +104,14 @@ pub(crate) fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
             SqlState::AMBIGUOUS_FUNCTION,
             format!("function {name}({}) is not unique", shown.join(", ")),
         )
-        .with_hint("Could not choose a best candidate function. You might need to add explicit type casts.")),
+        .with_hint(
+            "Could not choose a best candidate function. You might need to add explicit type \
+             casts.",
+        )),
         Some((_, resolved)) => Ok(resolved),
-        None if name.contains("_advisory_") => Err(SqlError::unsupported(format!("{name}()")).with_hint("Hold pg_advisory_xact_lock() in an open transaction instead.")), None if is_planned(name) => Err(SqlError::unsupported(format!("{name}()"))),
+        None if name.contains("_advisory_") => Err(SqlError::unsupported(format!("{name}()"))
+            .with_hint("Hold pg_advisory_xact_lock() in an open transaction instead.")),
+        None if is_planned(name) => Err(SqlError::unsupported(format!("{name}()"))),
         None => Err(SqlError::new(
             SqlState::UNDEFINED_FUNCTION,
             format!("function {name}({}) does not exist", shown.join(", ")),

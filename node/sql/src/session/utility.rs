@@ -273,7 +273,8 @@ impl Session {
             }
             SetValue::Values(values)
                 if name == "timezone"
-                    && matches!(values.as_slice(), [ast::Expr::Cast { ty, .. }] if ty.name.last().value == "interval") =>
+                    && matches!(values.as_slice(), [ast::Expr::Cast { ty, .. }]
+                        if ty.name.last().value == "interval") =>
             {
                 format!("interval {}", values.iter().map(literal_text).collect::<Result<String>>()?)
             }
