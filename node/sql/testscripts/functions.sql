@@ -17,3 +17,9 @@ SELECT length(1)
 SELECT pg_typeof(1), pg_typeof('a'::STRING), pg_typeof(1.5), pg_typeof(now()), version() LIKE '%CockroachDB%', current_database(), current_schema(), current_user
 
 SELECT gen_random_uuid() <> gen_random_uuid(), unique_rowid() < unique_rowid()
+
+-- A function that PostgreSQL has is named as missing, not as unknown.
+
+SELECT make_interval(1)
+
+SELECT jsonb_path_query('{}', '$')

@@ -3,6 +3,7 @@
 pub(crate) mod agg;
 pub(crate) mod json;
 mod math;
+mod missing;
 pub(crate) mod op;
 pub(crate) mod procs;
 mod resolve;

@@ -3,7 +3,7 @@
 use crdb_value::cast::{CastContext, cast_context};
 use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
 
-use super::{Arg, Builtin, Ret, candidates};
+use super::{Arg, Builtin, Ret, candidates, missing};
 
 /// A resolved call: the entry, what each argument becomes, and the type of the result.
 pub(crate) struct Resolved {
@@ -109,9 +109,7 @@ pub(crate) fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
              casts.",
         )),
         Some((_, resolved)) => Ok(resolved),
-        None if name.contains("_advisory_") => Err(SqlError::unsupported(format!("{name}()"))
-            .with_hint("Hold pg_advisory_xact_lock() in an open transaction instead.")),
-        None if is_planned(name) => Err(SqlError::unsupported(format!("{name}()"))),
+        None if candidates(name).is_empty() && missing::has(name) => Err(missing::refusal(name)),
         None => Err(SqlError::new(
             SqlState::UNDEFINED_FUNCTION,
             format!("function {name}({}) does not exist", shown.join(", ")),
@@ -121,16 +119,4 @@ pub(crate) fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
              type casts.",
         )),
     }
-}
-
-/// Whether PostgreSQL or CockroachDB has the function, for a feature that is missing here.
-fn is_planned(name: &str) -> bool {
-    let multi_region = [
-        "crdb_internal.validate_multi_region_zone_configs",
-        "default_to_database_primary_region",
-        "gateway_region",
-    ];
-    // PostgreSQL reserves these prefixes, and has hundreds of such functions about its insides.
-    let reserved = ["pg_", "txid_"].iter().any(|it| name.starts_with(it));
-    multi_region.contains(&name) || reserved && candidates(name).is_empty()
 }

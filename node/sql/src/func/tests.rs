@@ -8,7 +8,7 @@ use crdb_keys::hlc::{Clock, ManualClock};
 use crdb_value::cast::{apply_typmod, cast, cast_context};
 use crdb_value::{Datum, Decimal, FormatSettings, Interval, Record, SqlType as S, TypeSpec, json};
 
-use super::{Arg, BY_NAME, Builtin, op};
+use super::{Arg, BY_NAME, Builtin, agg, missing, op};
 use crate::expr::{Env, EvalCtx, NodeEnv, RandomState, Vars};
 use crate::limits::Limits;
 
@@ -287,4 +287,10 @@ fn parameters_of_any_bytes_are_values_or_errors() {
             }
         }
     }
+}
+
+#[test]
+fn no_function_is_both_there_and_listed_as_missing() {
+    let there = |name: &&str| BY_NAME.contains_key(*name) || agg::is_aggregate(name);
+    assert_eq!(missing::names().filter(there).collect::<Vec<_>>(), [""; 0]);
 }

@@ -1,0 +1,56 @@
+//! Functions that PostgreSQL or CockroachDB has and this library lacks.
+//!
+//! A call of one answers 0A000. With 42883, users would look for a typo or a missing cast.
+
+use crdb_value::SqlError;
+
+/// Beginnings of the names of whole families, of which the library has some members or none.
+const PREFIXES: &[&str] =
+    &["has_", "inet_", "json_", "jsonb_", "pg_", "regr_", "to_reg", "ts_", "txid_", "xml", "xpath"];
+
+/// Names outside those families, separated by spaces.
+const NAMES: &[&str] = &[
+    // Regions of databases.
+    "crdb_internal.validate_multi_region_zone_configs default_to_database_primary_region \
+     gateway_region",
+    // Numbers.
+    "acosd acosh asind asinh atan2d atand atanh cosd cosh cot cotd factorial min_scale setseed \
+     sind sinh tand tanh trim_scale",
+    // Texts and bytes.
+    "bit_count convert convert_from convert_to get_bit get_byte is_normalized normalize \
+     parse_ident regexp_count regexp_instr regexp_like regexp_substr set_bit set_byte sha224 \
+     sha384 sha512 string_to_table to_ascii to_number unistr",
+    // Times.
+    "date_bin justify_interval make_interval make_time make_timestamptz timeofday to_date",
+    // Arrays and rows.
+    "array_dims array_fill array_ndims array_positions array_replace array_to_json num_nonnulls \
+     num_nulls trim_array",
+    // Aggregates.
+    "bit_xor corr covar_pop covar_samp percentile_cont percentile_disc",
+    // Sequences.
+    "currval lastval nextval setval",
+    // Types that are missing themselves: enums, ranges, networks and text search.
+    "enum_first enum_last enum_range daterange int4range int8range numrange tsrange tstzrange \
+     isempty lower_inc lower_inf upper_inc upper_inf broadcast family host hostmask masklen \
+     netmask network set_masklen phraseto_tsquery plainto_tsquery setweight to_tsquery \
+     to_tsvector websearch_to_tsquery",
+    // The server.
+    "acldefault aclexplode current_query getdatabaseencoding oidvectortypes row_security_active",
+];
+
+pub(super) fn names() -> impl Iterator<Item = &'static str> {
+    NAMES.iter().flat_map(|group| group.split(' '))
+}
+
+/// Whether a name that the library does not know belongs to such a function.
+pub(super) fn has(name: &str) -> bool {
+    PREFIXES.iter().any(|prefix| name.starts_with(prefix)) || names().any(|it| it == name)
+}
+
+pub(super) fn refusal(name: &str) -> SqlError {
+    let error = SqlError::unsupported(format!("{name}()"));
+    if name.contains("_advisory_") {
+        return error.with_hint("Hold pg_advisory_xact_lock() in an open transaction instead.");
+    }
+    error
+}
