@@ -12,3 +12,13 @@ SELECT 'a'
 SELECT 'ab' ~ 'a(?=b)', 'ab' ~ 'a(?!b)', 'aa' ~ '(a)\1', regexp_replace('1234567', '(?<=\d)(?=(?:\d{3})+$)', ',', 'g')
 
 SELECT repeat('a ', 2000000) ~ '\mb'
+
+-- regexp_matches yields a row for the first match, or for each, and no more bytes than a string has.
+
+SELECT regexp_matches('a1b2c', '([a-z])(\d)?', 'g')
+
+SELECT * FROM regexp_matches('aBb', 'b', 'i')
+
+SELECT regexp_matches('a', 'b')
+
+SELECT count(*) FROM regexp_matches(repeat('a', 8000), '(?=(.*))', 'g')

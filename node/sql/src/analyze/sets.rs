@@ -75,6 +75,12 @@ impl Analyzer<'_> {
                 }
                 _ => return Err(no()),
             },
+            SrfKind::RegexpMatches => match types.len() {
+                count @ (2 | 3) => {
+                    (kind, vec![SqlType::Text; count], SqlType::Array(&SqlType::Text))
+                }
+                _ => return Err(no()),
+            },
             SrfKind::RegexpSplit => match types.len() {
                 count @ (2 | 3) => (kind, vec![SqlType::Text; count], SqlType::Text),
                 _ => return Err(no()),
@@ -105,6 +111,7 @@ fn srf_kind(name: &str) -> Option<SrfKind> {
         "generate_series" => SrfKind::Series,
         "unnest" => SrfKind::Unnest,
         "generate_subscripts" => SrfKind::Subscripts,
+        "regexp_matches" => SrfKind::RegexpMatches,
         "regexp_split_to_table" => SrfKind::RegexpSplit,
         "jsonb_array_elements" | "json_array_elements" => SrfKind::JsonElements,
         "jsonb_array_elements_text" | "json_array_elements_text" => SrfKind::JsonElementsText,

@@ -5,7 +5,7 @@ use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType}
 use super::ExecCtx;
 use super::op::{Made, Op};
 use crate::expr::{Expr, SrfKind};
-use crate::func::{json, op, regexp_split};
+use crate::func::{json, op, regexp_matches, regexp_split};
 
 /// Appends to each row the rows of the calls. A series of integers alone comes piece by piece,
 /// however long it is.
@@ -157,6 +157,7 @@ async fn call(ctx: &mut ExecCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Ve
         (SrfKind::Subscripts, [Datum::Array(array), Datum::Int(1)]) => {
             Ok((1..=array.items.len()).map(|i| Datum::Int(i64::try_from(i).unwrap_or(0))).collect())
         }
+        (SrfKind::RegexpMatches, _) => regexp_matches(&ctx.eval(), args),
         (SrfKind::RegexpSplit, _) => regexp_split(&ctx.eval(), args),
         (_, [Datum::Json(value)]) => json_members(kind, value),
         _ => Ok(Vec::new()),

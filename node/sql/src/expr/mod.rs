@@ -140,6 +140,8 @@ pub(crate) enum SrfKind {
     Unnest,
     /// `generate_subscripts`.
     Subscripts,
+    /// `regexp_matches`.
+    RegexpMatches,
     /// `regexp_split_to_table`.
     RegexpSplit,
     /// `jsonb_array_elements`.

@@ -20,7 +20,7 @@ use std::sync::{Arc, LazyLock};
 
 use crdb_value::{ArrayValue, Datum, Decimal, Result, SqlType, cast};
 pub(crate) use resolve::resolve;
-pub(crate) use string::regexp_split;
+pub(crate) use string::{regexp_matches, regexp_split};
 pub(crate) use system::{CRDB_VERSION, POSTGRES_VERSION, version_text};
 pub(crate) use time::FOLLOWER_READ_LAG;
 

@@ -183,15 +183,32 @@ fn regexp_match(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         str_at(args, 1),
         Flags::parse(str_at(args, 2))?,
     )?;
-    Ok(match regex.captures(str_at(args, 0)).map_err(like::failure)? {
-        None => Datum::Null,
-        Some(captures) => {
-            let skip = usize::from(captures.len() > 1);
-            let items = captures.iter().skip(skip);
-            let items = items.map(|m| m.map_or(Datum::Null, |m| Datum::text(m.as_str())));
-            Datum::array(S::Text, items.collect())
-        }
-    })
+    let captures = regex.captures(str_at(args, 0)).map_err(like::failure)?;
+    Ok(captures.as_ref().map_or(Datum::Null, groups))
+}
+
+/// The rows of `regexp_matches`: the first match, or all with the flag `g`.
+pub(crate) fn regexp_matches(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Vec<Datum>> {
+    let (source, flags) = (str_at(args, 0), str_at(args, 2));
+    let most = if flags.contains('g') { usize::MAX } else { 1 };
+    let flags = Flags::parse(&flags.replace('g', ""))?;
+    let regex = like::regex(&ctx.env.node.limits, source, str_at(args, 1), flags)?;
+    let (mut rows, mut bytes) = (Vec::new(), 0);
+    for captures in regex.captures_iter(source).take(most) {
+        let row = groups(&captures.map_err(like::failure)?);
+        // Groups may overlap, so the rows can be far larger than the source.
+        bytes += row.memory();
+        check_length(ctx, bytes)?;
+        rows.push(row);
+    }
+    Ok(rows)
+}
+
+/// What the groups of a pattern caught, or the whole match if the pattern has none.
+fn groups(captures: &fancy_regex::Captures<'_, str>) -> Datum {
+    let items = captures.iter().skip(usize::from(captures.len() > 1));
+    let items = items.map(|m| m.map_or(Datum::Null, |m| Datum::text(m.as_str())));
+    Datum::array(S::Text, items.collect())
 }
 
 fn hex(bytes: &[u8]) -> String {
