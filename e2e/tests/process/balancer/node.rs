@@ -87,9 +87,9 @@ async fn sessions_of_a_proxy_end_when_it_asks_or_is_no_longer_trusted() -> Resul
     let dir = tempfile::tempdir()?;
     let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
     node.start()?;
+    let direct = node.connect().await?;
     refuses(&node, RETIRE_HEADER, "PROXY header from an address that is not in").await?;
     set(slice::from_ref(&node), TRUSTED, "127.0.0.1").await?;
-    let direct = Session::over(say(&node, b"").await?).await?;
     let earlier = Session::over(say(&node, HEADER).await?).await?;
     refuses(&node, RETIRE_HEADER, "a proxy is stopping").await?;
     let later = Session::over(say(&node, HEADER).await?).await?;
@@ -97,7 +97,7 @@ async fn sessions_of_a_proxy_end_when_it_asks_or_is_no_longer_trusted() -> Resul
     rows(&later.client, "SELECT 1").await?;
     set(slice::from_ref(&node), TRUSTED, "").await?;
     later.ends_with("taken out of service").await?;
-    rows(&direct.client, "SELECT 1").await.map(drop)
+    rows(&direct, "SELECT 1").await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
