@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use crdb_value::{Result, SqlError, SqlState};
 use fancy_regex::{Regex, RegexBuilder};
+use memchr::memmem;
 
 use super::posix;
 use super::posix::Flags;
@@ -94,11 +95,12 @@ fn matches_parts(text: &str, pattern: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('%') else { return text == pattern };
     let (middle, last) = rest.rsplit_once('%').unwrap_or(("", rest));
     let inner = text.strip_prefix(first).and_then(|text| text.strip_suffix(last));
-    let Some(mut left) = inner else { return false };
+    // In UTF-8, the bytes of a part can match only at the start of a character.
+    let Some(mut left) = inner.map(str::as_bytes) else { return false };
     // The first place of each part leaves the most to the next ones.
     for part in middle.split('%') {
-        match left.split_once(part) {
-            Some((_, behind)) => left = behind,
+        match memmem::find(left, part.as_bytes()).and_then(|at| left.get(at + part.len()..)) {
+            Some(behind) => left = behind,
             None => return false,
         }
     }
