@@ -3,7 +3,8 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_proto::admin::Membership;
+use crdb_proto::admin::admin_client::AdminClient;
+use crdb_proto::admin::{DecommissionRequest, DrainRequest, Membership};
 use tokio_postgres::Client;
 
 use crate::cli::{Ended, run};
@@ -118,6 +119,27 @@ async fn nodes_leave_and_come_back_as_the_lab_has_it() -> Result<()> {
                     recommission\"\n";
     ensure!(again.code == Some(1) && again.stderr == expected, "{again:?}");
     Ok(())
+}
+
+/// The change of membership makes the node's next heartbeat fail, so its liveness record tells of
+/// the drain only after the node has been taken back.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_is_taken_back_right_after_its_drain_serves_again() -> Result<()> {
+    let mut cluster = TestCluster::start(3).await?;
+    cluster.wait_replicated(3).await?;
+    let mut admin = AdminClient::connect(format!("http://{}", cluster.node(1)?.address())).await?;
+    let order = |target: Membership| DecommissionRequest {
+        nodes: vec![2],
+        target: target.into(),
+        generation: None,
+    };
+    admin.decommission(order(Membership::Decommissioning)).await?;
+    admin.drain(DrainRequest { node: 2, ttl_seconds: 3600, ..DrainRequest::default() }).await?;
+    admin.decommission(order(Membership::Active)).await?;
+    until("node 2 is ready", async || {
+        Ok((cluster.node(2)?.http_get("/health?ready=1").await?.0 == 200).then_some(()))
+    })
+    .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -238,8 +238,13 @@ impl Shared {
         match to {
             Membership::Active => {
                 self.check_processes(&members, &nodes).await?;
-                // Before it is told that they serve.
-                let drained = |node: &&NodeId| members.record(**node).is_ok_and(|it| it.draining);
+                // A record tells of a drain only after the next heartbeat, so every returning node
+                // that lives is called.
+                let now = self.clock.now();
+                let returns = |it: &LivenessRecord| it.membership != to && now < it.expiration;
+                let drained = |node: &&NodeId| {
+                    members.record(**node).is_ok_and(|it| it.draining || returns(it))
+                };
                 self.end_drains(nodes.iter().filter(drained).copied()).await;
             }
             Membership::Decommissioning => {}
