@@ -42,8 +42,10 @@ pub(crate) async fn decommission(
         true => format!("Replace {labels}?"),
         false => format!("Decommission {labels}, and leave the place empty?"),
     };
-    confirm(&question, changing)?;
-    patch(&mut found, changing, FIELD, |cluster| entries(cluster, &ids, args)).await?;
+    if !entries(&found.cluster, &ids, args)?.is_empty() {
+        confirm(&question, changing)?;
+        patch(&mut found, changing, FIELD, |cluster| entries(cluster, &ids, args)).await?;
+    }
     if changing.dry_run {
         return crate::print("nothing is changed: --dry-run\n");
     }
@@ -113,11 +115,14 @@ fn entries(
     let cluster_id = cluster_id.ok_or_else(|| Failure::new("the cluster has no id yet"))?;
     let known = &cluster.spec.decommission;
     let mut operations = Vec::new();
-    if known.is_empty() {
-        operations.push(json!({"op": "add", "path": "/spec/decommission", "value": []}));
-    }
     for row in rows(cluster, ids) {
         let node_id = id_of(row)?;
+        let at = known.iter().position(|entry| entry.node_id == node_id);
+        // Another node may have the place by now, and a new entry would make that one leave. To
+        // fill a place that is still empty does no harm.
+        if has_left(row) && !(args.replace && at.is_some()) {
+            continue;
+        }
         let entry = NodeDecommission {
             node_id,
             cluster_id: cluster_id.clone(),
@@ -127,7 +132,6 @@ fn entries(
             finalize: if args.hold { Finalization::Manual } else { Finalization::Automatic },
             reason: args.reason.clone(),
         };
-        let at = known.iter().position(|entry| entry.node_id == node_id);
         operations.push(match at {
             Some(at) => {
                 json!({"op": "replace", "path": format!("/spec/decommission/{at}"), "value": entry})
@@ -135,7 +139,16 @@ fn entries(
             None => json!({"op": "add", "path": "/spec/decommission/-", "value": entry}),
         });
     }
+    if known.is_empty() && !operations.is_empty() {
+        operations.insert(0, json!({"op": "add", "path": "/spec/decommission", "value": []}));
+    }
     Ok(operations)
+}
+
+/// Whether a node is no member any more, and the operator needs no entry to remove its slot.
+fn has_left(row: &NodeRow) -> bool {
+    row.membership == Some(Membership::Decommissioned)
+        && row.decommission.as_ref().is_none_or(|found| found.declared)
 }
 
 /// How far the nodes are, and whether that is the end.
@@ -364,6 +377,20 @@ mod tests {
         let both = removal(&with(ENTRY, ""), &[1, 2]);
         assert_eq!(both[0]["path"], "/spec/decommission/1");
         assert_eq!(both[1]["path"], "/spec/decommission/0");
+    }
+
+    #[test]
+    fn a_node_that_has_left_empties_no_second_place() {
+        let after = |spec: &str| {
+            let text = HEALTHY.replace("spec: {", &format!("spec: {{{spec}"));
+            from_yaml(&text.replace("Active, ranges: 4, leases: 1", "Decommissioned"))
+        };
+        let replace = DecommissionArgs { replace: true, ..args() };
+        let replaced = "decommission: [{nodeID: 2, clusterID: c, replace: true}], ";
+        for (spec, args) in [("", &args()), ("", &replace), (replaced, &args())] {
+            assert!(entries(&after(spec), &[2], args).unwrap().is_empty(), "{spec} {args:?}");
+        }
+        assert_eq!(entries(&after(ENTRY), &[2], &replace).unwrap()[0]["value"]["replace"], true);
     }
 
     #[test]
