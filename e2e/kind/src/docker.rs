@@ -17,6 +17,9 @@ use crate::command::{Cmd, tail};
 use crate::progress::{Progress, now};
 use crate::tools::executable;
 
+/// Below the cache directory.
+const DIR: &str = "docker";
+const SOCKET: &str = "docker.sock";
 const RUNC_WRAPPER: &str = include_str!("../assets/runc-wrapper.py");
 const RUNC_WRAPPER_NAME: &str = "runc-without-sys-resource";
 /// The number of CAP_SYS_RESOURCE in the masks of `/proc/self/status`.
@@ -43,7 +46,10 @@ impl Docker {
     /// The daemon of the user's environment if it answers, else our own if it runs.
     pub fn find(cache: &Cache) -> Result<Option<Docker>> {
         let users = Docker { own: None };
-        if users.answers()? {
+        // `cargo xtask up` tells people to export the address of our own daemon.
+        let own = format!("unix://{}", cache.root().join(DIR).join(SOCKET).display());
+        let names_own = std::env::var("DOCKER_HOST").is_ok_and(|host| host == own);
+        if !names_own && users.answers()? {
             return Ok(Some(users));
         }
         let docker = Docker { own: Some(OwnDaemon::join(cache)?) };
@@ -102,7 +108,7 @@ impl Docker {
 impl OwnDaemon {
     /// Counts this process among the users of the daemon, until it ends.
     fn join(cache: &Cache) -> Result<OwnDaemon> {
-        let dir = cache.root().join("docker");
+        let dir = cache.root().join(DIR);
         fs::create_dir_all(&dir)?;
         let path = dir.join("users.lock");
         let users = File::create(&path).with_context(|| format!("open {}", path.display()))?;
@@ -121,7 +127,7 @@ impl OwnDaemon {
     }
 
     fn socket(&self) -> PathBuf {
-        self.dir.join("docker.sock")
+        self.dir.join(SOCKET)
     }
 
     fn pid_file(&self) -> PathBuf {
