@@ -21,4 +21,4 @@ SELECT * FROM regexp_matches('aBb', 'b', 'i')
 
 SELECT regexp_matches('a', 'b')
 
-SELECT count(*) FROM regexp_matches(repeat('a', 8000), '(?=(.*))', 'g')
+SELECT count(*) FROM regexp_matches(repeat('a', 1000000), '((a))', 'g')
