@@ -103,6 +103,11 @@ impl SideClosed {
         }
     }
 
+    /// Whether it is no older than the promise that is `known`.
+    pub(crate) fn replaces(&self, known: Option<Self>) -> bool {
+        known.is_none_or(|it| (it.lease_sequence, it.closed) <= (self.lease_sequence, self.closed))
+    }
+
     /// Whether a replica that applied this much under this lease has all that the promise covers.
     pub(crate) fn counts(&self, lease_sequence: u64, lease_index: u64) -> bool {
         self.lease_sequence == lease_sequence && self.lease_index <= lease_index

@@ -342,6 +342,8 @@ pub struct StoreCounts {
     pub log_syncs: u64,
     /// How often the replicate queue looked at a range since the store was opened.
     pub queue_looks: u64,
+    /// Ticks that replicas took the long way, as they were not idle, since the store was opened.
+    pub busy_ticks: u64,
     /// Learners that the replicate queue added since the store was opened.
     pub replicas_added: u64,
 }
@@ -352,6 +354,7 @@ pub(crate) struct Done {
     pub(crate) proposals: AtomicU64,
     pub(crate) log_syncs: AtomicU64,
     pub(crate) queue_looks: AtomicU64,
+    pub(crate) busy_ticks: AtomicU64,
     pub(crate) replicas_added: AtomicU64,
 }
 
@@ -460,6 +463,7 @@ impl<E: Engine> StoreHandle<E> {
             proposals: done(&self.shared.done.proposals),
             log_syncs: done(&self.shared.done.log_syncs),
             queue_looks: done(&self.shared.done.queue_looks),
+            busy_ticks: done(&self.shared.done.busy_ticks),
             replicas_added: done(&self.shared.done.replicas_added),
             ..StoreCounts::default()
         };

@@ -68,8 +68,12 @@ impl<E: Engine> Store<E> {
                 self.stores = stores;
             }
             Input::SpanConfigs(configs) => {
-                for replica in self.replicas.values_mut() {
-                    replica.reconfigure(&self.span_configs, &configs);
+                for (range, replica) in &mut self.replicas {
+                    if replica.reconfigure(&self.span_configs, &configs)
+                        && let Some(idle) = self.idle.remove(range)
+                    {
+                        replica.resume(idle);
+                    }
                 }
                 self.span_configs = configs;
             }
@@ -104,7 +108,12 @@ impl<E: Engine> Store<E> {
         self.with(now, range, work);
     }
 
-    fn take_batch(&mut self, now: Mono, from: StoreId, batch: RaftBatch) -> Result<(), StoreError> {
+    fn take_batch(
+        &mut self,
+        now: Mono,
+        from: StoreId,
+        mut batch: RaftBatch,
+    ) -> Result<(), StoreError> {
         let sent_at = batch.sent_at.map(Timestamp::from).unwrap_or_default();
         let creditable = self.creditable(&batch);
         if let Err(error) = self.clock().update(sent_at) {
@@ -117,9 +126,10 @@ impl<E: Engine> Store<E> {
             sent_at,
             creditable,
         };
-        for message in batch.messages {
+        for message in std::mem::take(&mut batch.messages) {
             self.take_message(now, &meta, message)?;
         }
+        self.take_idle_signals(now, &meta, &mut batch);
         // Heartbeats travel in a compact form, because most batches hold nothing else.
         let kinds = [
             (batch.heartbeats, MessageType::MsgHeartbeat),
@@ -145,12 +155,39 @@ impl<E: Engine> Store<E> {
             self.take_probe(from, probe);
         }
         for closed in &batch.closed {
-            self.with(now, RangeId(closed.range_id), |replica, _| replica.receive_closed(closed));
+            let range = RangeId(closed.range_id);
+            if let Some(idle) = self.idle.get_mut(&range) {
+                idle.receive_closed(closed);
+            } else {
+                self.with(now, range, |replica, _| replica.receive_closed(closed));
+            }
         }
         for gone in batch.gone {
             self.take_gone(gone);
         }
         Ok(())
+    }
+
+    /// Takes the heartbeats and their answers out of `batch` that idle replicas deal with.
+    fn take_idle_signals(&mut self, now: Mono, meta: &BatchMeta, batch: &mut RaftBatch) {
+        batch.heartbeats.retain(|heartbeat| {
+            let range = RangeId(heartbeat.range_id);
+            let idle = self.idle.get_mut(&range).filter(|idle| idle.is(heartbeat.to_replica));
+            let timing = &self.handle.shared.config.timing;
+            let response = idle.and_then(|idle| idle.heartbeat(now, meta, heartbeat, timing));
+            if let Some(response) = response {
+                self.responses.push((meta.from, response));
+                self.owing.push(range);
+            }
+            response.is_none()
+        });
+        batch.heartbeat_responses.retain(|response| {
+            let range = RangeId(response.range_id);
+            let idle = self.idle.get_mut(&range).filter(|idle| idle.is(response.to_replica));
+            let taken = idle.is_some_and(|idle| idle.heartbeat_response(now, response));
+            self.renewing.extend(taken.then_some(range));
+            !taken
+        });
     }
 
     /// Whether `range` has a replica here with the id `replica`.
@@ -283,8 +320,7 @@ impl<E: Engine> Store<E> {
         };
         tracing::info!(range = %left, right = %range, "splits");
         // A replica that was waiting for its first snapshot may have made a promise.
-        let promise =
-            self.replicas.remove(&range).map(|old| old.into_promise()).unwrap_or_default();
+        let promise = self.remove(range).map(|old| old.into_promise()).unwrap_or_default();
         let replica = Replica::load(&self.handle, range, replica_id, |_, _| promise)?;
         self.replicas.insert(range, Box::new(replica));
         self.dirty.insert(range);
@@ -367,13 +403,18 @@ impl<E: Engine> Store<E> {
 
     fn take_lease_ack(&mut self, now: Mono, from: StoreId, ack: &LeaseAck) {
         let range = RangeId(ack.range_id);
-        if ack.incarnation != self.config().incarnation || !self.is_addressed(range, ack.to_replica)
-        {
-            return;
+        let config = &self.handle.shared.config;
+        let sent = self.outbox.sent(from, ack.sequence);
+        let Some(mut sent) = sent.filter(|_| ack.incarnation == config.incarnation) else { return };
+        if config.has(PlantedBug::AckCreditsNewest) {
+            sent = self.outbox.newest_sent(from).unwrap_or(sent);
         }
-        let Some(sent) = self.outbox.sent(from, ack.sequence) else { return };
-        let newest = self.outbox.newest_sent(from);
-        self.on_range(now, range, |replica, ctx| replica.credit(ctx, ack, sent, newest));
+        let idle = self.idle.get_mut(&range).filter(|idle| idle.is(ack.to_replica));
+        if idle.is_some_and(|idle| idle.credit(ack, sent, config)) {
+            self.renewing.push(range);
+        } else if self.is_addressed(range, ack.to_replica) {
+            self.on_range(now, range, |replica, ctx| replica.credit(ctx, ack, sent));
+        }
     }
 
     /// Whether the replica `from` of `range` was removed, as far as is applied here.
@@ -434,9 +475,18 @@ impl<E: Engine> Store<E> {
         }
     }
 
+    /// Takes a replica out of the store, whole.
+    fn remove(&mut self, range: RangeId) -> Option<Box<Replica<E>>> {
+        let mut replica = self.replicas.remove(&range)?;
+        if let Some(idle) = self.idle.remove(&range) {
+            replica.resume(idle);
+        }
+        Some(replica)
+    }
+
     /// Removes a replica and all it holds, leaving a tombstone.
     fn destroy(&mut self, range: RangeId) {
-        let Some(mut replica) = self.replicas.remove(&range) else { return };
+        let Some(mut replica) = self.remove(range) else { return };
         tracing::info!(%range, replica = %replica.replica_id, "destroys a replica");
         replica.shut_down();
         self.handle.remove(range);

@@ -24,7 +24,7 @@ use crdb_keys::{ReplicaId, Timestamp, nanos};
 use crdb_proto::kv;
 use parking_lot::Mutex;
 
-use crate::config::{Mono, Timing};
+use crate::config::{Mono, PlantedBug, StoreConfig, Timing};
 
 /// The right to serve a range, as replicated.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -138,7 +138,20 @@ impl LeaseTracker {
     }
 
     /// Counts an acknowledgement of `replica` for what was sent at `sent`.
-    pub(crate) fn credit(&mut self, replica: u64, sent: SentAt) {
+    pub(crate) fn credit_among(
+        &mut self,
+        voters: &[u64],
+        replica: u64,
+        sent: SentAt,
+        config: &StoreConfig,
+    ) {
+        self.credit(replica, sent);
+        if config.has(PlantedBug::LearnerInQuorum) && !voters.contains(&replica) {
+            voters.iter().for_each(|voter| self.credit(*voter, sent));
+        }
+    }
+
+    fn credit(&mut self, replica: u64, sent: SentAt) {
         let ack = self.acks.entry(replica).or_default();
         *ack =
             SentAt { mono: ack.mono.max(sent.mono), timestamp: ack.timestamp.max(sent.timestamp) };

@@ -67,6 +67,9 @@ crdb_settings::limits! {
         pub caught_up_entries: u64 = 64, min 1;
         /// Ticks between two looks of a leader at the replicas and the log.
         pub queue_ticks: u64 = 5, min 1;
+        /// Idle replicas whose heartbeats take the short way; those beyond take the long one, which
+        /// costs about ten times as much.
+        pub idle_replicas_max: usize = 1 << 20, min 0;
         /// How long a leader leaves the replicas of a range alone while it hears of no reason to
         /// look at them.
         pub queue_scan: Duration = Duration::from_secs(10), min Duration::from_millis(100);

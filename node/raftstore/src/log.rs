@@ -282,6 +282,11 @@ impl<E: Engine> LogStore<E> {
         }
     }
 
+    /// Whether any entry is kept in memory.
+    pub(crate) fn has_cached(&self) -> bool {
+        !self.cache.is_empty()
+    }
+
     fn pop_cached(&mut self) {
         if let Some(entry) = self.cache.pop_front() {
             self.cache_bytes = self.cache_bytes.saturating_sub(size(&entry));

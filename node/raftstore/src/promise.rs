@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use crdb_keys::{StoreId, Timestamp, nanos};
 use raft::eraftpb::Message;
 
-use crate::config::{Mono, StoreConfig, Timing};
+use crate::config::{Mono, PlantedBug, StoreConfig, Timing};
 
 /// Deadline and bound of one replica, and the vote requests that wait for the deadline.
 #[derive(Debug, Default)]
@@ -48,7 +48,13 @@ impl Promise {
 
     /// Records that this replica, as the leader of `term`, sent `sent_at`: its own vote counts in
     /// the quorum that its lease rests on.
-    pub(crate) fn record_bound(&mut self, sent_at: Timestamp, term: u64, timing: &Timing) {
+    pub(crate) fn support_self(&mut self, sent_at: Timestamp, term: u64, config: &StoreConfig) {
+        if !config.has(PlantedBug::LeaseForgetsOwnBound) {
+            self.record_bound(sent_at, term, &config.timing);
+        }
+    }
+
+    fn record_bound(&mut self, sent_at: Timestamp, term: u64, timing: &Timing) {
         self.bound = self.bound.max(sent_at.add_nanos(nanos(timing.lease_duration())));
         self.bound_term = self.bound_term.max(term);
     }

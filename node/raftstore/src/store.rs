@@ -41,8 +41,8 @@ use std::sync::atomic::Ordering;
 
 use crdb_allocator::{Priority, SpanConfigs, StoreInfo};
 use crdb_keys::hlc::Clock;
-use crdb_keys::{RangeId, Timestamp, nanos};
-use crdb_proto::peer::RaftBatch;
+use crdb_keys::{RangeId, StoreId, Timestamp, nanos};
+use crdb_proto::peer::{RaftBatch, RangeHeartbeat};
 use crdb_storage::{Durability, Engine, WriteBatch};
 
 use crate::config::{Mono, PlantedBug, StoreConfig};
@@ -53,7 +53,7 @@ use crate::lease::SentAt;
 use crate::outbox::Outbox;
 use crate::promise::{STAMP_INTERVAL, STAMP_VALIDITY};
 use crate::record;
-use crate::replica::{Ctx, Replica};
+use crate::replica::{Ctx, Idle, Replica, Tick};
 use crate::snapshot::SnapshotWork;
 
 /// All replicas of one data directory.
@@ -61,6 +61,12 @@ pub struct Store<E: Engine> {
     pub(crate) handle: StoreHandle<E>,
     /// Boxed, so that the tree stays small enough for the processor's cache.
     pub(crate) replicas: BTreeMap<RangeId, Box<Replica<E>>>,
+    /// Those of them that do nothing but exchange heartbeats.
+    pub(crate) idle: BTreeMap<RangeId, Idle>,
+    /// Idle leaders whose leases the second half of the step renews.
+    pub(crate) renewing: Vec<RangeId>,
+    /// Answers of idle followers, which leave with the second half as those of raft do.
+    pub(crate) responses: Vec<(StoreId, RangeHeartbeat)>,
     pub(crate) outbox: Outbox,
     /// Replicas that may have something ready.
     pub(crate) dirty: BTreeSet<RangeId>,
@@ -68,7 +74,7 @@ pub struct Store<E: Engine> {
     /// more for every range that the store has.
     pub(crate) watched: BTreeSet<RangeId>,
     /// Replicas that owe their leader a lease acknowledgement.
-    owing: BTreeSet<RangeId>,
+    pub(crate) owing: Vec<RangeId>,
     pub(crate) stores: Vec<StoreInfo>,
     pub(crate) span_configs: Arc<SpanConfigs>,
     /// Counts the changes of the stores for which each range has to be looked at.
@@ -108,6 +114,10 @@ pub struct Store<E: Engine> {
     pub(crate) restart_bound: Timestamp,
 }
 
+/// What [`Store::parts`] lends.
+type Parts<'a, E> =
+    (Ctx<'a, E>, &'a mut BTreeMap<RangeId, Box<Replica<E>>>, &'a mut BTreeMap<RangeId, Idle>);
+
 impl<E: Engine> std::fmt::Debug for Store<E> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "store {}", self.handle.shared.config.store_id)
@@ -130,7 +140,10 @@ impl<E: Engine> Store<E> {
             early_messages: EarlyMessages::new(&config.limits),
             dirty: replicas.keys().copied().collect(),
             watched: BTreeSet::new(),
-            owing: BTreeSet::new(),
+            owing: Vec::new(),
+            idle: BTreeMap::new(),
+            renewing: Vec::new(),
+            responses: Vec::new(),
             handle,
             replicas,
             stores: Vec::new(),
@@ -239,27 +252,8 @@ impl<E: Engine> Store<E> {
         }
         self.for_watched(now, Replica::release_held);
         if now >= self.next_tick {
-            let tick = self.config().timing.tick;
-            // Missed ticks are dropped: a store that was stopped for long must not campaign before
-            // it has read what it was sent meanwhile.
-            self.next_tick = self.next_tick.after(tick).max(Mono(now.0 + 1));
-            self.ticks += 1;
-            self.early_messages.expire(now);
-            let count = self.ticks;
-            let interval = self.config().settings.side_transport_interval();
-            // A tick that comes a little early is one.
-            let since = now.after(self.config().timing.tick / 2).since(self.closed_aside_at);
-            let closes = !interval.is_zero() && since >= interval;
-            if closes {
-                self.closed_aside_at = now;
-            }
-            // One visit for both: fetching a replica from memory costs more than either.
-            self.for_each(now, |replica, ctx| {
-                replica.tick(ctx, count);
-                if closes {
-                    replica.close_aside(ctx);
-                }
-            });
+            let tick = self.count_tick(now);
+            self.tick(now, tick);
         }
         self.for_watched(now, Replica::advance_transfer);
         self.collect(now)?;
@@ -269,6 +263,62 @@ impl<E: Engine> Store<E> {
             early.messages = self.outbox.flush(self.sent);
         }
         Ok(early)
+    }
+
+    /// Sets the next tick, and says what this one is for.
+    fn count_tick(&mut self, now: Mono) -> Tick {
+        let length = self.config().timing.tick;
+        // Missed ticks are dropped: a store that was stopped for long must not campaign before it
+        // has read what it was sent meanwhile.
+        self.next_tick = self.next_tick.after(length).max(Mono(now.0 + 1));
+        self.ticks += 1;
+        let interval = self.config().settings.side_transport_interval();
+        // A tick that comes a little early is one.
+        let since = now.after(length / 2).since(self.closed_aside_at);
+        let closes = !interval.is_zero() && since >= interval;
+        if closes {
+            self.closed_aside_at = now;
+        }
+        Tick { is_due: self.ticks.is_multiple_of(self.config().limits.queue_ticks), closes }
+    }
+
+    /// Ticks every replica, and finds those that have become idle.
+    fn tick(&mut self, now: Mono, tick: Tick) {
+        self.early_messages.expire(now);
+        let (mut ctx, replicas, idle) = self.parts(now);
+        let (mut busy, mut beaten) = (Vec::new(), Vec::new());
+        // Both are in the order of ids, and each idle replica is among the replicas.
+        let mut idle = idle.iter_mut().peekable();
+        for range in replicas.keys() {
+            let found = idle.next_if(|(id, _)| *id == range);
+            match found.and_then(|(_, it)| it.tick(&mut ctx, tick).then(|| it.has_beaten())) {
+                Some(true) => beaten.push(*range),
+                Some(false) => {}
+                None => busy.push(*range),
+            }
+        }
+        self.renewing.append(&mut beaten);
+        self.handle.shared.done.busy_ticks.fetch_add(busy.len() as u64, Ordering::Relaxed);
+        self.for_ranges(now, &busy, |replica, ctx| replica.tick(ctx, tick));
+        busy.retain(|range| !self.dirty.contains(range));
+        let (ctx, replicas, idle) = self.parts(now);
+        for range in busy {
+            if idle.len() < ctx.config.limits.idle_replicas_max {
+                let found = replicas.get_mut(&range).and_then(|replica| replica.idle(&ctx));
+                idle.extend(found.map(|found| (range, found)));
+            }
+        }
+    }
+
+    /// Renews the leases of the idle leaders that sent or heard something in this step.
+    fn renew_idle(&mut self, now: Mono) {
+        let mut ranges = std::mem::take(&mut self.renewing);
+        ranges.sort_unstable();
+        ranges.dedup();
+        let (ctx, _, idle) = self.parts(now);
+        // The replica itself sees to the others: it has resumed meanwhile, or lost its lease.
+        ranges.retain(|range| !idle.get_mut(range).is_some_and(|idle| idle.renew(&ctx)));
+        self.dirty.extend(ranges);
     }
 
     /// Adds a new wall stamp to the log batch when the one on disk gets old.
@@ -314,6 +364,10 @@ impl<E: Engine> Store<E> {
         self.write_log()?;
         // The clock is read again: what leaves now may claim no more than that it left now.
         self.sent = SentAt { mono: now, timestamp: self.clock().now() };
+        self.renew_idle(now);
+        for (to, response) in self.responses.drain(..) {
+            self.outbox.heartbeat_response(to, response);
+        }
         let mut batch = WriteBatch::new();
         let mut applied = Vec::new();
         let dirty = std::mem::take(&mut self.dirty);
@@ -402,7 +456,10 @@ impl<E: Engine> Store<E> {
             return;
         }
         for range in std::mem::take(&mut self.owing) {
-            let ack = self.replicas.get_mut(&range).and_then(|replica| replica.take_ack());
+            let ack = match self.idle.get_mut(&range) {
+                Some(idle) => idle.take_ack(),
+                None => self.replicas.get_mut(&range).and_then(|replica| replica.take_ack()),
+            };
             if let Some((store, ack)) = ack {
                 self.outbox.lease_ack(store, ack);
             }
@@ -438,17 +495,11 @@ impl<E: Engine> Store<E> {
         &self.handle.shared.clock
     }
 
-    /// Runs `work` on one replica, with what it may use of the store.
-    pub(crate) fn with<T>(
-        &mut self,
-        now: Mono,
-        range: RangeId,
-        work: impl FnOnce(&mut Replica<E>, &mut Ctx<'_, E>) -> T,
-    ) -> Option<T> {
+    /// What a replica may use of the store, beside the replicas and those of them that are idle.
+    pub(crate) fn parts(&mut self, now: Mono) -> Parts<'_, E> {
         let stamp_covers = self.stamp_covers();
-        let replica = self.replicas.get_mut(&range)?;
         let shared = &self.handle.shared;
-        let mut ctx = Ctx {
+        let ctx = Ctx {
             now,
             sent: self.sent,
             stamp: self.stamp.filter(|_| stamp_covers),
@@ -465,24 +516,40 @@ impl<E: Engine> Store<E> {
             outputs: &mut self.outputs,
             draining: self.draining || self.ails,
         };
+        (ctx, &mut self.replicas, &mut self.idle)
+    }
+
+    /// Runs `work` on one replica, which is idle no more.
+    pub(crate) fn with<T>(
+        &mut self,
+        now: Mono,
+        range: RangeId,
+        work: impl FnOnce(&mut Replica<E>, &mut Ctx<'_, E>) -> T,
+    ) -> Option<T> {
+        let (mut ctx, replicas, idle) = self.parts(now);
+        let replica = replicas.get_mut(&range)?;
+        if let Some(idle) = idle.remove(&range) {
+            replica.resume(idle);
+        }
         let (turn, owed) = (replica.turn(), replica.owes_ack());
         let result = work(replica, &mut ctx);
-        if !owed && replica.owes_ack() {
-            self.owing.insert(range);
+        let (next, is_watched) = (replica.turn(), replica.is_watched());
+        let (owes, is_moving) = (replica.owes_ack(), replica.is_moving());
+        if owes && !owed {
+            self.owing.push(range);
         }
-        let next = replica.turn();
         if next != turn {
             if let Some(turn) = turn {
                 self.turns.remove(&(turn, range));
             }
             self.turns.extend(next.map(|next| (next, range)));
         }
-        if replica.is_watched() {
+        if is_watched {
             self.watched.insert(range);
         } else {
             self.watched.remove(&range);
         }
-        if replica.is_moving() {
+        if is_moving {
             self.moving.insert(range);
         } else {
             self.moving.remove(&range);
@@ -491,23 +558,23 @@ impl<E: Engine> Store<E> {
     }
 
     fn for_each(&mut self, now: Mono, work: impl Fn(&mut Replica<E>, &mut Ctx<'_, E>)) {
-        let ranges = self.replicas.keys().copied().collect();
-        self.for_ranges(now, ranges, work);
+        let ranges: Vec<RangeId> = self.replicas.keys().copied().collect();
+        self.for_ranges(now, &ranges, work);
     }
 
     fn for_watched(&mut self, now: Mono, work: impl Fn(&mut Replica<E>, &mut Ctx<'_, E>)) {
         self.watched.retain(|range| self.replicas.contains_key(range));
-        let ranges = self.watched.iter().copied().collect();
-        self.for_ranges(now, ranges, work);
+        let ranges: Vec<RangeId> = self.watched.iter().copied().collect();
+        self.for_ranges(now, &ranges, work);
     }
 
     fn for_ranges(
         &mut self,
         now: Mono,
-        ranges: Vec<RangeId>,
+        ranges: &[RangeId],
         work: impl Fn(&mut Replica<E>, &mut Ctx<'_, E>),
     ) {
-        for range in ranges {
+        for range in ranges.iter().copied() {
             let ready = self.with(now, range, |replica, ctx| {
                 work(replica, ctx);
                 replica.has_ready() || replica.lapses(ctx.now)

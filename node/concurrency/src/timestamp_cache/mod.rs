@@ -286,9 +286,15 @@ impl TimestampCache {
     /// Forgets the old generation if all its reads are at or below `closed`. No write goes there
     /// any more, so this holds up none.
     pub fn expire(&mut self, closed: Timestamp) {
-        if self.current.len() + self.old.len() > SMALL && self.old.latest.timestamp <= closed {
+        if self.may_expire() && self.old.latest.timestamp <= closed {
             self.rotate();
         }
+    }
+
+    /// Whether it holds so much that [`Self::expire`] forgets some of it in time.
+    #[must_use]
+    pub fn may_expire(&self) -> bool {
+        self.current.len() + self.old.len() > SMALL
     }
 
     fn rotate_if_full(&mut self) {

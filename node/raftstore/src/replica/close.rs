@@ -6,20 +6,21 @@ use crdb_storage::Engine;
 
 use super::{Ctx, Replica};
 use crate::closed::SideClosed;
+use crate::handle::ReplicaHandle;
+
+/// Closes what can be closed, at a leaseholder whose lease is valid.
+pub(super) fn close<E: Engine>(replica: &ReplicaHandle, ctx: &Ctx<'_, E>) -> Option<Timestamp> {
+    let serving = replica.lease.get().filter(|serving| ctx.now < serving.expires)?;
+    let behind = nanos(ctx.config.settings.closed_target());
+    let wall_nanos = ctx.sent.timestamp.wall_nanos.checked_sub(behind)?;
+    let target = Timestamp { wall_nanos, logical: 0 };
+    // What the lease does not cover a later one may write.
+    (target < serving.bound).then(|| replica.writes.close(target))
+}
 
 impl<E: Engine> Replica<E> {
-    /// Closes what can be closed, at a leaseholder whose lease is valid.
-    pub(super) fn close(&self, ctx: &Ctx<'_, E>) -> Option<Timestamp> {
-        let serving = self.handle.lease.get().filter(|serving| ctx.now < serving.expires)?;
-        let behind = nanos(ctx.config.settings.closed_target());
-        let wall_nanos = ctx.sent.timestamp.wall_nanos.checked_sub(behind)?;
-        let target = Timestamp { wall_nanos, logical: 0 };
-        // What the lease does not cover a later one may write.
-        (target < serving.bound).then(|| self.handle.writes.close(target))
-    }
-
     /// Tells the other replicas what is closed although nothing is written.
-    pub(crate) fn close_aside(&mut self, ctx: &mut Ctx<'_, E>) {
+    pub(super) fn close_aside(&mut self, ctx: &mut Ctx<'_, E>) {
         let Some(led) = self.leadership.as_ref().filter(|led| !led.is_transferring()) else {
             return;
         };
@@ -28,7 +29,7 @@ impl<E: Engine> Replica<E> {
             return;
         }
         let lease_index = led.lease_index.max(self.applied.lease_index);
-        let Some(closed) = self.close(ctx) else { return };
+        let Some(closed) = close(&self.handle, ctx) else { return };
         let promise = SideClosed { lease_sequence: lease.sequence, lease_index, closed };
         let wire = promise.to_wire(self.range_id.get());
         for replica in self.descriptor.iter().flat_map(|descriptor| &descriptor.replicas) {
@@ -45,10 +46,7 @@ impl<E: Engine> Replica<E> {
     }
 
     fn note_closed(&mut self, promise: SideClosed) {
-        let older = self.side_closed.is_some_and(|known| {
-            (known.lease_sequence, known.closed) > (promise.lease_sequence, promise.closed)
-        });
-        if !older && self.is_initialized() {
+        if promise.replaces(self.side_closed) && self.is_initialized() {
             self.side_closed = Some(promise);
             self.publish_closed();
         }

@@ -152,6 +152,11 @@ impl Leadership {
         self.probes.remove(&replica);
     }
 
+    /// Whether any replica has to be caught up by a snapshot.
+    pub(super) fn sends_snapshots(&self) -> bool {
+        !self.snapshots.is_empty()
+    }
+
     /// Whether `replica` has to be caught up by a snapshot, and is not yet.
     pub(super) fn is_cut_off(&self, replica: u64) -> bool {
         self.snapshots.contains_key(&replica)
@@ -215,10 +220,7 @@ impl<E: Engine> Replica<E> {
 
     /// Records, as the leader, the bound of the support that the leader gives itself.
     pub(super) fn support_self(&mut self, ctx: &Ctx<'_, E>) {
-        if !ctx.config.has(PlantedBug::LeaseForgetsOwnBound) {
-            let term = self.raw.raft.term;
-            self.promise.record_bound(ctx.sent.timestamp, term, &ctx.config.timing);
-        }
+        self.promise.support_self(ctx.sent.timestamp, self.raw.raft.term, ctx.config);
     }
 
     /// Works out until when the leader may serve, and lets the evaluations know.

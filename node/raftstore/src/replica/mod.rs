@@ -17,6 +17,7 @@
 //! | `queue` | when and why the replicas change |
 //! | `count` | counts of what the range holds |
 //! | `tick` | the passing of time |
+//! | `idle` | heartbeats while nothing else happens |
 //!
 //! Between `ready` and `advance` (the store's `begin` and `finish`) nothing else touches the node.
 //!
@@ -30,6 +31,7 @@ mod apply;
 mod change;
 mod close;
 mod count;
+mod idle;
 mod ingest;
 mod lead;
 mod load;
@@ -54,12 +56,15 @@ use raft::{RawNode, Ready, StateRole};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+pub(crate) use self::idle::Idle;
 use self::ingest::Ingestion;
 pub(crate) use self::lead::Leadership;
 pub(crate) use self::propose::Pending;
 use self::propose::Reserved;
 use self::queue::Upkeep;
+use self::receive::OwedAck;
 pub(crate) use self::receive::{BatchMeta, Refusal, is_vote_request};
+pub(crate) use self::tick::Tick;
 pub(crate) use self::waiting::Tally;
 use self::waiting::Waiting;
 use crate::closed::SideClosed;
@@ -97,16 +102,6 @@ pub(crate) struct Ctx<'a, E: Engine> {
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) outputs: &'a mut Outputs<E>,
     pub(crate) draining: bool,
-}
-
-/// A lease acknowledgement to send once this step is durable.
-#[derive(Clone, Copy, Debug)]
-struct OwedAck {
-    store: StoreId,
-    leader: u64,
-    term: u64,
-    incarnation: u64,
-    sequence: u64,
 }
 
 /// One replica.

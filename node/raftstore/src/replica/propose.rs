@@ -13,6 +13,7 @@ use std::sync::atomic::Ordering;
 use crdb_storage::{Engine, MvccStats};
 use prost::Message as _;
 
+use super::close::close;
 use super::waiting::{Taken, Tally, Urgency};
 use super::{Ctx, Replica};
 use crate::command::{Command, Kind};
@@ -211,7 +212,7 @@ impl<E: Engine> Replica<E> {
         lease_sequence: u64,
         mut kind: Kind,
     ) -> Option<Command> {
-        let closed = self.close(ctx).map(Into::into);
+        let closed = close(&self.handle, ctx).map(Into::into);
         if let Kind::Split(split) = &mut kind {
             // What was closed since it was evaluated, and by this very command, is closed for the
             // keys of the right side, too.

@@ -60,26 +60,40 @@ impl Upkeep {
     pub(super) fn waits(&self) -> Option<(Obstacle, Mono)> {
         self.waits
     }
+
+    /// Whether the range is not yet as it should be.
+    pub(super) fn is_unfinished(&self) -> bool {
+        self.waits.is_some() || self.conformance.pending
+    }
 }
 
 impl<E: Engine> Replica<E> {
     /// Whether the leader has reason to look at its replicas; `often` is true every `queue_ticks`.
     pub(super) fn is_look_due(&self, ctx: &Ctx<'_, E>, often: bool) -> bool {
-        let upkeep = &self.upkeep;
-        self.is_moving()
-            || upkeep.placement != ctx.placement
-            || ctx.now >= upkeep.next
-            || (often && upkeep.waits.is_some())
-            || (often && upkeep.conformance.pending)
+        self.is_moving() || ctx.now >= self.next_look(ctx) || (often && self.upkeep.is_unfinished())
     }
 
-    /// Makes a look due if `new` configures the keys of the range differently from `old`.
-    pub(crate) fn reconfigure(&mut self, old: &SpanConfigs, new: &SpanConfigs) {
-        let Some(span) = self.descriptor.as_ref().map(span_of) else { return };
-        if self.is_leader() && !old.within(&span).eq(new.within(&span)) {
+    /// When the leader looks at its replicas if nothing more happens.
+    pub(super) fn next_look(&self, ctx: &Ctx<'_, E>) -> Mono {
+        if !ctx.config.replicate_queue {
+            Mono::NEVER
+        } else if self.upkeep.placement == ctx.placement {
+            self.upkeep.next
+        } else {
+            Mono::default()
+        }
+    }
+
+    /// Makes a look due if `new` configures the keys of the range differently from `old`; returns
+    /// whether it does.
+    pub(crate) fn reconfigure(&mut self, old: &SpanConfigs, new: &SpanConfigs) -> bool {
+        let Some(span) = self.descriptor.as_ref().map(span_of) else { return false };
+        let differs = self.is_leader() && !old.within(&span).eq(new.within(&span));
+        if differs {
             self.upkeep.next = Mono::default();
             self.upkeep.assessed = None;
         }
+        differs
     }
 
     /// Whether this replica leads a range that is changing its replicas.

@@ -1,14 +1,13 @@
 //! Messages from other replicas, and votes held back.
 
-use crdb_keys::{StoreId, Timestamp};
+use crdb_keys::{ReplicaId, StoreId, Timestamp};
 use crdb_proto::peer::{LeaseAck, RangeHeartbeat};
 use crdb_storage::Engine;
 use raft::eraftpb::{Message, MessageType};
 use raft::{CAMPAIGN_TRANSFER, StateRole};
 
 use super::lead::Leadership;
-use super::{Ctx, OwedAck, Replica};
-use crate::config::PlantedBug;
+use super::{Ctx, Replica};
 use crate::io::StoreError;
 use crate::lease::{Bound, SentAt};
 use crate::snapshot::Incoming;
@@ -22,6 +21,34 @@ pub(crate) struct BatchMeta {
     pub(crate) sent_at: Timestamp,
     /// Whether `sent_at` is near enough to the own wall clock to be acknowledged.
     pub(crate) creditable: bool,
+}
+
+/// A lease acknowledgement to send once this step is durable.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OwedAck {
+    store: StoreId,
+    leader: u64,
+    term: u64,
+    incarnation: u64,
+    sequence: u64,
+}
+
+impl OwedAck {
+    /// What is owed to the leader of `term` for the batch of `meta`, and for those `before` it.
+    pub(super) fn new(before: Option<Self>, meta: &BatchMeta, leader: u64, term: u64) -> Self {
+        let before = before.filter(|owed| {
+            owed.term == term && owed.leader == leader && owed.incarnation == meta.incarnation
+        });
+        let sequence = before.map_or(0, |owed| owed.sequence).max(meta.sequence);
+        Self { store: meta.from, leader, term, incarnation: meta.incarnation, sequence }
+    }
+
+    /// The acknowledgement of the replica `from`, and the store that it goes to.
+    pub(super) fn to_wire(self, range_id: u64, from: ReplicaId) -> (StoreId, LeaseAck) {
+        let Self { store, leader: to_replica, term, incarnation, sequence } = self;
+        let from_replica = from.get();
+        (store, LeaseAck { range_id, from_replica, to_replica, term, incarnation, sequence })
+    }
 }
 
 /// Why a message was not taken in.
@@ -223,16 +250,7 @@ impl<E: Engine> Replica<E> {
             return;
         }
         self.promise.support(ctx.now, meta.sent_at, term, &ctx.config.timing);
-        let owed = self.owed_ack.filter(|owed| {
-            owed.term == term && owed.leader == leader && owed.incarnation == meta.incarnation
-        });
-        self.owed_ack = Some(OwedAck {
-            store: meta.from,
-            leader,
-            term,
-            incarnation: meta.incarnation,
-            sequence: owed.map_or(0, |owed| owed.sequence).max(meta.sequence),
-        });
+        self.owed_ack = Some(OwedAck::new(self.owed_ack, meta, leader, term));
     }
 
     pub(crate) fn owes_ack(&self) -> bool {
@@ -243,36 +261,15 @@ impl<E: Engine> Replica<E> {
     pub(crate) fn take_ack(&mut self) -> Option<(StoreId, LeaseAck)> {
         let owed = self.owed_ack.take()?;
         let raft = &self.raw.raft;
-        if raft.term != owed.term || raft.leader_id != owed.leader {
-            return None;
-        }
-        let ack = LeaseAck {
-            range_id: self.range_id.get(),
-            from_replica: self.replica_id.get(),
-            to_replica: owed.leader,
-            term: owed.term,
-            incarnation: owed.incarnation,
-            sequence: owed.sequence,
-        };
-        Some((owed.store, ack))
+        let leads = raft.term == owed.term && raft.leader_id == owed.leader;
+        leads.then(|| owed.to_wire(self.range_id.get(), self.replica_id))
     }
 
     /// Counts an acknowledgement for what was sent at `sent`.
-    pub(crate) fn credit(
-        &mut self,
-        ctx: &Ctx<'_, E>,
-        ack: &LeaseAck,
-        sent: SentAt,
-        newest: Option<SentAt>,
-    ) {
-        if self.raw.raft.state != StateRole::Leader || self.raw.raft.term != ack.term {
-            return;
-        }
-        let sent = newest.filter(|_| ctx.config.has(PlantedBug::AckCreditsNewest)).unwrap_or(sent);
-        self.tracker.credit(ack.from_replica, sent);
-        let voters = &self.applied.conf.voters;
-        if ctx.config.has(PlantedBug::LearnerInQuorum) && !voters.contains(&ack.from_replica) {
-            voters.iter().for_each(|voter| self.tracker.credit(*voter, sent));
+    pub(crate) fn credit(&mut self, ctx: &Ctx<'_, E>, ack: &LeaseAck, sent: SentAt) {
+        if self.is_leader() && self.raw.raft.term == ack.term {
+            let voters = &self.applied.conf.voters;
+            self.tracker.credit_among(voters, ack.from_replica, sent, ctx.config);
         }
     }
 

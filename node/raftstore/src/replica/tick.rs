@@ -11,10 +11,19 @@ use crate::command::Kind;
 use crate::handle::RangeStatus;
 use crate::io::Lookup;
 
+/// What a tick of the store is for, beside raft.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Tick {
+    /// It is one of every `queue_ticks`, in which replicas do their chores.
+    pub(crate) is_due: bool,
+    /// Leaseholders tell the other replicas what is closed.
+    pub(crate) closes: bool,
+}
+
 impl<E: Engine> Replica<E> {
-    /// One tick of the store, the `count`-th.
-    pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_, E>, count: u64) {
-        let due = count.is_multiple_of(ctx.config.limits.queue_ticks);
+    /// One tick of the store. What is added here must keep a replica from being idle.
+    pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_, E>, tick: Tick) {
+        let due = tick.is_due;
         if due {
             self.raw.mut_store().expire_cache();
             let closed = self.handle.history.closed();
@@ -46,6 +55,22 @@ impl<E: Engine> Replica<E> {
         }
         self.expire_transfer_waiters(ctx.now);
         self.refresh_status(ctx);
+        if tick.closes {
+            self.close_aside(ctx);
+        }
+    }
+
+    /// Whether a tick that is due may find more to do than another one.
+    pub(super) fn has_chores(&self, ctx: &Ctx<'_, E>) -> bool {
+        let log = self.raw.store();
+        let of_leader = || {
+            log.bytes() >= ctx.config.limits.log_bytes_stale
+                || self.upkeep.is_unfinished()
+                || !self.applied.stats.is_some_and(|stats| stats.exact)
+        };
+        log.has_cached()
+            || self.handle.reads.lock().may_expire()
+            || (self.is_leader() && of_leader())
     }
 
     /// Ticks a replica that does not lead, but never into a campaign that its promise forbids.
@@ -99,7 +124,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Whether one command may not be enough to cut the log to its size.
-    fn is_log_long(&self, ctx: &Ctx<'_, E>) -> bool {
+    pub(super) fn is_log_long(&self, ctx: &Ctx<'_, E>) -> bool {
         self.raw.store().bytes() >= ctx.config.limits.log_bytes_max
     }
 

@@ -130,6 +130,11 @@ impl Waiting {
         self.queue(urgency).is_empty()
     }
 
+    /// Whether nobody stands in any queue.
+    pub(super) fn is_all_empty(&self) -> bool {
+        Urgency::ALL.into_iter().all(|urgency| self.is_empty(urgency))
+    }
+
     /// The request that is next in the queue.
     pub(super) fn first(&self, urgency: Urgency) -> Option<&Proposal> {
         self.queue(urgency).front().map(|waiter| &waiter.proposal)

@@ -1,0 +1,421 @@
+//! The heartbeats of a replica to which nothing else happens.
+//!
+//! What it is: a short way for the ticks, heartbeats, lease acknowledgements and closed timestamps
+//! of an idle replica. It keeps the few values that they read and change in one small record, so
+//! that a store with thousands of such replicas neither steps raft for them nor fetches them from
+//! memory. What it is not: quiescence. An idle range still sends every message, so no other store
+//! can tell that it is idle, and nobody has to wake anybody.
+//!
+//! ```text
+//!              a tick finds nothing to do
+//! Replica ───────────────────────────────────▶ Idle ─┐ tick, heartbeat or its answer,
+//!         ◀───────────────────────────────────   ▲   │ lease acknowledgement, closed timestamp
+//!              anything else, by `resume`        └───┘
+//! ```
+//!
+//! Invariants:
+//! 1. A store sends, serves and closes the same, at the same moments, with and without this module.
+//! 2. A method that answers false has changed nothing that matters: the replica resumes and does
+//!    that work itself.
+//! 3. While a replica is idle, its promise and its acknowledgements are here and nowhere else.
+//!    `Store::with` resumes it before anybody can change it or ask for them.
+
+use std::mem::take;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use crdb_keys::{ReplicaId, StoreId};
+use crdb_proto::peer::{ClosedTimestamp, LeaseAck, RangeHeartbeat};
+use crdb_storage::Engine;
+use raft::{ProgressState, StateRole};
+
+use super::close::close;
+use super::load::LoadMeter;
+use super::receive::OwedAck;
+use super::{BatchMeta, Ctx, Replica, Tick, is_recent};
+use crate::closed::SideClosed;
+use crate::config::{Mono, StoreConfig, Timing};
+use crate::handle::ReplicaHandle;
+use crate::lease::{Lease, LeaseTracker, SentAt, Serving};
+use crate::promise::Promise;
+
+/// What changes of a replica while it is idle, and what decides whether it stays so.
+pub(crate) struct Idle {
+    common: Common,
+    role: Role,
+}
+
+/// What leaders and followers both have.
+struct Common {
+    handle: Arc<ReplicaHandle>,
+    range_id: u64,
+    replica_id: ReplicaId,
+    term: u64,
+    promise: Promise,
+    /// Raft's count of ticks: since the leader was heard, or since it checked its quorum.
+    election_elapsed: usize,
+    /// The sequence of the applied lease, and the lease index applied under it.
+    applied: (u64, u64),
+    side_closed: Option<SideClosed>,
+    /// Whether the replica has work every `queue_ticks`, such as a cache to empty.
+    has_chores: bool,
+}
+
+enum Role {
+    Follower(Follower),
+    Leader(Box<Leader>),
+}
+
+struct Follower {
+    leader: u64,
+    leader_store: StoreId,
+    committed: u64,
+    heard: Mono,
+    owed_ack: Option<OwedAck>,
+}
+
+struct Leader {
+    peers: Vec<Peer>,
+    voters: Vec<u64>,
+    lease: Lease,
+    tracker: LeaseTracker,
+    expires: Mono,
+    /// Raft's count of ticks since the last heartbeat.
+    heartbeat_elapsed: usize,
+    /// [`Ctx::placement`] by which the status was made, and when the replicate queue looks next.
+    placement: u64,
+    next_look: Mono,
+    meter: LoadMeter,
+    /// Batches served and the load, as they were when the replica became idle.
+    served: u64,
+    load: Option<u64>,
+}
+
+/// Another replica, as its leader sees it.
+struct Peer {
+    id: u64,
+    store: StoreId,
+    /// What heartbeats tell it to be committed.
+    commit: u64,
+    /// Whether it has the whole log, so that raft has nothing to send when it answers.
+    is_level: bool,
+    heard: Option<Mono>,
+    /// Whether the status counts it as there.
+    is_responsive: bool,
+    /// Whether it answered since the leader last checked its quorum.
+    is_active: bool,
+}
+
+impl<E: Engine> Replica<E> {
+    /// Hands over what heartbeats need, if nothing else is to be done. Called right after a tick,
+    /// which has brought the status up to date.
+    pub(crate) fn idle(&mut self, ctx: &Ctx<'_, E>) -> Option<Idle> {
+        if !self.is_settled() {
+            return None;
+        }
+        let role = match self.raw.raft.state {
+            StateRole::Leader => Role::Leader(Box::new(self.idle_leader(ctx)?)),
+            StateRole::Follower => Role::Follower(self.idle_follower()?),
+            StateRole::Candidate | StateRole::PreCandidate => return None,
+        };
+        let common = Common {
+            handle: Arc::clone(&self.handle),
+            range_id: self.range_id.get(),
+            replica_id: self.replica_id,
+            term: self.raw.raft.term,
+            promise: take(&mut self.promise),
+            election_elapsed: self.raw.raft.election_elapsed,
+            applied: (self.applied.lease.sequence, self.applied.lease_index),
+            side_closed: self.side_closed,
+            has_chores: self.has_chores(ctx),
+        };
+        Some(Idle { common, role })
+    }
+
+    /// Whether the whole log is applied and nobody waits for anything.
+    fn is_settled(&self) -> bool {
+        self.pending.is_empty()
+            && self.applied.index == self.raw.raft.raft_log.last_index()
+            && self.is_initialized()
+            && !self.is_watched()
+            && !self.is_ingesting()
+            && !self.has_ready()
+            && !self.owes_ack()
+            && self.waiting.is_all_empty()
+            && self.transfer_waiters.is_empty()
+    }
+
+    fn idle_follower(&self) -> Option<Follower> {
+        let leader = self.raw.raft.leader_id;
+        (self.silent_ticks == 0).then_some(Follower {
+            leader,
+            leader_store: *self.addresses.get(&leader)?,
+            committed: self.raw.raft.raft_log.committed,
+            heard: *self.heard.get(&leader)?,
+            owed_ack: None,
+        })
+    }
+
+    fn idle_leader(&mut self, ctx: &Ctx<'_, E>) -> Option<Leader> {
+        let (led, conf) = (self.leadership.as_ref()?, &self.applied.conf);
+        let busy = self.changing
+            || conf.is_joint()
+            || self.is_sole_voter()
+            || self.is_log_long(ctx)
+            || led.sends_snapshots()
+            || led.lease_index > self.applied.lease_index
+            || self.raw.raft.lead_transferee.is_some();
+        if busy || !self.leads_by_lease() {
+            return None;
+        }
+        let expires = self.handle.lease.get()?.expires;
+        let peers = self.peers(ctx)?;
+        Some(Leader {
+            peers,
+            voters: conf.voters.clone(),
+            lease: self.applied.lease.clone(),
+            expires,
+            heartbeat_elapsed: self.raw.raft.heartbeat_elapsed(),
+            placement: ctx.placement,
+            next_look: self.next_look(ctx),
+            served: self.handle.served.load(Ordering::Relaxed),
+            load: self.upkeep.meter.load(),
+            meter: take(&mut self.upkeep.meter),
+            tracker: take(&mut self.tracker),
+        })
+    }
+
+    /// The other replicas, unless one of them may need the descriptor with its heartbeats.
+    fn peers(&self, ctx: &Ctx<'_, E>) -> Option<Vec<Peer>> {
+        let log = &self.raw.raft.raft_log;
+        let others = self.raw.raft.prs().iter().filter(|(id, _)| **id != self.replica_id.get());
+        let peers = others.map(|(id, progress)| {
+            let known = progress.matched > 0 && progress.state != ProgressState::Snapshot;
+            known.then_some(Peer {
+                id: *id,
+                store: *self.addresses.get(id)?,
+                commit: progress.matched.min(log.committed),
+                is_level: progress.matched == log.last_index() && !progress.is_paused(),
+                heard: self.heard.get(id).copied(),
+                is_responsive: self.is_responsive(ctx, *id),
+                is_active: progress.recent_active,
+            })
+        });
+        peers.collect()
+    }
+
+    /// Takes back what `idle` handed over, as if the replica had done all that was done there.
+    pub(crate) fn resume(&mut self, idle: Idle) {
+        let Idle { common, role } = idle;
+        self.promise = common.promise;
+        self.side_closed = common.side_closed;
+        match role {
+            Role::Follower(follower) => {
+                self.heard.insert(follower.leader, follower.heard);
+                self.owed_ack = follower.owed_ack;
+            }
+            Role::Leader(leader) => self.resume_leader(*leader),
+        }
+        self.raw.raft.election_elapsed = common.election_elapsed;
+    }
+
+    fn resume_leader(&mut self, leader: Leader) {
+        self.tracker = leader.tracker;
+        self.upkeep.meter = leader.meter;
+        let raft = &mut self.raw.raft;
+        for peer in leader.peers {
+            self.heard.extend(peer.heard.map(|heard| (peer.id, heard)));
+            if let Some(progress) = raft.mut_prs().get_mut(peer.id) {
+                progress.recent_active = peer.is_active;
+            }
+        }
+        // Only ticks set raft's count. The heartbeats that they make were sent long ago, and raft
+        // held no other message when the replica became idle.
+        let period = raft.heartbeat_timeout();
+        raft.election_elapsed = 0;
+        for _ in 0..(leader.heartbeat_elapsed + period - raft.heartbeat_elapsed()) % period {
+            raft.tick();
+        }
+        raft.msgs.clear();
+    }
+}
+
+impl Idle {
+    /// Whether this is the replica `replica` of its range.
+    pub(crate) fn is(&self, replica: u64) -> bool {
+        self.common.replica_id.get() == replica
+    }
+
+    /// One tick of the store; false if there is more to do than heartbeats.
+    pub(crate) fn tick<E: Engine>(&mut self, ctx: &mut Ctx<'_, E>, tick: Tick) -> bool {
+        let common = &mut self.common;
+        if tick.is_due && common.has_chores {
+            return false;
+        }
+        match &mut self.role {
+            Role::Leader(leader) => leader.tick(common, ctx, tick),
+            Role::Follower(_) => {
+                let probe_ticks = usize::try_from(ctx.config.limits.probe_ticks);
+                let patience = ctx.config.timing.election_ticks.min(probe_ticks.unwrap_or(0));
+                let is_patient = common.election_elapsed + 1 < patience;
+                common.election_elapsed += usize::from(is_patient);
+                is_patient
+            }
+        }
+    }
+
+    /// Takes in a heartbeat that tells nothing new, and returns the answer.
+    pub(crate) fn heartbeat(
+        &mut self,
+        now: Mono,
+        meta: &BatchMeta,
+        heartbeat: &RangeHeartbeat,
+        timing: &Timing,
+    ) -> Option<RangeHeartbeat> {
+        let (common, Role::Follower(follower)) = (&mut self.common, &mut self.role) else {
+            return None;
+        };
+        let sender = (meta.from, heartbeat.from_replica, heartbeat.term);
+        if sender != (follower.leader_store, follower.leader, common.term)
+            || heartbeat.commit > follower.committed
+        {
+            return None;
+        }
+        common.election_elapsed = 0;
+        follower.heard = now;
+        if meta.creditable {
+            common.promise.support(now, meta.sent_at, common.term, timing);
+            let owed = OwedAck::new(follower.owed_ack, meta, follower.leader, common.term);
+            follower.owed_ack = Some(owed);
+        }
+        Some(common.heartbeat_to(follower.leader, follower.committed))
+    }
+
+    /// The acknowledgement that a follower owes, once the step is durable.
+    pub(crate) fn take_ack(&mut self) -> Option<(StoreId, LeaseAck)> {
+        let Role::Follower(follower) = &mut self.role else { return None };
+        Some(follower.owed_ack.take()?.to_wire(self.common.range_id, self.common.replica_id))
+    }
+
+    /// Takes in what the leaseholder says it closed.
+    pub(crate) fn receive_closed(&mut self, closed: &ClosedTimestamp) {
+        self.common.note_closed(SideClosed::from_wire(closed));
+    }
+
+    /// Takes in the answer to a heartbeat; false if raft has to see it.
+    pub(crate) fn heartbeat_response(&mut self, now: Mono, response: &RangeHeartbeat) -> bool {
+        let Role::Leader(leader) = &mut self.role else { return false };
+        let peer = leader.peers.iter_mut().find(|peer| peer.id == response.from_replica);
+        let Some(peer) = peer.filter(|peer| peer.is_level && response.term == self.common.term)
+        else {
+            return false;
+        };
+        (peer.heard, peer.is_active) = (Some(now), true);
+        true
+    }
+
+    /// Counts an acknowledgement for what was sent at `sent`; false if it is not for this leader.
+    pub(crate) fn credit(&mut self, ack: &LeaseAck, sent: SentAt, config: &StoreConfig) -> bool {
+        let Role::Leader(leader) = &mut self.role else { return false };
+        let counts = ack.term == self.common.term;
+        if counts {
+            leader.tracker.credit_among(&leader.voters, ack.from_replica, sent, config);
+        }
+        counts
+    }
+
+    /// Prolongs the lease of a leader as far as its acknowledgements allow; false if it has lapsed.
+    pub(crate) fn renew<E: Engine>(&mut self, ctx: &Ctx<'_, E>) -> bool {
+        let (common, Role::Leader(leader)) = (&mut self.common, &mut self.role) else {
+            return false;
+        };
+        let serving = ctx
+            .stamp
+            .and_then(|_| {
+                leader.tracker.quorum(common.replica_id.get(), ctx.sent, [&leader.voters[..]])
+            })
+            .map(|quorum| Serving::new(&leader.lease, quorum, &ctx.config.timing));
+        let Some(serving) = serving.filter(|serving| ctx.now < serving.expires) else {
+            return false;
+        };
+        common.promise.support_self(ctx.sent.timestamp, common.term, ctx.config);
+        leader.expires = serving.expires;
+        common.handle.set_serving(Some(serving));
+        true
+    }
+
+    /// Whether the last tick sent heartbeats, behind which a leader renews its lease.
+    pub(crate) fn has_beaten(&self) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.heartbeat_elapsed == 0)
+    }
+}
+
+impl Common {
+    fn heartbeat_to(&self, to_replica: u64, commit: u64) -> RangeHeartbeat {
+        let from_replica = self.replica_id.get();
+        RangeHeartbeat {
+            range_id: self.range_id,
+            from_replica,
+            to_replica,
+            term: self.term,
+            commit,
+        }
+    }
+
+    fn note_closed(&mut self, promise: SideClosed) {
+        if promise.replaces(self.side_closed) {
+            self.side_closed = Some(promise);
+            if promise.counts(self.applied.0, self.applied.1) {
+                self.handle.history.close(promise.closed);
+            }
+        }
+    }
+}
+
+impl Leader {
+    fn tick<E: Engine>(&mut self, common: &mut Common, ctx: &mut Ctx<'_, E>, tick: Tick) -> bool {
+        let timing = &ctx.config.timing;
+        let checks_quorum = common.election_elapsed + 1 >= timing.election_ticks;
+        let misses_peer = checks_quorum && self.peers.iter().any(|peer| !peer.is_active);
+        if misses_peer || self.has_news(common, ctx, tick) {
+            return false;
+        }
+        common.election_elapsed = (common.election_elapsed + 1) % timing.election_ticks;
+        if checks_quorum {
+            self.peers.iter_mut().for_each(|peer| peer.is_active = false);
+        }
+        self.heartbeat_elapsed = (self.heartbeat_elapsed + 1) % timing.heartbeat_ticks;
+        if self.heartbeat_elapsed == 0 {
+            common.promise.support_self(ctx.sent.timestamp, common.term, ctx.config);
+            for peer in &self.peers {
+                ctx.outbox.heartbeat(peer.store, common.heartbeat_to(peer.id, peer.commit));
+            }
+        }
+        if tick.closes
+            && let Some(closed) = close(&common.handle, ctx)
+        {
+            let (lease_sequence, lease_index) = common.applied;
+            let promise = SideClosed { lease_sequence, lease_index, closed };
+            for peer in &self.peers {
+                ctx.outbox.closed(peer.store, promise.to_wire(common.range_id));
+            }
+            common.note_closed(promise);
+        }
+        true
+    }
+
+    /// Whether the status of the range would change, or the leader has something to decide.
+    fn has_news<E: Engine>(&mut self, common: &Common, ctx: &Ctx<'_, E>, tick: Tick) -> bool {
+        // Reads pass the scheduler by. They show as load, and fill a cache that has to be emptied.
+        let served = common.handle.served.load(Ordering::Relaxed);
+        self.meter.sample(ctx.now, served, ctx.config.limits.load_sample);
+        let came_or_went =
+            |peer: &Peer| peer.heard.is_some_and(|at| is_recent(ctx, at)) != peer.is_responsive;
+        ctx.draining
+            || ctx.now >= self.expires.min(self.next_look)
+            || ctx.placement != self.placement
+            || self.meter.load() != self.load
+            || (tick.is_due && served != self.served)
+            || self.peers.iter().any(came_or_went)
+    }
+}
