@@ -18,11 +18,10 @@
 //!    bound under which the lease before may have served.
 //! 3. The cell is empty before anybody can learn that the leader is none any more.
 
-use std::collections::BTreeMap;
-
 use crdb_keys::{ReplicaId, Timestamp, nanos};
 use crdb_proto::kv;
 use parking_lot::Mutex;
+use smallvec::SmallVec;
 
 use crate::config::{Mono, PlantedBug, StoreConfig, Timing};
 
@@ -128,7 +127,8 @@ pub(crate) struct SentAt {
 /// The acknowledgements a leader has collected in its term.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTracker {
-    acks: BTreeMap<u64, SentAt>,
+    /// By replica; those of a range of three need no memory of their own.
+    acks: SmallVec<[(u64, SentAt); 2]>,
 }
 
 impl LeaseTracker {
@@ -152,9 +152,13 @@ impl LeaseTracker {
     }
 
     fn credit(&mut self, replica: u64, sent: SentAt) {
-        let ack = self.acks.entry(replica).or_default();
-        *ack =
-            SentAt { mono: ack.mono.max(sent.mono), timestamp: ack.timestamp.max(sent.timestamp) };
+        match self.acks.iter_mut().find(|(id, _)| *id == replica) {
+            Some((_, ack)) => {
+                ack.mono = ack.mono.max(sent.mono);
+                ack.timestamp = ack.timestamp.max(sent.timestamp);
+            }
+            None => self.acks.push((replica, sent)),
+        }
     }
 
     /// The newest instant that a majority of each set of `voters` has acknowledged, the leader
@@ -170,13 +174,14 @@ impl LeaseTracker {
             if set.is_empty() {
                 continue;
             }
-            let mut monos = Vec::with_capacity(set.len());
-            let mut timestamps = Vec::with_capacity(set.len());
+            let mut monos = SmallVec::<[Mono; 5]>::new();
+            let mut timestamps = SmallVec::<[Timestamp; 5]>::new();
             for replica in set {
                 let sent = if *replica == own {
                     own_sent
                 } else {
-                    self.acks.get(replica).copied().unwrap_or_default()
+                    let ack = self.acks.iter().find(|(id, _)| id == replica);
+                    ack.map(|(_, sent)| *sent).unwrap_or_default()
                 };
                 monos.push(sent.mono);
                 timestamps.push(sent.timestamp);

@@ -20,7 +20,7 @@
 //! 3. While a replica is idle, its promise and its acknowledgements are here and nowhere else.
 //!    `Store::with` resumes it before anybody can change it or ask for them.
 
-use std::mem::take;
+use std::mem::{replace, take};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -28,6 +28,7 @@ use crdb_keys::{ReplicaId, StoreId};
 use crdb_proto::peer::{ClosedTimestamp, LeaseAck, RangeHeartbeat};
 use crdb_storage::Engine;
 use raft::{ProgressState, StateRole};
+use smallvec::SmallVec;
 
 use super::close::close;
 use super::load::LoadMeter;
@@ -61,9 +62,10 @@ struct Common {
     has_chores: bool,
 }
 
+#[expect(clippy::large_enum_variant, reason = "each pointer to follow is a miss of the cache")]
 enum Role {
     Follower(Follower),
-    Leader(Box<Leader>),
+    Leader(Leader),
 }
 
 struct Follower {
@@ -75,11 +77,12 @@ struct Follower {
 }
 
 struct Leader {
-    peers: Vec<Peer>,
-    voters: Vec<u64>,
+    peers: Peers,
+    voters: SmallVec<[u64; 3]>,
     lease: Lease,
     tracker: LeaseTracker,
-    expires: Mono,
+    /// What the lease cell holds.
+    serving: Serving,
     /// Raft's count of ticks since the last heartbeat.
     heartbeat_elapsed: usize,
     /// [`Ctx::placement`] by which the status was made, and when the replicate queue looks next.
@@ -90,6 +93,8 @@ struct Leader {
     served: u64,
     load: Option<u64>,
 }
+
+type Peers = SmallVec<[Peer; 2]>;
 
 /// Another replica, as its leader sees it.
 struct Peer {
@@ -114,7 +119,7 @@ impl<E: Engine> Replica<E> {
             return None;
         }
         let role = match self.raw.raft.state {
-            StateRole::Leader => Role::Leader(Box::new(self.idle_leader(ctx)?)),
+            StateRole::Leader => Role::Leader(self.idle_leader(ctx)?),
             StateRole::Follower => Role::Follower(self.idle_follower()?),
             StateRole::Candidate | StateRole::PreCandidate => return None,
         };
@@ -168,13 +173,13 @@ impl<E: Engine> Replica<E> {
         if busy || !self.leads_by_lease() {
             return None;
         }
-        let expires = self.handle.lease.get()?.expires;
+        let serving = self.handle.lease.get()?;
         let peers = self.peers(ctx)?;
         Some(Leader {
             peers,
-            voters: conf.voters.clone(),
+            voters: SmallVec::from_slice(&conf.voters),
             lease: self.applied.lease.clone(),
-            expires,
+            serving,
             heartbeat_elapsed: self.raw.raft.heartbeat_elapsed(),
             placement: ctx.placement,
             next_look: self.next_look(ctx),
@@ -186,7 +191,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// The other replicas, unless one of them may need the descriptor with its heartbeats.
-    fn peers(&self, ctx: &Ctx<'_, E>) -> Option<Vec<Peer>> {
+    fn peers(&self, ctx: &Ctx<'_, E>) -> Option<Peers> {
         let log = &self.raw.raft.raft_log;
         let others = self.raw.raft.prs().iter().filter(|(id, _)| **id != self.replica_id.get());
         let peers = others.map(|(id, progress)| {
@@ -214,7 +219,7 @@ impl<E: Engine> Replica<E> {
                 self.heard.insert(follower.leader, follower.heard);
                 self.owed_ack = follower.owed_ack;
             }
-            Role::Leader(leader) => self.resume_leader(*leader),
+            Role::Leader(leader) => self.resume_leader(leader),
         }
         self.raw.raft.election_elapsed = common.election_elapsed;
     }
@@ -339,8 +344,9 @@ impl Idle {
             return false;
         };
         common.promise.support_self(ctx.sent.timestamp, common.term, ctx.config);
-        leader.expires = serving.expires;
-        common.handle.set_serving(Some(serving));
+        if replace(&mut leader.serving, serving) != serving {
+            common.handle.set_serving(Some(serving));
+        }
         true
     }
 
@@ -407,15 +413,15 @@ impl Leader {
     /// Whether the status of the range would change, or the leader has something to decide.
     fn has_news<E: Engine>(&mut self, common: &Common, ctx: &Ctx<'_, E>, tick: Tick) -> bool {
         // Reads pass the scheduler by. They show as load, and fill a cache that has to be emptied.
-        let served = common.handle.served.load(Ordering::Relaxed);
+        let served = || common.handle.served.load(Ordering::Relaxed);
         self.meter.sample(ctx.now, served, ctx.config.limits.load_sample);
         let came_or_went =
             |peer: &Peer| peer.heard.is_some_and(|at| is_recent(ctx, at)) != peer.is_responsive;
         ctx.draining
-            || ctx.now >= self.expires.min(self.next_look)
+            || ctx.now >= self.serving.expires.min(self.next_look)
             || ctx.placement != self.placement
             || self.meter.load() != self.load
-            || (tick.is_due && served != self.served)
+            || (tick.is_due && served() != self.served)
             || self.peers.iter().any(came_or_went)
     }
 }

@@ -18,12 +18,13 @@ pub(super) struct LoadMeter {
 
 impl LoadMeter {
     /// Takes in the counter's value, if the last sample is `interval` old.
-    pub(super) fn sample(&mut self, now: Mono, counter: u64, interval: Duration) {
-        let (at, before) = *self.last.get_or_insert((now, counter));
+    pub(super) fn sample(&mut self, now: Mono, counter: impl Fn() -> u64, interval: Duration) {
+        let (at, before) = *self.last.get_or_insert_with(|| (now, counter()));
         let took = now.since(at);
         if took < interval {
             return;
         }
+        let counter = counter();
         let millis = u64::try_from(took.as_millis()).unwrap_or(u64::MAX).max(1);
         let rate = counter.saturating_sub(before) * 1_000_000 / millis;
         self.average = Some((self.average.unwrap_or(rate) * (SMOOTHING - 1) + rate) / SMOOTHING);
@@ -44,7 +45,7 @@ mod tests {
     fn the_first_sample_counts_whole_and_later_ones_in_part() {
         let mut meter = LoadMeter::default();
         let mut at = |millis: u64, counter| {
-            meter.sample(Mono(millis * 1_000_000), counter, Duration::from_secs(1));
+            meter.sample(Mono(millis * 1_000_000), || counter, Duration::from_secs(1));
             meter.load()
         };
         assert_eq!(at(0, 7_000), None);

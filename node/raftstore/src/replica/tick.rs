@@ -34,7 +34,7 @@ impl<E: Engine> Replica<E> {
             self.after_raft(ctx);
             self.tick_leader(ctx);
             self.propose_waiting(ctx);
-            let served = self.handle.served.load(Ordering::Relaxed);
+            let served = || self.handle.served.load(Ordering::Relaxed);
             self.upkeep.meter.sample(ctx.now, served, ctx.config.limits.load_sample);
             if self.is_leader() && (due || self.is_log_long(ctx)) {
                 self.maybe_truncate(ctx);
