@@ -65,5 +65,8 @@ crdb_settings::limits! {
         pub raises: usize = 16, min 16;
         /// Bytes of the rows of one scan without a bound; one with more fails.
         pub answer_bytes: u64 = 128 << 20, min 128 << 20;
+        /// Bytes of the rows scanned, and 200 for each, up to which a transaction commits in one
+        /// phase. Beyond, it lays intents, and validates its reads page by page if it has to.
+        pub one_phase_read_bytes: u64 = 4 << 20, min 1;
     }
 }

@@ -218,7 +218,8 @@ impl Split {
 pub(crate) fn is_whole(batch: &BatchRequest, responses: &[Response]) -> bool {
     let left_over = |(request, response): (&Request, &Response)| {
         let (Some(kind), Some(answer)) = (&request.kind, &response.kind) else { return false };
-        !is_bounded(kind) && resume(answer).is_some()
+        let unproven = matches!(answer, Answer::Validate(answer) if !answer.rest.is_empty());
+        unproven || (!is_bounded(kind) && resume(answer).is_some())
     };
     responses.len() == batch.requests.len() && !batch.requests.iter().zip(responses).any(left_over)
 }
@@ -319,6 +320,9 @@ impl Work {
             self.step(borders);
             return true;
         }
+        if let (Kind::Validate(sent), Answer::Validate(answer)) = (sent, &mut answer) {
+            return self.absorb_validation(sent, borders, std::mem::take(&mut answer.rest));
+        }
         let rest = take_resume(&mut answer);
         self.answers.push((at, answer));
         let done = match (&rest, span_of(sent)) {
@@ -326,9 +330,6 @@ impl Work {
             _ => true,
         };
         match &mut self.shape {
-            Shape::Spans(left) if matches!(sent, Kind::Validate(_)) => {
-                *left = left.iter().flat_map(|span| beyond(span, borders)).collect();
-            }
             // What was sent, and not where it stood: other answers have moved that since.
             Shape::Spans(left) => {
                 if let Some((start, end)) = span_of(sent) {
@@ -346,6 +347,22 @@ impl Work {
         done
     }
 
+    /// The same for a validation, of which a range gets all spans at once and leaves `rest`.
+    fn absorb_validation(
+        &mut self,
+        sent: &kv::ValidateRequest,
+        borders: &Borders,
+        rest: Vec<Span>,
+    ) -> bool {
+        let done = rest != sent.spans;
+        let mut left = rest;
+        if let Shape::Spans(spans) = &self.shape {
+            left.extend(spans.iter().flat_map(|span| beyond(span, borders)));
+        }
+        self.shape = if left.is_empty() { Shape::Done } else { Shape::Spans(left) };
+        done
+    }
+
     /// The part of the request that goes to a range in this round.
     fn part(&self, borders: &Borders) -> Option<Kind> {
         match &self.shape {
@@ -359,9 +376,8 @@ impl Work {
                 let clipped: Vec<Span> =
                     spans.iter().filter_map(|span| clip(span, borders)).collect();
                 if let Kind::Validate(validate) = &self.kind {
-                    let since = validate.since;
-                    return (!clipped.is_empty())
-                        .then_some(Kind::Validate(kv::ValidateRequest { spans: clipped, since }));
+                    let part = kv::ValidateRequest { spans: clipped, ..*validate };
+                    return (!part.spans.is_empty()).then_some(Kind::Validate(part));
                 }
                 clipped.into_iter().next().map(|span| self.with_span(span))
             }
@@ -490,9 +506,9 @@ impl Work {
         };
         let mut answers = answers.into_iter().map(|(_, answer)| answer);
         let Some(mut merged) = answers.next() else {
-            // A validation of nothing.
+            // A validation that did not fail has nothing to tell.
             return match kind {
-                Kind::Validate(_) => Ok(Answer::Validate(kv::ValidateResponse {})),
+                Kind::Validate(_) => Ok(Answer::Validate(kv::ValidateResponse::default())),
                 _ => Err("a part of the batch was not answered"),
             };
         };
@@ -541,7 +557,8 @@ impl Work {
     }
 }
 
-fn row_bytes(scan: &ScanResponse) -> u64 {
+/// Bytes of the keys and values of the rows.
+pub(crate) fn row_bytes(scan: &ScanResponse) -> u64 {
     scan.rows.iter().map(|row| (row.key.len() + row.value.len()) as u64).sum()
 }
 

@@ -150,7 +150,7 @@ impl World {
         if let Some(read) = args.take_key("validate") {
             let since = self.txn(args.take_key("since").unwrap_or(&name))?.min_timestamp;
             let spans = vec![kv::Span { start: key(read), end: Bytes::new() }];
-            kinds.push(Kind::Validate(kv::ValidateRequest { spans, since }));
+            kinds.push(Kind::Validate(kv::ValidateRequest { spans, since, may_stop: false }));
         }
         let exact = args.next_pos().is_some_and(|word| word == "exact");
         let mut first = None;

@@ -9,9 +9,9 @@ crdb_settings::limits! {
         /// Bytes of the writes of one batch; a batch with more is refused. A row may take 16 MiB of
         /// them, what a gateway sends along with it the rest.
         pub command_bytes: usize = 24 << 20, min 24 << 20;
-        /// Bytes of keys and values in the answers to one batch.
+        /// Bytes of keys and values in the answers to one batch, or that its validations look at.
         pub response_bytes: u64 = 4 << 20, min 1;
-        /// Keys that one scan looks at.
+        /// Keys that one scan or validation looks at.
         pub scan_keys: u64 = 20_000, min 1;
         /// Intents of others that are reported as being in the way of one batch.
         pub intents_met: usize = 128, min 1;

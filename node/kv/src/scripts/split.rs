@@ -85,6 +85,7 @@ fn parse(word: &str) -> Kind {
         "validate" => Kind::Validate(ValidateRequest {
             spans: what.split(',').map(span).map(|(start, end)| Span { start, end }).collect(),
             since: None,
+            may_stop: true,
         }),
         "resolve" => Kind::ResolveIntent(ResolveIntentRequest {
             start,
@@ -212,7 +213,11 @@ impl Script {
                 let done = vec![Span { start: r.start.clone(), end }];
                 Answer::ResolveIntent(ResolveIntentResponse { resolved, resume, done })
             }
-            Kind::Validate(_) => Answer::Validate(ValidateResponse {}),
+            Kind::Validate(r) => {
+                let proven = if self.own_keys == 0 { usize::MAX } else { self.own_keys };
+                let rest = r.spans.iter().skip(proven).cloned().collect();
+                Answer::Validate(ValidateResponse { rest })
+            }
             Kind::EndTxn(_) => Answer::EndTxn(Default::default()),
             _ => Answer::Put(Default::default()),
         }

@@ -262,7 +262,10 @@ impl Txn {
 
     async fn commit_writes(&mut self) -> Result<CommitOutcome, TxnError> {
         let limits = *self.client.limits();
-        if self.buffer.bytes() > limits.one_phase_bytes && self.buffer.len() > 1 {
+        let writes_much = self.buffer.bytes() > limits.one_phase_bytes && self.buffer.len() > 1;
+        // One phase would read all of it again at once, and keep a thread and its latches as long.
+        let read_much = self.refresher.bytes() > limits.one_phase_read_bytes;
+        if writes_much || (read_much && !self.footprint.has_intents()) {
             self.lay_all().await?;
         }
         // A commit begins only while its node may commit.

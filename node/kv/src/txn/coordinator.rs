@@ -24,6 +24,7 @@ use super::metrics::add;
 use super::open_reads::OpenRead;
 use super::refresh::Refresher;
 use super::types::{ReadOptions, RetryCause, SavepointId, TxnError, TxnOptions};
+use crate::split::row_bytes;
 use crate::{PlantedTxnBug, SendError, recovery};
 
 /// A transaction that leaves something at a leaseholder sooner than this after it began need not
@@ -385,6 +386,7 @@ impl Txn {
                 let (start, end) = served(&scan, &read);
                 if start < end && !skips {
                     self.note(start.clone(), end.clone(), at, locked);
+                    self.refresher.weigh(read.count, row_bytes(&read), locked);
                 }
                 Ok(response::Kind::Scan(read))
             }

@@ -23,6 +23,9 @@ use crdb_proto::kv::{Isolation, Span, ValidateRequest};
 
 use super::buffer::own;
 
+/// What it costs to look at a row, as bytes of a value that cost the same.
+const ROW_BYTES: u64 = 200;
+
 /// The spans of one transaction; see the page of the module.
 #[derive(Debug, Clone)]
 pub(crate) struct Refresher {
@@ -30,6 +33,9 @@ pub(crate) struct Refresher {
     /// Spans beyond which neighbours are merged.
     max_spans: usize,
     spans: Vec<ReadSpan>,
+    /// About the bytes that the spans hold: all of them, and those that are kept to the end.
+    bytes: u64,
+    kept_bytes: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +68,7 @@ impl ReadSpan {
 
 impl Refresher {
     pub(crate) fn new(isolation: Isolation, max_spans: usize) -> Self {
-        Self { isolation, max_spans, spans: Vec::new() }
+        Self { isolation, max_spans, spans: Vec::new(), bytes: 0, kept_bytes: 0 }
     }
 
     /// Notes that a span was read at `since`; an empty end is the single key `start`.
@@ -84,8 +90,24 @@ impl Refresher {
         }
     }
 
+    /// Notes that the span which was added last holds `rows` rows of `bytes` bytes together.
+    pub(crate) fn weigh(&mut self, rows: u64, bytes: u64, locked: bool) {
+        let bytes = bytes.saturating_add(rows.saturating_mul(ROW_BYTES));
+        self.bytes = self.bytes.saturating_add(bytes);
+        if locked || self.isolation == Isolation::Serializable {
+            self.kept_bytes = self.kept_bytes.saturating_add(bytes);
+        }
+    }
+
+    /// About the bytes that a validation of all spans has to look at.
+    pub(crate) fn bytes(&self) -> u64 {
+        if self.spans.is_empty() { 0 } else { self.bytes }
+    }
+
     /// Merges neighbours until few spans are left.
     fn condense(&mut self) {
+        // Nobody knows how much lies between them.
+        self.weigh(0, u64::MAX, self.spans.iter().any(|span| span.locked));
         self.spans.sort_by(|a, b| a.start.cmp(&b.start));
         let mut halved: Vec<ReadSpan> = Vec::with_capacity(self.spans.len() / 2 + 1);
         let mut spans = std::mem::take(&mut self.spans).into_iter();
@@ -119,6 +141,7 @@ impl Refresher {
     /// A statement begins: what the one before it read, without locking it, may change.
     pub(crate) fn begin_statement(&mut self) {
         self.spans.retain(|span| span.locked);
+        self.bytes = self.kept_bytes;
         for span in &mut self.spans {
             span.certain = false;
         }
@@ -156,7 +179,9 @@ impl Refresher {
             let wire = Span { start: span.start.clone(), end: span.end.clone() };
             match validations.iter_mut().find(|validate| validate.since == since) {
                 Some(validate) => validate.spans.push(wire),
-                None => validations.push(ValidateRequest { spans: vec![wire], since }),
+                None => {
+                    validations.push(ValidateRequest { spans: vec![wire], since, may_stop: true })
+                }
             }
         }
         validations

@@ -1,4 +1,7 @@
 //! The proof that earlier reads still hold: nobody wrote to their spans since.
+//!
+//! A span may hold a whole range. A validation that may stop looks at as many keys and bytes as a
+//! scan does, and answers the rest, so that it takes turns with other requests.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -8,9 +11,36 @@ use crdb_keys::pretty::Pretty;
 use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::kv::{self, error};
 
-use super::{EvalError, Evaluation, Writes, check_key, check_span, failed, invalid};
+use super::{EvalError, Evaluation, Writes, check_span_or_point, failed, invalid};
 use crate::mvcc::{self, Direction};
 use crate::{Reader, lock};
+
+/// What a validation may still look at.
+#[derive(Clone, Copy)]
+struct Budget {
+    keys: u64,
+    bytes: u64,
+}
+
+impl Budget {
+    const ENDLESS: Self = Self { keys: u64::MAX, bytes: u64::MAX };
+
+    fn is_spent(self) -> bool {
+        self.keys == 0 || self.bytes == 0
+    }
+
+    /// Pays for one key with `bytes` bytes, unless nothing is left.
+    fn pay(&mut self, bytes: usize) -> bool {
+        let can = !self.is_spent();
+        self.keys = self.keys.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(bytes as u64);
+        can
+    }
+
+    fn least(self, other: Self) -> Self {
+        Self { keys: self.keys.min(other.keys), bytes: self.bytes.min(other.bytes) }
+    }
+}
 
 impl<R: Reader> Evaluation<'_, R> {
     /// Proves that nobody wrote to spans between an earlier read and the present one, or, in a
@@ -29,57 +59,85 @@ impl<R: Reader> Evaluation<'_, R> {
             Writes::Versions { at, .. } if self.writing => (at, true),
             _ => (self.read, false),
         };
-        for span in &validate.spans {
-            let span = if span.end.is_empty() {
-                check_key(&span.start)?;
-                Span::point(span.start.clone())
-            } else {
-                check_span(&span.start, &span.end)?
-            };
-            if let Some((key, newer)) = self.newest_between(&span, since, until)? {
-                return Err(conflict(key, newer));
+        let limits = self.args.limits;
+        let stops = validate.may_stop && !self.writing;
+        let room = limits.response_bytes.saturating_sub(self.answered).max(1);
+        let mut budget =
+            if stops { Budget { keys: limits.scan_keys, bytes: room } } else { Budget::ENDLESS };
+        let mut rest = Vec::new();
+        for wire in &validate.spans {
+            let span = check_span_or_point(&wire.start, &wire.end)?;
+            if budget.is_spent() {
+                rest.push(wire.clone());
+                continue;
             }
-            self.validate_intents(&span, (since, until), waits)?;
-            self.served(span, until);
+            // Each of the two gets the whole budget, and so gets past its first key.
+            let (mut for_versions, mut for_intents) = (budget, budget);
+            let page = self.validate_versions(&span, (since, until), &mut for_versions)?;
+            let page = self.validate_intents(page, (since, until), waits, &mut for_intents)?;
+            budget = for_versions.least(for_intents);
+            if page.end < span.end {
+                rest.push(Span::new(page.end.clone(), span.end).into());
+            }
+            self.served(page, until);
         }
-        Ok(kv::ValidateResponse {})
+        if stops {
+            // The requests behind this one share the bytes with it.
+            self.answered += room - budget.bytes;
+        }
+        Ok(kv::ValidateResponse { rest })
     }
 
-    /// A key of the span that has a version above `since`, at or below `until`.
-    fn newest_between(
+    /// Looks for a version above `since`, at or below `until`; returns the part of the span that
+    /// the budget was enough for.
+    fn validate_versions(
         &self,
         span: &Span,
-        since: Timestamp,
-        until: Timestamp,
-    ) -> Result<Option<(Key, Timestamp)>, EvalError> {
+        (since, until): (Timestamp, Timestamp),
+        budget: &mut Budget,
+    ) -> Result<Span, EvalError> {
+        let mut page = span.clone();
+        let mut found = None;
         if span.is_point() {
             let version = mvcc::get_version(self.reader, &span.start, until)?;
+            budget.pay(version.as_ref().and_then(|it| it.value.as_ref()).map_or(0, Bytes::len));
             let newer = version.filter(|version| version.timestamp > since);
-            return Ok(newer.map(|version| (span.start.clone(), version.timestamp)));
+            found = newer.map(|version| (span.start.clone(), version.timestamp));
+        } else {
+            mvcc::scan(self.reader, span, until, Direction::Forward, &mut |key, newest, value| {
+                if newest > since {
+                    found = Some((Bytes::copy_from_slice(key), newest));
+                } else if budget.pay(key.len() + value.map_or(0, <[u8]>::len)) {
+                    return Ok(ControlFlow::Continue(()));
+                } else {
+                    page.end = Bytes::copy_from_slice(key);
+                }
+                Ok(ControlFlow::Break(()))
+            })?;
         }
-        let mut found = None;
-        mvcc::scan(self.reader, span, until, Direction::Forward, &mut |key, newest, _| {
-            if newest <= since {
-                return Ok(ControlFlow::Continue(()));
-            }
-            found = Some((Bytes::copy_from_slice(key), newest));
-            Ok(ControlFlow::Break(()))
-        })?;
-        Ok(found)
+        found.map_or(Ok(page), |(key, newer)| Err(conflict(key, newer)))
     }
 
-    /// Looks for intents of others that may become versions between the two times.
+    /// Looks for intents of others that may become versions between the two times; returns the
+    /// part of the span that the budget was enough for.
     fn validate_intents(
         &mut self,
-        span: &Span,
+        span: Span,
         (since, until): (Timestamp, Timestamp),
         waits: bool,
-    ) -> Result<(), EvalError> {
+        budget: &mut Budget,
+    ) -> Result<Span, EvalError> {
+        let mut end = span.end.clone();
         let most = self.args.limits.intents_met;
         let mut found = BTreeMap::new();
         let mut earliest = None;
         let mut committed = None;
         let mut visit = |key: Key, intent: kv::Intent| {
+            // Own intents count as well: a large transaction has millions of them.
+            if !budget.pay(key.len() + intent.value.as_ref().map_or(0, Bytes::len)) {
+                end = key;
+                return ControlFlow::Break(());
+            }
             let at = lock::timestamp(&intent);
             let holder = intent.txn.as_ref();
             if let Some(at) = holder.and_then(|holder| self.committed_at(holder)) {
@@ -97,7 +155,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 ControlFlow::Break(())
             }
         };
-        lock::scan_intents(self.reader, span, Direction::Forward, &mut visit)?;
+        lock::scan_intents(self.reader, &span, Direction::Forward, &mut visit)?;
         if let Some((key, at)) = committed {
             return Err(conflict(key, at));
         }
@@ -105,7 +163,7 @@ impl<R: Reader> Evaluation<'_, R> {
             Some((key, at)) if !waits => Err(conflict(key, at)),
             _ => {
                 self.blocking.extend(found);
-                Ok(())
+                Ok(Span::new(span.start, end))
             }
         }
     }

@@ -128,6 +128,7 @@ fn parse_write(names: &[&str]) -> Option<Parsed<Kind>> {
                     end: end.first().map(|end| bytes(end)).unwrap_or_default(),
                 }],
                 since: Some(since.into()),
+                may_stop: true,
             }),
             Err(error) => return Some(Err(error)),
         },

@@ -144,6 +144,12 @@ pub(super) fn response(txns: &Txns, answer: &Answer) -> String {
             }
             out
         }
+        Answer::Validate(validate) => {
+            let rest =
+                validate.rest.iter().map(|it| format!(" {}-{}", bytes(&it.start), bytes(&it.end)));
+            let rest: String = rest.collect();
+            if rest.is_empty() { "valid".to_owned() } else { format!("valid but for{rest}") }
+        }
         other => format!("{other:?}"),
     }
 }

@@ -267,6 +267,40 @@ async fn a_commit_over_ranges_of_more_than_a_record_lists_lays_its_intents_befor
     }
 }
 
+#[tokio::test]
+async fn a_commit_behind_a_large_read_validates_by_pages_and_misses_no_change() {
+    let storage = crdb_storage::Limits { scan_keys: 3, ..crdb_storage::Limits::default() };
+    let limits = Limits { one_phase_read_bytes: 1_000, ..Limits::default() };
+    let names: Vec<String> = (0..20).map(|n| format!("k{:02}", n * 5)).collect();
+    // Each row in turn, a key between two of them, and none.
+    for changed in names.iter().map(|name| Some(name.as_str())).chain([Some("k93"), None]) {
+        let world = bounded(storage, limits);
+        let mut other = world.other.begin(TxnOptions::default());
+        for name in &names {
+            put(&mut other, name, "old").await.unwrap();
+        }
+        other.commit().await.unwrap();
+        let mut txn = world.client.begin(TxnOptions::default());
+        assert_eq!(contents(&mut txn).await.unwrap().len(), names.len());
+        put(&mut txn, "k01", "sum").await.unwrap();
+        world.wall.advance(Duration::from_millis(1));
+        // This read moves the write of the transaction, which then has to validate.
+        let mut other = world.other.begin(TxnOptions::default());
+        assert_eq!(value(&mut other, "k01").await.unwrap(), None);
+        if let Some(name) = changed {
+            put(&mut other, name, "new").await.unwrap();
+        }
+        other.commit().await.unwrap();
+        world.wall.advance(Duration::from_millis(1));
+        assert_eq!(value(&mut world.other.begin(TxnOptions::default()), "k01").await, Ok(None));
+        match (txn.commit().await, changed) {
+            (Ok(info), None) => assert_eq!(info.kind, CommitKind::Parallel),
+            (Err(TxnError::Retry { cause: RetryCause::Serializable }), Some(_)) => {}
+            (outcome, _) => panic!("with {changed:?} changed: {outcome:?}"),
+        }
+    }
+}
+
 /// What a transaction does beside the store, for comparison.
 struct Model {
     rows: Rows,

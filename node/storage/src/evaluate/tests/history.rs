@@ -70,7 +70,8 @@ fn readers_and_writers_seek_past_a_history() {
     engine.write(&batch, Durability::Synced).unwrap();
     let get = request(request::Kind::Get(kv::GetRequest { key: key(1), ..Default::default() }));
     let span = kv::Span { start: key(0), end: key(3) };
-    let validate = kv::ValidateRequest { spans: vec![span], since: Some(ts(VERSIONS).into()) };
+    let since = Some(ts(VERSIONS).into());
+    let validate = kv::ValidateRequest { spans: vec![span], since, may_stop: false };
     let requests = [
         get,
         scan(0, false).remove(0),

@@ -393,7 +393,8 @@ impl Model {
         if let Some(since) = since {
             let (start, end) = all_keys();
             let spans = vec![kv::Span { start, end }];
-            let validate = kv::ValidateRequest { spans, since: Some(since.into()) };
+            let validate =
+                kv::ValidateRequest { spans, since: Some(since.into()), may_stop: false };
             requests.insert(0, request(request::Kind::Validate(validate)));
         }
         let present = ts(self.now);
