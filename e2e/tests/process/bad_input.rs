@@ -38,10 +38,13 @@ async fn garbage_on_the_listener_is_refused_and_the_node_stays_up() -> Result<()
     gigabyte_query.extend_from_slice(b"SELECT 1");
     let garbage: Vec<u8> =
         (0..4096_u32).map(|n| n.wrapping_mul(167).to_le_bytes()[0] | 1).collect();
-    let inputs: [(&str, Vec<u8>); 8] = [
+    let inputs: [(&str, Vec<u8>); 11] = [
         ("garbage", garbage),
         ("an HTTP request", b"GET / HTTP/1.1\r\n\r\n".to_vec()),
         ("a broken HTTP/2 preface", b"PRI * HTTP/9.9\r\n\r\nXX\r\n\r\n".to_vec()),
+        ("a peer's offer of 1 GiB", b"CRDB/1\r\n\x40\0\0\0".to_vec()),
+        ("a truncated offer", b"CRDB/1\r\n\0\0\0\x09\x0a".to_vec()),
+        ("an offer of nothing", b"CRDB/1\r\n\0\0\0\0".to_vec()),
         ("a TLS hello", vec![0x16, 3, 1, 2, 0, 1, 0]),
         ("a startup packet of 1 GiB", gigabyte_startup),
         ("a truncated startup packet", vec![0, 0, 0, 40, 0, 3, 0, 0, b'u', b's']),

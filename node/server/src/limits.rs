@@ -24,12 +24,8 @@ crdb_settings::limits! {
         /// Bytes of raft batches and proposals that one step of the store takes; one is taken
         /// whatever its size. A step has to end well within a lease, also on a busy disk.
         pub step_bytes: usize = 2 << 20, min 1;
-        /// Raft batches that wait for the connection to a peer; further ones are dropped.
-        pub raft_link_batches: usize = 1_024, min 16;
-        /// Bytes of such batches; one is taken whatever its size.
+        /// Bytes of raft batches that wait for the connection to a peer; further ones are dropped.
         pub raft_link_bytes: usize = 64 << 20, min 1 << 20;
-        /// Raft frames handed to a connection and not yet taken by it.
-        pub raft_frames_in_flight: usize = 64, min 1;
         /// Shortest pause before a raft stream that ended is opened again; it doubles.
         pub raft_backoff_min: Duration = Duration::from_millis(50), min Duration::from_millis(10);
         /// Longest such pause.
@@ -40,8 +36,12 @@ crdb_settings::limits! {
         pub kv_quick_bytes: usize = 64 << 10, min 1;
         /// Requests of such a batch.
         pub kv_quick_requests: usize = 64, min 1;
-        /// Key-value frames handed to a connection and not yet taken by it; further ones wait.
-        pub kv_frames_in_flight: usize = 1_024, min 1;
+        /// Bytes of key-value batches, or of answers, that a connection has not taken yet; further
+        /// ones wait.
+        pub kv_link_bytes: usize = 4 << 20, min 1;
+        /// Batches under way on a connection up to which each is written at once by the thread that
+        /// has it. More are gathered into fewer writes.
+        pub kv_direct_max: usize = 4, min 0;
         /// Time between two looks for callers that gave up.
         pub kv_sweep: Duration = Duration::from_millis(100), min Duration::from_millis(10);
         /// After a connection failed, batches are refused at once for this long.
@@ -53,9 +53,7 @@ crdb_settings::limits! {
         pub batches_max: usize = 4_096, min 16;
         /// How often a peer is told which of its batches are still worked on.
         pub sign_of_life: Duration = Duration::from_secs(1), min Duration::from_millis(50);
-        /// Answers handed to a connection and not yet taken by it; further ones wait.
-        pub answers_in_flight: usize = 1_024, min 1;
-        /// Bytes a receiver takes before it has consumed them, for each connection and stream.
+        /// Bytes a receiver takes before it has consumed them, for each gRPC connection.
         pub window_bytes: u32 = 4 << 20, min 64 << 10;
         /// Bytes of one message between peers. What is larger is not sent: a command, an answer and
         /// a snapshot chunk stay below.
@@ -70,7 +68,9 @@ crdb_settings::limits! {
         pub connect_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(500);
         /// Time for a single call and its answer, and for a stream to be opened.
         pub call_timeout: Duration = Duration::from_secs(2), min Duration::from_secs(1);
-        /// A connection is checked after this much silence, and closed when the check takes as
+        /// A stream of raft or key-value batches is ended after this much silence.
+        pub silence_max: Duration = Duration::from_secs(4), min Duration::from_secs(3);
+        /// A gRPC connection is checked after this much silence, and closed when the check takes as
         /// long.
         pub keepalive: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// Snapshots sent at a time.

@@ -2,8 +2,8 @@
 //!
 //! A gRPC client opens with [`HTTP2_PREFACE`]; a PostgreSQL client opens with the length of its
 //! first packet, whose high byte is zero because that packet is at most 10,000 bytes long; a TLS
-//! client opens with 0x16. The bytes are only peeked at: the task that takes the connection sees
-//! all of it.
+//! client opens with 0x16, a peer's stream with [`PREFACE`]. The bytes are only peeked at: the task
+//! that takes the connection sees all of it.
 //!
 //! A trusted proxy may put one PROXY header in front, which is consumed; the same rules then apply
 //! to the bytes behind it. With a header of its own, the proxy retires the sessions that it relays.
@@ -11,7 +11,8 @@
 //! Bounds: [`Bounds::deadline`] to say what it speaks, [`Bounds::room`] connections that have not
 //! done so, or not said yet who they are; more wait in the kernel's queue. A connection's place is
 //! its [`Admission`]: an HTTP/2 connection gives it back when its preface is complete (from then on
-//! the server's pings bound it), a SQL connection when its startup packet is.
+//! the server's pings bound it), a SQL connection when its startup packet is, a peer's stream when
+//! its offer is answered.
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
@@ -29,6 +30,7 @@ use tracing::{debug, warn};
 use super::proxy_protocol::{self, Header, SIGNATURE, SIGNATURE_V1};
 use super::reject::reject;
 use crate::limits::Limits;
+use crate::peer::framing::PREFACE;
 
 /// What every HTTP/2 client sends first.
 const HTTP2_PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -75,6 +77,8 @@ pub(crate) enum Accepts {
 pub(crate) struct Destinations {
     /// Connections that speak HTTP/2; full when the RPC server is overloaded, which delays accept.
     pub rpc: mpsc::Sender<io::Result<TcpStream>>,
+    /// Streams of raft and key-value batches.
+    pub streams: mpsc::Sender<(TcpStream, Admission)>,
     /// Takes a connection of a PostgreSQL client; runs it to its end.
     pub sql: Arc<dyn SqlHandler>,
 }
@@ -166,6 +170,7 @@ pub(crate) async fn accept_loop(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Opening {
     Http2,
+    Stream,
     Postgres,
     Tls,
     ProxyV1,
@@ -227,12 +232,13 @@ async fn first_bytes(stream: &TcpStream) -> io::Result<Opening> {
         // Peeking does not say that the client has closed its side after some bytes: the deadline
         // ends the wait for the rest.
         let seen = seen.get(..count).unwrap_or_default();
-        let openings = [HTTP2_PREFACE, SIGNATURE, SIGNATURE_V1];
+        let openings = [&HTTP2_PREFACE[..], PREFACE, SIGNATURE, SIGNATURE_V1];
         match seen {
             [] => return Err(io::ErrorKind::UnexpectedEof.into()),
             [0, ..] => return Ok(Opening::Postgres),
             [0x16, ..] => return Ok(Opening::Tls),
             _ if seen == HTTP2_PREFACE => return Ok(Opening::Http2),
+            _ if seen.starts_with(PREFACE) => return Ok(Opening::Stream),
             _ if seen.starts_with(SIGNATURE) => return Ok(Opening::ProxyV2),
             _ if seen.starts_with(SIGNATURE_V1) => return Ok(Opening::ProxyV1),
             [first, ..] if !openings.iter().any(|opening| opening.starts_with(seen)) => {
@@ -257,6 +263,11 @@ async fn dispatch(
                 debug!(%peer, "RPC connection refused: the node is stopping");
             }
         }
+        (Opening::Stream, Accepts::Both | Accepts::Rpc) => {
+            if destinations.streams.send((stream, admission)).await.is_err() {
+                debug!(%peer, "stream refused: the node is stopping");
+            }
+        }
         (Opening::Postgres, Accepts::Both | Accepts::Sql) => {
             destinations.sql.serve(stream, peer, admission).await;
         }
@@ -266,7 +277,7 @@ async fn dispatch(
                 debug!(%peer, %error, "SQL client on the RPC address left");
             }
         }
-        (Opening::Http2, Accepts::Sql) => {
+        (Opening::Http2 | Opening::Stream, Accepts::Sql) => {
             warn!(%peer, "RPC connection refused: this address serves SQL alone");
         }
         (Opening::Retire, _) => destinations.sql.retire_proxy(peer.client.ip()),
@@ -348,7 +359,8 @@ mod tests {
         let address = listener.local_addr().unwrap();
         let (rpc, incoming) = mpsc::channel(4);
         let keeper = Arc::new(Keeper::default());
-        let destinations = Destinations { rpc, sql: Arc::<Keeper>::clone(&keeper) };
+        let (streams, _) = mpsc::channel(1);
+        let destinations = Destinations { rpc, streams, sql: Arc::<Keeper>::clone(&keeper) };
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         tasks.spawn(accept_loop(
             listener,

@@ -547,7 +547,8 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
     let _carried = shared.io.enter();
     let (rpc, incoming) = mpsc::channel::<io::Result<TcpStream>>(64);
     let sql: Arc<pg::SqlGate> = Arc::new(pg::SqlGate::new(Arc::clone(shared)));
-    let destinations = Destinations { rpc, sql };
+    let (streams, offered) = mpsc::channel(64);
+    let destinations = Destinations { rpc, streams, sql };
     let (tasks, stop, limits) = (&shared.tasks, &shared.stop, shared.limits());
     let rpc_accepts = if listeners.sql.is_some() { Accepts::Rpc } else { Accepts::Both };
     let mut locks = vec![listeners.rpc.lock];
@@ -573,13 +574,14 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
     let handler: Arc<dyn crate::peer::PeerHandler> = Arc::<Shared>::clone(shared);
     let (main, streams) = (shared.main.clone(), shared.kv_streams.clone());
     let peer = PeerService::new(handler, *limits, main, streams, tasks.clone(), stop.clone());
+    tasks.spawn(Arc::clone(&peer).serve_streams(offered));
     let admin = AdminService::server(Arc::clone(shared));
     let server = tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(Duration::from_secs(5)))
         .http2_keepalive_timeout(Some(Duration::from_secs(5)))
         .initial_stream_window_size(limits.window_bytes)
         .initial_connection_window_size(limits.window_bytes)
-        .add_service(peer)
+        .add_service(peer.calls())
         .add_service(admin);
     let stopped = stop.clone();
     tasks.spawn(async move {

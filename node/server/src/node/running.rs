@@ -272,7 +272,7 @@ impl Delivery {
 
     fn deliver(&self, outputs: Outputs<RocksEngine>) {
         for (store, batch) in outputs.messages {
-            self.links.send_raft(NodeId(store.get()), batch);
+            self.links.send_raft(NodeId(store.get()), &batch);
         }
         for request in outputs.snapshots {
             self.snapshots.send(request);

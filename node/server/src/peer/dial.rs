@@ -8,15 +8,14 @@ use std::time::Duration;
 
 use crdb_keys::NodeId;
 use crdb_proto::admin::admin_client::AdminClient;
-use crdb_proto::peer::Hello;
 use crdb_proto::peer::peer_client::PeerClient;
-use tokio::sync::mpsc;
-use tokio_stream::wrappers::ReceiverStream;
+use crdb_proto::peer::{StreamKind, StreamOffer};
+use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Response, Status};
+use tonic::{Code, Status};
 
 pub(super) use super::names::resolve;
-use super::{Identity, PeerBook, hello};
+use super::{Identity, PeerBook, framing, hello};
 use crate::limits::Limits;
 
 /// Connects to one address.
@@ -29,43 +28,42 @@ pub(crate) async fn dial(
         .max_encoding_message_size(limits.message_bytes_max))
 }
 
-/// Opens a stream to `node`, at the first of its addresses that accepts. `opening` makes the first
-/// frame, and `in_flight` frames may wait to be sent. Returns both directions, or the last problem.
-pub(super) async fn open_stream<Frame, Answers, Call>(
+/// Opens a stream to `node`, at the first of its addresses that accepts; fails with the last
+/// problem.
+pub(super) async fn open_stream(
     node: NodeId,
+    kind: StreamKind,
     own: &Identity,
     book: &dyn PeerBook,
     limits: &Limits,
-    in_flight: usize,
-    opening: impl Fn(Hello) -> Frame,
-    call: impl Fn(PeerClient<Channel>, ReceiverStream<Frame>) -> Call,
-) -> Result<(mpsc::Sender<Frame>, Answers), String>
-where
-    Call: Future<Output = Result<Response<Answers>, Status>>,
-{
+) -> Result<TcpStream, String> {
     let peer = book.peer_address(node).ok_or_else(|| format!("no address of {node} is known"))?;
+    let hello = Some(hello::hello(own, node, &peer.store_uuid));
+    let offer = StreamOffer { hello, kind: kind.into() };
     let mut problem = format!("{} resolves to no address", peer.address);
     for target in resolve(&peer.address, limits).await? {
-        let client = match dial(target, limits).await {
-            Ok(client) => client,
-            Err(error) => {
-                problem = error;
-                continue;
-            }
-        };
-        let (frames, outbound) = mpsc::channel(in_flight);
-        // The channel is empty: there is room for one frame.
-        if frames.try_send(opening(hello::hello(own, node, &peer.store_uuid))).is_err() {
-            continue;
-        }
-        let call = call(client, ReceiverStream::new(outbound));
-        match tokio::time::timeout(limits.call_timeout, call).await {
-            Ok(Ok(response)) => return Ok((frames, response.into_inner())),
-            Ok(Err(status)) => problem = format!("{target} refused: {}", status.message()),
-            Err(_) => problem = format!("{target} did not answer"),
+        match offer_stream(target, &offer, limits).await {
+            Ok(stream) => return Ok(stream),
+            Err(error) => problem = error,
         }
     }
     Err(problem)
+}
+
+async fn offer_stream(
+    target: SocketAddr,
+    offer: &StreamOffer,
+    limits: &Limits,
+) -> Result<TcpStream, String> {
+    let failed = |error: std::io::Error| format!("{target}: {error}");
+    let connected = tokio::time::timeout(limits.connect_timeout, TcpStream::connect(target)).await;
+    let mut stream =
+        connected.map_err(|_| format!("{target}: connection timed out"))?.map_err(failed)?;
+    stream.set_nodelay(true).map_err(failed)?;
+    let answer =
+        tokio::time::timeout(limits.call_timeout, framing::offer(&mut stream, offer)).await;
+    let answer = answer.map_err(|_| format!("{target} did not answer"))?.map_err(failed)?;
+    if answer.accepted { Ok(stream) } else { Err(format!("{target} refused: {}", answer.refusal)) }
 }
 
 async fn connect(target: SocketAddr, limits: &Limits) -> Result<Channel, String> {

@@ -13,22 +13,22 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
 
 use crdb_keys::NodeId;
 use crdb_kv::TransportError;
 use crdb_proto::kv::error::Kind;
 use crdb_proto::kv::{BatchRequest, BatchResponse, Error, Invalid};
-use crdb_proto::peer::KvFrame;
+use crdb_proto::peer::{KvFrame, StreamKind};
 use parking_lot::Mutex;
 use prost::Message as _;
+use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use super::dial::open_stream;
+use super::framing::{Inlet, Outlet, Writer};
 use super::{Identity, PeerBook};
 use crate::limits::Limits;
 
@@ -59,55 +59,192 @@ impl Caller {
     }
 }
 
+/// What a frame takes beside its batch, at most.
+const FRAME_BYTES: usize = 32;
+
 const STOPPING: &str = "the peer is stopping";
 
-type Pending = Mutex<HashMap<u64, Caller>>;
-
-/// Sends what `queue` brings to `node`, connecting when there is something to send, until `stop`.
-pub(super) async fn run(
-    node: NodeId,
-    own: Identity,
-    book: Arc<dyn PeerBook>,
-    mut queue: mpsc::Receiver<Call>,
+/// One lane of key-value batches.
+pub(super) struct KvLink {
+    /// Calls that wait for a stream, or for room in it.
+    queue: mpsc::Sender<Call>,
+    stream: Mutex<Option<Stream>>,
     limits: Limits,
-    stop: CancellationToken,
-) {
-    let mut failed: Option<(Instant, String)> = None;
-    loop {
-        let first = tokio::select! {
-            () = stop.cancelled() => return,
-            first = queue.recv() => first,
+}
+
+/// A stream that is open, and the batches under way on it.
+struct Stream {
+    outlet: Arc<Outlet>,
+    pending: HashMap<u64, Caller>,
+    /// Number of the latest batch.
+    id: u64,
+    /// The peer is about to stop.
+    is_closing: bool,
+}
+
+impl KvLink {
+    /// The link, and the end of its queue that [`Self::run`] takes.
+    pub(super) fn new(limits: Limits) -> (Arc<Self>, mpsc::Receiver<Call>) {
+        let (queue, queued) = mpsc::channel(limits.kv_link_batches);
+        (Arc::new(Self { queue, stream: Mutex::new(None), limits }), queued)
+    }
+
+    /// Sends a batch, or queues it; false if too many wait. Never blocks.
+    pub(super) fn call(&self, call: Call) -> bool {
+        // It passes nobody in the queue, or those there would starve on a busy connection.
+        let is_next = self.queue.capacity() == self.queue.max_capacity();
+        let left = if is_next { self.send(call) } else { Some(call) };
+        left.is_none_or(|call| self.queue.try_send(call).is_ok())
+    }
+
+    /// Hands a batch to the stream; gives it back if there is none, or no room in it.
+    fn send(&self, call: Call) -> Option<Call> {
+        let max = self.limits.message_bytes_max;
+        let bytes = call.batch.encoded_len() + FRAME_BYTES;
+        if bytes > max {
+            // The connection would end at it, and all others with it.
+            call.caller.tell(Ok(too_large(bytes, max)));
+            return None;
+        }
+        let mut guard = self.stream.lock();
+        let Some(stream) = guard.as_mut().filter(|it| it.is_closing || it.outlet.has_room()) else {
+            return Some(call);
         };
-        let Some(first) = first else { return };
-        if first.caller.is_gone() {
-            continue;
+        if stream.is_closing {
+            refuse(call, STOPPING);
+            return None;
         }
-        if let Some((at, reason)) = &failed
-            && at.elapsed() < limits.kv_refuse_for
-        {
-            refuse(first, reason);
-            continue;
-        }
-        let session = async {
-            match open(node, &own, book.as_ref(), &limits).await {
-                Ok(open) => {
-                    info!(peer = %node, "key-value stream open");
-                    pump(first, &mut queue, open, &limits).await;
-                    None
-                }
-                Err(reason) => {
-                    refuse(first, &reason);
-                    while let Ok(call) = queue.try_recv() {
-                        refuse(call, &reason);
+        stream.id += 1;
+        let frame = KvFrame { id: stream.id, request: Some(call.batch), ..KvFrame::default() };
+        stream.pending.insert(stream.id, call.caller);
+        let few = stream.pending.len() <= self.limits.kv_direct_max;
+        let outlet = Arc::clone(&stream.outlet);
+        drop(guard);
+        outlet.send(&frame, if few { Writer::Sender } else { Writer::Task });
+        None
+    }
+
+    /// Connects to `node` whenever there is something to send, until `stop`.
+    pub(super) async fn run(
+        self: Arc<Self>,
+        node: NodeId,
+        own: Identity,
+        book: Arc<dyn PeerBook>,
+        mut queue: mpsc::Receiver<Call>,
+        stop: CancellationToken,
+    ) {
+        let sessions = async {
+            let mut failed: Option<(Instant, String)> = None;
+            while let Some(first) = queue.recv().await {
+                let recent =
+                    failed.as_ref().filter(|it| it.0.elapsed() < self.limits.kv_refuse_for);
+                if let Some((_, reason)) = recent {
+                    refuse(first, reason);
+                } else if !first.caller.is_gone() {
+                    match open_stream(node, StreamKind::Kv, &own, &*book, &self.limits).await {
+                        Ok(stream) => {
+                            info!(peer = %node, "key-value stream open");
+                            let reason = self.carry(stream, first, &mut queue).await;
+                            debug!(peer = %node, %reason, "key-value stream closed");
+                            self.end(&reason);
+                        }
+                        Err(reason) => {
+                            refuse(first, &reason);
+                            while let Ok(call) = queue.try_recv() {
+                                refuse(call, &reason);
+                            }
+                            failed = Some((Instant::now(), reason));
+                        }
                     }
-                    Some((Instant::now(), reason))
                 }
             }
         };
-        failed = tokio::select! {
-            () = stop.cancelled() => return,
-            failed = session => failed,
+        stop.run_until_cancelled(sessions).await;
+        self.end("this node is stopping");
+    }
+
+    /// Sends what waits and hands out answers until the stream ends; returns why.
+    async fn carry(
+        &self,
+        stream: TcpStream,
+        first: Call,
+        queue: &mut mpsc::Receiver<Call>,
+    ) -> String {
+        let outlet = Outlet::new(self.limits.kv_link_bytes);
+        let inlet = outlet.connect(stream, &self.limits);
+        let (shared, pending) = (Arc::clone(&outlet), HashMap::new());
+        *self.stream.lock() = Some(Stream { outlet: shared, pending, id: 0, is_closing: false });
+        let mut next = Some(first);
+        let send = async {
+            loop {
+                next = next.take().filter(|it| !it.caller.is_gone()).and_then(|it| self.send(it));
+                match next {
+                    Some(_) => outlet.room().await,
+                    None => next = Some(queue.recv().await?),
+                }
+            }
         };
+        let reason = tokio::select! {
+            None::<()> = send => "this node is stopping".to_owned(),
+            error = outlet.drain() => error.to_string(),
+            reason = self.receive(inlet) => reason,
+            () = self.tell_given_up() => "unreachable".to_owned(),
+        };
+        if let Some(call) = next {
+            refuse(call, &reason);
+        }
+        reason
+    }
+
+    /// Forgets the stream. The batches under way on it may have been received.
+    fn end(&self, reason: &str) {
+        let stream = self.stream.lock().take();
+        for caller in stream.into_iter().flat_map(|stream| stream.pending.into_values()) {
+            caller.tell(Err(TransportError::Lost(reason.to_owned())));
+        }
+    }
+
+    /// Hands out answers until the stream ends, or is closing and none is missing; returns why.
+    async fn receive(&self, mut inlet: Inlet) -> String {
+        loop {
+            let frame: KvFrame = match inlet.next().await {
+                Ok(frame) => frame,
+                Err(error) => return error.to_string(),
+            };
+            let mut guard = self.stream.lock();
+            let Some(stream) = guard.as_mut() else { return STOPPING.to_owned() };
+            stream.is_closing |= frame.closing;
+            for caller in frame.working.iter().filter_map(|id| stream.pending.get(id)) {
+                (caller.sign)();
+            }
+            let caller = stream.pending.remove(&frame.id);
+            let is_done = stream.is_closing && stream.pending.is_empty();
+            drop(guard);
+            if let (Some(caller), Some(response)) = (caller, frame.response) {
+                caller.tell(Ok(response));
+            }
+            if is_done {
+                return STOPPING.to_owned();
+            }
+        }
+    }
+
+    /// Tells the peer which of the batches that it was sent nobody waits for any more.
+    async fn tell_given_up(&self) {
+        loop {
+            tokio::time::sleep(self.limits.kv_sweep).await;
+            let mut guard = self.stream.lock();
+            let Some(Stream { outlet, pending, .. }) = guard.as_mut() else { return };
+            pending.retain(|id, caller| {
+                // A connection that takes no more now is asked again in the next round.
+                let tells = caller.is_gone() && outlet.has_room();
+                if tells {
+                    let frame = KvFrame { id: *id, given_up: true, ..KvFrame::default() };
+                    outlet.send(&frame, Writer::Task);
+                }
+                !tells
+            });
+        }
     }
 }
 
@@ -115,130 +252,9 @@ fn refuse(call: Call, reason: &str) {
     call.caller.tell(Err(TransportError::NotSent(reason.to_owned())));
 }
 
-struct Open {
-    frames: mpsc::Sender<KvFrame>,
-    answers: tonic::Streaming<KvFrame>,
-}
-
-async fn open(
-    node: NodeId,
-    own: &Identity,
-    book: &dyn PeerBook,
-    limits: &Limits,
-) -> Result<Open, String> {
-    let opening = |hello| KvFrame { hello: Some(hello), ..KvFrame::default() };
-    let in_flight = limits.kv_frames_in_flight;
-    let opened =
-        open_stream(node, own, book, limits, in_flight, opening, |mut client, frames| async move {
-            client.kv(frames).await
-        });
-    opened.await.map(|(frames, answers)| Open { frames, answers })
-}
-
-/// Sends batches and hands out answers until the stream ends.
-async fn pump(first: Call, queue: &mut mpsc::Receiver<Call>, open: Open, limits: &Limits) {
-    let pending: Pending = Mutex::new(HashMap::new());
-    // Number of the latest batch handed to the connection.
-    let sent = AtomicU64::new(0);
-    let closing = AtomicBool::new(false);
-    let Open { frames, answers } = open;
-    let send = async {
-        let mut next = Some(first);
-        let mut id = 0_u64;
-        while let Some(call) = next {
-            if call.caller.is_gone() || closing.load(Ordering::Relaxed) {
-                refuse(call, STOPPING);
-                next = queue.recv().await;
-                continue;
-            }
-            id += 1;
-            let frame = KvFrame { id, request: Some(call.batch), ..KvFrame::default() };
-            if frame.encoded_len() > limits.message_bytes_max {
-                // The connection would end at it, and all others with it.
-                call.caller.tell(Ok(too_large(&frame, limits.message_bytes_max)));
-                next = queue.recv().await;
-                continue;
-            }
-            pending.lock().insert(id, call.caller);
-            if let Err(unsent) = frames.send(frame).await {
-                let caller = pending.lock().remove(&unsent.0.id);
-                if let Some(caller) = caller {
-                    let reason = "the connection takes no more".to_owned();
-                    caller.tell(Err(TransportError::NotSent(reason)));
-                }
-                return "the connection takes no more".to_owned();
-            }
-            sent.store(id, Ordering::Relaxed);
-            next = queue.recv().await;
-        }
-        "the node is stopping".to_owned()
-    };
-    let reason = tokio::select! {
-        reason = send => reason,
-        reason = receive(answers, &pending, &closing) => reason,
-        () = tell_given_up(&pending, &sent, &frames, limits.kv_sweep) => "unreachable".to_owned(),
-    };
-    debug!(%reason, "key-value stream closed");
-    for (_, caller) in pending.lock().drain() {
-        caller.tell(Err(TransportError::Lost(reason.clone())));
-    }
-}
-
-/// Hands out answers until the stream ends, or is `closing` and none is missing; returns why.
-async fn receive(
-    mut answers: tonic::Streaming<KvFrame>,
-    pending: &Pending,
-    closing: &AtomicBool,
-) -> String {
-    // The first batch has to be among the pending ones before their absence ends the stream.
-    tokio::task::yield_now().await;
-    loop {
-        let frame = match answers.message().await {
-            Ok(Some(frame)) => frame,
-            Ok(None) => return "the peer ended the stream".to_owned(),
-            Err(status) => return status.message().to_owned(),
-        };
-        closing.fetch_or(frame.closing, Ordering::Relaxed);
-        let mut pending = pending.lock();
-        for caller in frame.working.iter().filter_map(|id| pending.get(id)) {
-            (caller.sign)();
-        }
-        if let (Some(caller), Some(response)) = (pending.remove(&frame.id), frame.response) {
-            caller.tell(Ok(response));
-        }
-        if closing.load(Ordering::Relaxed) && pending.is_empty() {
-            return STOPPING.to_owned();
-        }
-    }
-}
-
 /// The answer to a batch that no message can hold: it was not sent.
-fn too_large(frame: &KvFrame, max: usize) -> BatchResponse {
-    let bytes = frame.encoded_len();
+fn too_large(bytes: usize, max: usize) -> BatchResponse {
     let message = format!("a batch of {bytes} bytes is too large to send, the most is {max}");
     let kind = Some(Kind::Invalid(Invalid {}));
     BatchResponse { error: Some(Error { message, kind }), ..BatchResponse::default() }
-}
-
-/// Tells the peer which of the batches that it was sent nobody waits for any more.
-async fn tell_given_up(
-    pending: &Pending,
-    sent: &AtomicU64,
-    frames: &mpsc::Sender<KvFrame>,
-    every: Duration,
-) {
-    let mut given_up: Vec<u64> = Vec::new();
-    loop {
-        tokio::time::sleep(every).await;
-        let sent = sent.load(Ordering::Relaxed);
-        let closed =
-            |(id, caller): (&u64, &Caller)| (*id <= sent && caller.is_gone()).then_some(*id);
-        given_up.extend(pending.lock().iter().filter_map(closed));
-        for id in given_up.drain(..) {
-            // A connection that takes no more now is asked again in the next round.
-            if frames.try_send(KvFrame { id, given_up: true, ..KvFrame::default() }).is_ok() {
-                pending.lock().remove(&id);
-            }
-        }
-    }
 }

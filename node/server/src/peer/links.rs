@@ -10,11 +10,13 @@ use crdb_proto::peer::{RaftBatch, SnapshotOffer};
 use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use super::{Identity, PeerBook, PeerHandler, SnapshotLink, kv_link, raft_link, snapshot};
+use super::kv_link::{Call, Caller, KvLink};
+use super::raft_link::RaftLink;
+use super::{Identity, PeerBook, PeerHandler, SnapshotLink, snapshot};
 use crate::limits::Limits;
 
 /// A scan for so many rows at most is no long one.
@@ -29,16 +31,16 @@ pub struct PeerLinks {
     io: Handle,
     tasks: TaskTracker,
     stop: CancellationToken,
-    links: Mutex<HashMap<NodeId, Link>>,
+    links: Mutex<HashMap<NodeId, Arc<Link>>>,
 }
 
 struct Link {
     /// For raft batches that wait for no others.
-    raft: raft_link::Queue,
-    raft_bulk: raft_link::Queue,
+    raft: Arc<RaftLink>,
+    raft_bulk: Arc<RaftLink>,
     /// For batches that are small in both directions.
-    quick: mpsc::Sender<kv_link::Call>,
-    bulk: mpsc::Sender<kv_link::Call>,
+    quick: Arc<KvLink>,
+    bulk: Arc<KvLink>,
 }
 
 impl PeerLinks {
@@ -55,12 +57,11 @@ impl PeerLinks {
         Self { own, limits, book, handler, io, tasks, stop, links: Mutex::new(HashMap::new()) }
     }
 
-    /// Queues a raft batch; drops it when the queue is full. Callable from any thread.
-    pub fn send_raft(&self, to: NodeId, batch: RaftBatch) {
-        self.with_link(to, |link| {
-            let lane = if batch.prompt { &link.raft } else { &link.raft_bulk };
-            lane.push(batch);
-        });
+    /// Sends a raft batch; drops it when too much waits. Callable from any thread; never blocks.
+    pub fn send_raft(&self, to: NodeId, batch: &RaftBatch) {
+        let link = self.link(to);
+        let lane = if batch.prompt { &link.raft } else { &link.raft_bulk };
+        lane.send(batch);
     }
 
     /// Sends a batch and waits for its answer; `sign` is called each time the peer says that it
@@ -72,14 +73,11 @@ impl PeerLinks {
         sign: impl Fn() + Send + Sync + 'static,
     ) -> Result<BatchResponse, TransportError> {
         let (answer, answered) = oneshot::channel();
-        let caller = kv_link::Caller { answer, sign: Box::new(sign) };
-        let call = kv_link::Call { batch, caller };
-        let is_bulk = is_bulk(&call.batch, &self.limits);
-        let sent = self.with_link(to, |link| {
-            let lane = if is_bulk { &link.bulk } else { &link.quick };
-            lane.try_send(call).is_ok()
-        });
-        if !sent {
+        let caller = Caller { answer, sign: Box::new(sign) };
+        let call = Call { batch, caller };
+        let link = self.link(to);
+        let lane = if is_bulk(&call.batch, &self.limits) { &link.bulk } else { &link.quick };
+        if !lane.call(call) {
             let reason = format!("too many batches wait for the connection to {to}");
             return Err(TransportError::NotSent(reason));
         }
@@ -97,25 +95,24 @@ impl PeerLinks {
         snapshot::offer(to, &self.own, self.book.as_ref(), offer, &self.limits).await
     }
 
-    /// Hands the link to `to` to `send`, which must not block.
-    fn with_link<T>(&self, to: NodeId, send: impl FnOnce(&Link) -> T) -> T {
-        send(self.links.lock().entry(to).or_insert_with(|| self.open(to)))
+    fn link(&self, to: NodeId) -> Arc<Link> {
+        Arc::clone(self.links.lock().entry(to).or_insert_with(|| Arc::new(self.open(to))))
     }
 
     fn open(&self, to: NodeId) -> Link {
         let raft_lane = || {
-            let (raft, queue) = raft_link::queue(&self.limits);
+            let lane = RaftLink::new(&self.limits);
             let (own, book) = (self.own.clone(), Arc::clone(&self.book));
             let (handler, stop) = (Arc::clone(&self.handler), self.stop.clone());
-            let link = raft_link::run(to, own, book, handler, queue, self.limits, stop);
-            self.tasks.spawn_on(link, &self.io);
-            raft
+            let run = Arc::clone(&lane).run(to, own, book, handler, self.limits, stop);
+            self.tasks.spawn_on(run, &self.io);
+            lane
         };
         let kv_lane = || {
-            let (lane, queue) = mpsc::channel(self.limits.kv_link_batches);
+            let (lane, queue) = KvLink::new(self.limits);
             let (own, book) = (self.own.clone(), Arc::clone(&self.book));
-            let link = kv_link::run(to, own, book, queue, self.limits, self.stop.clone());
-            self.tasks.spawn_on(link, &self.io);
+            let run = Arc::clone(&lane).run(to, own, book, queue, self.stop.clone());
+            self.tasks.spawn_on(run, &self.io);
             lane
         };
         Link { raft: raft_lane(), raft_bulk: raft_lane(), quick: kv_lane(), bulk: kv_lane() }

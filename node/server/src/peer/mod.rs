@@ -2,9 +2,10 @@
 //!
 //! Five kinds of connection a pair of nodes, so that bulk never delays heartbeats: one stream of
 //! raft batches that are prompt, one of those with large entries, one of key-value batches that are
-//! small in both directions, one of all others, and one connection for each snapshot. All are gRPC;
-//! a stream opens with a [`Hello`](crdb_proto::peer::Hello), and whoever is not its addressee
-//! refuses, because a balancer may have answered in the addressee's place.
+//! small in both directions, one of all others, and one connection for each snapshot. The first four
+//! are hot and go by `framing`; snapshots and single calls go by gRPC. A stream opens with a
+//! [`Hello`](crdb_proto::peer::Hello), and whoever is not its addressee refuses, because a balancer
+//! may have answered in the addressee's place.
 //!
 //! A decommissioned node is fenced: its raft messages and snapshots are refused, also on a stream
 //! that was open before. Its key-value batches are served, as it may have SQL clients.
@@ -13,6 +14,7 @@
 //! key-value queue answers that the batch was not sent.
 
 mod dial;
+pub(crate) mod framing;
 pub mod hello;
 mod kv_link;
 pub mod links;
@@ -20,6 +22,7 @@ mod names;
 mod raft_link;
 pub mod service;
 mod snapshot;
+mod streams;
 #[cfg(test)]
 mod tests;
 
@@ -37,8 +40,9 @@ use crdb_sql::Target;
 pub use dial::{admin_call, dial_any, one_shot, one_shot_any, one_shot_each};
 use futures::future::BoxFuture;
 pub use links::PeerLinks;
-pub use service::{KvStreams, PeerService};
+pub use service::PeerService;
 pub use snapshot::SnapshotLink;
+pub use streams::KvStreams;
 use tokio::sync::mpsc;
 use tonic::Status;
 

@@ -1,150 +1,84 @@
 //! The stream of raft batches to one peer.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crdb_keys::{NodeId, StoreId};
-use crdb_proto::peer::{RaftBatch, RaftFrame};
-use prost::Message as _;
-use tokio::sync::mpsc;
+use crdb_proto::peer::{RaftBatch, StreamKind};
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use super::dial::open_stream;
+use super::framing::{Outlet, Writer};
 use super::{Identity, PeerBook, PeerHandler};
 use crate::limits::Limits;
 
-/// Batches that wait for a connection, bounded by their number and their bytes.
+/// One lane of raft batches.
 #[derive(Debug)]
-pub(super) struct Queue {
-    batches: mpsc::Sender<RaftBatch>,
-    bytes: Arc<AtomicUsize>,
-    bytes_max: usize,
+pub(super) struct RaftLink {
+    /// Of the connection that is open, or of the next one.
+    outlet: Mutex<Arc<Outlet>>,
 }
 
-/// The end of a [`Queue`] from which batches are sent.
-#[derive(Debug)]
-pub(super) struct Queued {
-    batches: mpsc::Receiver<RaftBatch>,
-    bytes: Arc<AtomicUsize>,
-}
+impl RaftLink {
+    pub(super) fn new(limits: &Limits) -> Arc<Self> {
+        Arc::new(Self { outlet: Mutex::new(Outlet::new(limits.raft_link_bytes)) })
+    }
 
-/// Both ends of a queue.
-pub(super) fn queue(limits: &Limits) -> (Queue, Queued) {
-    let (sender, receiver) = mpsc::channel(limits.raft_link_batches);
-    let bytes = Arc::<AtomicUsize>::default();
-    let queue =
-        Queue { batches: sender, bytes: Arc::clone(&bytes), bytes_max: limits.raft_link_bytes };
-    (queue, Queued { batches: receiver, bytes })
-}
-
-impl Queue {
-    /// Queues a batch, or drops it if too many wait, as the network may: raft repeats itself.
-    pub(super) fn push(&self, batch: RaftBatch) {
-        let bytes = batch.encoded_len();
-        let before = self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        let fits = before == 0 || before + bytes <= self.bytes_max;
-        if !fits || self.batches.try_send(batch).is_err() {
-            self.bytes.fetch_sub(bytes, Ordering::Relaxed);
+    /// Sends a batch, or drops it if too much waits, as the network may: raft repeats itself.
+    pub(super) fn send(&self, batch: &RaftBatch) {
+        let outlet = Arc::clone(&self.outlet.lock());
+        if outlet.has_room() {
+            // A step of the store has gathered all that there is to gather.
+            outlet.send(batch, Writer::Sender);
         }
     }
-}
 
-impl Queued {
-    async fn next(&mut self) -> Option<RaftBatch> {
-        let batch = self.batches.recv().await?;
-        self.bytes.fetch_sub(batch.encoded_len(), Ordering::Relaxed);
-        Some(batch)
-    }
-
-    fn clear(&mut self) {
-        while let Ok(batch) = self.batches.try_recv() {
-            self.bytes.fetch_sub(batch.encoded_len(), Ordering::Relaxed);
-        }
-    }
-}
-
-/// Keeps a stream to `node` open and sends what `queue` brings, until `stop`.
-pub(super) async fn run(
-    node: NodeId,
-    own: Identity,
-    book: Arc<dyn PeerBook>,
-    handler: Arc<dyn PeerHandler>,
-    mut queue: Queued,
-    limits: Limits,
-    stop: CancellationToken,
-) {
-    let store = StoreId(node.get());
-    let mut backoff = limits.raft_backoff_min;
-    loop {
-        let session = async {
-            match open(node, &own, book.as_ref(), &limits).await {
-                Ok(frames) => {
-                    backoff = limits.raft_backoff_min;
-                    info!(peer = %node, "raft stream open");
-                    pump(&mut queue, frames).await
-                }
-                Err(reason) => reason,
+    /// Keeps a stream to `node` open, until `stop`.
+    pub(super) async fn run(
+        self: Arc<Self>,
+        node: NodeId,
+        own: Identity,
+        book: Arc<dyn PeerBook>,
+        handler: Arc<dyn PeerHandler>,
+        limits: Limits,
+        stop: CancellationToken,
+    ) {
+        let mut backoff = limits.raft_backoff_min;
+        let sessions = async {
+            loop {
+                let opened = open_stream(node, StreamKind::Raft, &own, &*book, &limits).await;
+                let reason = match opened {
+                    Ok(stream) => {
+                        backoff = limits.raft_backoff_min;
+                        info!(peer = %node, "raft stream open");
+                        self.carry(stream, &limits).await
+                    }
+                    Err(reason) => reason,
+                };
+                debug!(peer = %node, %reason, "raft stream closed");
+                // What waited is old by the time the stream is open again.
+                *self.outlet.lock() = Outlet::new(limits.raft_link_bytes);
+                handler.unreachable(StoreId(node.get()));
+                tokio::time::sleep(backoff).await;
+                backoff = (backoff * 2).min(limits.raft_backoff_max);
             }
         };
-        let reason = tokio::select! {
-            () = stop.cancelled() => return,
-            reason = session => reason,
-        };
-        debug!(peer = %node, %reason, "raft stream closed");
-        handler.unreachable(store);
-        // What waited is old by the time the stream is open again.
-        queue.clear();
+        stop.run_until_cancelled(sessions).await;
+        // The link outlives this task, its connection must not.
+        *self.outlet.lock() = Outlet::new(0);
+    }
+
+    /// Sends until either side ends; returns why.
+    async fn carry(&self, stream: tokio::net::TcpStream, limits: &Limits) -> String {
+        let outlet = Arc::clone(&self.outlet.lock());
+        let mut inlet = outlet.connect(stream, limits);
         tokio::select! {
-            () = stop.cancelled() => return,
-            () = tokio::time::sleep(backoff) => {}
+            error = outlet.drain() => error.to_string(),
+            answer = inlet.next::<()>() => match answer {
+                Ok(()) => "the peer sent a message on a stream that has no answers".to_owned(),
+                Err(error) => error.to_string(),
+            },
         }
-        backoff = (backoff * 2).min(limits.raft_backoff_max);
-    }
-}
-
-struct Open {
-    frames: mpsc::Sender<RaftFrame>,
-    acks: tonic::Streaming<crdb_proto::peer::RaftFrameAck>,
-}
-
-async fn open(
-    node: NodeId,
-    own: &Identity,
-    book: &dyn PeerBook,
-    limits: &Limits,
-) -> Result<Open, String> {
-    let opening = |hello| RaftFrame { hello: Some(hello), batch: None };
-    let in_flight = limits.raft_frames_in_flight;
-    let opened =
-        open_stream(node, own, book, limits, in_flight, opening, |mut client, frames| async move {
-            client.raft(frames).await
-        });
-    opened.await.map(|(frames, acks)| Open { frames, acks })
-}
-
-/// Sends until either side ends; returns why.
-async fn pump(queue: &mut Queued, mut open: Open) -> String {
-    let send = async {
-        while let Some(batch) = queue.next().await {
-            let frame = RaftFrame { hello: None, batch: Some(batch) };
-            if open.frames.send(frame).await.is_err() {
-                break;
-            }
-        }
-        "the connection takes no more".to_owned()
-    };
-    let watch = async {
-        loop {
-            match open.acks.message().await {
-                Ok(Some(_)) => {}
-                Ok(None) => return "the peer ended the stream".to_owned(),
-                Err(status) => return status.message().to_owned(),
-            }
-        }
-    };
-    tokio::select! {
-        reason = send => reason,
-        reason = watch => reason,
     }
 }

@@ -1,5 +1,6 @@
 //! The peer transport over real sockets, with a handler that only takes notes.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,16 +20,17 @@ use crdb_settings::{ActiveVersion, Version};
 use crdb_sql::Target;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
-use tokio_stream::wrappers::TcpListenerStream;
+use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
 
 use super::{Identity, KvStreams, PeerAddress, PeerBook, PeerHandler, PeerLinks, PeerService};
 use crate::limits::Limits;
+use crate::net::accept::{Accepts, Admission, Bounds, Destinations, Peer, SqlHandler, accept_loop};
 
 struct Notes {
     identity: Identity,
@@ -169,6 +171,20 @@ impl PeerBook for Book {
     }
 }
 
+struct NoSql;
+
+impl SqlHandler for NoSql {
+    fn trusts_proxy(&self, _: IpAddr) -> bool {
+        false
+    }
+
+    fn retire_proxy(&self, _: IpAddr) {}
+
+    fn serve(self: Arc<Self>, _: TcpStream, _: Peer, _: Admission) -> BoxFuture<'static, ()> {
+        Box::pin(async {})
+    }
+}
+
 struct World {
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -199,9 +215,15 @@ async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
         tasks.clone(),
         server_stop.clone(),
     );
-    let serving =
-        tonic::transport::Server::builder().add_service(service).serve_with_incoming_shutdown(
-            TcpListenerStream::new(listener),
+    let ((rpc, calls), (offers, offered)) = (mpsc::channel(4), mpsc::channel(4));
+    let destinations = Destinations { rpc, streams: offers, sql: Arc::new(NoSql) };
+    let (bounds, ends) = (Bounds::from(&limits), server_stop.clone());
+    tasks.spawn(accept_loop(listener, Accepts::Rpc, bounds, destinations, tasks.clone(), ends));
+    tasks.spawn(Arc::clone(&service).serve_streams(offered));
+    let serving = tonic::transport::Server::builder()
+        .add_service(service.calls())
+        .serve_with_incoming_shutdown(
+            ReceiverStream::new(calls),
             server_stop.clone().cancelled_owned(),
         );
     tasks.spawn(async move {
@@ -230,7 +252,7 @@ async fn batches_and_raft_reach_their_addressee() {
         world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap();
     }
     for sequence in 1..=3 {
-        world.links.send_raft(NodeId(2), RaftBatch { sequence, ..RaftBatch::default() });
+        world.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
     }
     tokio::time::timeout(Duration::from_secs(10), async {
         while server.raft.lock().len() < 3 {
@@ -268,7 +290,7 @@ async fn a_peer_that_closes_before_it_stops_loses_no_batch() {
 async fn heard(world: &World, server: &Notes, first: u64) -> u64 {
     let sending = async {
         for sequence in first.. {
-            world.links.send_raft(NodeId(2), RaftBatch { sequence, ..RaftBatch::default() });
+            world.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
             tokio::time::sleep(Duration::from_millis(5)).await;
             let known = server.raft.lock().last().map(|(_, sequence)| *sequence);
             if let Some(known) = known.filter(|known| *known >= first) {
@@ -288,7 +310,7 @@ async fn a_decommissioned_node_is_cut_off_from_ranges_but_for_its_batches() {
     server.removed.store(true, Ordering::SeqCst);
     // On the stream that is open, and on each that is opened then.
     for sequence in last + 1_000..last + 1_050 {
-        world.links.send_raft(NodeId(2), RaftBatch { sequence, ..RaftBatch::default() });
+        world.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
         world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap();
     }
     let offer = SnapshotOffer { range_id: 7, bytes: 5 };
@@ -309,7 +331,7 @@ async fn a_stranger_at_the_addressees_place_gets_nothing() {
         world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap_err();
     let TransportError::NotSent(reason) = error else { panic!("{error:?}") };
     assert!(reason.contains("this is n3, the stream is meant for n2"), "{reason}");
-    world.links.send_raft(NodeId(2), RaftBatch::default());
+    world.links.send_raft(NodeId(2), &RaftBatch { sequence: 1, ..RaftBatch::default() });
     let error =
         world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap_err();
     assert!(matches!(error, TransportError::NotSent(_)), "{error:?}");
@@ -477,19 +499,14 @@ async fn a_snapshot_waits_for_room_and_is_taken_whole_or_not_at_all() {
     assert_eq!(offer(1_001).await.err().unwrap(), "the disk is full");
     let (mut first, mut second) = (offer(5).await.unwrap(), offer(5).await.unwrap());
     // There is room for two: the third waits for the end of one of them.
-    let end = async {
-        for _ in 0..20 {
-            first.send(SnapshotFrame::default()).await.unwrap();
-        }
-        first.send(SnapshotFrame { done: true, ..SnapshotFrame::default() }).await.unwrap();
-        first.close().await
-    };
     let mut third = Box::pin(offer(5));
-    tokio::select! {
-        biased;
-        _ = &mut third => panic!("more are taken than there is room for"),
-        taken = end => taken.unwrap(),
+    for _ in 0..20 {
+        first.send(SnapshotFrame::default()).await.unwrap();
     }
+    let early = tokio::time::timeout(Duration::from_millis(200), &mut third);
+    assert!(early.await.is_err(), "more are taken than there is room for");
+    first.send(SnapshotFrame { done: true, ..SnapshotFrame::default() }).await.unwrap();
+    first.close().await.unwrap();
     tokio::time::timeout(Duration::from_secs(10), &mut third).await.unwrap().unwrap();
     drop(third);
     second.send(SnapshotFrame::default()).await.unwrap();

@@ -1,0 +1,322 @@
+//! The incoming side of the streams of raft and key-value batches.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+
+use crdb_keys::{NodeId, RangeId, StoreId, layout};
+use crdb_proto::kv::error::Kind;
+use crdb_proto::kv::request::Kind as Request;
+use crdb_proto::kv::{Ambiguous, BatchRequest, BatchResponse, Error, Invalid, Unavailable};
+use crdb_proto::peer::{KvFrame, StreamAnswer, StreamKind, StreamOffer};
+use prost::Message as _;
+use tokio::net::TcpStream;
+use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
+use tokio::time::MissedTickBehavior;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+use tracing::debug;
+
+use super::PeerService;
+use super::framing::{self, Inlet, Outlet, Writer};
+use crate::net::accept::Admission;
+
+/// Most requests of a batch that is evaluated where bytes are carried.
+const SIGN_REQUESTS: usize = 4;
+
+/// The evaluation of a batch.
+struct Task {
+    handle: AbortHandle,
+    range: RangeId,
+}
+
+/// The batches of one stream that are not answered yet. One that is given up leaves the queues it
+/// waits in; what it has proposed goes on.
+#[derive(Default)]
+struct Running {
+    tasks: HashMap<u64, Task>,
+    /// How many there may be before those that are done are taken out.
+    sweep_at: usize,
+    /// Cloned for each of them, so that its task can tell whether it is nearly alone.
+    unanswered: Arc<()>,
+}
+
+impl Running {
+    fn add(&mut self, id: u64, task: Task) {
+        self.tasks.insert(id, task);
+        if self.tasks.len() > self.sweep_at {
+            self.sweep();
+        }
+    }
+
+    /// Looks at each batch once for every so many that came: the cost of one does not grow.
+    fn sweep(&mut self) {
+        self.tasks.retain(|_, task| !task.handle.is_finished());
+        self.sweep_at = (2 * self.tasks.len()).max(64);
+    }
+
+    /// Whether there are fewer than `max`.
+    fn has_room(&mut self, max: usize) -> bool {
+        if self.tasks.len() >= max {
+            self.sweep();
+        }
+        self.tasks.len() < max
+    }
+
+    fn give_up(&mut self, id: u64) {
+        if let Some(task) = self.tasks.remove(&id) {
+            task.handle.abort();
+        }
+    }
+
+    /// Those that are worked on in ranges that are served here: a leaseholder that was cut off may
+    /// never come to an end, and says so by its silence.
+    fn working(&mut self, serves: impl Fn(RangeId) -> bool) -> Vec<u64> {
+        self.sweep();
+        let mut served: HashMap<RangeId, bool> = HashMap::new();
+        let mut is_served = |range| *served.entry(range).or_insert_with(|| serves(range));
+        let tasks = self.tasks.iter();
+        tasks.filter(|(_, task)| is_served(task.range)).map(|(id, _)| *id).collect()
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.tasks.values().for_each(|task| task.handle.abort());
+    }
+}
+
+/// Whether a batch is a sign of life of a node or a transaction, or asks for one. It is small, and
+/// what comes of it late is that somebody is taken for dead.
+fn is_sign_of_life(batch: &BatchRequest) -> bool {
+    let liveness = layout::liveness_span();
+    (1..=SIGN_REQUESTS).contains(&batch.requests.len())
+        && batch.requests.iter().all(|request| match &request.kind {
+            Some(Request::HeartbeatTxn(_) | Request::PushTxn(_) | Request::QueryTxn(_)) => true,
+            Some(Request::Get(get)) => liveness.contains_key(&get.key),
+            Some(Request::ConditionalPut(put)) => liveness.contains_key(&put.key),
+            Some(Request::Scan(scan)) => {
+                liveness.contains_key(&scan.start) && scan.end <= liveness.end
+            }
+            _ => false,
+        })
+}
+
+fn failed(message: String, kind: Kind) -> BatchResponse {
+    let error = Some(Error { message, kind: Some(kind) });
+    BatchResponse { error, ..BatchResponse::default() }
+}
+
+/// The answer to a batch for which there is no room: it was not looked at.
+fn refused(max: usize) -> BatchResponse {
+    let message = format!("{max} batches of the node are not answered yet");
+    failed(message, Kind::Unavailable(Unavailable {}))
+}
+
+/// `frame`, or one that says that the answer is too large for a message, at which the stream would
+/// end with all batches on it. What a batch that `writes` wrote is written.
+fn sendable(frame: KvFrame, writes: bool, max: usize) -> KvFrame {
+    let bytes = frame.encoded_len();
+    if bytes <= max {
+        return frame;
+    }
+    let message = format!("the answer of {bytes} bytes is too large to send, the most is {max}");
+    let kind = if writes { Kind::Ambiguous(Ambiguous {}) } else { Kind::Invalid(Invalid {}) };
+    KvFrame { response: Some(failed(message, kind)), ..frame }
+}
+
+/// The key-value streams that peers have open here.
+#[derive(Clone, Debug, Default)]
+pub struct KvStreams {
+    closing: CancellationToken,
+    open: TaskTracker,
+}
+
+impl KvStreams {
+    /// Refuses new streams, asks the peers to end theirs, and waits until they have. A stream that
+    /// is simply cut leaves the outcome of each write on it unknown, even of one that was never
+    /// read.
+    pub async fn close(&self) {
+        self.closing.cancel();
+        self.open.close();
+        self.open.wait().await;
+    }
+}
+
+impl PeerService {
+    /// Serves the connections that begin with the preface of a stream, until the service stops.
+    pub(crate) async fn serve_streams(
+        self: Arc<Self>,
+        mut incoming: mpsc::Receiver<(TcpStream, Admission)>,
+    ) {
+        while let Some(Some((stream, admission))) =
+            self.stop.run_until_cancelled(incoming.recv()).await
+        {
+            let service = Arc::clone(&self);
+            self.tasks.spawn(async move {
+                let served = service.stop.run_until_cancelled(service.serve(stream, admission));
+                if let Some(Err(error)) = served.await {
+                    debug!(%error, "stream from a peer ended");
+                }
+            });
+        }
+    }
+
+    async fn serve(&self, mut stream: TcpStream, admission: Admission) -> io::Result<()> {
+        let offer = framing::read_offer(&mut stream);
+        let offer = tokio::time::timeout(self.limits.stranger_timeout, offer).await??;
+        // Taken before the look at `closing`, so that `close` misses no stream.
+        let _open = (offer.kind() == StreamKind::Kv).then(|| self.kv_streams.open.token());
+        let from = self.admit(&offer);
+        let refusal = from.as_ref().err().cloned().unwrap_or_default();
+        framing::answer(&mut stream, &StreamAnswer { accepted: from.is_ok(), refusal }).await?;
+        drop(admission);
+        let Ok(from) = from else { return Ok(()) };
+        let outlet = Outlet::new(self.limits.kv_link_bytes);
+        let inlet = outlet.connect(stream, &self.limits);
+        let take = async {
+            match offer.kind() {
+                StreamKind::Raft => self.take_raft(from, inlet).await,
+                _ => self.take_batches(inlet, &outlet).await,
+            }
+        };
+        tokio::select! {
+            error = outlet.drain() => Err(error),
+            ended = take => ended,
+        }
+    }
+
+    /// Who offers a stream, or why it is refused.
+    fn admit(&self, offer: &StreamOffer) -> Result<NodeId, String> {
+        let hello = offer.hello.as_ref();
+        let checked = match offer.kind() {
+            StreamKind::Raft => self.check_member(hello),
+            StreamKind::Kv if self.kv_streams.closing.is_cancelled() => {
+                return Err("the node is stopping".to_owned());
+            }
+            StreamKind::Kv => self.check(hello),
+            StreamKind::Unknown => {
+                return Err(format!("this node knows no stream of kind {}", offer.kind));
+            }
+        };
+        checked.map_err(|status| status.message().to_owned())
+    }
+
+    async fn take_raft(&self, from: NodeId, mut inlet: Inlet) -> io::Result<()> {
+        loop {
+            let batch = inlet.next().await?;
+            // Opened anew, the stream is refused with the reason.
+            if self.handler.removed(from).is_some() {
+                return Ok(());
+            }
+            self.handler.raft(StoreId(from.get()), batch);
+        }
+    }
+
+    async fn take_batches(&self, mut inlet: Inlet, outlet: &Arc<Outlet>) -> io::Result<()> {
+        let (mut running, mut warned) = (Running::default(), false);
+        let mut signs = tokio::time::interval(self.limits.sign_of_life);
+        signs.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut closing = std::pin::pin!(self.kv_streams.closing.cancelled());
+        loop {
+            let KvFrame { id, request, given_up, .. } = tokio::select! {
+                frame = inlet.next() => frame?,
+                () = &mut closing, if !warned => {
+                    warned = true;
+                    outlet.send(&KvFrame { closing: true, ..KvFrame::default() }, Writer::Task);
+                    continue;
+                }
+                _ = signs.tick() => {
+                    let working = running.working(|range| self.handler.serves(range));
+                    // A connection that takes no more has answers, which say as much.
+                    if !working.is_empty() && outlet.has_room() {
+                        outlet.send(&KvFrame { working, ..KvFrame::default() }, Writer::Task);
+                    }
+                    continue;
+                }
+            };
+            if given_up {
+                running.give_up(id);
+            }
+            let Some(batch) = request else { continue };
+            let max = self.limits.batches_max * if batch.ends_waits() { 2 } else { 1 };
+            if running.has_room(max) {
+                let task = self.evaluate(id, batch, outlet, &running.unanswered);
+                running.add(id, task);
+            } else {
+                outlet.room().await;
+                let response = Some(refused(max));
+                outlet.send(&KvFrame { id, response, ..KvFrame::default() }, Writer::Task);
+            }
+        }
+    }
+
+    /// Starts the task that answers a batch; the end of the stream ends it.
+    fn evaluate(
+        &self,
+        id: u64,
+        batch: BatchRequest,
+        outlet: &Arc<Outlet>,
+        unanswered: &Arc<()>,
+    ) -> Task {
+        let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
+        let (writes, here) = (batch.has_writes(), is_sign_of_life(&batch));
+        let (handler, outlet) = (Arc::clone(&self.handler), Arc::clone(outlet));
+        let (bytes_max, direct_max) = (self.limits.message_bytes_max, self.limits.kv_direct_max);
+        let unanswered = Arc::clone(unanswered);
+        let work = async move {
+            let response = Some(handler.batch(batch).await);
+            let frame = sendable(KvFrame { id, response, ..KvFrame::default() }, writes, bytes_max);
+            outlet.room().await;
+            let few = Arc::strong_count(&unanswered) - 1 <= direct_max;
+            outlet.send(&frame, if few { Writer::Sender } else { Writer::Task });
+        };
+        let task = match here {
+            true => self.tasks.spawn(work),
+            false => self.tasks.spawn_on(work, &self.evaluators),
+        };
+        Task { handle: task.abort_handle(), range }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_proto::kv::{EndTxnRequest, GetRequest, GetResponse, response};
+
+    use super::*;
+
+    fn answer(bytes: usize) -> KvFrame {
+        let get = GetResponse { value: Some(vec![0; bytes].into()), ..GetResponse::default() };
+        let answer = crdb_proto::kv::Response { kind: Some(response::Kind::Get(get)) };
+        let response = BatchResponse { responses: vec![answer], ..BatchResponse::default() };
+        KvFrame { id: 3, response: Some(response), ..KvFrame::default() }
+    }
+
+    #[test]
+    fn an_answer_that_is_too_large_says_so_and_never_that_nothing_was_written() {
+        assert_eq!(sendable(answer(500), false, 1_000), answer(500));
+        let kind = |writes| {
+            let frame = sendable(answer(1_000), writes, 1_000);
+            assert_eq!(frame.id, 3);
+            frame.response.unwrap().error.unwrap().kind.unwrap()
+        };
+        assert!(matches!(kind(false), Kind::Invalid(_)));
+        assert!(matches!(kind(true), Kind::Ambiguous(_)));
+    }
+
+    #[test]
+    fn only_what_waits_for_nobody_is_taken_beyond_the_bound() {
+        let batch = |kinds: Vec<Request>| BatchRequest {
+            header: None,
+            requests: kinds
+                .into_iter()
+                .map(|kind| crdb_proto::kv::Request { kind: Some(kind) })
+                .collect(),
+        };
+        let end = Request::EndTxn(EndTxnRequest::default());
+        let get = Request::Get(GetRequest::default());
+        assert!(batch(vec![end.clone()]).ends_waits());
+        assert!(!batch(vec![end, get]).ends_waits());
+    }
+}
