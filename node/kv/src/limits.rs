@@ -16,7 +16,8 @@ crdb_settings::limits! {
         /// Writes in one batch of intents.
         pub flush_keys: usize = 20_000, min 1;
         /// Bytes of writes that are committed in one phase; more are laid as intents before. Beyond
-        /// what a full buffer and the largest row come to it is the range that refuses.
+        /// what a full buffer and the largest row come to it is the range that refuses. Also
+        /// bytes of the rows scanned, and 200 for each: one phase would validate them all at once.
         pub one_phase_bytes: usize = 21 << 20, min 1;
         /// Keys that a STAGING record lists; of a commit with more, intents are laid before.
         pub in_flight_keys: usize = 1024, min 1;
@@ -65,8 +66,5 @@ crdb_settings::limits! {
         pub raises: usize = 16, min 16;
         /// Bytes of the rows of one scan without a bound; one with more fails.
         pub answer_bytes: u64 = 128 << 20, min 128 << 20;
-        /// Bytes of the rows scanned, and 200 for each, up to which a transaction commits in one
-        /// phase. Beyond, it lays intents, and validates its reads page by page if it has to.
-        pub one_phase_read_bytes: u64 = 4 << 20, min 1;
     }
 }

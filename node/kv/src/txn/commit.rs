@@ -262,10 +262,7 @@ impl Txn {
 
     async fn commit_writes(&mut self) -> Result<CommitOutcome, TxnError> {
         let limits = *self.client.limits();
-        let writes_much = self.buffer.bytes() > limits.one_phase_bytes && self.buffer.len() > 1;
-        // One phase would read all of it again at once, and keep a thread and its latches as long.
-        let read_much = self.refresher.bytes() > limits.one_phase_read_bytes;
-        if writes_much || (read_much && !self.footprint.has_intents()) {
+        if self.lays_first() {
             self.lay_all().await?;
         }
         // A commit begins only while its node may commit.
@@ -349,6 +346,14 @@ impl Txn {
             committer.tell(self.client.clock().now(), self.deadline());
             step = committer.next(event);
         }
+    }
+
+    /// Whether the writes are laid as intents before the commit begins: they are too large for one
+    /// phase, or that would read much again at once, and keep a thread and its latches as long.
+    fn lays_first(&self) -> bool {
+        let max = self.client.limits().one_phase_bytes;
+        let read_much = self.refresher.bytes() > max as u64 && !self.footprint.has_intents();
+        read_much || (self.buffer.bytes() > max && self.buffer.len() > 1)
     }
 
     /// Waits until the transaction may act when its commit has to go on after `event`.

@@ -270,7 +270,7 @@ async fn a_commit_over_ranges_of_more_than_a_record_lists_lays_its_intents_befor
 #[tokio::test]
 async fn a_commit_behind_a_large_read_validates_by_pages_and_misses_no_change() {
     let storage = crdb_storage::Limits { scan_keys: 3, ..crdb_storage::Limits::default() };
-    let limits = Limits { one_phase_read_bytes: 1_000, ..Limits::default() };
+    let limits = Limits { one_phase_bytes: 1_000, ..Limits::default() };
     let names: Vec<String> = (0..20).map(|n| format!("k{:02}", n * 5)).collect();
     // Each row in turn, a key between two of them, and none.
     for changed in names.iter().map(|name| Some(name.as_str())).chain([Some("k93"), None]) {
