@@ -310,8 +310,9 @@ mod tests {
 
     /// The `n`-th message of a thread: mostly short, now and then more than a socket takes.
     fn message(thread: u8, n: usize) -> Vec<u8> {
-        let bytes = if n % 97 == 0 { 1 << 20 } else { 1 + n * 7_919 % (SMALL_BYTES + 5_000) / 8 };
-        vec![thread; if n % 13 == 0 { SMALL_BYTES - 10 + n % 20 } else { bytes }]
+        let bytes =
+            if n.is_multiple_of(97) { 1 << 20 } else { 1 + n * 7_919 % (SMALL_BYTES + 5_000) / 8 };
+        vec![thread; if n.is_multiple_of(13) { SMALL_BYTES - 10 + n % 20 } else { bytes }]
     }
 
     #[tokio::test]
