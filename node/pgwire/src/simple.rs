@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdb_sql::{Prepared, SqlError, SqlState};
+use crdb_sql::{Datum, Prepared, SqlError, SqlState};
 use crdb_sqlfront::{Parsed, ast};
 use tokio::io::AsyncWrite;
 use tokio::time::Instant;
@@ -17,8 +17,8 @@ use crate::rows::{Rows, Shape, tag};
 
 /// A statement of a simple query.
 enum Simple<'t> {
-    /// The same text was prepared before.
-    Prepared(Arc<Prepared>),
+    /// The same text was prepared before, or its template, whose parameters these are.
+    Prepared(Arc<Prepared>, Vec<Datum>),
     /// Parsed now, with the text if it is all there is in it.
     Parsed(Arc<Parsed>, Option<&'t str>),
 }
@@ -48,8 +48,10 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
 
     async fn simple_text(&mut self, text: &str, inbox: &mut Inbox) -> Step {
         let recalled = self.session.recall(text, &[]);
-        if let Some(prepared) = recalled.filter(|one| one.param_types.is_empty()) {
-            let statement = Simple::Prepared(prepared);
+        let recalled = recalled.filter(|one| one.param_types.is_empty());
+        let recalled = recalled.map(|prepared| (prepared, Vec::new()));
+        if let Some((prepared, params)) = recalled.or_else(|| self.session.recall_template(text)) {
+            let statement = Simple::Prepared(prepared, params);
             return self.simple_statement(statement, Duration::ZERO, true).await;
         }
         let began = Instant::now();
@@ -90,18 +92,19 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let (answer, planned) = self
             .guard
             .run(async move {
-                let prepared = match statement {
-                    Simple::Prepared(prepared) => prepared,
+                let (prepared, params) = match statement {
+                    Simple::Prepared(prepared, params) => (prepared, params),
                     Simple::Parsed(parsed, whole) => {
                         let prepared = Arc::new(Box::pin(session.prepare(&parsed, &[])).await?);
                         if let Some(text) = whole {
                             session.keep(text, &[], &prepared);
+                            Box::pin(session.keep_template(text)).await;
                         }
-                        prepared
+                        (prepared, Vec::new())
                     }
                 };
                 let planned = Instant::now();
-                Ok((session.answer(&prepared, &[], &flag, last).await?, planned))
+                Ok((session.answer(&prepared, &params, &flag, last).await?, planned))
             })
             .await?;
         self.latencies = Latencies { parse, plan: planned - began, exec: planned.elapsed() };

@@ -43,6 +43,51 @@ fn contains(haystack: &[u8], needle: &str) -> bool {
     String::from_utf8_lossy(haystack).contains(needle)
 }
 
+/// The first column of what a simple query answers, or the code and position of its error.
+async fn firsts(client: &Client, text: &str) -> String {
+    let first = |message: &SimpleQueryMessage| match message {
+        SimpleQueryMessage::Row(row) => Some(row.get(0).unwrap_or("NULL").to_owned()),
+        SimpleQueryMessage::CommandComplete(rows) => Some(format!("({rows})")),
+        _ => None,
+    };
+    match client.simple_query(text).await {
+        Ok(messages) => messages.iter().filter_map(first).collect::<Vec<_>>().join(" "),
+        Err(error) => format!("{:?}", error.as_db_error().map(|it| (it.code(), it.position()))),
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn texts_that_differ_in_their_numbers_answer_as_if_each_were_planned_alone() {
+    let (_node, port) = started().await;
+    let client = client(port).await;
+    let setup = "CREATE TABLE t (k NUMERIC PRIMARY KEY, i INT2, f FLOAT, s TEXT);
+                 INSERT INTO t SELECT n, n % 3, n / 2.0, n::text FROM generate_series(0, 9) n";
+    client.batch_execute(setup).await.unwrap();
+    for shape in [
+        "SELECT s FROM t WHERE k = #",
+        "SELECT k FROM t WHERE i < # AND f >= # ORDER BY 1 DESC LIMIT 3",
+        "SELECT k FROM t WHERE k BETWEEN 1 AND #",
+        "SELECT i = # FROM t WHERE k <> 4 GROUP BY i = # ORDER BY 1",
+        "SELECT k FROM t WHERE k > 100 OR s = #",
+        "SELECT 10 / i FROM t WHERE k = #",
+        "UPDATE t SET f = f WHERE k <= # RETURNING k",
+    ] {
+        for number in ["1", "3", "0", "70000", "9223372036854775807", "9223372036854775808"] {
+            let text = shape.replace('#', number);
+            // A dollar sign keeps a text from having a template.
+            let alone = firsts(&client, &format!("{text} -- $")).await;
+            assert_eq!(firsts(&client, &text).await, alone, "{text}");
+        }
+    }
+    for number in 1..4 {
+        let text =
+            format!("SELECT query FROM crdb_internal.node_queries WHERE node_id < {number}00");
+        assert_eq!(firsts(&client, &format!("{text};")).await, format!("{text} (1)"));
+    }
+    client.batch_execute("DROP TABLE t").await.unwrap();
+    assert!(firsts(&client, "SELECT s FROM t WHERE k = 7").await.contains("E42P01"));
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn simple_and_prepared_statements_in_both_formats() {
     let (_node, port) = started().await;

@@ -24,10 +24,12 @@ mod error;
 mod front;
 mod lexical;
 mod source;
+mod template;
 
 use ast::{Expr, Statement};
 pub use convert::{RESERVED, is_reserved};
 pub use error::{ParseError, ParseErrorKind};
+pub use template::Template;
 
 /// How deep expressions and queries may nest.
 pub const MAX_DEPTH: usize = 200;

@@ -7,6 +7,7 @@ use crdb_value::SqlType;
 use parking_lot::Mutex;
 
 use super::CachedPlan;
+use crate::activity::Text;
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,9 +42,16 @@ pub struct Prepared {
     pub columns: Option<Arc<[Column]>>,
     /// The newest plan; replaced when the catalog or the session's settings have changed.
     pub(crate) plan: Mutex<Arc<CachedPlan>>,
+    /// What the client sent, if `parsed` is only its template.
+    pub(crate) sent: Option<Arc<str>>,
 }
 
 impl Prepared {
+    /// What others see of it while it runs.
+    pub(crate) fn text(&self) -> Text {
+        self.sent.clone().map_or_else(|| Text::Parsed(Arc::clone(&self.parsed)), Text::Made)
+    }
+
     pub(crate) fn plan(&self) -> Arc<CachedPlan> {
         Arc::clone(&self.plan.lock())
     }

@@ -345,7 +345,7 @@ impl Session {
         last: bool,
         buffer: usize,
     ) -> Result<Answer> {
-        let listed = self.listed(Text::Parsed(Arc::clone(&prepared.parsed)), false);
+        let listed = self.listed(prepared.text(), false);
         // Whatever has timed out can be rolled back.
         let limit = match &prepared.parsed.statement {
             Statement::Rollback { .. } => None,

@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use crdb_sqlfront::Parsed;
 use crdb_sqlfront::ast::Statement;
-use crdb_value::{Result, Retry, SqlError, SqlState, SqlType};
+use crdb_sqlfront::{Parsed, Template};
+use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
 use super::{CancelFlag, Session, TransactionStatus, control, ranges};
@@ -49,6 +49,7 @@ impl Session {
                 param_types: Vec::new(),
                 columns: None,
                 plan: Mutex::new(Arc::new(plan)),
+                sent: None,
             });
         }
         let mut given = Vec::with_capacity(param_oids.len());
@@ -105,6 +106,7 @@ impl Session {
             param_types: params,
             columns: columns.map(Arc::from),
             plan: Mutex::new(Arc::new(plan)),
+            sent: None,
         })
     }
 
@@ -124,6 +126,41 @@ impl Session {
         self.holds(&found.plan()).then_some(found)
     }
 
+    /// The same for a text that differs from an earlier one only in the numbers of its conditions;
+    /// returns those as the parameters.
+    #[must_use]
+    pub fn recall_template(&self, text: &str) -> Option<(Arc<Prepared>, Vec<Datum>)> {
+        let (template, oids) = self.template(text)?;
+        let found = self.recall(&template.text, &oids)?;
+        let prepared = Prepared {
+            parsed: Arc::clone(&found.parsed),
+            param_types: found.param_types.clone(),
+            columns: found.columns.clone(),
+            plan: Mutex::new(found.plan()),
+            sent: Some(text.trim().trim_end_matches(';').trim_end().into()),
+        };
+        Some((Arc::new(prepared), template.numbers.into_iter().map(Datum::Int).collect()))
+    }
+
+    /// Keeps the template of a text that was prepared just now. One that cannot be prepared is not
+    /// kept, so that every error of analysis comes from a text as its client sent it.
+    pub async fn keep_template(&mut self, text: &str) {
+        let Some((template, oids)) = self.template(text) else { return };
+        let parsed = crdb_sqlfront::parse(&template.text).ok().and_then(|mut all| all.pop());
+        let Some(parsed) = parsed.filter(|parsed| !has_own_time(&parsed.statement)) else { return };
+        if let Ok(prepared) = self.try_prepare(&Arc::new(parsed), &oids).await {
+            self.keep(&template.text, &oids, &Arc::new(prepared));
+        }
+    }
+
+    /// The template of a text that is short enough to be kept, and the types of its parameters.
+    fn template(&self, text: &str) -> Option<(Template, Vec<u32>)> {
+        let is_short = text.len() <= self.info.node.limits.plan_text_bytes;
+        let template = is_short.then(|| Template::of(text))??;
+        let oids = vec![SqlType::Int8.oid(); template.numbers.len()];
+        Some((template, oids))
+    }
+
     /// Whether a plan could run now.
     fn holds(&self, plan: &CachedPlan) -> bool {
         let catalog = self.info.node.catalog();
@@ -141,9 +178,7 @@ impl Session {
     pub fn is_valid(&self, prepared: &Prepared) -> bool {
         let plan = prepared.plan();
         // What it reads at a time of its own is looked at when it runs.
-        let own_time = matches!(
-            &prepared.parsed.statement, Statement::Query(query) if query.as_of.is_some()
-        );
+        let own_time = has_own_time(&prepared.parsed.statement);
         matches!(plan.statement, StatementPlan::Utility)
             || own_time
             || self.status() == TransactionStatus::Failed
@@ -153,7 +188,7 @@ impl Session {
     /// Plans a statement again after the catalog has changed. Fails if it no longer has the columns
     /// that its client was told.
     pub async fn revalidate(&mut self, prepared: &Prepared, cancel: &CancelFlag) -> Result<()> {
-        let _listed = self.listed(Text::Parsed(Arc::clone(&prepared.parsed)), true);
+        let _listed = self.listed(prepared.text(), true);
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
         self.plan_of(prepared, cancel, self.txn_as_of()).await.map(drop)
     }
@@ -162,7 +197,7 @@ impl Session {
     /// all there is in the text.
     pub fn keep(&self, text: &str, param_oids: &[u32], prepared: &Arc<Prepared>) {
         // The time that it reads at is another one at each execution, and so may be the catalog.
-        if matches!(&prepared.parsed.statement, Statement::Query(query) if query.as_of.is_some()) {
+        if has_own_time(&prepared.parsed.statement) {
             return;
         }
         let plan = prepared.plan();
@@ -171,6 +206,11 @@ impl Session {
             self.info.node.plans.insert(text, param_oids, &plan.settings, prepared);
         }
     }
+}
+
+/// Whether a statement says AS OF SYSTEM TIME.
+fn has_own_time(statement: &Statement) -> bool {
+    matches!(statement, Statement::Query(query) if query.as_of.is_some())
 }
 
 /// Whether two results look the same to a client.

@@ -10,7 +10,7 @@ use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState, SqlType};
 
 use super::results::Left;
 use super::txn::Step;
-use super::{Answer, CancelFlag, ExecResult, Session, Text};
+use super::{Answer, CancelFlag, ExecResult, Session};
 use crate::activity::WriteFlag;
 use crate::catalog::Snapshot;
 use crate::context::SessionInfo;
@@ -141,7 +141,7 @@ impl Session {
                     // unseen.
                     self.open(modes, false);
                     self.open_transaction()?.adopt(home, &snapshot);
-                    let rest = self.leave(left, Text::Parsed(Arc::clone(&prepared.parsed)))?;
+                    let rest = self.leave(left, prepared.text())?;
                     return Ok(Answer::Begun(result, rest));
                 }
                 Err(error) => error,
@@ -321,7 +321,7 @@ impl Session {
                 };
                 result.columns.clone_from(&prepared.columns);
                 let Some(left) = left else { return Ok(Answer::Whole(result)) };
-                let rest = self.leave(left, Text::Parsed(Arc::clone(&prepared.parsed)))?;
+                let rest = self.leave(left, prepared.text())?;
                 Ok(Answer::Begun(result, rest))
             }
             (Err(error), Some(mark)) if error.retry == Some(Retry::Conflict) => {

@@ -1,0 +1,119 @@
+//! Statements that differ only in the whole numbers which their conditions compare with.
+//!
+//! What it is: a cheap look at a text, so that `WHERE id = 7` and `WHERE id = 8` can share a plan.
+//! What it is not: a parser. It takes only what surely means the same as a parameter, and it does
+//! not say that the text is valid.
+//!
+//! Invariant: the template, with its numbers as parameters of type `int8`, either fails to be
+//! analyzed or means what the text means.
+
+use std::fmt::Write as _;
+
+use crate::front::count::pieces;
+
+/// A statement whose numbers have become parameters.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Template {
+    /// Its text, with `$1`, `$2`, ...
+    pub text: String,
+    /// Their values; at least one.
+    pub numbers: Vec<i64>,
+}
+
+fn is_among(piece: &str, words: &[&str]) -> bool {
+    words.iter().any(|word| piece.eq_ignore_ascii_case(word))
+}
+
+/// What the pieces so far end with. Only a number that a column is compared with becomes a
+/// parameter: one elsewhere may name a column or a precision, and `1 = 0` spares a scan.
+#[derive(Clone, Copy)]
+enum Behind {
+    Name,
+    /// `k =`, `k <=`, `k BETWEEN 1 AND`.
+    Sign,
+    /// `k BETWEEN`
+    Between,
+    /// `k BETWEEN 1`
+    LowerBound,
+    Other,
+}
+
+impl Behind {
+    fn next(self, piece: &str) -> Self {
+        match self {
+            Self::Name | Self::Sign if is_among(piece, &["=", "<", ">"]) => Self::Sign,
+            Self::Name if is_among(piece, &["BETWEEN"]) => Self::Between,
+            Self::Between => Self::LowerBound,
+            Self::LowerBound if is_among(piece, &["AND"]) => Self::Sign,
+            _ if piece.starts_with(|it: char| it.is_alphabetic() || matches!(it, '_' | '"')) => {
+                Self::Name
+            }
+            _ => Self::Other,
+        }
+    }
+}
+
+impl Template {
+    /// The template of a SELECT, UPDATE or DELETE, if it compares with a number behind a WHERE.
+    #[must_use]
+    pub fn of(text: &str) -> Option<Self> {
+        // Only escapes and dollar quotes can make `pieces` take a part of a string for a number.
+        if text.contains(['\\', '$']) {
+            return None;
+        }
+        let mut pieces = pieces(text).peekable();
+        if !is_among(text.get(pieces.next()?)?, &["SELECT", "UPDATE", "DELETE"]) {
+            return None;
+        }
+        let mut template = Self { text: String::new(), numbers: Vec::new() };
+        let (mut copied, mut is_condition, mut state) = (0, false, Behind::Other);
+        while let Some(at) = pieces.next() {
+            let piece = text.get(at.clone())?;
+            is_condition |= is_among(piece, &["WHERE"]);
+            let is_operand = is_condition && matches!(state, Behind::Sign | Behind::Between);
+            state = state.next(piece);
+            let Some(number) = piece.parse().ok().filter(|_| is_operand) else { continue };
+            let next = pieces.peek().and_then(|next| text.as_bytes().get(next.start));
+            if next.is_none_or(|next| next.is_ascii_alphabetic() || b";),".contains(next)) {
+                template.numbers.push(number);
+                let kept = text.get(copied..at.start)?;
+                // Without the blank it might become a part of the word before it.
+                write!(template.text, "{kept} ${}", template.numbers.len()).ok()?;
+                copied = at.end;
+            }
+        }
+        template.text.push_str(text.get(copied..)?);
+        (!template.numbers.is_empty()).then_some(template)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_whole_numbers_that_conditions_compare_with_become_parameters() {
+        for (text, wanted) in [
+            ("SELECT 1 FROM t WHERE k=7;", "SELECT 1 FROM t WHERE k= $1; [7]"),
+            (
+                "update t set v = 1 where (k >= 2) and j between 3 and 04 order by 1 limit 5",
+                "update t set v = 1 where (k >=  $1) and j between  $2 and  $3 order by 1 limit 5 \
+                 [2, 3, 4]",
+            ),
+            (
+                "DELETE FROM t WHERE s = 'a = 1 b' /* = 2 x */ AND \"= 3 x\" <> 4",
+                "DELETE FROM t WHERE s = 'a = 1 b' /* = 2 x */ AND \"= 3 x\" <>  $1 [4]",
+            ),
+            ("SELECT WHERE a = 1.5 OR a = 1. OR a = 1e3 OR a = 0x1 OR a = -1 OR a = 1_0", "none"),
+            ("SELECT WHERE a = 1::int2 OR a = 1 + b OR a = 9223372036854775808", "none"),
+            ("SELECT WHERE a = 1 AND b = $1", "none"),
+            ("SELECT WHERE a = 1 AND b = e'\\''", "none"),
+            ("EXPLAIN SELECT WHERE a = 1", "none"),
+            ("SELECT a = 1 FROM t", "none"),
+            ("SELECT FROM t WHERE 1 = 0 AND 2 BETWEEN 3 AND 4 AND f(a) = 5", "none"),
+        ] {
+            let shown = Template::of(text).map(|it| format!("{} {:?}", it.text, it.numbers));
+            assert_eq!(shown.as_deref().unwrap_or("none"), wanted, "{text}");
+        }
+    }
+}
