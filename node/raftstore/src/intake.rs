@@ -72,7 +72,7 @@ impl<E: Engine> Store<E> {
                     if replica.reconfigure(&self.span_configs, &configs)
                         && let Some(idle) = self.idle.remove(range)
                     {
-                        replica.resume(idle);
+                        replica.wake(idle);
                     }
                 }
                 self.span_configs = configs;
@@ -479,7 +479,7 @@ impl<E: Engine> Store<E> {
     fn remove(&mut self, range: RangeId) -> Option<Box<Replica<E>>> {
         let mut replica = self.replicas.remove(&range)?;
         if let Some(idle) = self.idle.remove(&range) {
-            replica.resume(idle);
+            replica.wake(idle);
         }
         Some(replica)
     }

@@ -316,7 +316,7 @@ impl<E: Engine> Store<E> {
         ranges.sort_unstable();
         ranges.dedup();
         let (ctx, _, idle) = self.parts(now);
-        // The replica itself sees to the others: it has resumed meanwhile, or lost its lease.
+        // The replica itself sees to the others: it was woken meanwhile, or lost its lease.
         ranges.retain(|range| !idle.get_mut(range).is_some_and(|idle| idle.renew(&ctx)));
         self.dirty.extend(ranges);
     }
@@ -529,7 +529,7 @@ impl<E: Engine> Store<E> {
         let (mut ctx, replicas, idle) = self.parts(now);
         let replica = replicas.get_mut(&range)?;
         if let Some(idle) = idle.remove(&range) {
-            replica.resume(idle);
+            replica.wake(idle);
         }
         let (turn, owed) = (replica.turn(), replica.owes_ack());
         let result = work(replica, &mut ctx);

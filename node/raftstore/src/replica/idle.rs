@@ -10,15 +10,15 @@
 //!              a tick finds nothing to do
 //! Replica ───────────────────────────────────▶ Idle ─┐ tick, heartbeat or its answer,
 //!         ◀───────────────────────────────────   ▲   │ lease acknowledgement, closed timestamp
-//!              anything else, by `resume`        └───┘
+//!              anything else, by `wake`        └───┘
 //! ```
 //!
 //! Invariants:
 //! 1. A store sends, serves and closes the same, at the same moments, with and without this module.
-//! 2. A method that answers false has changed nothing that matters: the replica resumes and does
+//! 2. A method that answers false has changed nothing that matters: the replica is woken and does
 //!    that work itself.
 //! 3. While a replica is idle, its promise and its acknowledgements are here and nowhere else.
-//!    `Store::with` resumes it before anybody can change it or ask for them.
+//!    `Store::with` wakes it before anybody can change it or ask for them.
 
 use std::mem::{replace, take};
 use std::sync::Arc;
@@ -210,7 +210,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Takes back what `idle` handed over, as if the replica had done all that was done there.
-    pub(crate) fn resume(&mut self, idle: Idle) {
+    pub(crate) fn wake(&mut self, idle: Idle) {
         let Idle { common, role } = idle;
         self.promise = common.promise;
         self.side_closed = common.side_closed;
@@ -219,12 +219,12 @@ impl<E: Engine> Replica<E> {
                 self.heard.insert(follower.leader, follower.heard);
                 self.owed_ack = follower.owed_ack;
             }
-            Role::Leader(leader) => self.resume_leader(leader),
+            Role::Leader(leader) => self.wake_leader(leader),
         }
         self.raw.raft.election_elapsed = common.election_elapsed;
     }
 
-    fn resume_leader(&mut self, leader: Leader) {
+    fn wake_leader(&mut self, leader: Leader) {
         self.tracker = leader.tracker;
         self.upkeep.meter = leader.meter;
         let raft = &mut self.raw.raft;

@@ -2,8 +2,8 @@
 //!
 //! Five kinds of connection a pair of nodes, so that bulk never delays heartbeats: one stream of
 //! raft batches that are prompt, one of those with large entries, one of key-value batches that are
-//! small in both directions, one of all others, and one connection for each snapshot. The first four
-//! are hot and go by `framing`; snapshots and single calls go by gRPC. A stream opens with a
+//! small in both directions, one of all others, and one connection for each snapshot. The first
+//! four are hot and go by `framing`; snapshots and single calls go by gRPC. A stream opens with a
 //! [`Hello`](crdb_proto::peer::Hello), and whoever is not its addressee refuses, because a balancer
 //! may have answered in the addressee's place.
 //!

@@ -7,7 +7,6 @@ use crdb_value::SqlType;
 use parking_lot::Mutex;
 
 use super::CachedPlan;
-use crate::activity::Text;
 
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,11 +46,6 @@ pub struct Prepared {
 }
 
 impl Prepared {
-    /// What others see of it while it runs.
-    pub(crate) fn text(&self) -> Text {
-        self.sent.clone().map_or_else(|| Text::Parsed(Arc::clone(&self.parsed)), Text::Made)
-    }
-
     pub(crate) fn plan(&self) -> Arc<CachedPlan> {
         Arc::clone(&self.plan.lock())
     }

@@ -345,7 +345,7 @@ impl Session {
         last: bool,
         buffer: usize,
     ) -> Result<Answer> {
-        let listed = self.listed(prepared.text(), false);
+        let listed = self.listed(text_of(prepared), false);
         // Whatever has timed out can be rolled back.
         let limit = match &prepared.parsed.statement {
             Statement::Rollback { .. } => None,
@@ -528,6 +528,11 @@ impl Session {
     pub fn status(&self) -> TransactionStatus {
         self.txn.as_ref().map_or(TransactionStatus::Idle, Open::status)
     }
+}
+
+/// What others see of a statement while it runs.
+fn text_of(prepared: &Prepared) -> Text {
+    prepared.sent.clone().map_or_else(|| Text::Parsed(Arc::clone(&prepared.parsed)), Text::Made)
 }
 
 /// Takes a literal out of the value of a SET.

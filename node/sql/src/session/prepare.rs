@@ -8,7 +8,7 @@ use crdb_sqlfront::{Parsed, Template};
 use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
-use super::{CancelFlag, Session, TransactionStatus, control, ranges};
+use super::{CancelFlag, Session, TransactionStatus, control, ranges, text_of};
 use crate::activity::Text;
 use crate::analyze;
 use crate::analyze::Analyzed;
@@ -188,7 +188,7 @@ impl Session {
     /// Plans a statement again after the catalog has changed. Fails if it no longer has the columns
     /// that its client was told.
     pub async fn revalidate(&mut self, prepared: &Prepared, cancel: &CancelFlag) -> Result<()> {
-        let _listed = self.listed(prepared.text(), true);
+        let _listed = self.listed(text_of(prepared), true);
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
         self.plan_of(prepared, cancel, self.txn_as_of()).await.map(drop)
     }

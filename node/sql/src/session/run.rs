@@ -10,7 +10,7 @@ use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState, SqlType};
 
 use super::results::Left;
 use super::txn::Step;
-use super::{Answer, CancelFlag, ExecResult, Session};
+use super::{Answer, CancelFlag, ExecResult, Session, text_of};
 use crate::activity::WriteFlag;
 use crate::catalog::Snapshot;
 use crate::context::SessionInfo;
@@ -141,7 +141,7 @@ impl Session {
                     // unseen.
                     self.open(modes, false);
                     self.open_transaction()?.adopt(home, &snapshot);
-                    let rest = self.leave(left, prepared.text())?;
+                    let rest = self.leave(left, text_of(prepared))?;
                     return Ok(Answer::Begun(result, rest));
                 }
                 Err(error) => error,
@@ -321,7 +321,7 @@ impl Session {
                 };
                 result.columns.clone_from(&prepared.columns);
                 let Some(left) = left else { return Ok(Answer::Whole(result)) };
-                let rest = self.leave(left, prepared.text())?;
+                let rest = self.leave(left, text_of(prepared))?;
                 Ok(Answer::Begun(result, rest))
             }
             (Err(error), Some(mark)) if error.retry == Some(Retry::Conflict) => {
