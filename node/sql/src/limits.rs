@@ -57,6 +57,9 @@ crdb_settings::limits! {
 
         /// Rows that an operator hands on at once.
         pub batch_rows: usize = 1024, min 1;
+        /// Rows that a scan hands to an aggregate at once: so few that they stay in the processor's
+        /// caches, and their memory in that of the thread's allocator.
+        pub piece_rows: usize = 64, min 1;
         /// Bytes of the rows that an operator makes before it hands them on.
         pub batch_bytes: usize = 1 << 20, min 1;
         /// How long a statement computes before others get their turn.

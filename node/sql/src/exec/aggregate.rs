@@ -32,11 +32,14 @@ struct Group {
 
 impl<'p> AggregateOp<'p> {
     pub(super) fn new(
-        input: Op<'p>,
+        mut input: Op<'p>,
         groups: &'p [Expr],
         aggs: &'p [AggCall],
         streams: bool,
     ) -> Self {
+        if let Op::Scan(scan) = &mut input {
+            scan.in_pieces = true;
+        }
         let pending = Vec::new().into_iter();
         let mut op = Self { input, groups, aggs, streams, pending, current: None, done: false };
         if groups.is_empty() {

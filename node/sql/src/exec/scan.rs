@@ -3,11 +3,15 @@
 //! A scan that locks takes its locks as it reads where every row it reads comes out: single keys,
 //! and spans without a filter. Otherwise it reads first and then locks, by their keys, the rows
 //! that pass the filter, so that rows that nobody asked for stay free.
+//!
+//! A scan without lock and LIMIT filters each row as it decodes it, and hands an aggregate a few
+//! rows at a time: a whole page of decoded rows does not fit into the processor's caches.
 
 use std::sync::Arc;
 
 use bytes::Bytes;
 use crdb_keys::Span;
+use crdb_proto::kv::KeyValue;
 use crdb_value::{Result, Row, SqlState};
 
 use super::op::{keep, row_count};
@@ -25,6 +29,10 @@ pub(crate) struct ScanOp<'p> {
     narrowed: Option<Vec<Span>>,
     state: State,
     lookups: Lookups,
+    /// Rows that were read and not decoded yet.
+    page: std::vec::IntoIter<KeyValue>,
+    /// Whether its consumer does better with small batches.
+    pub(super) in_pieces: bool,
 }
 
 enum State {
@@ -39,7 +47,15 @@ enum State {
 impl<'p> ScanOp<'p> {
     pub(super) fn new(scan: &'p Scan) -> Self {
         let decoder = RowDecoder::new(&scan.table, &scan.needed);
-        Self { scan, decoder, narrowed: None, state: State::Start, lookups: Lookups::default() }
+        Self {
+            scan,
+            decoder,
+            narrowed: None,
+            state: State::Start,
+            lookups: Lookups::default(),
+            page: Vec::new().into_iter(),
+            in_pieces: false,
+        }
     }
 
     /// What is scanned, if it is a whole table and no row was read yet.
@@ -65,6 +81,20 @@ impl<'p> ScanOp<'p> {
         ctx.cancel.check()?;
         if matches!(self.state, State::Start) {
             self.start(ctx).await?;
+        }
+        if self.page.len() == 0
+            && self.scan.lock.is_none()
+            && let State::Spans(spans, None) = &mut self.state
+            && let Some(span) = spans.pop_if(|span| !span.is_point())
+        {
+            let mut batch = Batch::new();
+            batch.scan(&span, ctx.limits.scan_rows, ctx.limits.scan_bytes, self.scan.reverse);
+            let mut reply = ctx.txn.read_locking(batch, None, &self.scan.table).await?;
+            self.page = reply.page(0)?.leaving(spans).into_iter();
+            return self.decode_page(ctx).await.map(Some);
+        }
+        if self.page.len() > 0 {
+            return self.decode_page(ctx).await.map(Some);
         }
         let mut rows = match &mut self.state {
             State::Spans(spans, left) => {
@@ -92,6 +122,22 @@ impl<'p> ScanOp<'p> {
             keep(ctx, &mut rows, filter).await?;
         }
         Ok(Some(rows))
+    }
+
+    /// The next rows of the page that pass the filter.
+    async fn decode_page(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
+        let most = if self.in_pieces { ctx.limits.piece_rows } else { usize::MAX };
+        let mut rows = Vec::with_capacity(self.page.len().min(most));
+        while rows.len() < most
+            && let Some(pair) = self.page.next()
+        {
+            ctx.pace.row().await?;
+            let row = self.decoder.decode(&pair.key, &pair.value)?;
+            if self.passes(ctx, &row)? {
+                rows.push(row);
+            }
+        }
+        Ok(rows)
     }
 
     /// How many rows the next part has, none of which is read where the ranges can count; none at
