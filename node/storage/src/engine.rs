@@ -118,6 +118,12 @@ pub trait Engine: Reader + Clone + Send + Sync + 'static {
     /// Freezes the present state for reading.
     fn snapshot(&self) -> Self::Snapshot;
 
+    /// The same for a caller that drops it soon, such as the evaluation of one batch. It has all
+    /// writes that have returned. It is cheaper, but keeps the engine from freeing memory and files.
+    fn brief_snapshot(&self) -> Self::Snapshot {
+        self.snapshot()
+    }
+
     /// Applies `batch` as a whole. Any error is [`Error::Poisoned`], and so is that of every later
     /// write: the caller stops.
     fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), Error>;

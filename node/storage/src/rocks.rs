@@ -10,6 +10,7 @@
 
 mod files;
 mod read;
+mod snapshot;
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -20,7 +21,8 @@ use rocksdb::{
 };
 
 pub use self::files::RocksFiles;
-pub use self::read::RocksSnapshot;
+pub use self::snapshot::RocksSnapshot;
+use self::snapshot::Spares;
 use crate::batch::Op;
 use crate::mvcc::VERSION_LEN;
 use crate::{Durability, Engine, Error, Family, WriteBatch};
@@ -74,6 +76,8 @@ pub struct RocksMemory {
 }
 
 struct Inner {
+    // Dropped before `db`, which they refer to.
+    spares: Spares,
     db: DB,
     cache: Cache,
     path: PathBuf,
@@ -113,6 +117,7 @@ impl RocksEngine {
         let db = open(&db_options(options), all.collect())
             .map_err(|error| open_error(path, error.as_ref()))?;
         let inner = Inner {
+            spares: Spares::default(),
             db,
             cache,
             path: path.to_owned(),
@@ -302,7 +307,11 @@ impl Engine for RocksEngine {
     type Files = RocksFiles;
 
     fn snapshot(&self) -> RocksSnapshot {
-        RocksSnapshot::take(Arc::clone(&self.inner))
+        RocksSnapshot::lasting(Arc::clone(&self.inner))
+    }
+
+    fn brief_snapshot(&self) -> RocksSnapshot {
+        RocksSnapshot::brief(Arc::clone(&self.inner))
     }
 
     fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), Error> {
@@ -316,6 +325,7 @@ impl Engine for RocksEngine {
             (true, Durability::Synced) => self.inner.db.flush_wal(true),
             (true, Durability::Buffered) => Ok(()),
         };
+        self.inner.spares.outdate();
         result.map_err(|error| self.inner.poison(&error))
     }
 
@@ -329,6 +339,7 @@ impl Engine for RocksEngine {
         self.inner.check_poison()?;
         let families = Family::ALL.map(|family| self.inner.family(family));
         let result = self.inner.db.flush_cfs_opt(&families.each_ref(), &FlushOptions::default());
+        self.inner.spares.outdate();
         result.map_err(|error| self.inner.poison(&error))
     }
 
@@ -346,7 +357,9 @@ impl Engine for RocksEngine {
 
     fn ingest(&self, id: u64, family: Family) -> Result<(), Error> {
         self.inner.check_poison()?;
-        self.ingest_links(id, family)
+        let result = self.ingest_links(id, family);
+        self.inner.spares.outdate();
+        result
     }
 }
 

@@ -1,36 +1,19 @@
 //! Reads of the store on disk, and of its snapshots.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 
 use bytes::Bytes;
-use rocksdb::{ColumnFamily, DBPinnableSlice, DBRawIterator, ReadOptions, Snapshot};
+use rocksdb::{ColumnFamily, DBPinnableSlice, DBRawIterator, ReadOptions};
 
 use super::{Inner, RocksEngine, read_error, without_version};
 use crate::engine::Visitor;
 use crate::{Error, Family, Reader};
 
-/// A frozen state of a [`RocksEngine`], which it keeps open.
-pub struct RocksSnapshot {
-    // Dropped before `inner`, which it refers to.
-    snapshot: Snapshot<'static>,
-    inner: Arc<Inner>,
-}
-
-impl RocksSnapshot {
-    pub(super) fn take(inner: Arc<Inner>) -> Self {
-        let snapshot: Snapshot<'_> = inner.db.snapshot();
-        #[expect(unsafe_code, reason = "a snapshot that owns its store needs a self-reference")]
-        // SAFETY: the snapshot refers to the `DB` inside `inner`. It is on the heap behind the
-        // `Arc`, so it does not move, and the field order of `RocksSnapshot` drops the snapshot
-        // before this clone of the `Arc`. The longer lifetime never leaves this module.
-        let snapshot = unsafe { std::mem::transmute::<Snapshot<'_>, Snapshot<'static>>(snapshot) };
-        Self { snapshot, inner }
-    }
-}
+/// The key and the value of an entry, if there is one.
+pub(super) type Found = Result<Option<(Bytes, Bytes)>, Error>;
 
 /// What the store and its snapshots have in common: a value and an iterator of a family.
-trait Source {
+pub(super) trait Source {
     fn inner(&self) -> &Inner;
     fn value(
         &self,
@@ -38,6 +21,11 @@ trait Source {
         key: &[u8],
     ) -> Result<Option<DBPinnableSlice<'_>>, rocksdb::Error>;
     fn iterator(&self, cf: &ColumnFamily, options: ReadOptions) -> DBRawIterator<'_>;
+
+    /// Lends `read` an iterator with [`versions_options`], which may stand anywhere.
+    fn with_versions(&self, read: impl FnOnce(&mut DBRawIterator<'_>) -> Found) -> Found {
+        read(&mut self.iterator(self.inner().family(Family::State), versions_options()))
+    }
 }
 
 impl Source for RocksEngine {
@@ -55,24 +43,6 @@ impl Source for RocksEngine {
 
     fn iterator(&self, cf: &ColumnFamily, options: ReadOptions) -> DBRawIterator<'_> {
         self.inner.db.raw_iterator_cf_opt(cf, options)
-    }
-}
-
-impl Source for RocksSnapshot {
-    fn inner(&self) -> &Inner {
-        &self.inner
-    }
-
-    fn value(
-        &self,
-        cf: &ColumnFamily,
-        key: &[u8],
-    ) -> Result<Option<DBPinnableSlice<'_>>, rocksdb::Error> {
-        self.snapshot.get_pinned_cf(cf, key)
-    }
-
-    fn iterator(&self, cf: &ColumnFamily, options: ReadOptions) -> DBRawIterator<'_> {
-        self.snapshot.raw_iterator_cf_opt(cf, options)
     }
 }
 
@@ -118,20 +88,28 @@ impl<S: Source> Reader for S {
         iterator.status().map_err(read_error)
     }
 
-    fn first_version(&self, start: &[u8], end: &[u8]) -> Result<Option<(Bytes, Bytes)>, Error> {
+    fn first_version(&self, start: &[u8], end: &[u8]) -> Found {
         debug_assert_eq!(without_version(start), without_version(end), "one user key");
-        let mut options = ReadOptions::default();
-        options.set_prefix_same_as_start(true);
-        options.set_iterate_upper_bound(end);
-        let mut iterator = self.iterator(self.inner().family(Family::State), options);
-        iterator.seek(start);
-        match iterator.item() {
-            Some((key, value)) => {
-                Ok(Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))))
+        self.with_versions(|versions| {
+            versions.seek(start);
+            match versions.item() {
+                Some((key, _)) if key >= end => Ok(None),
+                Some((key, value)) => {
+                    Ok(Some((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value))))
+                }
+                None => versions.status().map(|()| None).map_err(read_error),
             }
-            None => iterator.status().map(|()| None).map_err(read_error),
-        }
+        })
     }
+}
+
+/// The options of an iterator over the versions of one user key at a time.
+pub(super) fn versions_options() -> ReadOptions {
+    let mut options = ReadOptions::default();
+    options.set_prefix_same_as_start(true);
+    // The thread that writes drops such iterators, and must not wait for files to be removed.
+    options.set_background_purge_on_iterator_cleanup(true);
+    options
 }
 
 fn bounded<'a>(

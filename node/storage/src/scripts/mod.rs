@@ -286,7 +286,7 @@ impl<E: Engine> Runner<E> {
             limits: self.limits,
             ..EvalArgs::alone(at, now)
         };
-        match evaluate::evaluate(&self.engine.snapshot(), &batch, &args) {
+        match evaluate::evaluate(&self.engine.brief_snapshot(), &batch, &args) {
             Ok(evaluated) => self.show_evaluated(&mut out, &evaluated, at.read, all)?,
             Err(EvalError::Intents(intents)) => {
                 for (key, txn) in intents {
