@@ -79,6 +79,20 @@ pub enum Durability {
 /// Called with each key and value of a scan; `Break` ends it, an error ends it and is returned.
 pub type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, Error> + 'a;
 
+/// Where a scan that may seek goes from an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// To the next entry.
+    Next,
+    /// To the first entry at or behind the key that the visitor wrote; it lies behind this entry.
+    Seek,
+    /// Nowhere.
+    Stop,
+}
+
+/// Called with each key and value of a scan that may seek, and a buffer for the key to seek.
+pub type SeekingVisitor<'a> = dyn FnMut(&[u8], &[u8], &mut Vec<u8>) -> Result<Step, Error> + 'a;
+
 /// Reads of one consistent state.
 pub trait Reader {
     /// The value of `key`.
@@ -92,6 +106,32 @@ pub trait Reader {
         end: &[u8],
         visit: &mut Visitor<'_>,
     ) -> Result<(), Error>;
+
+    /// The same for a visitor that may pass over keys.
+    fn scan_seeking(
+        &self,
+        family: Family,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut SeekingVisitor<'_>,
+    ) -> Result<(), Error> {
+        let (mut start, mut target) = (start.to_vec(), Vec::new());
+        loop {
+            let mut step = Step::Next;
+            self.scan(family, &start, end, &mut |key, value| {
+                step = visit(key, value, &mut target)?;
+                Ok(if step == Step::Next {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                })
+            })?;
+            if step != Step::Seek {
+                return Ok(());
+            }
+            start.clone_from(&target);
+        }
+    }
 
     /// Visits the keys from `start` up to, not including, `end`, largest first.
     fn scan_reverse(

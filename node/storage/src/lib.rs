@@ -32,7 +32,7 @@ mod split_point;
 mod stats;
 
 pub use batch::{Op, WriteBatch};
-pub use engine::{Durability, Engine, Family, Reader, Visitor};
+pub use engine::{Durability, Engine, Family, Reader, SeekingVisitor, Step, Visitor};
 pub use error::Error;
 pub use ingest::{FamilySpan, SpanFiles, SpanWriter};
 pub use limits::Limits;

@@ -21,13 +21,18 @@ use bytes::{Bytes, BytesMut};
 use crdb_keys::pretty::Pretty;
 use crdb_keys::{Key, Span, Timestamp, encoding};
 
-use crate::{Error, Family, Reader, WriteBatch};
+use crate::{Error, Family, Reader, Step, WriteBatch};
 
 /// Bytes of a version behind the escaped user key.
 pub const VERSION_LEN: usize = 12;
 
 /// Versions of one key that a scan steps over before it seeks past them instead.
 const STEPS_BEFORE_SEEK: usize = 16;
+
+/// Keys behind one with so many versions whose older versions a forward scan seeks past at once:
+/// hot rows are often neighbours. The key after them is stepped over again, to see if they still
+/// are.
+const EAGER_SEEKS: usize = 15;
 
 const TOMBSTONE: u8 = 0;
 const VALUE: u8 = 1;
@@ -146,7 +151,7 @@ pub fn scan(
 ) -> Result<(), Error> {
     let (start, end) = engine_span(span);
     match direction {
-        Direction::Forward => scan_forward(reader, start, &end, timestamp, visit),
+        Direction::Forward => scan_forward(reader, &start, &end, timestamp, visit),
         Direction::Reverse => scan_reverse(reader, &start, end, timestamp, visit),
     }
 }
@@ -176,7 +181,7 @@ pub fn scan_versions(
     })
 }
 
-/// Where a scan goes on after the engine's iterator was given up.
+/// Where a reverse scan goes on after the engine's iterator was given up.
 enum Next {
     Done,
     SeekTo(Vec<u8>),
@@ -184,46 +189,44 @@ enum Next {
 
 fn scan_forward(
     reader: &impl Reader,
-    mut start: Bytes,
+    start: &[u8],
     end: &[u8],
     timestamp: Timestamp,
     visit: &mut VersionVisitor<'_>,
 ) -> Result<(), Error> {
-    loop {
-        let mut next = Next::Done;
-        // The escaped key whose version was visited, and how many of its versions were seen.
-        let mut current: Vec<u8> = Vec::new();
-        let mut key = Vec::new();
-        let mut visited = false;
-        let mut steps = 0;
-        reader.scan(Family::State, &start, end, &mut |engine_key, value| {
-            let (escaped, version) = split_version(engine_key)?;
-            if escaped != current {
-                current.clear();
-                current.extend_from_slice(escaped);
-                visited = false;
-                steps = 0;
-            }
-            if !visited && version <= timestamp {
-                visited = true;
-                return visit_one(&mut key, escaped, version, value, visit);
-            }
-            steps += 1;
-            if steps < STEPS_BEFORE_SEEK {
-                return Ok(ControlFlow::Continue(()));
-            }
-            // Past the key's last version, or to the first that may be seen.
-            let to = if visited { Timestamp::ZERO } else { timestamp };
-            let mut seek = escaped.to_vec();
-            push_version(&mut seek, to);
-            next = Next::SeekTo(seek);
-            Ok(ControlFlow::Break(()))
-        })?;
-        match next {
-            Next::Done => return Ok(()),
-            Next::SeekTo(seek) => start = seek.into(),
+    // The escaped key that the scan is at, and how many of its versions it has stepped over.
+    let (mut current, mut steps) = (Vec::new(), 0);
+    let mut key = Vec::new();
+    let mut visited = false;
+    let mut eager_seeks = 0_usize;
+    reader.scan_seeking(Family::State, start, end, &mut |engine_key, value, target| {
+        let (escaped, version) = split_version(engine_key)?;
+        if escaped != current {
+            current.clear();
+            current.extend_from_slice(escaped);
+            (visited, steps) = (false, 0);
         }
-    }
+        if !visited && version <= timestamp {
+            (visited, steps) = (true, 0);
+            let flow = visit_one(&mut key, escaped, version, value, visit)?;
+            return Ok(if flow.is_break() { Step::Stop } else { Step::Next });
+        }
+        steps += 1;
+        let is_eager = visited && eager_seeks > 0;
+        if steps < STEPS_BEFORE_SEEK && !is_eager {
+            return Ok(Step::Next);
+        }
+        if visited {
+            eager_seeks = eager_seeks.checked_sub(1).unwrap_or(EAGER_SEEKS);
+        }
+        // A corrupt version of timestamp zero is then stepped over, not sought again for ever.
+        steps = 0;
+        target.clear();
+        target.extend_from_slice(escaped);
+        // Past the key's last version, or to the first that may be seen.
+        push_version(target, if visited { Timestamp::ZERO } else { timestamp });
+        Ok(Step::Seek)
+    })
 }
 
 fn scan_reverse(

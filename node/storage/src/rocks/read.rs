@@ -6,7 +6,7 @@ use bytes::Bytes;
 use rocksdb::{ColumnFamily, DBPinnableSlice, DBRawIterator, ReadOptions};
 
 use super::{Inner, RocksEngine, read_error, without_version};
-use crate::engine::Visitor;
+use crate::engine::{SeekingVisitor, Step, Visitor};
 use crate::{Error, Family, Reader};
 
 /// The key and the value of an entry, if there is one.
@@ -66,6 +66,26 @@ impl<S: Source> Reader for S {
                 return Ok(());
             }
             iterator.next();
+        }
+        iterator.status().map_err(read_error)
+    }
+
+    fn scan_seeking(
+        &self,
+        family: Family,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut SeekingVisitor<'_>,
+    ) -> Result<(), Error> {
+        let Some(mut iterator) = bounded(self, family, start, end) else { return Ok(()) };
+        let mut target = Vec::new();
+        iterator.seek(start);
+        while let Some((key, value)) = iterator.item() {
+            match visit(key, value, &mut target)? {
+                Step::Next => iterator.next(),
+                Step::Seek => iterator.seek(&target),
+                Step::Stop => return Ok(()),
+            }
         }
         iterator.status().map_err(read_error)
     }

@@ -93,3 +93,30 @@ fn readers_and_writers_seek_past_a_history() {
         }
     }
 }
+
+#[test]
+fn a_scan_of_hot_neighbours_looks_at_few_versions_of_each() {
+    let engine = MemoryEngine::new();
+    let mut batch = WriteBatch::new();
+    let key = |index: u8| bytes::Bytes::from(vec![b'k', index]);
+    // Long histories, then short ones, then none.
+    let versions = |index: u8| [40, 40, 3, 1][usize::from(index / 50)];
+    for index in 0..200 {
+        for wall in 1..=versions(index) {
+            mvcc::put(&mut batch, &key(index), ts(wall), Some(&[index]));
+        }
+    }
+    engine.write(&batch, Durability::Synced).unwrap();
+    let span = crdb_keys::Span::new(key(0), key(200));
+    for (read, most) in [(40, 500), (20, 2_200)] {
+        let (reader, mut seen) = (Counted(&engine, Cell::new(0)), Vec::new());
+        mvcc::scan(&reader, &span, ts(read), mvcc::Direction::Forward, &mut |key, at, _| {
+            seen.push((key.to_vec(), at));
+            Ok(ControlFlow::Continue(()))
+        })
+        .unwrap();
+        let all = (0..200).map(|index| (key(index).to_vec(), ts(versions(index).min(read))));
+        assert_eq!(seen, all.collect::<Vec<_>>());
+        assert!(reader.1.get() <= most, "{} entries at {read}", reader.1.get());
+    }
+}
