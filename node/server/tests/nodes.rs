@@ -125,6 +125,25 @@ async fn a_member_serves_although_nobody_of_its_join_list_answers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_starts_again_never_advises_clients_to_initialize_it() {
+    let dir = tempfile::tempdir().unwrap();
+    let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
+    let node = start(&first, StartMode::SingleNode);
+    in_time(node.serving()).await.unwrap();
+    node.stop_now().await;
+    copy(&first, &second);
+    // The node waits for the answer of this one before it opens its store.
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = silent.local_addr().unwrap().port();
+    let node = start(&second, join(&[&Address { port, ..any_port() }]));
+    let url = node.sql_url();
+    if let Err(error) = in_time(tokio_postgres::connect(&url, tokio_postgres::NoTls)).await {
+        assert_eq!(error.as_db_error().unwrap().message(), "node is starting up");
+    }
+    node.stop_now().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_waits_for_its_cluster_drains_at_once() {
     let dir = tempfile::tempdir().unwrap();
     let nobody = Address { host: "127.0.0.1".to_owned(), port: 1 };

@@ -67,7 +67,7 @@ impl SqlHandler for SqlGate {
                     front.serve(&self.shared, stream, peer, admission).await;
                     return;
                 }
-                None if self.shared.identity.get().is_some() => {
+                None if self.shared.forming.machine.lock().is_member() => {
                     reject(stream, "57P03", "node is starting up").await
                 }
                 None => {
