@@ -222,6 +222,7 @@ impl World {
             self.break_call(caller, 5 * MS, "connection refused");
             return;
         };
+        self.is_written_late |= batch.has_writes() && caller.reply.strong_count() == 0;
         let answer_to = caller.clone();
         self.spawn(to, Some(answer_to), Box::pin(desk.serve(batch, caller)));
     }

@@ -48,7 +48,6 @@ impl World {
                 self.enter(Phase::Healing);
             }
             Phase::Healing if self.all_served() => {
-                self.enter(Phase::Sweeping);
                 self.start_sweep();
             }
             Phase::Forming if elapsed > 60_000 * MS => {
@@ -67,6 +66,9 @@ impl World {
             {
                 self.collected_at = self.now;
                 self.collect_abandoned()?;
+                if self.is_written_late {
+                    self.start_sweep();
+                }
             }
             _ => {}
         }
@@ -134,7 +136,9 @@ impl World {
             && self.txn_clients.iter().all(|client| client.done_since_heal >= 2)
     }
 
-    pub(crate) fn start_sweep(&mut self) {
+    fn start_sweep(&mut self) {
+        self.enter(Phase::Sweeping);
+        self.is_written_late = false;
         let Some(gateway) = self.pick_gateway(None) else { return };
         let mut job = self.txn_job(self.txn_clients.len(), gateway);
         // It has to come to its end, and may send each of its writes by itself.

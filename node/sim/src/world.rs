@@ -156,6 +156,9 @@ pub(crate) struct World {
     pub(crate) listener: Option<usize>,
     /// When abandoned records were looked for last.
     pub(crate) collected_at: u64,
+    /// Whether a write that nobody waits for arrived since the sweep began. Its intent may lie
+    /// behind the sweep, and only the next reader would clear it away.
+    pub(crate) is_written_late: bool,
     /// When the run was last looked at for its end.
     looked_at: u64,
     /// Why the sweep failed last.
@@ -216,6 +219,7 @@ impl World {
             favourite: None,
             listener: None,
             collected_at: 0,
+            is_written_late: false,
             looked_at: 0,
             swept: Ok(()),
             hub: Hub::new(seed, options.trace),
