@@ -33,7 +33,7 @@ const PATIENCE: Duration = Duration::from_secs(90);
 /// A client that cannot connect waits so long.
 const RECONNECT: Duration = Duration::from_millis(100);
 /// So many attempts of a setup statement.
-const SETUP_ATTEMPTS: u32 = 60;
+const SETUP_ATTEMPTS: usize = 60;
 
 /// Where the nodes answer SQL, and how clients behave.
 #[derive(Clone, Debug)]
@@ -58,7 +58,8 @@ impl Clients {
         Session::connect(&self.login, port, style, self.isolation).await
     }
 
-    /// Runs statements at the first node, each until it succeeds: a new cluster may need a moment.
+    /// Runs statements, each until it succeeds, at one node after another: a new cluster may need a
+    /// moment, and a nemesis may have stopped a node.
     ///
     /// # Errors
     ///
@@ -66,7 +67,7 @@ impl Clients {
     pub async fn set_up(&self, statements: &[String]) -> Result<()> {
         for sql in statements {
             let mut attempts = 0;
-            while let Err(failure) = self.once(sql).await {
+            while let Err(failure) = self.once(attempts % self.ports.len().max(1), sql).await {
                 attempts += 1;
                 if attempts == SETUP_ATTEMPTS {
                     return Err(failure).with_context(|| sql.clone());
@@ -77,8 +78,8 @@ impl Clients {
         Ok(())
     }
 
-    async fn once(&self, sql: &str) -> Result<(), Failure> {
-        let mut session = self.connect(0, Style::Simple).await?;
+    async fn once(&self, node: usize, sql: &str) -> Result<(), Failure> {
+        let mut session = self.connect(node, Style::Simple).await?;
         // One that was made although its answer was lost is no failure.
         match timeout(Duration::from_secs(30), session.execute(sql, &[])).await {
             Ok(Err(Failure::Fail(why))) if why.starts_with("42P07") || why.starts_with("23505") => {
