@@ -51,9 +51,11 @@ pub(crate) async fn concurrent_copies(rows: i64) -> Result<()> {
     let read = [
         measure(&cluster, "SELECT *", select(&client)).await?,
         measure(&cluster, "a portal, 100 rows at a time", portal(&mut client)).await?,
+        measure(&cluster, "COPY TO", copy_out(&client)).await?,
     ];
-    ensure!(read == [usize::try_from(rows)?; 2], "of {rows} rows {read:?} were read");
-    Ok(())
+    ensure!(read == [usize::try_from(rows)?; 3], "of {rows} rows {read:?} were read");
+    measure(&cluster, "a sort, or its refusal", sort(&client)).await?;
+    measure(&cluster, "  count and sums", check(&client, rows, 0)).await
 }
 
 /// Repeats a COPY that failed without effect, and says so.
@@ -85,6 +87,21 @@ async fn portal(client: &mut Client) -> Result<usize> {
         rows += page;
     }
     Ok(rows)
+}
+
+async fn copy_out(client: &Client) -> Result<usize> {
+    // The protocol has a message for each row.
+    let lines = client.copy_out("COPY data TO STDOUT").await?;
+    Ok(lines.try_fold(0, async |rows, _| Ok(rows + 1)).await?)
+}
+
+/// Sorts the table, which may be more than a statement may hold.
+async fn sort(client: &Client) -> Result<()> {
+    let sort = "SELECT count(v) FROM (SELECT v FROM data ORDER BY v OFFSET 1) AS sorted";
+    match client.batch_execute(sort).await {
+        Err(error) if error.code() == Some(&SqlState::OUT_OF_MEMORY) => Ok(()),
+        sorted => Ok(sorted?),
+    }
 }
 
 async fn measure<T>(
