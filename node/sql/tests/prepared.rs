@@ -238,3 +238,20 @@ fn the_deepest_expressions_fit_the_stack() {
         }
     });
 }
+
+#[test]
+fn texts_that_differ_in_a_compared_number_share_a_plan_until_the_schema_changes() {
+    let cluster = Cluster::new(1);
+    let mut session = cluster.session(0);
+    block_on(async {
+        run(&mut session, "CREATE TABLE t (k INT PRIMARY KEY, v INT)").await.unwrap();
+        let text = |k: u32| format!("SELECT v FROM t WHERE k = {k}");
+        assert!(session.recall_template(&text(1)).is_none());
+        session.keep_template(&text(1)).await;
+        let (_, params) = session.recall_template(&text(22)).unwrap();
+        assert_eq!(params, [Datum::Int(22)]);
+        assert!(session.recall_template("SELECT k FROM t WHERE k = 22").is_none());
+        run(&mut session, "DROP TABLE t").await.unwrap();
+        assert!(session.recall_template(&text(22)).is_none());
+    });
+}
