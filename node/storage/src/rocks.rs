@@ -29,6 +29,10 @@ use crate::{Durability, Engine, Error, Family, WriteBatch};
 
 const MIB: usize = 1 << 20;
 
+/// Bytes of a block of versions. With RocksDB's 4 KiB a scan asks the cache every 30 small rows,
+/// and each point read searches an index that is four times as large.
+const STATE_BLOCK_BYTES: usize = 16 << 10;
+
 /// Bytes from which on the value of an intent is kept beside the sorted files.
 const LARGE_INTENT: u64 = 1 << 10;
 
@@ -233,6 +237,7 @@ fn family_options(family: Family, cache: &Cache) -> Options {
                 Some(has_version),
             ));
             cf.set_memtable_prefix_bloom_ratio(0.05);
+            table.set_block_size(STATE_BLOCK_BYTES);
             table.set_bloom_filter(10.0, false);
             table.set_whole_key_filtering(false);
         }

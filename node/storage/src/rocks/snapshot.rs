@@ -197,7 +197,7 @@ mod tests {
     fn a_brief_snapshot_has_the_files_that_were_taken_in() {
         let (engine, _directory) = open();
         put(&engine, b"a", 1);
-        let (start, end) = mvcc::engine_span(&Span::point("a".into()));
+        let (start, end) = mvcc::engine_span(&Span::point("a"));
         let spans = vec![FamilySpan { family: Family::State, start, end }];
         SpanWriter::create(&engine, 1, spans).unwrap().finish().unwrap();
         assert_eq!(get(&engine.brief_snapshot(), b"a"), Some(1));
