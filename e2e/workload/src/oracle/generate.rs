@@ -323,8 +323,8 @@ impl Generator {
     fn some_keys(&mut self, count: usize) -> Vec<i64> {
         let first = self.rng.random_range(0..NUMBERS);
         let step = *[1, 1, 3, 7, 501].choose(&mut self.rng).unwrap_or(&1);
-        // The steps are prime to the number of numbers: none comes twice.
-        (0_i64..).take(count).map(|n| (first + n * step) % NUMBERS).collect()
+        // The steps are prime to the number of numbers: none comes twice in one round of them.
+        (0..NUMBERS).take(count).map(|n| (first + n * step) % NUMBERS).collect()
     }
 
     fn insert(&mut self) -> Statement {
@@ -450,6 +450,15 @@ mod tests {
         let steps = Generator::new(1, Keys::Short, true).tour(&Table::default()).steps;
         assert!(KINDS.iter().all(|kind| steps.iter().any(|step| step.statement.kind() == *kind)));
         assert!(!steps.iter().any(|step| matches!(step.expected, Expected::Refused(_))));
+    }
+
+    #[test]
+    fn no_key_comes_twice_however_many_are_asked_for() {
+        let mut keys = Generator::new(1, Keys::Short, true).some_keys(20_000);
+        let count = keys.len();
+        keys.sort_unstable();
+        keys.dedup();
+        assert_eq!(keys.len(), count);
     }
 
     #[test]
