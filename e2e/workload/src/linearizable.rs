@@ -1,12 +1,15 @@
-//! Whether the history of one register is linearizable: Wing and Gong's search in Lowe's form.
+//! Whether the history of one register is linearizable, where each value is written only once.
 //!
-//! The search takes effect after effect, each of a call that no other call has to precede, goes
-//! back where it cannot go on, and remembers every pair of (calls taken, value) that led nowhere.
-//! Calls of unknown outcome may take effect at any later time or never. Values are unique for each
-//! write, so a write of unknown outcome whose value nobody saw is left out: it can always be placed
-//! last.
+//! That needs no search (Gibbons and Korach, "Testing Shared Memories", 1997). A write, the reads
+//! of its value, the swap that found that value, the reads of the swap's value and so on form a
+//! chain, between whose calls no other call can take effect. A history is linearizable if every
+//! call is in a chain, each chain agrees with real time, and of no two chains each has to precede
+//! the other. A longer cycle of chains always contains such a pair.
+//!
+//! Calls of unknown outcome may take effect at any later time or never. One whose value nobody saw
+//! is left out: it can always be placed last.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What a call did to the register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,14 +23,6 @@ pub enum Action {
 }
 
 impl Action {
-    fn apply(self, value: i64) -> Option<i64> {
-        match self {
-            Action::Read(seen) => (seen == value).then_some(value),
-            Action::Write(new) => Some(new),
-            Action::Swap(old, new) => (old == value).then_some(new),
-        }
-    }
-
     fn needs(self) -> Option<i64> {
         match self {
             Action::Read(value) | Action::Swap(value, _) => Some(value),
@@ -54,23 +49,86 @@ pub struct Step {
     pub completed: Option<u64>,
 }
 
-/// What the search says.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Answer {
-    /// There is an order.
-    Linearizable,
-    /// There is none; the longest order that was found has so many of the calls.
-    Not(usize),
-    /// The search was given up after this many steps.
-    GivenUp(u64),
+/// Calls that take effect one right after another.
+#[derive(Clone, Copy, Debug)]
+struct Chain {
+    /// The value that it begins with.
+    value: i64,
+    /// The first completion of one of its calls.
+    completed: u64,
+    /// The last invocation.
+    invoked: u64,
 }
 
-/// Searches for an order, with at most `budget` steps.
-#[must_use]
-pub fn check(initial: i64, steps: &[Step], budget: u64) -> Answer {
-    let mut steps = without_unseen(steps);
-    steps.sort_by_key(|step| step.invoked);
-    Search::new(&steps).run(initial, budget)
+impl Chain {
+    /// Appends calls that may take effect in any order among themselves.
+    fn append(&mut self, steps: &[Step], value: i64) -> Result<(), String> {
+        let completed = steps.iter().filter_map(|step| step.completed).min().unwrap_or(u64::MAX);
+        if completed < self.invoked {
+            return Err(format!("a call saw {value} and ended before one began that it follows"));
+        }
+        self.completed = self.completed.min(completed);
+        self.invoked = steps.iter().map(|step| step.invoked).fold(self.invoked, u64::max);
+        Ok(())
+    }
+
+    /// Whether one of its calls ended before one of `other` began.
+    fn precedes(&self, other: &Self) -> bool {
+        self.completed < other.invoked
+    }
+}
+
+/// Checks the calls of a register that began with the value `initial`.
+///
+/// # Errors
+///
+/// They have no order; the text says why, by the values involved.
+pub fn check(initial: i64, steps: &[Step]) -> Result<(), String> {
+    let steps = without_unseen(steps);
+    let mut seen_by: BTreeMap<i64, Vec<Step>> = BTreeMap::new();
+    let mut written = BTreeSet::from([initial]);
+    for step in &steps {
+        if let Some(value) = step.action.makes().filter(|value| !written.insert(*value)) {
+            return Err(format!("{value} was written twice"));
+        }
+        if let Some(value) = step.action.needs() {
+            seen_by.entry(value).or_default().push(*step);
+        }
+    }
+    let first = chain(Chain { value: initial, completed: u64::MAX, invoked: 0 }, &mut seen_by)?;
+    let mut chains: Vec<Chain> = Vec::new();
+    for step in &steps {
+        let Action::Write(value) = step.action else { continue };
+        let completed = step.completed.unwrap_or(u64::MAX);
+        let new = chain(Chain { value, completed, invoked: step.invoked }, &mut seen_by)?;
+        // The initial value precedes all others without any call.
+        let earlier = chains.iter().filter(|old| old.precedes(&new)).chain([&first]);
+        if let Some(old) = earlier.copied().find(|old| new.precedes(old)) {
+            return Err(format!("{} has to be both before and after {value}", old.value));
+        }
+        chains.push(new);
+    }
+    match seen_by.iter().find(|(_, seen)| seen.iter().any(|step| step.completed.is_some())) {
+        Some((value, _)) => Err(format!("{value} was seen, and no write leads to it")),
+        None => Ok(()),
+    }
+}
+
+/// Adds to the beginning of a chain all calls that belong to it, and takes them out of `seen_by`.
+fn chain(mut chain: Chain, seen_by: &mut BTreeMap<i64, Vec<Step>>) -> Result<Chain, String> {
+    let mut next = Some(chain.value);
+    while let Some(value) = next {
+        let seen = seen_by.remove(&value).unwrap_or_default();
+        let (swaps, reads): (Vec<Step>, Vec<Step>) =
+            seen.into_iter().partition(|step| step.action.makes().is_some());
+        if swaps.len() > 1 {
+            return Err(format!("{} swaps found {value}", swaps.len()));
+        }
+        chain.append(&reads, value)?;
+        chain.append(&swaps, value)?;
+        next = swaps.first().and_then(|swap| swap.action.makes());
+    }
+    Ok(chain)
 }
 
 /// Drops the calls of unknown outcome that changed nothing anybody saw, until none is left.
@@ -89,124 +147,6 @@ fn without_unseen(steps: &[Step]) -> Vec<Step> {
     }
 }
 
-/// A set of calls.
-#[derive(Clone, PartialEq, Eq, Hash)]
-struct Taken(Vec<u64>);
-
-impl Taken {
-    fn new(size: usize) -> Self {
-        Taken(vec![0; size.div_ceil(64)])
-    }
-
-    fn set(&mut self, n: usize, on: bool) {
-        if let Some(word) = self.0.get_mut(n / 64) {
-            let bit = 1 << (n % 64);
-            *word = if on { *word | bit } else { *word & !bit };
-        }
-    }
-
-    fn has(&self, n: usize) -> bool {
-        self.0.get(n / 64).is_some_and(|word| word & (1 << (n % 64)) != 0)
-    }
-}
-
-struct Search<'a> {
-    /// By invocation.
-    steps: &'a [Step],
-    /// How many of them have to take effect.
-    certain: usize,
-    taken: Taken,
-    /// Every call before it is taken.
-    first: usize,
-    seen: HashSet<(Taken, i64)>,
-}
-
-/// A choice that can be taken back.
-struct Choice {
-    step: usize,
-    value_before: i64,
-    first_before: usize,
-    /// The next candidate to try in its place.
-    next: usize,
-}
-
-impl<'a> Search<'a> {
-    fn new(steps: &'a [Step]) -> Self {
-        Search {
-            steps,
-            certain: steps.iter().filter(|step| step.completed.is_some()).count(),
-            taken: Taken::new(steps.len()),
-            first: 0,
-            seen: HashSet::new(),
-        }
-    }
-
-    fn run(mut self, initial: i64, budget: u64) -> Answer {
-        let (mut value, mut from, mut longest, mut done) = (initial, 0, 0, 0);
-        let mut choices: Vec<Choice> = Vec::new();
-        for tried in 0.. {
-            if done == self.certain {
-                return Answer::Linearizable;
-            }
-            if tried == budget {
-                return Answer::GivenUp(budget);
-            }
-            if let Some((n, new)) = self.candidate(from, value) {
-                let first_before = self.first;
-                self.take(n);
-                done += usize::from(self.is_certain(n));
-                choices.push(Choice { step: n, value_before: value, first_before, next: n + 1 });
-                longest = longest.max(done);
-                (value, from) = (new, self.first);
-            } else {
-                let Some(choice) = choices.pop() else { return Answer::Not(longest) };
-                self.taken.set(choice.step, false);
-                self.first = choice.first_before;
-                done -= usize::from(self.is_certain(choice.step));
-                (value, from) = (choice.value_before, choice.next);
-            }
-        }
-        Answer::GivenUp(budget)
-    }
-
-    fn is_certain(&self, n: usize) -> bool {
-        self.steps.get(n).is_some_and(|step| step.completed.is_some())
-    }
-
-    fn take(&mut self, n: usize) {
-        self.taken.set(n, true);
-        while self.first < self.steps.len() && self.taken.has(self.first) {
-            self.first += 1;
-        }
-    }
-
-    /// The first call at `from` or later that may come next, and the value after it.
-    fn candidate(&mut self, from: usize, value: i64) -> Option<(usize, i64)> {
-        // A call may come next if no call that is still to come ended before it began.
-        let mut bound = u64::MAX;
-        for (n, step) in self.steps.iter().enumerate().skip(self.first) {
-            if step.invoked > bound {
-                return None;
-            }
-            if self.taken.has(n) {
-                continue;
-            }
-            bound = bound.min(step.completed.unwrap_or(u64::MAX));
-            if n < from {
-                continue;
-            }
-            let Some(new) = step.action.apply(value) else { continue };
-            self.taken.set(n, true);
-            let fresh = self.seen.insert((self.taken.clone(), new));
-            self.taken.set(n, false);
-            if fresh {
-                return Some((n, new));
-            }
-        }
-        None
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use rand::rngs::StdRng;
@@ -218,15 +158,15 @@ mod tests {
         Step { action, invoked, completed: Some(completed) }
     }
 
-    fn judged(steps: &[Step]) -> Answer {
-        check(0, steps, 1_000_000)
+    fn is_linearizable(steps: &[Step]) -> bool {
+        check(0, steps).is_ok()
     }
 
     #[test]
     fn overlapping_calls_may_come_in_either_order() {
         let write = step(Action::Write(1), 0, 10);
-        assert_eq!(judged(&[write, step(Action::Read(0), 1, 2)]), Answer::Linearizable);
-        assert_eq!(judged(&[write, step(Action::Read(1), 1, 2)]), Answer::Linearizable);
+        assert!(is_linearizable(&[write, step(Action::Read(0), 1, 2)]));
+        assert!(is_linearizable(&[write, step(Action::Read(1), 1, 2)]));
     }
 
     #[test]
@@ -236,9 +176,9 @@ mod tests {
             step(Action::Write(2), 2, 3),
             step(Action::Read(1), 4, 5),
         ];
-        assert_eq!(judged(&stale), Answer::Not(2));
+        assert!(!is_linearizable(&stale));
         let swap = [step(Action::Swap(0, 1), 0, 1), step(Action::Swap(0, 2), 2, 3)];
-        assert_eq!(judged(&swap), Answer::Not(1));
+        assert!(!is_linearizable(&swap));
     }
 
     #[test]
@@ -248,29 +188,61 @@ mod tests {
             step(Action::Read(1), 1, 2),
             step(Action::Read(0), 3, 4),
         ];
-        assert_eq!(judged(&flicker), Answer::Not(2));
+        assert!(!is_linearizable(&flicker));
     }
 
     #[test]
     fn a_write_of_unknown_outcome_may_take_effect_late_or_never() {
         let info = Step { action: Action::Write(1), invoked: 0, completed: None };
         let late = [info, step(Action::Read(0), 1, 2), step(Action::Read(1), 3, 4)];
-        assert_eq!(judged(&late), Answer::Linearizable);
-        assert_eq!(judged(&[info, step(Action::Read(0), 1, 2)]), Answer::Linearizable);
+        assert!(is_linearizable(&late));
+        assert!(is_linearizable(&[info, step(Action::Read(0), 1, 2)]));
         let early = [step(Action::Read(1), 0, 1), Step { invoked: 2, ..info }];
-        assert_eq!(judged(&early), Answer::Not(0));
+        assert!(!is_linearizable(&early));
         let twice = [
             info,
             step(Action::Read(1), 1, 2),
             step(Action::Write(2), 3, 4),
             step(Action::Read(1), 5, 6),
         ];
-        assert_eq!(judged(&twice), Answer::Not(2));
+        assert!(!is_linearizable(&twice));
+    }
+
+    /// Tries every order, as the definition says.
+    fn has_order(value: i64, steps: &[Step]) -> bool {
+        steps.iter().all(|step| step.completed.is_none())
+            || steps.iter().enumerate().any(|(n, step)| {
+                let is_late =
+                    steps.iter().filter_map(|it| it.completed).any(|at| at < step.invoked);
+                let rest = [&steps[..n], &steps[n + 1..]].concat();
+                !is_late
+                    && step.action.needs().is_none_or(|needed| needed == value)
+                    && has_order(step.action.makes().unwrap_or(value), &rest)
+            })
     }
 
     #[test]
-    fn a_search_that_is_too_long_is_given_up() {
-        assert_eq!(check(0, &[step(Action::Read(0), 0, 1)], 0), Answer::GivenUp(0));
+    fn small_histories_are_judged_as_by_trying_every_order() {
+        let mut linearizable = 0;
+        for seed in 0..30_000 {
+            let mut rng = StdRng::seed_from_u64(seed);
+            let (mut steps, mut values) = (Vec::new(), vec![0]);
+            for new in 1..=rng.random_range(2..8) {
+                let old = match rng.random_bool(0.05) {
+                    true => rng.random_range(0..8),
+                    false => values[values.len().saturating_sub(rng.random_range(1..3))],
+                };
+                let actions = [Action::Read(old), Action::Write(new), Action::Swap(old, new)];
+                let action = actions[rng.random_range(0..3)];
+                values.extend(action.makes());
+                let invoked = new.unsigned_abs() * 2 + rng.random_range(0..8);
+                let completed = rng.random_bool(0.85).then(|| invoked + rng.random_range(0..8));
+                steps.push(Step { action, invoked, completed });
+            }
+            assert_eq!(is_linearizable(&steps), has_order(0, &steps), "seed {seed}: {steps:?}");
+            linearizable += u32::from(is_linearizable(&steps));
+        }
+        assert!((5_000..25_000).contains(&linearizable), "{linearizable}");
     }
 
     /// A register that takes effect at a random instant within each call.
@@ -307,8 +279,8 @@ mod tests {
     fn random_registers_are_judged_rightly() {
         let mut found = 0;
         for seed in 0..50 {
-            assert_eq!(judged(&random_history(seed, false)), Answer::Linearizable, "seed {seed}");
-            found += u32::from(matches!(judged(&random_history(seed, true)), Answer::Not(_)));
+            assert_eq!(check(0, &random_history(seed, false)), Ok(()), "seed {seed}");
+            found += u32::from(!is_linearizable(&random_history(seed, true)));
         }
         // A stale read of an overlapping write is no violation, so not every history has one.
         assert!(found >= 30, "{found}");

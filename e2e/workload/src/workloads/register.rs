@@ -1,7 +1,7 @@
 //! Reads, writes and compare-and-swaps of single keys, each key on its own linearizable.
 //!
-//! Written values are unique for each key. A key is used for a while only: the search for an order
-//! takes longer the more calls it has.
+//! Written values are unique for each key. A key is used for a while only: its check compares each
+//! write with each other.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use serde::Serialize;
 
 use crate::history::Call;
-use crate::linearizable::{self, Action, Answer, Step};
+use crate::linearizable::{self, Action, Step};
 use crate::session::{Failure, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
@@ -22,8 +22,6 @@ const ACTIVE: i64 = 10;
 const CALLS: i64 = 120;
 /// Keys that exist.
 const KEYS: i64 = 2_000;
-/// Steps after which the search for an order is given up.
-const BUDGET: u64 = 3_000_000;
 
 /// A call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -168,15 +166,8 @@ fn check(calls: &[Call<Op>]) -> Verdict {
         keys.entry(key).or_default().push(Step { action, invoked: call.invoked, completed });
     }
     for (key, steps) in &keys {
-        match linearizable::check(0, steps, BUDGET) {
-            Answer::Linearizable => {}
-            Answer::Not(longest) => verdict.find(format!(
-                "key {key} is not linearizable: of {} calls at most {longest} fit",
-                steps.len()
-            )),
-            Answer::GivenUp(steps) => {
-                verdict.unknown(format!("key {key}: no order found in {steps} steps"));
-            }
+        if let Err(why) = linearizable::check(0, steps) {
+            verdict.find(format!("key {key} is not linearizable: {why}"));
         }
     }
     verdict
