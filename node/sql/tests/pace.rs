@@ -16,7 +16,7 @@ const SLICE_ROWS: usize = 32;
 /// What statements do, and how many rows they go over with it, of the table's 500 or of their own.
 const STATEMENTS: &[(&str, usize)] = &[
     ("SELECT count(k) FROM t", 1_000),
-    ("SELECT id FROM t WHERE k < 0 OR s = 'none'", 500),
+    ("SELECT id FROM t WHERE k < 0 OR s = 'none'", 1_000),
     ("SELECT count(*) FROM generate_series(1, 3000)", 6_000),
     ("SELECT count(*) FROM generate_series(1.5, 3000.5, 1.0)", 9_000),
     ("SELECT count(*) FROM generate_series(TIMESTAMP '2024-01-01', '2024-01-03', '1 min')", 8_640),

@@ -133,6 +133,10 @@ impl<'p> ScanOp<'p> {
         {
             ctx.pace.row().await?;
             let row = self.decoder.decode(&pair.key, &pair.value)?;
+            if self.scan.filter.is_some() {
+                // A filter may cost as much as the decoding, and counts as a step of its own.
+                ctx.pace.row().await?;
+            }
             if self.passes(ctx, &row)? {
                 rows.push(row);
             }
