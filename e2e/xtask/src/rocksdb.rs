@@ -1,8 +1,8 @@
 //! The static RocksDB that every build links.
 //!
 //! The crate compiles RocksDB's 343 files one by one: 20 minutes on two processors, most of it
-//! spent on parsing the same headers, and again for every profile. Here the same files, with the
-//! same flags, are compiled in twelve pieces that each include about thirty of them, once.
+//! spent on parsing the same headers, and again for every profile. Here the same files are
+//! compiled in twelve pieces that each include about thirty of them, once.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -22,11 +22,16 @@ const BYTES_PER_COMPILER: u64 = 3 << 30;
 const PIECE_S: u64 = 1800;
 /// The flags of the crate's build script on Linux, for the features that the workspace chooses, and
 /// the instruction set on which the CRC of every block is fast.
-const FLAGS: &str = "-O3 -std=c++20 -fPIC -w -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION \
+///
+/// The archive only goes into executables: with `-fPIC` in place of `-fPIE` the compiler could
+/// inline no function that a shared library might replace. Nobody reads the counters of each thread
+/// (`PERF_CONTEXT`, `IOSTATS_CONTEXT`), which every step of an iterator would look at.
+const FLAGS: &str = "-O3 -std=c++20 -fPIE -w -DNDEBUG -DHAVE_ALIGNED_NEW -DHAVE_UINT128_EXTENSION \
     -DOS_LINUX -DROCKSDB_PLATFORM_POSIX -DROCKSDB_LIB_IO_POSIX -DROCKSDB_SCHED_GETCPU_PRESENT \
     -DROCKSDB_AUXV_GETAUXVAL_PRESENT -DROCKSDB_FALLOCATE_PRESENT -DROCKSDB_RANGESYNC_PRESENT \
     -DROCKSDB_SUPPORT_THREAD_LOCAL -D_FILE_OFFSET_BITS=64 -D_LARGEFILE64_SOURCE=1 \
-    -include cstdint -DLZ4=1 -DZSTD=1 -march=x86-64-v2 -mpclmul";
+    -include cstdint -DLZ4=1 -DZSTD=1 -march=x86-64-v2 -mpclmul \
+    -DNPERF_CONTEXT -DNIOSTATS_CONTEXT";
 
 /// The directory that holds `librocksdb.a`, built when it is not cached.
 pub(crate) fn archive(workspace: &Workspace) -> Result<PathBuf> {
