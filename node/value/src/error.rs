@@ -1,6 +1,7 @@
 //! Errors as clients see them: SQLSTATE, message and the optional fields of an error response.
 
 use std::fmt;
+use std::ops::{Deref, DerefMut};
 
 /// The schema of all tables that errors are about.
 const SCHEMA: &str = "public";
@@ -140,9 +141,14 @@ pub struct ErrorFields {
     pub routine: Option<&'static str>,
 }
 
-/// An error of a statement.
+/// An error of a statement. It is one pointer wide, because every step of every row returns a
+/// [`Result`], which is as large as its error.
 #[derive(Clone, PartialEq, Eq)]
-pub struct SqlError {
+pub struct SqlError(Box<ErrorReport>);
+
+/// What an [`SqlError`] says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ErrorReport {
     /// SQLSTATE.
     pub code: SqlState,
     /// What happened.
@@ -150,6 +156,20 @@ pub struct SqlError {
     /// Set when the session may run the statement again instead of telling the client.
     pub retry: Option<Retry>,
     fields: Option<Box<ErrorFields>>,
+}
+
+impl Deref for SqlError {
+    type Target = ErrorReport;
+
+    fn deref(&self) -> &ErrorReport {
+        &self.0
+    }
+}
+
+impl DerefMut for SqlError {
+    fn deref_mut(&mut self) -> &mut ErrorReport {
+        &mut self.0
+    }
 }
 
 /// Why a statement that failed may succeed when it runs again. It had no effect.
@@ -170,8 +190,9 @@ pub type Result<T> = std::result::Result<T, SqlError>;
 
 impl SqlError {
     /// An error with a code and a message.
+    #[cold]
     pub fn new(code: SqlState, message: impl Into<String>) -> Self {
-        Self { code, message: message.into(), retry: None, fields: None }
+        Self(Box::new(ErrorReport { code, message: message.into(), retry: None, fields: None }))
     }
 
     /// A defect: something that the program holds to be impossible.
@@ -194,7 +215,9 @@ impl SqlError {
     /// An error that the session answers by running the statement again. Where nothing does, the
     /// client gets 40001, which asks it to do the same.
     pub fn retry(why: Retry, cause: impl Into<String>) -> Self {
-        Self { retry: Some(why), ..Self::new(SqlState::SERIALIZATION_FAILURE, cause) }
+        let mut error = Self::new(SqlState::SERIALIZATION_FAILURE, cause);
+        error.retry = Some(why);
+        error
     }
 
     /// The fields set so far.

@@ -20,5 +20,5 @@ pub use datum::{
     ArrayValue, DateOrder, Datum, Decimal, Fields, FormatSettings, Interval, Json, Record,
     RelationNames, Row, civil, datetime, json, numeric_overflow, parse_bool, pow10, push_hex,
 };
-pub use error::{ErrorFields, Result, Retry, SqlError, SqlState};
+pub use error::{ErrorFields, ErrorReport, Result, Retry, SqlError, SqlState};
 pub use types::{Category, SqlType, TypeSpec};
