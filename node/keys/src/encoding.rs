@@ -278,10 +278,25 @@ pub fn unescape(input: &mut &[u8]) -> Result<Vec<u8>, DecodeError> {
     unescape_masked(input, 0)
 }
 
-/// As [`unescape`], into a buffer that is used again and again; what it held is gone.
-pub fn unescape_into(out: &mut Vec<u8>, input: &mut &[u8]) -> Result<(), DecodeError> {
-    out.clear();
-    append_unescaped(out, input, 0)
+/// What `escaped` stands for, which is all that [`escape`] wrote. For the keys of a scan: `room` is
+/// used again and again, and a loop over their few bytes beats searches and copies.
+#[inline]
+pub fn unescaped<'a>(escaped: &[u8], room: &'a mut Vec<u8>) -> Result<&'a [u8], DecodeError> {
+    let corrupt = || DecodeError::new("escaped bytes with a terminator", escaped);
+    let [body @ .., ESCAPE, TERMINATOR] = escaped else { return Err(corrupt()) };
+    if room.len() < body.len() {
+        room.resize(body.len(), 0);
+    }
+    let (mut bytes, mut length) = (body.iter(), 0);
+    for slot in room.iter_mut() {
+        let Some(&byte) = bytes.next() else { break };
+        if byte == ESCAPE && bytes.next() != Some(&ESCAPED_ZERO) {
+            return Err(corrupt());
+        }
+        *slot = byte;
+        length += 1;
+    }
+    Ok(room.split_at(length).0)
 }
 
 /// Reads the next value by its tag alone, for printing.
@@ -377,6 +392,25 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    proptest! {
+        #[test]
+        fn a_key_is_unescaped_into_room_as_it_is_by_itself(
+            inputs in prop::collection::vec(
+                prop::collection::vec(prop::sample::select(&[0_u8, 1, 0xff, 7][..]), 0..8),
+                1..6,
+            ),
+        ) {
+            let mut room = Vec::new();
+            for input in inputs {
+                let escaped = bytes_of(escape, &input[..]);
+                prop_assert_eq!(unescaped(&escaped, &mut room).unwrap(), &input[..]);
+                let mut rest = &input[..];
+                let whole = unescape(&mut rest).ok().filter(|_| rest.is_empty());
+                prop_assert_eq!(unescaped(&input, &mut room).ok(), whole.as_deref());
+            }
+        }
+    }
 
     fn bytes_of<T>(encode: fn(&mut Vec<u8>, T), value: T) -> Vec<u8> {
         let mut out = Vec::new();

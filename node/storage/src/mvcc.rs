@@ -295,16 +295,16 @@ fn scan_reverse(
     }
 }
 
-/// Visits a version; `key` is room for its user key.
+/// Visits a version; `room` is for its user key.
+#[inline]
 fn visit_one(
-    key: &mut Vec<u8>,
+    room: &mut Vec<u8>,
     escaped: &[u8],
     version: Timestamp,
     value: &[u8],
     visit: &mut VersionVisitor<'_>,
 ) -> Result<ControlFlow<()>, Error> {
-    let mut rest = escaped;
-    encoding::unescape_into(key, &mut rest)
+    let key = encoding::unescaped(escaped, room)
         .map_err(|error| Error::corrupt(WHAT, error.to_string()))?;
     let value = if is_value(key, value)? { value.get(1..) } else { None };
     visit(key, version, value)
@@ -320,6 +320,7 @@ fn push_version(out: &mut Vec<u8>, timestamp: Timestamp) {
     out.extend_from_slice(&(!timestamp.logical).to_be_bytes());
 }
 
+#[inline]
 pub(crate) fn split_version(engine_key: &[u8]) -> Result<(&[u8], Timestamp), Error> {
     let short = || Error::corrupt(WHAT, format!("a key of {} bytes", engine_key.len()));
     let (rest, logical) = engine_key.split_last_chunk::<4>().ok_or_else(short)?;
@@ -333,6 +334,7 @@ pub fn stored_value<'a>(key: &[u8], stored: &'a [u8]) -> Result<Option<&'a [u8]>
     Ok(if is_value(key, stored)? { stored.get(1..) } else { None })
 }
 
+#[inline]
 pub(crate) fn is_value(key: &[u8], value: &[u8]) -> Result<bool, Error> {
     match value.split_first() {
         Some((&VALUE, _)) => Ok(true),

@@ -1,33 +1,66 @@
-//! Copies of many keys and values in few pieces of memory.
+//! The rows of one answer, copied into few pieces of memory.
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
+use crdb_proto::kv::KeyValue;
 
-/// Bytes of the first piece; each further one is twice as large, up to `PIECE_MAX`. A copy that
+/// Bytes of the first piece; each further one is twice as large, up to `PIECE_MAX`. A row that
 /// outlives the others keeps its whole piece.
 const PIECE_MIN: usize = 256;
 const PIECE_MAX: usize = 64 << 10;
 
 /// Where the rows of one answer are copied to.
+///
+/// A piece is cut into rows only when it is full. Each cut counts a reference, and right after a
+/// copy that would have to wait until the copy has reached memory.
 #[derive(Debug, Default)]
 pub(super) struct Arena {
-    piece: BytesMut,
+    rows: Vec<KeyValue>,
+    piece: Vec<u8>,
+    /// Of the key and the value of each row in `piece`.
+    lengths: Vec<(usize, usize)>,
     /// Bytes of the latest piece.
     size: usize,
 }
 
 impl Arena {
-    /// A copy of `bytes`.
-    pub(super) fn copy(&mut self, bytes: &[u8]) -> Bytes {
-        if bytes.len() > self.piece.capacity() {
-            // What is large, or comes alone, has a piece of its own.
-            if bytes.len() > PIECE_MAX / 8 {
-                return Bytes::copy_from_slice(bytes);
+    /// Adds a copy of a row.
+    #[inline]
+    pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
+        let bytes = key.len() + value.len();
+        if bytes > self.piece.capacity() - self.piece.len() {
+            self.cut();
+            // What is large has memory of its own.
+            if bytes > PIECE_MAX / 8 {
+                let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+                self.rows.push(KeyValue { key, value });
+                return;
             }
-            self.size = (2 * self.size).clamp(PIECE_MIN, PIECE_MAX).max(bytes.len());
-            self.piece = BytesMut::with_capacity(self.size);
+            self.size = (2 * self.size).clamp(PIECE_MIN, PIECE_MAX).max(bytes);
+            self.piece = Vec::with_capacity(self.size);
         }
-        self.piece.extend_from_slice(bytes);
-        self.piece.split().freeze()
+        self.piece.extend_from_slice(key);
+        self.piece.extend_from_slice(value);
+        self.lengths.push((key.len(), value.len()));
+    }
+
+    /// The rows, in the order in which they came.
+    pub(super) fn into_rows(mut self) -> Vec<KeyValue> {
+        self.cut();
+        self.rows
+    }
+
+    fn cut(&mut self) {
+        // A piece that a large row ends early gives back what it does not use, and the next one is
+        // small again.
+        if self.piece.len() < self.piece.capacity() / 2 {
+            self.piece.shrink_to_fit();
+            self.size = self.piece.len();
+        }
+        let mut piece = Bytes::from(std::mem::take(&mut self.piece));
+        self.rows.extend(self.lengths.drain(..).map(|(key, value)| KeyValue {
+            key: piece.split_to(key),
+            value: piece.split_to(value),
+        }));
     }
 }
 
@@ -36,11 +69,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn copies_are_equal_whatever_their_size() {
+    fn copies_are_equal_and_in_order_whatever_their_size() {
+        let sizes = (0..2_000).map(|n| n * 7919 % 20_000).chain((0..5_000).map(|n| n % 300));
+        let row = |n: usize| KeyValue {
+            key: n.to_string().into(),
+            value: vec![u8::try_from(n % 251).unwrap(); n].into(),
+        };
+        let rows: Vec<KeyValue> = sizes.chain([0, PIECE_MAX, PIECE_MAX + 1, 1]).map(row).collect();
         let mut arena = Arena::default();
-        let sizes = (0..2_000).map(|n| n * 7919 % 20_000).chain([0, 1, PIECE_MAX, PIECE_MAX + 1]);
-        let values: Vec<Vec<u8>> = sizes.map(|n| vec![u8::try_from(n % 251).unwrap(); n]).collect();
-        let copies: Vec<Bytes> = values.iter().map(|value| arena.copy(value)).collect();
-        assert!(copies.iter().zip(&values).all(|(copy, value)| copy == value));
+        for row in &rows {
+            arena.push(&row.key, &row.value);
+        }
+        assert!(arena.into_rows() == rows);
     }
 }

@@ -134,7 +134,8 @@ impl<R: Reader> Evaluation<'_, R> {
         let direction = if scan.reverse { Direction::Reverse } else { Direction::Forward };
         let rows = self.rows(scan, &span, direction, lock)?;
         let read = rows.served(&span, direction);
-        let Rows { response, locked, newer, foreign, bytes, .. } = rows;
+        let Rows { mut response, arena, locked, newer, foreign, bytes, .. } = rows;
+        response.rows = arena.into_rows();
         self.answered += bytes;
         self.blocking.extend(foreign);
         if let Some((key, existing)) = newer {
@@ -360,7 +361,7 @@ struct Rows<'a> {
     looks: u64,
     intents_met: usize,
     response: kv::ScanResponse,
-    /// Holds the rows of the response.
+    /// The rows of the response, which gets them at the end.
     arena: Arena,
     bytes: u64,
     /// Keys of the rows, if they are to be locked.
@@ -404,6 +405,7 @@ impl<'a> Rows<'a> {
         }
     }
 
+    #[inline]
     fn visit<R: Reader>(
         &mut self,
         evaluation: &Evaluation<'_, R>,
@@ -458,8 +460,7 @@ impl<'a> Rows<'a> {
         }
         if !self.scan.count_only {
             self.bytes += (key.len() + value.len()) as u64;
-            let (key, value) = (self.arena.copy(key), self.arena.copy(value));
-            self.response.rows.push(kv::KeyValue { key, value });
+            self.arena.push(key, value);
         }
         ControlFlow::Continue(())
     }

@@ -148,3 +148,42 @@ fn bounded<'a>(
     options.set_total_order_seek(true);
     Some(source.iterator(source.inner().family(family), options))
 }
+
+#[cfg(test)]
+mod tests {
+    use crdb_keys::{Span, Timestamp};
+
+    use super::*;
+    use crate::mvcc::{self, Direction};
+    use crate::{Durability, Engine as _, RocksOptions, WriteBatch};
+
+    /// A seek that went by the prefix of its target, as point reads do, would end the scan there.
+    #[test]
+    fn a_scan_that_seeks_past_histories_in_files_and_in_memory_misses_no_key() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let engine = RocksEngine::open(directory.path(), &RocksOptions::default()).unwrap();
+        // Long histories side by side, then short ones, then a long one at the end of the span.
+        let versions = |key: u8| if key < 20 || key == 59 { 100 } else { 1 + u64::from(key % 3) };
+        for at in 1..=100 {
+            let mut batch = WriteBatch::new();
+            for key in (0..=60).filter(|key| at <= versions(*key)) {
+                mvcc::put(&mut batch, &[key], Timestamp::new(at, 0), Some(b"v"));
+            }
+            engine.write(&batch, Durability::Buffered).unwrap();
+            if at % 40 == 0 {
+                engine.flush().unwrap();
+            }
+        }
+        for at in [1, 2, 40, 70, 100] {
+            let mut found = Vec::new();
+            let (span, read) = (Span::new(vec![0], vec![60]), Timestamp::new(at, 0));
+            mvcc::scan(&engine, &span, read, Direction::Forward, &mut |key, version, _| {
+                found.push((key[0], version.wall_nanos));
+                Ok(ControlFlow::Continue(()))
+            })
+            .unwrap();
+            let expected: Vec<_> = (0..60).map(|key| (key, versions(key).min(at))).collect();
+            assert_eq!(found, expected, "at {at}");
+        }
+    }
+}
