@@ -24,7 +24,7 @@ use std::io::{self, IoSlice};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, BufMut, Bytes, BytesMut};
 use crdb_proto::peer::{StreamAnswer, StreamOffer};
 use parking_lot::Mutex;
 use prost::Message;
@@ -34,6 +34,7 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Notify;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
+use super::pieces::Pieces;
 use crate::limits::Limits;
 
 /// What the caller sends first. No other protocol of the port begins with its first byte.
@@ -45,16 +46,24 @@ const LENGTH_BYTES: usize = 4;
 const OPENING_BYTES_MAX: usize = 4 << 10;
 /// Bytes of a read, and of the largest frame that is copied out of it or written by its sender.
 const SMALL_BYTES: usize = 64 << 10;
-/// Frames of one write.
+/// Frames, or pieces of large ones, of one write.
 const SLICES: usize = 64;
 
-fn frame(message: &impl Message) -> Bytes {
-    let length = message.encoded_len();
-    let mut frame = Vec::with_capacity(LENGTH_BYTES + length);
+/// Writes the frame of a message of `length` bytes.
+fn put_frame(frame: &mut impl BufMut, message: &impl Message, length: usize) {
     // The reader refuses such a length.
     frame.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
-    // A vector has room for everything, and nothing else can fail.
-    let _room = message.encode(&mut frame);
+    // The buffers grow as they need, and nothing else can fail.
+    let _room = message.encode(frame);
+}
+
+fn frame(message: &impl Message) -> Bytes {
+    whole_frame(message, message.encoded_len())
+}
+
+fn whole_frame(message: &impl Message, length: usize) -> Bytes {
+    let mut frame = Vec::with_capacity(LENGTH_BYTES + length);
+    put_frame(&mut frame, message, length);
     frame.into()
 }
 
@@ -162,12 +171,24 @@ impl Outlet {
 
     /// Sends a message behind those sent before. One without any field set is not delivered.
     pub(super) fn send(&self, message: &impl Message, writer: Writer) {
-        let frame = frame(message);
-        let writes = writer == Writer::Sender && frame.len() <= SMALL_BYTES;
+        let length = message.encoded_len();
+        let bytes = LENGTH_BYTES + length;
+        if bytes <= SMALL_BYTES {
+            self.queue([whole_frame(message, length)], bytes, writer);
+        } else {
+            let mut pieces = Pieces::with_capacity(bytes);
+            put_frame(&mut pieces, message, length);
+            self.queue(pieces.finish(), bytes, Writer::Task);
+        }
+    }
+
+    /// Sends the pieces of one frame, which have `bytes` together.
+    fn queue(&self, pieces: impl IntoIterator<Item = Bytes>, bytes: usize, writer: Writer) {
+        let writes = writer == Writer::Sender;
         let mut waiting = self.waiting.lock();
         let is_first = waiting.bytes == 0;
-        waiting.bytes += frame.len();
-        waiting.frames.push_back(frame);
+        waiting.bytes += bytes;
+        waiting.frames.extend(pieces);
         drop(waiting);
         // A write that failed fails for `drain` as well, which tells of it.
         if is_first && !(writes && self.write().unwrap_or(false)) {

@@ -19,6 +19,7 @@ pub mod hello;
 mod kv_link;
 pub mod links;
 mod names;
+mod pieces;
 mod raft_link;
 pub mod service;
 mod snapshot;
