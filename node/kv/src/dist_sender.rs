@@ -583,6 +583,11 @@ impl Sender for DistSender {
     fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>> {
         Box::pin(self.route(batch))
     }
+
+    fn is_remote(&self, key: &[u8]) -> bool {
+        let leaseholder = self.cache.lookup(key).and_then(|range| range.leaseholder);
+        leaseholder.is_some_and(|node| node != self.transport.local_node())
+    }
 }
 
 /// Whether a batch lays intents or locks of a transaction that goes on afterwards. What says that

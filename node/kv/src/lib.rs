@@ -61,4 +61,9 @@ pub trait Sender: Send + Sync + 'static {
     /// first key, below the bound too, and says in `resume` what is left. Dropping the future
     /// leaves the fate of a batch with writes unknown.
     fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>>;
+
+    /// Whether another node is believed to serve `key`. A hint: it may be wrong either way.
+    fn is_remote(&self, _key: &[u8]) -> bool {
+        false
+    }
 }

@@ -15,6 +15,7 @@ use crdb_proto::kv::{
 use crdb_storage::evaluate::RECORD_WINDOW;
 use parking_lot::Mutex;
 
+use super::ahead::Ahead;
 use super::background::Alive;
 use super::buffer::{WriteBuffer, own};
 use super::client::TxnClient;
@@ -64,6 +65,7 @@ pub struct Txn {
     pub(super) sequence: u32,
     /// Nothing was read at `read_timestamp` yet.
     pub(super) unread: bool,
+    pub(super) ahead: Vec<Ahead>,
     pub(super) buffer: WriteBuffer,
     /// Bytes of the writes that have left the buffer.
     pub(super) laid_bytes: usize,
@@ -122,6 +124,7 @@ impl Txn {
             leases: Leases::default(),
             sequence: 0,
             unread: true,
+            ahead: Vec::new(),
             buffer: WriteBuffer::default(),
             laid_bytes: 0,
             footprint: Footprint::default(),
@@ -204,6 +207,7 @@ impl Txn {
     /// A statement begins. Under READ COMMITTED it reads what is committed by now, and what the
     /// statements before it read, without locking it, is let go.
     pub fn begin_statement(&mut self) {
+        self.ahead.clear();
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
             self.read_timestamp = None;
             self.unread = true;
@@ -441,6 +445,7 @@ impl Txn {
         if self.alive.is_some() {
             return;
         }
+        self.ahead.clear();
         self.meta.anchor = own(&key);
         let mut since = self.meta.min_timestamp.map(Timestamp::from).unwrap_or_default();
         let now = self.client.clock().now();
@@ -468,7 +473,11 @@ impl Txn {
         let mut batch = BatchRequest { header: None, requests };
         for _ in 0..self.client.limits().read_moves {
             batch.header = Some(self.read_header(&batch.requests, options));
-            let error = match self.client.sender().send(batch.clone()).await {
+            let outcome = match self.sent_ahead(&batch.requests, options).await {
+                Some(outcome) => outcome,
+                None => self.client.sender().send(batch.clone()).await,
+            };
+            let error = match outcome {
                 Ok(response) => {
                     self.served_at(&response)?;
                     return Ok(response);
@@ -504,7 +513,7 @@ impl Txn {
         })
     }
 
-    fn read_header(&self, requests: &[Request], options: ReadOptions) -> BatchHeader {
+    pub(super) fn read_header(&self, requests: &[Request], options: ReadOptions) -> BatchHeader {
         let uncertainty_limit = if self.client.has(PlantedTxnBug::SkipUncertaintyRestart) {
             // Not left out: then a read over several ranges would get one on its way.
             Some(Timestamp::ZERO)

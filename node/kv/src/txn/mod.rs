@@ -32,7 +32,8 @@
 //!
 //! Each part is a type of its own: `buffer` (own writes), `refresh` (what was read), `footprint`
 //! (locks and intents left at leaseholders), `committer` (the steps of a commit), all pure;
-//! `commit`, `ending` and `heartbeat` send what they say.
+//! `commit`, `ending` and `heartbeat` send what they say. `ahead` sends the next read of a long
+//! statement early.
 //!
 //! Isolation. SERIALIZABLE: everything read is validated up to the commit timestamp. READ
 //! COMMITTED: each statement is one snapshot of its own; what was locked, from the statement that
@@ -55,6 +56,7 @@
 //!    that it sent before are found again by each read over them, or the read fails.
 //! 8. A transaction runs again under a new id; there is nothing of the old one to confuse it with.
 
+mod ahead;
 mod background;
 pub(crate) mod buffer;
 mod client;

@@ -236,6 +236,24 @@ impl Job {
         })
     }
 
+    /// Reads. Some jobs have that sent ahead, and some have it sent again afterwards: whatever they
+    /// do until they read the same once more must not show in that answer.
+    async fn read_now(
+        &self,
+        course: &mut Course,
+        requests: Vec<Request>,
+        options: ReadOptions,
+    ) -> Result<Vec<Response>, TxnError> {
+        if self.op % 4 == 1 {
+            course.txn.read_ahead(requests.clone(), options);
+        }
+        let responses = course.txn.read(requests.clone(), options).await?;
+        if self.op % 4 == 3 {
+            course.txn.read_ahead(requests, options);
+        }
+        Ok(responses)
+    }
+
     /// Reads keys and notes what came back.
     pub(super) async fn get(
         &self,
@@ -262,7 +280,7 @@ impl Job {
             Request { kind: Some(request::Kind::Get(get)) }
         };
         let requests = keys.iter().map(get).collect();
-        let answer = self.unless_given_up(course.txn.read(requests, options)).await?;
+        let answer = self.unless_given_up(self.read_now(course, requests, options)).await?;
         let responses = answer.ok_or(TxnError::GivenUp { what: "a read" })?;
         let mut values = Vec::new();
         for (key, response) in keys.iter().zip(responses) {
@@ -323,7 +341,7 @@ impl Job {
             ..ScanRequest::default()
         };
         let request = Request { kind: Some(request::Kind::Scan(scan)) };
-        let mut responses: Vec<Response> = course.txn.read(vec![request], options).await?;
+        let mut responses = self.read_now(course, vec![request], options).await?;
         let Some(response::Kind::Scan(found)) = responses.pop().and_then(|found| found.kind) else {
             return Err(Stop::Wrong("a scan has an answer of another kind".into()));
         };

@@ -1,6 +1,7 @@
 //! Transactions over one real store.
 
 mod aborted;
+mod ahead;
 mod bank;
 mod bounds;
 mod contention;

@@ -1,0 +1,197 @@
+//! Reads that are sent before they are asked for.
+
+use std::pin::pin;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use crdb_proto::kv::{BatchResponse, Isolation};
+use futures::future::BoxFuture;
+use tokio::task::yield_now;
+
+use super::*;
+use crate::{SendError, Sender};
+
+/// Has every key but `near` at another node, counts batches, and refuses them while it is cut off.
+struct Far {
+    inner: LocalSender,
+    batches: AtomicUsize,
+    is_cut_off: AtomicBool,
+}
+
+impl Sender for Far {
+    fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>> {
+        self.batches.fetch_add(1, Ordering::Relaxed);
+        if self.is_cut_off.load(Ordering::Relaxed) {
+            return Box::pin(async { Err(SendError::Unavailable { message: "scripted".into() }) });
+        }
+        self.inner.send(batch)
+    }
+
+    fn is_remote(&self, at: &[u8]) -> bool {
+        *at != key("near")
+    }
+}
+
+struct World {
+    wall: Arc<ManualClock>,
+    far: Arc<Far>,
+    reader: TxnClient,
+    writer: TxnClient,
+}
+
+/// Runs a test in which `a` and `b` are `old`, beside the background of the reader.
+async fn in_world(test: impl AsyncFnOnce(&World)) {
+    let (wall, inner, writer) = cluster();
+    set(&writer, "a", "old").await;
+    set(&writer, "b", "old").await;
+    let clock = inner.clock().clone();
+    let far = Arc::new(Far { inner, batches: 0.into(), is_cut_off: false.into() });
+    let reader = TxnClient::new(TxnClientConfig {
+        sender: Arc::clone(&far) as _,
+        clock,
+        node_id: NodeId(1),
+        seed: 8,
+        limits: crate::Limits::default(),
+    });
+    let world = World { wall, far, reader, writer };
+    // It ends only when no read is under way any more.
+    let mut background = pin!(world.reader.clean_up());
+    assert!(futures::poll!(&mut background).is_pending());
+    tokio::join!(background, async {
+        test(&world).await;
+        world.reader.close();
+    });
+}
+
+impl World {
+    /// A transaction that has its timestamp.
+    async fn begin(&self, isolation: Isolation) -> Txn {
+        let mut txn = self.reader.begin(TxnOptions { isolation, ..TxnOptions::default() });
+        value(&mut txn, "z").await.unwrap();
+        txn
+    }
+
+    fn batches(&self) -> usize {
+        self.far.batches.load(Ordering::Relaxed)
+    }
+
+    /// Has a get sent ahead, and answered unless it waits for a lock.
+    async fn ahead(&self, txn: &mut Txn, name: &str) {
+        let before = self.batches();
+        assert!(txn.read_ahead(vec![get(name)], ReadOptions::default()));
+        while self.batches() == before {
+            yield_now().await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn two_reads_are_ahead_at_most_and_neither_is_sent_again() {
+    in_world(async |world| {
+        let mut txn = world.begin(Isolation::Serializable).await;
+        world.ahead(&mut txn, "a").await;
+        world.ahead(&mut txn, "x").await;
+        assert!(!txn.read_ahead(vec![get("b")], ReadOptions::default()));
+        let sent = world.batches();
+        assert_eq!(value(&mut txn, "x").await.unwrap(), None);
+        assert_eq!(value(&mut txn, "a").await.unwrap().as_deref(), Some("old"));
+        assert_eq!(world.batches(), sent);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn what_is_first_near_locked_or_behind_a_write_is_not_sent_ahead() {
+    in_world(async |world| {
+        let ahead = |txn: &mut Txn, request| txn.read_ahead(vec![request], ReadOptions::default());
+        assert!(!ahead(&mut world.reader.begin(TxnOptions::default()), get("a")));
+        let mut txn = world.begin(Isolation::Serializable).await;
+        assert!(!ahead(&mut txn, get("near")));
+        assert!(!ahead(&mut txn, lock("a")));
+        txn.put(key("b"), "own".into()).unwrap();
+        assert!(!ahead(&mut txn, get("a")));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn own_writes_that_came_later_are_read() {
+    for flushes in [false, true] {
+        in_world(async |world| {
+            let mut txn = world.begin(Isolation::Serializable).await;
+            world.ahead(&mut txn, "a").await;
+            txn.put(key("a"), "own".into()).unwrap();
+            if flushes {
+                txn.flush().await.unwrap();
+            }
+            assert_eq!(value(&mut txn, "a").await.unwrap().as_deref(), Some("own"));
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn an_answer_is_not_taken_once_the_timestamp_has_moved() {
+    in_world(async |world| {
+        let mut txn = world.begin(Isolation::Serializable).await;
+        world.ahead(&mut txn, "a").await;
+        let written = set(&world.writer, "a", "new").await.timestamp.unwrap();
+        assert!(txn.refresh(written).await.unwrap());
+        assert_eq!(value(&mut txn, "a").await.unwrap().as_deref(), Some("new"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn the_next_statement_under_read_committed_reads_anew() {
+    in_world(async |world| {
+        let mut txn = world.begin(Isolation::ReadCommitted).await;
+        world.ahead(&mut txn, "a").await;
+        set(&world.writer, "a", "new").await;
+        txn.begin_statement();
+        assert_eq!(value(&mut txn, "a").await.unwrap().as_deref(), Some("new"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn what_was_read_ahead_is_validated_if_it_was_taken_and_only_then() {
+    for takes in [false, true] {
+        in_world(async |world| {
+            let mut txn = world.begin(Isolation::Serializable).await;
+            world.ahead(&mut txn, "a").await;
+            world.wall.advance(Duration::from_secs(1));
+            let written = set(&world.writer, "a", "new").await.timestamp.unwrap();
+            if takes {
+                assert_eq!(value(&mut txn, "a").await.unwrap().as_deref(), Some("old"));
+            }
+            assert_eq!(txn.refresh(written).await.unwrap(), !takes);
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn a_failure_that_is_over_is_not_told() {
+    in_world(async |world| {
+        let mut txn = world.begin(Isolation::Serializable).await;
+        world.far.is_cut_off.store(true, Ordering::Relaxed);
+        world.ahead(&mut txn, "a").await;
+        world.far.is_cut_off.store(false, Ordering::Relaxed);
+        assert_eq!(value(&mut txn, "a").await.unwrap().as_deref(), Some("old"));
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_read_that_waits_for_a_lock_ends_with_its_transaction() {
+    let mut holder = None;
+    in_world(async |world| {
+        let holder = holder.insert(world.writer.begin(TxnOptions::default()));
+        holder.put(key("a"), "new".into()).unwrap();
+        holder.flush().await.unwrap();
+        let mut txn = world.begin(Isolation::Serializable).await;
+        world.ahead(&mut txn, "a").await;
+    })
+    .await;
+    holder.unwrap().commit().await.unwrap();
+}
