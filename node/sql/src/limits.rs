@@ -77,8 +77,9 @@ crdb_settings::limits! {
         pub lookup_keys: usize = 512, min 1;
         /// Keys that the first request looks up, when nothing is known of the size of the rows.
         pub lookup_first: usize = 16, min 1;
-        /// Bytes of rows that one request should find, going by the rows before.
-        pub lookup_bytes: usize = 4 << 20, min 1;
+        /// Bytes of rows that one request should find, going by the rows before. Larger answers
+        /// leave the processor's caches before they are decoded.
+        pub lookup_bytes: usize = 2 << 20, min 1;
 
         /// How long a statement or a commit waits for the liveness record of its node to be valid
         /// again before it fails: on a busy machine the record may lapse although nobody is cut

@@ -18,7 +18,8 @@ mod types;
 
 pub use datum::{
     ArrayValue, DateOrder, Datum, Decimal, Fields, FormatSettings, Interval, Json, Record,
-    RelationNames, Row, civil, datetime, json, numeric_overflow, parse_bool, pow10, push_hex,
+    RelationNames, Row, RowMap, RowSet, civil, datetime, json, numeric_overflow, parse_bool, pow10,
+    push_hex,
 };
 pub use error::{ErrorFields, ErrorReport, Result, Retry, SqlError, SqlState};
 pub use types::{Category, SqlType, TypeSpec};

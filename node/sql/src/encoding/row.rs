@@ -194,8 +194,16 @@ impl<'a> RowDecoder<'a> {
 
     /// Reads one row.
     pub(crate) fn decode(&self, key: &[u8], value: &[u8]) -> Result<Row> {
+        let mut row = Row::with_capacity(self.table.columns.len());
+        self.decode_into(&mut row, key, value)?;
+        Ok(row)
+    }
+
+    /// Reads one row into the memory of another one, whose values go.
+    pub(crate) fn decode_into(&self, row: &mut Row, key: &[u8], value: &[u8]) -> Result<()> {
         let table = self.table;
-        let mut row = vec![Datum::Null; table.columns.len()];
+        row.clear();
+        row.resize_with(table.columns.len(), Datum::default);
         if self.key_wanted {
             decode_key_values(table, key, |column, datum| {
                 if let Some(slot) = row.get_mut(column) {
@@ -221,6 +229,6 @@ impl<'a> RowDecoder<'a> {
                 _ => skip_datum(&mut rest)?,
             }
         }
-        Ok(row)
+        Ok(())
     }
 }

@@ -34,6 +34,7 @@ pub(super) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
 }
 
 /// Reads what [`put_varint`] wrote.
+#[inline]
 pub(super) fn take_varint(input: &mut &[u8]) -> Result<u64> {
     let mut value = 0u64;
     for shift in (0..64).step_by(7) {

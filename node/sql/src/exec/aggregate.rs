@@ -1,8 +1,6 @@
 //! Grouping: by hash, or one group at a time where the rows of a group follow each other.
 
-use std::collections::HashMap;
-
-use crdb_value::{Datum, Result, Row};
+use crdb_value::{Datum, Result, Row, RowMap};
 
 use super::ExecCtx;
 use super::op::{Made, Op};
@@ -80,12 +78,20 @@ impl<'p> AggregateOp<'p> {
                 self.current = Some((key, self.group(), 0));
             }
             if let Some((_, group, held)) = &mut self.current {
-                let grown = add_row(&ctx.eval(), self.aggs, group, row)?;
+                let grown = add_row(&ctx.eval(), self.aggs, group, &row)?;
                 *held += grown;
                 ctx.hold(grown)?;
             }
+            self.recycle(ctx, row);
         }
         Ok((!out.rows.is_empty()).then_some(out.rows))
+    }
+
+    /// Gives a scan the memory of a row back.
+    fn recycle(&mut self, ctx: &ExecCtx<'_>, row: Row) {
+        if let Op::Scan(scan) = &mut self.input {
+            scan.recycle(ctx, row);
+        }
     }
 
     fn is_of_current(&self, eval: &EvalCtx<'_>, row: &Row) -> Result<bool> {
@@ -109,7 +115,7 @@ impl<'p> AggregateOp<'p> {
     /// The rows of all groups: the group's values, then its aggregates.
     pub(super) async fn run(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
         // In the order in which groups are first seen.
-        let mut index: HashMap<Row, usize> = HashMap::new();
+        let mut index: RowMap<usize> = RowMap::default();
         let mut groups: Vec<(Row, Group)> = Vec::new();
         let mut key = Row::with_capacity(self.groups.len());
         while let Some(rows) = self.input.next(ctx).await? {
@@ -131,9 +137,10 @@ impl<'p> AggregateOp<'p> {
                     }
                 };
                 if let Some((_, group)) = groups.get_mut(at) {
-                    grown += add_row(&ctx.eval(), self.aggs, group, row)?;
+                    grown += add_row(&ctx.eval(), self.aggs, group, &row)?;
                 }
                 ctx.hold(grown)?;
+                self.recycle(ctx, row);
             }
         }
         let mut out = Vec::with_capacity(groups.len());
@@ -177,22 +184,22 @@ fn arguments(eval: &EvalCtx<'_>, agg: &AggCall, row: &[Datum]) -> Result<Row> {
     agg.args.iter().map(|e| e.eval(eval, row)).collect()
 }
 
-fn add_row(eval: &EvalCtx<'_>, aggs: &[AggCall], group: &mut Group, row: Row) -> Result<usize> {
+fn add_row(eval: &EvalCtx<'_>, aggs: &[AggCall], group: &mut Group, row: &Row) -> Result<usize> {
     let mut grown = 0;
     for ((agg, state), ordered) in aggs.iter().zip(&mut group.states).zip(&mut group.ordered) {
         if let Some(filter) = &agg.filter
-            && !filter.eval_bool(eval, &row)?
+            && !filter.eval_bool(eval, row)?
         {
             continue;
         }
         if agg.order_by.is_empty() {
             grown += match agg.args.as_slice() {
                 [] => state.add(eval, &[])?,
-                [only] => state.add(eval, std::slice::from_ref(&*only.eval_ref(eval, &row)?))?,
-                _ => state.add(eval, &arguments(eval, agg, &row)?)?,
+                [only] => state.add(eval, std::slice::from_ref(&*only.eval_ref(eval, row)?))?,
+                _ => state.add(eval, &arguments(eval, agg, row)?)?,
             };
         } else {
-            grown += super::row_memory(&row);
+            grown += super::row_memory(row);
             ordered.push(row.clone());
         }
     }

@@ -1,8 +1,6 @@
 //! Joins: a hash table over the right side, or every pair where nothing is equal.
 
-use std::collections::HashMap;
-
-use crdb_value::{Datum, Result, Row};
+use crdb_value::{Datum, Result, Row, RowMap};
 
 use super::ExecCtx;
 use super::op::{Made, Op};
@@ -29,7 +27,7 @@ pub(crate) struct JoinOp<'p> {
 /// The right side.
 struct Built {
     rows: Vec<Row>,
-    table: HashMap<Row, Vec<usize>>,
+    table: RowMap<Vec<usize>>,
     /// Which rows found a partner, where that matters.
     matched: Vec<bool>,
 }
@@ -102,7 +100,7 @@ impl<'p> JoinOp<'p> {
 
     async fn build(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Built> {
         let rows = self.right.drain(ctx).await?;
-        let mut table: HashMap<Row, Vec<usize>> = HashMap::new();
+        let mut table: RowMap<Vec<usize>> = RowMap::default();
         if !self.join.keys.is_empty() {
             for (i, row) in rows.iter().enumerate() {
                 ctx.pace.row().await?;
@@ -121,7 +119,7 @@ impl<'p> JoinOp<'p> {
     }
 
     /// A scan of the left side that locks, or has few partners, reads only the keys of partners.
-    fn narrow_left(&mut self, ctx: &ExecCtx<'_>, table: &HashMap<Row, Vec<usize>>) {
+    fn narrow_left(&mut self, ctx: &ExecCtx<'_>, table: &RowMap<Vec<usize>>) {
         let keeps_left = matches!(self.join.kind, JoinKind::Left | JoinKind::Full);
         let Some(scan) = whole(&self.left).filter(|_| !keeps_left) else { return };
         let lookup = KeyLookup::new(&scan.table, self.join.keys.iter().map(|(l, _)| l));

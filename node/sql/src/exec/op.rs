@@ -1,8 +1,6 @@
 //! The operators without a file of their own, and how all are pulled.
 
-use std::collections::HashSet;
-
-use crdb_value::{Datum, Result, Row, SqlError, SqlState};
+use crdb_value::{Datum, Result, Row, RowSet, SqlError, SqlState};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
@@ -137,7 +135,7 @@ impl<'p> Op<'p> {
                 let on = on.as_deref();
                 let seen = match input.is_grouped(on) {
                     true => Seen::Last(None),
-                    false => Seen::All(HashSet::new()),
+                    false => Seen::All(RowSet::default()),
                 };
                 Self::Distinct { input: boxed(input), on, seen }
             }
@@ -292,7 +290,7 @@ impl<'p> Op<'p> {
 /// What rows must differ from to come out of a DISTINCT.
 pub(crate) enum Seen {
     /// Equal rows may be anywhere.
-    All(HashSet<Row>),
+    All(RowSet),
     /// Equal rows follow each other.
     Last(Option<Row>),
 }

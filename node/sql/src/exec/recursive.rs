@@ -1,8 +1,6 @@
 //! WITH RECURSIVE. It runs one round at a time, so that a LIMIT above ends an endless recursion.
 
-use std::collections::HashSet;
-
-use crdb_value::{Result, Row};
+use crdb_value::{Result, Row, RowSet};
 
 use super::op::Op;
 use super::{ExecCtx, row_memory};
@@ -15,12 +13,12 @@ pub(crate) struct RecursiveOp<'p> {
     /// How many of them were handed on.
     sent: usize,
     /// All rows so far, unless the recursion is a UNION ALL.
-    seen: HashSet<Row>,
+    seen: RowSet,
 }
 
 impl<'p> RecursiveOp<'p> {
     pub(super) fn new(plan: &'p Recursive) -> Self {
-        Self { plan, newest: None, sent: 0, seen: HashSet::new() }
+        Self { plan, newest: None, sent: 0, seen: RowSet::default() }
     }
 
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {

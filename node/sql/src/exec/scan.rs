@@ -5,7 +5,8 @@
 //! that pass the filter, so that rows that nobody asked for stay free.
 //!
 //! A scan without lock and LIMIT filters each row as it decodes it, and hands an aggregate a few
-//! rows at a time: a whole page of decoded rows does not fit into the processor's caches.
+//! rows at a time: a whole page of decoded rows does not fit into the processor's caches. It
+//! tells its transaction which page or keys it reads next, so that another node can get them ready.
 
 use std::sync::Arc;
 
@@ -29,10 +30,14 @@ pub(crate) struct ScanOp<'p> {
     narrowed: Option<Vec<Span>>,
     state: State,
     lookups: Lookups,
+    /// How many of the next keys were asked for ahead: the next look-up has to be of the same.
+    keys_ahead: Option<usize>,
     /// Rows that were read and not decoded yet.
     page: std::vec::IntoIter<KeyValue>,
     /// Whether its consumer does better with small batches.
     pub(super) in_pieces: bool,
+    /// Emptied rows whose memory the next ones take; no more than a piece has.
+    spare: Vec<Row>,
 }
 
 enum State {
@@ -53,8 +58,10 @@ impl<'p> ScanOp<'p> {
             narrowed: None,
             state: State::Start,
             lookups: Lookups::default(),
+            keys_ahead: None,
             page: Vec::new().into_iter(),
             in_pieces: false,
+            spare: Vec::new(),
         }
     }
 
@@ -72,6 +79,14 @@ impl<'p> ScanOp<'p> {
         self.narrowed = Some(spans);
     }
 
+    /// Takes back a row that its consumer is done with.
+    pub(super) fn recycle(&mut self, ctx: &ExecCtx<'_>, mut row: Row) {
+        if self.spare.len() < ctx.limits.piece_rows {
+            row.clear();
+            self.spare.push(row);
+        }
+    }
+
     /// Where this scan stands in its plan, which tells it from others.
     fn identity(&self) -> usize {
         std::ptr::from_ref(self.scan).addr()
@@ -87,10 +102,16 @@ impl<'p> ScanOp<'p> {
             && let State::Spans(spans, None) = &mut self.state
             && let Some(span) = spans.pop_if(|span| !span.is_point())
         {
-            let mut batch = Batch::new();
-            batch.scan(&span, ctx.limits.scan_rows, ctx.limits.scan_bytes, self.scan.reverse);
-            let mut reply = ctx.txn.read_locking(batch, None, &self.scan.table).await?;
-            self.page = reply.page(0)?.leaving(spans).into_iter();
+            let (limits, reverse) = (&ctx.limits, self.scan.reverse);
+            let page_of = |span: &Span| {
+                let mut batch = Batch::new();
+                batch.scan(span, limits.scan_rows, limits.scan_bytes, reverse);
+                batch
+            };
+            self.page = ctx.txn.read(page_of(&span)).await?.page(0)?.leaving(spans).into_iter();
+            if let Some(next) = spans.last().filter(|span| !span.is_point()) {
+                ctx.txn.read_ahead(page_of(next))?;
+            }
             return self.decode_page(ctx).await.map(Some);
         }
         if self.page.len() > 0 {
@@ -132,13 +153,17 @@ impl<'p> ScanOp<'p> {
             && let Some(pair) = self.page.next()
         {
             ctx.pace.row().await?;
-            let row = self.decoder.decode(&pair.key, &pair.value)?;
+            let width = self.scan.table.columns.len();
+            let mut row = self.spare.pop().unwrap_or_else(|| Row::with_capacity(width));
+            self.decoder.decode_into(&mut row, &pair.key, &pair.value)?;
             if self.scan.filter.is_some() {
                 // A filter may cost as much as the decoding, and counts as a step of its own.
                 ctx.pace.row().await?;
             }
             if self.passes(ctx, &row)? {
                 rows.push(row);
+            } else {
+                self.recycle(ctx, row);
             }
         }
         Ok(rows)
@@ -219,7 +244,7 @@ impl<'p> ScanOp<'p> {
             return Ok(None);
         }
         let rows = if spans.last().is_some_and(Span::is_point) {
-            let mut rows = self.read_points(ctx, spans).await?;
+            let mut rows = self.read_points(ctx, spans, left.is_none()).await?;
             if let Some(filter) = self.scan.filter.as_ref().filter(|_| left.is_some()) {
                 keep(ctx, &mut rows, filter).await?;
             }
@@ -235,25 +260,41 @@ impl<'p> ScanOp<'p> {
         Ok(Some(rows))
     }
 
+    /// Reads the next keys of the spans; `goes_on` says that those behind them are wanted too.
     async fn read_points(
         &mut self,
         ctx: &mut ExecCtx<'_>,
         spans: &mut Vec<Span>,
+        goes_on: bool,
     ) -> Result<Vec<Row>> {
-        let most = self.lookups.next(&ctx.limits);
-        let mut keys: Vec<Bytes> = Vec::with_capacity(spans.len().min(most));
-        while keys.len() < most && spans.last().is_some_and(Span::is_point) {
-            keys.extend(spans.pop().map(|span| span.start));
+        let keys = self.next_keys(ctx, spans);
+        spans.truncate(spans.len() - keys.len());
+        // Before a row was found, nobody knows how large the next answer would be.
+        if goes_on && self.lookups.largest > 0 && spans.last().is_some_and(Span::is_point) {
+            let next = self.next_keys(ctx, spans);
+            self.keys_ahead = ctx.txn.read_ahead(self.gets(&next))?.then_some(next.len());
         }
         self.look_up(ctx, &keys).await
     }
 
-    /// The rows of keys that are there, locked as the scan says.
-    async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Vec<Row>> {
+    /// The single keys at the end of `spans` that one request looks up.
+    fn next_keys(&mut self, ctx: &ExecCtx<'_>, spans: &[Span]) -> Vec<Bytes> {
+        let points = spans.iter().rev().take_while(|span| span.is_point());
+        let most = self.keys_ahead.take().unwrap_or_else(|| self.lookups.next(&ctx.limits));
+        points.take(most).map(|span| span.start.clone()).collect()
+    }
+
+    fn gets(&self, keys: &[Bytes]) -> Batch {
         let mut batch = Batch::new();
         for key in keys {
             batch.get_locked(key.clone(), strength(self.scan.lock), false);
         }
+        batch
+    }
+
+    /// The rows of keys that are there, locked as the scan says.
+    async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Vec<Row>> {
+        let batch = self.gets(keys);
         let mut reply = ctx.txn.read_locking(batch, self.scan.lock, &self.scan.table).await?;
         let mut rows = Vec::with_capacity(keys.len());
         for (i, key) in keys.iter().enumerate() {

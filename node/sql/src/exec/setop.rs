@@ -1,8 +1,6 @@
 //! UNION, INTERSECT and EXCEPT.
 
-use std::collections::HashMap;
-
-use crdb_value::{Result, Row};
+use crdb_value::{Result, Row, RowMap};
 
 use super::ExecCtx;
 use super::op::Op;
@@ -16,14 +14,14 @@ pub(crate) struct SetOperation<'p> {
     right: Op<'p>,
     left_done: bool,
     /// UNION: rows that came out. Else: how often each row of the right side is left to match.
-    counts: Option<HashMap<Row, usize>>,
+    counts: Option<RowMap<usize>>,
     /// Rows that came out, for the distinct forms of INTERSECT and EXCEPT.
-    seen: HashMap<Row, usize>,
+    seen: RowMap<usize>,
 }
 
 impl<'p> SetOperation<'p> {
     pub(super) fn new(kind: SetKind, all: bool, left: Op<'p>, right: Op<'p>) -> Self {
-        Self { kind, all, left, right, left_done: false, counts: None, seen: HashMap::new() }
+        Self { kind, all, left, right, left_done: false, counts: None, seen: RowMap::default() }
     }
 
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
@@ -31,7 +29,7 @@ impl<'p> SetOperation<'p> {
             return self.next_union(ctx).await;
         }
         if self.counts.is_none() {
-            let mut counts: HashMap<Row, usize> = HashMap::new();
+            let mut counts: RowMap<usize> = RowMap::default();
             for row in self.right.drain(ctx).await? {
                 ctx.pace.row().await?;
                 *counts.entry(row).or_default() += 1;
@@ -83,7 +81,7 @@ impl<'p> SetOperation<'p> {
     }
 }
 
-fn first_time(ctx: &mut ExecCtx<'_>, seen: &mut HashMap<Row, usize>, row: &Row) -> Result<bool> {
+fn first_time(ctx: &mut ExecCtx<'_>, seen: &mut RowMap<usize>, row: &Row) -> Result<bool> {
     if seen.contains_key(row) {
         return Ok(false);
     }

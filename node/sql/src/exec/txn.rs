@@ -84,6 +84,12 @@ impl<'a> StatementTxn<'a> {
         Ok(Reply { responses })
     }
 
+    /// Says what [`Self::read`] will most likely be asked soon; returns whether it is sent now.
+    pub(super) fn read_ahead(&mut self, batch: Batch) -> Result<bool> {
+        let options = self.options(LockWait::Block);
+        Ok(!self.locks_reads && self.kv()?.read_ahead(batch.into_requests(), options))
+    }
+
     /// Reads rows of a table whose keys the batch locks as `lock` says.
     pub(crate) async fn read_locking(
         &mut self,

@@ -2,10 +2,9 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
-use std::collections::HashSet;
 use std::sync::Arc;
 
-use crdb_value::{Datum, Record, Result, Row, SqlError, SqlState, cast};
+use crdb_value::{Datum, Record, Result, Row, RowSet, SqlError, SqlState, cast};
 
 use super::{CmpOp, Env, Expr};
 
@@ -26,7 +25,7 @@ pub(crate) struct SlotRows {
     /// All rows.
     pub(crate) rows: Vec<Row>,
     /// The rows without NULL.
-    pub(crate) set: HashSet<Row>,
+    pub(crate) set: RowSet,
     /// Whether a row has a NULL.
     pub(crate) has_null: bool,
 }
@@ -34,7 +33,11 @@ pub(crate) struct SlotRows {
 impl SlotRows {
     /// None yet, with room for some.
     pub(crate) fn with_capacity(rows: usize) -> Self {
-        Self { rows: Vec::with_capacity(rows), set: HashSet::with_capacity(rows), has_null: false }
+        Self {
+            rows: Vec::with_capacity(rows),
+            set: RowSet::with_capacity_and_hasher(rows, Default::default()),
+            has_null: false,
+        }
     }
 
     /// Adds a row.
@@ -109,6 +112,11 @@ fn member<'a>(whole: &'a Datum, index: &Datum) -> Option<&'a Datum> {
     }
 }
 
+#[cold]
+fn missing(what: &str) -> SqlError {
+    SqlError::internal(format!("no {what} where one is read"))
+}
+
 /// Three-valued result as a datum.
 fn truth(value: Option<bool>) -> Datum {
     value.map_or(Datum::Null, Datum::Bool)
@@ -136,6 +144,7 @@ pub(crate) fn compare_rows(op: CmpOp, left: &[Datum], right: &[Datum]) -> Option
 
 impl Expr {
     /// The value for an input row.
+    #[inline]
     pub(crate) fn eval(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
         self.eval_ref(ctx, row).map(Cow::into_owned)
     }
@@ -146,15 +155,22 @@ impl Expr {
     }
 
     /// The value, borrowed where it stands somewhere.
+    #[inline]
     pub(crate) fn eval_ref<'r>(
         &'r self,
         ctx: &'r EvalCtx<'_>,
         row: &'r [Datum],
     ) -> Result<Cow<'r, Datum>> {
-        let missing = |what: &str| SqlError::internal(format!("no {what} where one is read"));
+        // Most operands are one of these two, which need no call.
+        match self {
+            Self::Const(value) => Ok(Cow::Borrowed(value)),
+            Self::Column(i) => row.get(*i).map(Cow::Borrowed).ok_or_else(|| missing("column")),
+            _ => self.eval_other(ctx, row),
+        }
+    }
+
+    fn eval_other<'r>(&self, ctx: &'r EvalCtx<'_>, row: &[Datum]) -> Result<Cow<'r, Datum>> {
         Ok(match self {
-            Self::Const(value) => Cow::Borrowed(value),
-            Self::Column(i) => Cow::Borrowed(row.get(*i).ok_or_else(|| missing("column"))?),
             Self::Param(i) => {
                 Cow::Borrowed(ctx.params.get(*i).ok_or_else(|| missing("parameter"))?)
             }

@@ -1,9 +1,7 @@
 //! Aggregates.
 
-use std::collections::HashSet;
-
 use crdb_value::cast::int_to_float;
-use crdb_value::{Datum, Decimal, Interval, Json, Result, Row, SqlType as S};
+use crdb_value::{Datum, Decimal, Interval, Json, Result, RowSet, SqlType as S};
 
 use super::json;
 use super::op::int_as_float;
@@ -134,7 +132,7 @@ pub(crate) struct Accumulator {
     value: Datum,
     text: String,
     items: Vec<Datum>,
-    seen: Option<HashSet<Row>>,
+    seen: Option<RowSet>,
 }
 
 impl Accumulator {
@@ -153,7 +151,7 @@ impl Accumulator {
             value: Datum::Null,
             text: String::new(),
             items: Vec::new(),
-            seen: distinct.then(HashSet::new),
+            seen: distinct.then(RowSet::default),
         }
     }
 

@@ -14,10 +14,12 @@ mod record;
 mod text;
 
 use std::cmp::Ordering;
+use std::collections::{HashMap, HashSet};
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 pub use decimal::{Decimal, overflow as numeric_overflow, pow10};
+use foldhash::fast::RandomState;
 pub use interval::Interval;
 use jiff::tz::TimeZone;
 pub use json::Json;
@@ -30,6 +32,13 @@ use crate::types::SqlType;
 
 /// A row of values.
 pub type Row = Vec<Datum>;
+
+/// A hash table of rows. Its hash has a random seed, and costs a fraction of the standard one,
+/// which took longer than the rest of a grouping.
+pub type RowMap<V> = HashMap<Row, V, RandomState>;
+
+/// A set of rows, with the hash of [`RowMap`].
+pub type RowSet = HashSet<Row, RandomState>;
 
 /// A one-dimensional array; its lower bound is 1.
 #[derive(Clone, Debug)]
@@ -194,6 +203,7 @@ impl Datum {
     }
 
     /// Bytes this value occupies, for the memory account.
+    #[inline]
     pub fn memory(&self) -> usize {
         size_of::<Self>()
             + match self {
@@ -240,8 +250,13 @@ pub(crate) fn compare_floats(a: f64, b: f64) -> Ordering {
 }
 
 impl PartialEq for Datum {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
-        self.cmp(other) == Ordering::Equal
+        match (self, other) {
+            // The most common key of a hash table needs no call.
+            (Self::Int(a), Self::Int(b)) => a == b,
+            _ => self.cmp(other) == Ordering::Equal,
+        }
     }
 }
 
