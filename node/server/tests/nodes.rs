@@ -135,12 +135,18 @@ async fn a_member_that_starts_again_never_advises_clients_to_initialize_it() {
     // The node waits for the answer of this one before it opens its store.
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = silent.local_addr().unwrap().port();
-    let node = start(&second, join(&[&Address { port, ..any_port() }]));
-    let url = node.sql_url();
-    if let Err(error) = in_time(tokio_postgres::connect(&url, tokio_postgres::NoTls)).await {
-        assert_eq!(error.as_db_error().unwrap().message(), "node is starting up");
-    }
-    node.stop_now().await;
+    // On a busy machine the node may have given up waiting before the client comes.
+    let refusal = in_time(async {
+        loop {
+            let node = start(&second, join(&[&Address { port, ..any_port() }]));
+            let connected = tokio_postgres::connect(&node.sql_url(), tokio_postgres::NoTls).await;
+            node.stop_now().await;
+            if let Err(refusal) = connected {
+                return refusal;
+            }
+        }
+    });
+    assert_eq!(refusal.await.as_db_error().unwrap().message(), "node is starting up");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
