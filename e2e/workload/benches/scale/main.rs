@@ -9,6 +9,7 @@ mod data;
 mod idle;
 mod large;
 mod membership;
+mod neighbours;
 mod traffic;
 
 use anyhow::Result;
@@ -39,6 +40,8 @@ enum Suite {
     Membership,
     /// Three nodes with up to 5,000 idle ranges
     Idle,
+    /// Three nodes: a short statement beside long ones, and a large answer at another gateway
+    Neighbours,
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -50,5 +53,6 @@ async fn main() -> Result<()> {
         Suite::Copies => large::concurrent_copies(rows).await,
         Suite::Membership => membership::run(rows, &args.only).await,
         Suite::Idle => idle::run().await,
+        Suite::Neighbours => neighbours::run().await,
     }
 }
