@@ -14,6 +14,7 @@
 //! 2. A transaction that has left anything at a leaseholder has no read ahead. So no answer lacks
 //!    one of its intents, and no read that nobody needs makes it part of a deadlock.
 //! 3. A job drives the read, never its caller, which may wait for a client for as long as it likes.
+//! 4. A read ahead waits for no clean-up, and takes no place that one needs.
 
 use std::sync::Arc;
 
@@ -79,7 +80,9 @@ impl Txn {
             _ => false,
         };
         let only_reads = self.alive.is_none() && !self.has_writes();
-        let is_free = self.state == State::Active && self.ahead.len() < AHEAD_MAX;
+        let is_free = self.state == State::Active
+            && self.ahead.len() < AHEAD_MAX
+            && self.client.background().has_room_to_spare();
         is_free && only_reads && !self.unread && is_remote && requests.iter().all(is_plain)
     }
 

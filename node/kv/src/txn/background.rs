@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! commit, rollback ─▶ jobs (bounded) ─▶ TxnClient::work, on a task of its owner
-//!                                         └─ heartbeats of the transactions that are registered
+//! reads ahead ──────┘                     └─ heartbeats of the transactions that are registered
 //! ```
 //!
 //! Invariants:
@@ -33,6 +33,8 @@ pub(crate) struct Background {
     max_waiting: usize,
     max_running: usize,
     jobs: Mutex<VecDeque<Job>>,
+    /// Jobs that wait or run.
+    unfinished: AtomicUsize,
     arrived: AtomicWaker,
     workers: AtomicUsize,
     closed: AtomicBool,
@@ -59,6 +61,7 @@ impl Background {
             max_waiting: limits.jobs_waiting,
             max_running: limits.jobs_running,
             jobs: Mutex::default(),
+            unfinished: AtomicUsize::new(0),
             arrived: AtomicWaker::new(),
             workers: AtomicUsize::new(0),
             closed: AtomicBool::new(false),
@@ -76,9 +79,16 @@ impl Background {
             return Err(job);
         }
         jobs.push_back(job);
+        self.unfinished.fetch_add(1, Ordering::Relaxed);
         drop(jobs);
         self.arrived.wake();
         Ok(())
+    }
+
+    /// Whether a job that is not needed may be queued: it would begin at once, and leave half of
+    /// the places to those that are.
+    pub(crate) fn has_room_to_spare(&self) -> bool {
+        self.unfinished.load(Ordering::Relaxed) < self.max_running / 2
     }
 
     /// Has the work end once all is done.
@@ -123,6 +133,7 @@ impl Background {
                 if !matches!(Pin::new(&mut running).poll_next(cx), Poll::Ready(Some(()))) {
                     break;
                 }
+                self.unfinished.fetch_sub(1, Ordering::Relaxed);
             }
             if self.is_closed() && running.is_empty() && self.jobs.lock().is_empty() {
                 return Poll::Ready(());

@@ -195,3 +195,24 @@ async fn a_read_that_waits_for_a_lock_ends_with_its_transaction() {
     .await;
     holder.unwrap().commit().await.unwrap();
 }
+
+#[tokio::test]
+async fn nothing_is_sent_ahead_while_clean_ups_take_half_of_the_background() {
+    in_world(async |world| {
+        let mut txn = world.begin(Isolation::Serializable).await;
+        let background = world.reader.background();
+        let stuck = (0..world.reader.limits().jobs_running / 2).map(|_| {
+            let (end, ended) = futures::channel::oneshot::channel::<()>();
+            assert!(background.push(Box::pin(async move { ended.await.unwrap_or(()) })).is_ok());
+            end
+        });
+        let stuck: Vec<_> = stuck.collect();
+        assert!(!txn.read_ahead(vec![get("a")], ReadOptions::default()));
+        drop(stuck);
+        while !background.has_room_to_spare() {
+            yield_now().await;
+        }
+        world.ahead(&mut txn, "a").await;
+    })
+    .await;
+}
