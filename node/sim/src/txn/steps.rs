@@ -244,11 +244,13 @@ impl Job {
         requests: Vec<Request>,
         options: ReadOptions,
     ) -> Result<Vec<Response>, TxnError> {
-        if self.op % 4 == 1 {
+        // As with other habits, about half of the runs have none of it.
+        let ahead = self.habits.steps.is_multiple_of(2).then_some(self.op % 4);
+        if ahead == Some(1) {
             course.txn.read_ahead(requests.clone(), options);
         }
         let responses = course.txn.read(requests.clone(), options).await?;
-        if self.op % 4 == 3 {
+        if ahead == Some(3) {
             course.txn.read_ahead(requests, options);
         }
         Ok(responses)
