@@ -14,7 +14,6 @@
 //! Invariants:
 //! 1. A request that waits for another holds nothing that the other needs.
 
-use std::future::poll_fn;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
@@ -274,21 +273,14 @@ impl Transport for Local {
 
 /// A thread that sleeps, for the caller that has no runtime. It ends with the time it was given.
 fn sleep(duration: Duration) -> BoxFuture<'static, ()> {
-    let alarm: Arc<Mutex<Option<Waker>>> = Arc::default();
-    let mut thread: Option<std::thread::JoinHandle<()>> = None;
-    Box::pin(poll_fn(move |cx| {
-        *alarm.lock() = Some(cx.waker().clone());
-        let thread = thread.get_or_insert_with(|| {
-            let alarm = Arc::clone(&alarm);
-            std::thread::spawn(move || {
-                std::thread::sleep(duration);
-                if let Some(waker) = alarm.lock().take() {
-                    waker.wake();
-                }
-            })
+    Box::pin(async move {
+        let (alive, ended) = futures::channel::oneshot::channel::<()>();
+        std::thread::spawn(move || {
+            std::thread::sleep(duration);
+            drop(alive);
         });
-        if thread.is_finished() || alarm.lock().is_none() { Poll::Ready(()) } else { Poll::Pending }
-    }))
+        ended.await.unwrap_or(());
+    })
 }
 
 /// Wakes a thread.
