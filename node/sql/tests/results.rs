@@ -305,3 +305,33 @@ fn locks_of_a_result_last_as_long_as_its_transaction() {
     block_on(reader.fail());
     ok(&mut writer, update);
 }
+
+#[test]
+fn a_transaction_ends_although_a_cancel_drops_its_rollback_halfway() {
+    // Nobody works in the background here, so the session waits for its own clean-up, as it does on
+    // a node whose queue is full.
+    let cluster = over(Limits::default(), Cluster::turning);
+    let (mut session, mut other) = (cluster.session(0), cluster.session(0));
+    let flag = CancelFlag::new();
+    let prepare = |session: &mut Session, sql: &str| {
+        let parsed = Arc::new(crdb_sqlfront::parse(sql).unwrap().remove(0));
+        Arc::new(block_on(session.prepare(&parsed, &[])).unwrap())
+    };
+    ok(&mut session, "SET application_name = 'before'");
+    for sql in ["SELECT v FROM t WHERE k = 1", "SET application_name = 'within'"] {
+        let statement = prepare(&mut session, sql);
+        block_on(session.execute(&statement, &[], &flag, false)).unwrap();
+    }
+    let query = prepare(&mut session, "SELECT * FROM t FOR UPDATE");
+    let answer = block_on(session.answer(&query, &[], &flag, true)).unwrap();
+    let Answer::Begun(_, mut rest) = answer else { panic!("all rows came at once") };
+
+    flag.cancel();
+    assert!(futures::FutureExt::now_or_never(session.more(&mut rest, &flag)).is_none());
+    drop(rest);
+    block_on(session.fail());
+
+    let open = "SELECT count(*) FROM [SHOW TRANSACTIONS] WHERE application_name <> ''";
+    assert_eq!(ok(&mut other, open), [[Datum::Int(0)]]);
+    assert_eq!(ok(&mut session, "SHOW application_name"), [[Datum::text("before")]]);
+}

@@ -241,8 +241,13 @@ impl Session {
 
     /// Rolls the open transaction back. Returns settings to tell the client of.
     pub(super) async fn abandon(&mut self) -> Vec<(String, String)> {
-        let Some(mut open) = self.txn.take() else { return Vec::new() };
-        open.restart().await;
+        if let Some(open) = &mut self.txn {
+            // A cancel may drop this while it waits. The transaction stays the session's till then,
+            // so that the call of `fail` that follows does the rest.
+            (open.ends, open.failed) = (true, true);
+            open.restart().await;
+        }
+        let Some(open) = self.txn.take() else { return Vec::new() };
         let told =
             if open.released { self.reset_locals(open.locals) } else { self.restore(open.vars) };
         self.show_transaction();

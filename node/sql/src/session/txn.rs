@@ -158,7 +158,7 @@ pub(super) struct Open {
     /// Begun with BEGIN.
     pub(super) explicit: bool,
     pub(super) failed: bool,
-    /// COMMIT has begun: it is over, whatever comes of that.
+    /// Its commit or rollback has begun: it is over, whatever comes of that.
     pub(super) ends: bool,
     /// It has to run again from its start, and why; no savepoint but the first helps.
     pub(super) doomed: Option<String>,
