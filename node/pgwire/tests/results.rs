@@ -42,6 +42,13 @@ async fn started() -> (Node, u16, Client) {
         "INSERT INTO t SELECT g, 0, repeat('x', 8192) FROM generate_series(1, {ROWS}) AS g"
     );
     client.batch_execute(&rows).await.unwrap();
+    // Else the intents of the INSERT might pass for the locks of a later statement.
+    let locks = "SELECT count(*) FROM crdb_internal.cluster_locks";
+    until("the INSERT is cleaned up", async || {
+        client.batch_execute("SELECT count(*) FROM t").await.unwrap();
+        client.query_one(locks, &[]).await.unwrap().get::<_, i64>(0) == 0
+    })
+    .await;
     (node, port, client)
 }
 
@@ -75,6 +82,13 @@ async fn locked(client: &Client) {
         outcome.is_err_and(|error| error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE))
     })
     .await;
+}
+
+/// Waits for the lock of the first row, and changes the row.
+async fn unlocked(client: &Client) {
+    let update = client.batch_execute("UPDATE t SET v = 1 WHERE k = 1");
+    let updated = tokio::time::timeout(Duration::from_secs(30), update).await;
+    updated.expect("the locks are given up").unwrap();
 }
 
 /// Reads on until a message of a kind is whole; returns its text.
@@ -158,7 +172,7 @@ async fn a_client_that_does_not_read_loses_its_locks_when_its_time_is_over() {
     let mut stream = deaf(port, &[("statement_timeout", "2s")]).await;
     locked(&client).await;
     // It waits for the lock, which nobody but the time limit ends.
-    client.batch_execute("UPDATE t SET v = 1 WHERE k = 1").await.unwrap();
+    unlocked(&client).await;
     assert!(node.sql.memory_used() <= HELD);
     let error = error_of(&mut stream).await;
     assert!(error.contains("canceling statement due to statement timeout"), "{error}");
@@ -172,7 +186,7 @@ async fn a_client_that_does_not_read_is_cancelled_all_the_same() {
     let cancel =
         "CANCEL QUERIES SELECT query_id FROM [SHOW QUERIES] WHERE application_name = 'deaf'";
     client.batch_execute(cancel).await.unwrap();
-    client.batch_execute("UPDATE t SET v = 1 WHERE k = 1").await.unwrap();
+    unlocked(&client).await;
     let error = error_of(&mut stream).await;
     assert!(error.contains("query execution canceled"), "{error}");
     // The session goes on.
@@ -187,7 +201,7 @@ async fn a_client_that_leaves_in_the_middle_leaves_nothing() {
     let stream = deaf(port, &[]).await;
     locked(&client).await;
     drop(stream);
-    client.batch_execute("UPDATE t SET v = 1 WHERE k = 1").await.unwrap();
+    unlocked(&client).await;
     until("it has left", async || node.server.connections() == 1).await;
     assert_eq!(node.sql.memory_used(), 0);
 }

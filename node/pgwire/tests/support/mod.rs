@@ -20,6 +20,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 
 /// 2024-01-01 00:00:00 UTC.
 const START_NANOS: u64 = 1_704_067_200_000_000_000;
@@ -31,6 +32,8 @@ pub struct Node {
     pub server: Arc<PgServer>,
     pub gate: Arc<Gate>,
     clock: Clock,
+    /// They end with the node.
+    _tasks: JoinSet<()>,
 }
 
 /// A sender whose batches can be held up.
@@ -151,16 +154,23 @@ pub async fn node_with(config: Config, limits: Limits) -> Node {
         put(&gate.local, key, value);
     }
     let timer = Arc::new(TestTimer(OnceLock::new()));
+    let txns = TxnClient::new(TxnClientConfig {
+        sender: Arc::clone(&gate) as _,
+        clock: clock.clone(),
+        node_id: NodeId(1),
+        seed: 1,
+        limits: crdb_kv::Limits::default(),
+    });
+    // As on a real node, this gives up the locks of statements that were dropped. Nothing else
+    // would: the clock stands still, so no transaction expires.
+    let (cleaner, mut tasks) = (txns.clone(), JoinSet::new());
+    let mut cleaning = Box::pin(async move { cleaner.clean_up().await });
+    assert!(futures::poll!(&mut cleaning).is_pending(), "it takes jobs from now on");
+    tasks.spawn(cleaning);
     let sql = SqlNode::new(SqlNodeConfig {
         node_id: NodeId(1),
         cluster_id: "00000000-0000-4000-8000-000000000001".to_owned(),
-        txns: TxnClient::new(TxnClientConfig {
-            sender: Arc::clone(&gate) as _,
-            clock: clock.clone(),
-            node_id: NodeId(1),
-            seed: 1,
-            limits: crdb_kv::Limits::default(),
-        }),
+        txns,
         timer: Arc::clone(&timer) as _,
         seed: 1,
         build_tag: "v0.1.0".to_owned(),
@@ -172,7 +182,7 @@ pub async fn node_with(config: Config, limits: Limits) -> Node {
     assert!(timer.0.set(parts).is_ok(), "the timer is set once");
     heartbeat(&sql, &gate, &clock).await;
     let server = PgServer::new(Arc::clone(&sql), 1, 7, config);
-    Node { sql, server, gate, clock }
+    Node { sql, server, gate, clock, _tasks: tasks }
 }
 
 impl Node {
