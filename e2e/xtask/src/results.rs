@@ -3,24 +3,46 @@
 use std::fmt;
 use std::ops::AddAssign;
 
-/// How many tests passed and failed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// How many tests passed and failed, and which ones are to be looked at.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     /// Tests that passed.
     pub(crate) passed: u64,
     /// Tests that failed.
     pub(crate) failed: u64,
+    /// The names of the failed tests, where their program told them.
+    failures: Vec<String>,
+    /// The names of the tests that have run for long and have not ended so far.
+    running: Vec<String>,
 }
 
 impl Counts {
     /// One check that is not a test program.
     pub(crate) fn of_check(passed: bool) -> Counts {
-        Counts { passed: u64::from(passed), failed: u64::from(!passed) }
+        Counts { passed: u64::from(passed), failed: u64::from(!passed), ..Counts::default() }
     }
 
-    /// Adds what a line says, if it is the last line of a test program.
+    /// Adds what a line of a test program says.
     pub(crate) fn see(&mut self, line: &str) {
-        let Some((_, counts)) = line.split_once("test result: ") else { return };
+        if let Some((_, counts)) = line.split_once("test result: ") {
+            self.see_result(counts);
+        } else if let Some(news) = line.strip_prefix("test ") {
+            self.see_test(news);
+        }
+    }
+
+    fn see_test(&mut self, news: &str) {
+        if let Some((name, _)) = news.split_once(" has been running for over ") {
+            self.running.push(name.to_owned());
+        } else if let Some((name, outcome)) = news.split_once(" ... ") {
+            self.running.retain(|running| running != name);
+            if outcome.starts_with("FAILED") {
+                self.failures.push(name.to_owned());
+            }
+        }
+    }
+
+    fn see_result(&mut self, counts: &str) {
         let words = counts.split([' ', ';', '.', ',']).filter(|word| !word.is_empty());
         let mut number = 0;
         for word in words {
@@ -42,12 +64,20 @@ impl Counts {
         }
         self
     }
+
+    /// A line for each test that failed or never ended.
+    pub(crate) fn culprits(&self) -> impl Iterator<Item = String> {
+        let failed = self.failures.iter().map(|name| format!("failed: {name}"));
+        failed.chain(self.running.iter().map(|name| format!("did not end: {name}")))
+    }
 }
 
 impl AddAssign for Counts {
     fn add_assign(&mut self, other: Counts) {
         self.passed += other.passed;
         self.failed += other.failed;
+        self.failures.extend(other.failures);
+        self.running.extend(other.running);
     }
 }
 
@@ -75,8 +105,20 @@ mod tests {
             "test result: ok. 12 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; finished in 0.1s",
             "test result: FAILED. 3 passed; 2 failed; 0 ignored; 0 measured; 5 filtered out; finished in 1s",
         ]);
-        assert_eq!(counts, Counts { passed: 15, failed: 2 });
+        assert_eq!(counts, Counts { passed: 15, failed: 2, ..Counts::default() });
         assert_eq!(counts.to_string(), "15 passed, 2 failed");
+    }
+
+    #[test]
+    fn tests_that_fail_or_never_end_are_named_and_slow_ones_are_not() {
+        let mut counts = seen(&[
+            "test slow has been running for over 60 seconds",
+            "test a::stuck has been running for over 60 seconds",
+            "test slow ... ok",
+        ]);
+        counts += seen(&["test good ... ok", "test b::bad ... FAILED"]);
+        let culprits: Vec<String> = counts.culprits().collect();
+        assert_eq!(culprits, ["failed: b::bad", "did not end: a::stuck"]);
     }
 
     #[test]

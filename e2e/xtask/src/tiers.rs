@@ -5,6 +5,7 @@
 //!    test target enters the table in the commit that adds it.
 //! 2. A tier that does not build, crashes or overruns its deadline counts as one failed test.
 //! 3. The last line printed is `N passed, N failed`, and the exit status agrees with it.
+//! 4. The summary names the tests that failed or hung: often only the end of a log is kept.
 
 use std::io::Write as _;
 use std::path::PathBuf;
@@ -22,6 +23,10 @@ use crate::{machine, proxies};
 
 /// The cluster of the tests; never that of `cargo xtask up`.
 const CLUSTER: &str = "crdb-test";
+
+/// Ends a program of unit tests after ten minutes, where the longest takes about one. A test that
+/// hangs would else use up the time of its tier, and the programs behind it would not run.
+const UNIT_RUNNER: &str = r#"target."cfg(unix)".runner=["timeout","--foreground","600"]"#;
 
 /// A tier and its parts.
 struct Tier {
@@ -152,6 +157,7 @@ pub(crate) fn test(workspace: &Workspace, tier: Option<&str>, filter: Option<&st
         let counts = run_tier(&workspace, tier, filter);
         let took = workspace.progress().elapsed().saturating_sub(begun);
         lines.push(format!("{:<10} {:>7.1} s  {counts}", tier.name, took.as_secs_f64()));
+        lines.extend(counts.culprits().map(|culprit| format!("  {culprit}")));
         workspace.progress().note(format_args!("tier {}: {counts}", tier.name));
         sum += counts;
     }
@@ -172,7 +178,7 @@ fn run_tier(workspace: &Workspace, tier: &Tier, filter: Option<&str>) -> Counts 
         let left = tier.deadline.saturating_sub(used);
         counts += run_part(workspace, part, left, filter).unwrap_or_else(|error| {
             workspace.progress().note(format_args!("error: {error:#}"));
-            Counts { passed: 0, failed: 1 }
+            Counts::of_check(false)
         });
     }
     counts
@@ -191,7 +197,8 @@ fn run_part(
         }
         Part::Tests(line) => run_tests(workspace, workspace.cargo(line), left, filter),
         Part::UnitTests => {
-            let mut command = workspace.cargo("test --workspace --lib --bins");
+            let mut command =
+                workspace.cargo("test --workspace --lib --bins --config").arg(UNIT_RUNNER);
             for target in unit_test_targets(workspace)? {
                 command = command.arg("--test").arg(target);
             }
