@@ -16,6 +16,7 @@ use tokio_util::task::TaskTracker;
 
 use super::kv_link::{Call, Caller, KvLink};
 use super::raft_link::RaftLink;
+use super::streams::is_sign_of_life;
 use super::{Identity, PeerBook, PeerHandler, SnapshotLink, snapshot};
 use crate::limits::Limits;
 
@@ -38,7 +39,9 @@ struct Link {
     /// For raft batches that wait for no others.
     raft: Arc<RaftLink>,
     raft_bulk: Arc<RaftLink>,
-    /// For batches that are small in both directions.
+    /// For signs of life: no row travels here, and a single one may have 16 MiB.
+    vital: Arc<KvLink>,
+    /// For batches that are small, as their answers mostly are.
     quick: Arc<KvLink>,
     bulk: Arc<KvLink>,
 }
@@ -76,7 +79,11 @@ impl PeerLinks {
         let caller = Caller { answer, sign: Box::new(sign) };
         let call = Call { batch, caller };
         let link = self.link(to);
-        let lane = if is_bulk(&call.batch, &self.limits) { &link.bulk } else { &link.quick };
+        let lane = match &call.batch {
+            batch if is_sign_of_life(batch) => &link.vital,
+            batch if is_bulk(batch, &self.limits) => &link.bulk,
+            _ => &link.quick,
+        };
         if !lane.call(call) {
             let reason = format!("too many batches wait for the connection to {to}");
             return Err(TransportError::NotSent(reason));
@@ -115,12 +122,13 @@ impl PeerLinks {
             self.tasks.spawn_on(run, &self.io);
             lane
         };
-        Link { raft: raft_lane(), raft_bulk: raft_lane(), quick: kv_lane(), bulk: kv_lane() }
+        let (vital, quick, bulk) = (kv_lane(), kv_lane(), kv_lane());
+        Link { raft: raft_lane(), raft_bulk: raft_lane(), vital, quick, bulk }
     }
 }
 
-/// Whether a batch or its answer may be long, so that what a node's life hangs on would wait behind
-/// it on the same connection: heartbeats, and the ends of what others wait for.
+/// Whether a batch or its answer is likely to be long, so that short statements would wait behind
+/// it on the same connection, and so would the ends of what others wait for.
 fn is_bulk(batch: &BatchRequest, limits: &Limits) -> bool {
     let reads_rows = |request: &Request| match &request.kind {
         Some(request::Kind::Scan(scan)) => {

@@ -1,11 +1,11 @@
 //! How nodes talk to each other.
 //!
-//! Five kinds of connection a pair of nodes, so that bulk never delays heartbeats: one stream of
-//! raft batches that are prompt, one of those with large entries, one of key-value batches that are
-//! small in both directions, one of all others, and one connection for each snapshot. The first
-//! four are hot and go by `framing`; snapshots and single calls go by gRPC. A stream opens with a
-//! [`Hello`](crdb_proto::peer::Hello), and whoever is not its addressee refuses, because a balancer
-//! may have answered in the addressee's place.
+//! Six kinds of connection a pair of nodes, so that bulk never delays heartbeats: one stream of
+//! raft batches that are prompt, one of those with large entries, one of the signs of life of nodes
+//! and transactions, one of other key-value batches that are small, one of the rest, and one
+//! connection for each snapshot. The first five are hot and go by `framing`; snapshots and single
+//! calls go by gRPC. A stream opens with a [`Hello`](crdb_proto::peer::Hello), and whoever is not
+//! its addressee refuses, because a balancer may have answered in the addressee's place.
 //!
 //! A decommissioned node is fenced: its raft messages and snapshots are refused, also on a stream
 //! that was open before. Its key-value batches are served, as it may have SQL clients.

@@ -89,7 +89,7 @@ impl Drop for Running {
 
 /// Whether a batch is a sign of life of a node or a transaction, or asks for one. It is small, and
 /// what comes of it late is that somebody is taken for dead.
-fn is_sign_of_life(batch: &BatchRequest) -> bool {
+pub(super) fn is_sign_of_life(batch: &BatchRequest) -> bool {
     let liveness = layout::liveness_span();
     (1..=SIGN_REQUESTS).contains(&batch.requests.len())
         && batch.requests.iter().all(|request| match &request.kind {

@@ -9,8 +9,8 @@ use crdb_keys::{NodeId, RangeId, StoreId, layout};
 use crdb_kv::TransportError;
 use crdb_liveness::Removed;
 use crdb_proto::kv::{
-    BatchHeader, BatchRequest, BatchResponse, ConditionalPutRequest, HeartbeatTxnRequest,
-    PutRequest, Request, ScanRequest, request,
+    BatchHeader, BatchRequest, BatchResponse, ConditionalPutRequest, GetRequest, GetResponse,
+    HeartbeatTxnRequest, PutRequest, Request, Response, ScanRequest, request, response,
 };
 use crdb_proto::peer::{
     GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
@@ -83,7 +83,13 @@ impl PeerHandler for Notes {
                 let _unanswered = GivenUp(&self.given_up);
                 std::future::pending::<()>().await;
             }
-            BatchResponse::default()
+            let large_row = |request: &Request| {
+                let Some(request::Kind::Get(_)) = request.kind else { return None };
+                let row = GetResponse { value: Some(vec![0; 15 << 20].into()), own_intent: false };
+                Some(Response { kind: Some(response::Kind::Get(row)) })
+            };
+            let responses = batch.requests.iter().filter_map(large_row).collect();
+            BatchResponse { responses, ..BatchResponse::default() }
         })
     }
 
@@ -459,6 +465,31 @@ async fn what_is_small_does_not_wait_behind_what_is_long() {
     assert!(all.iter().all(Result::is_ok), "{all:?}");
     let order = server.batches.lock().clone();
     assert_eq!(order.last(), Some(&1), "{order:?}");
+    world.end().await;
+}
+
+#[tokio::test]
+async fn signs_of_life_do_not_wait_behind_large_rows() {
+    let server = notes(2, false);
+    let world = world(&server).await;
+    let answered = Mutex::new(Vec::new());
+    let send = async |name, kind| {
+        let batch = BatchRequest { requests: vec![Request { kind: Some(kind) }], header: None };
+        world.links.send_batch(NodeId(2), batch, || {}).await.unwrap();
+        answered.lock().push(name);
+    };
+    let get = || send("row", request::Kind::Get(GetRequest::default()));
+    let beat = || send("heartbeat", request::Kind::HeartbeatTxn(HeartbeatTxnRequest::default()));
+    // Both connections are there.
+    tokio::join!(get(), beat());
+    let beats = async {
+        for _ in 0..3 {
+            beat().await;
+        }
+    };
+    tokio::join!(futures::future::join_all((0..16).map(|_| get())), beats);
+    let order = answered.lock().clone();
+    assert_eq!(order.last(), Some(&"row"), "{order:?}");
     world.end().await;
 }
 
