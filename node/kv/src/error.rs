@@ -106,6 +106,13 @@ pub enum SendError {
         /// The bound.
         limit: u64,
     },
+    /// The gets found more than the `budget_bytes` of their batch: ask for fewer keys. Locks that
+    /// they took stay.
+    #[error("the keys of one batch hold more than its budget, in values of up to {largest} bytes")]
+    OverBudget {
+        /// Bytes of the largest value that was found.
+        largest: usize,
+    },
     /// The batch itself is wrong; repeating it does not help.
     #[error("{message}")]
     Invalid {

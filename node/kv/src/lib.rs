@@ -12,6 +12,7 @@
 //! * a returned response carries no error: every error of a range is a [`SendError`];
 //! * a request is answered whole, unless its caller set a bound: then the answer says what is left.
 
+mod budget;
 pub mod contention;
 mod dist_sender;
 mod error;

@@ -13,6 +13,7 @@
 //! 1. A batch that has to be atomic is never sent in parts.
 //! 2. The answer of a batch with writes waits for all its parts; if the fate of one is unknown, so
 //!    is that of the batch.
+//! 3. Of a batch that only reads, no further part is sent once its gets are over their budget.
 
 use crdb_keys::Timestamp;
 use crdb_proto::kv::{BatchHeader, BatchRequest, BatchResponse, Response, request};
@@ -20,6 +21,7 @@ use futures::future::BoxFuture;
 use futures::stream;
 use futures::stream::StreamExt as _;
 
+use crate::budget::Found;
 use crate::dist_sender::{DistSender, Routed};
 use crate::split::{Borders, ONE_RANGE, Piece, Split, Want};
 use crate::{CachedRange, SendError, Sender as _};
@@ -33,6 +35,7 @@ struct Sum {
     now: Timestamp,
     read: Timestamp,
     write: Timestamp,
+    found: Found,
 }
 
 impl Sum {
@@ -41,6 +44,7 @@ impl Sum {
         self.now = self.now.max(at(response.now));
         self.read = self.read.max(at(response.read_timestamp));
         self.write = self.write.max(at(response.write_timestamp));
+        self.found.add(&response.responses);
     }
 
     fn into_response(self, responses: Vec<Response>) -> BatchResponse {
@@ -195,7 +199,11 @@ impl DistSender {
             pieces.iter().map(|piece| Box::pin(answer(piece)) as BoxFuture<'_, _>).collect();
         let mut answers = stream::iter(sends).buffer_unordered(self.config.limits.parts);
         let mut failed: Option<SendError> = None;
-        while let Some((piece, answer)) = answers.next().await {
+        for _ in pieces {
+            if !writes {
+                sum.found.check(header)?;
+            }
+            let Some((piece, answer)) = answers.next().await else { break };
             match answer {
                 Ok(response) => {
                     sum.add(&response);

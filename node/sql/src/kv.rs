@@ -343,6 +343,8 @@ pub(crate) fn to_sql_error(error: SendError) -> SqlError {
         )
         .with_detail(format!("Key {:.200}", Pretty(&key).to_string()))
         .with_hint("Write less to one row, or release savepoints before."),
+        // Only look-ups name a budget, and they ask again.
+        error @ SendError::OverBudget { .. } => SqlError::internal(error.to_string()),
         SendError::Invalid { message } => SqlError::internal(message),
     }
 }
@@ -373,6 +375,7 @@ pub(crate) fn txn_error(error: TxnError) -> SqlError {
         TxnError::TooLarge { key, bytes, limit } => {
             to_sql_error(SendError::TooLarge { key: key.into(), bytes, limit })
         }
+        TxnError::OverBudget { largest } => to_sql_error(SendError::OverBudget { largest }),
         TxnError::BufferFull => SqlError::internal("a full write buffer was not flushed"),
         TxnError::Invalid { message } => SqlError::internal(message),
     }

@@ -532,6 +532,7 @@ impl Txn {
             wait_policy: options.wait_policy.into(),
             routing: if nearest { Routing::Nearest } else { Routing::Leaseholder }.into(),
             lock_timeout_ms: millis(options.lock_timeout),
+            budget_bytes: options.budget_bytes,
             ..BatchHeader::default()
         }
     }

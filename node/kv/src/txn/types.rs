@@ -33,13 +33,16 @@ pub struct AsOf {
     pub nearest: bool,
 }
 
-/// How one call of [`super::Txn::read`] treats the locks of others.
+/// How one call of [`super::Txn::read`] treats the locks of others, and how much it may find.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReadOptions {
     /// Wait, fail with [`TxnError::LockConflict`], or leave the rows out.
     pub wait_policy: WaitPolicy,
     /// How long to wait for each lock; zero: for ever.
     pub lock_timeout: Duration,
+    /// Bytes of values beyond which gets fail with [`TxnError::OverBudget`] rather than go on;
+    /// zero: any number. One value always fits, and so does what the answer at hand completes.
+    pub budget_bytes: u64,
 }
 
 /// A point of a transaction that [`super::Txn::rollback_to`] goes back to.
@@ -188,6 +191,13 @@ pub enum TxnError {
         /// The bound.
         limit: u64,
     },
+    /// The gets found more than [`ReadOptions::budget_bytes`]: nothing counts as read; ask for
+    /// fewer keys.
+    #[error("the keys of one read hold more than its budget, in values of up to {largest} bytes")]
+    OverBudget {
+        /// Bytes of the largest value that was found.
+        largest: usize,
+    },
     /// The call makes no sense, or asks for what is not supported yet.
     #[error("{message}")]
     Invalid {
@@ -236,6 +246,7 @@ impl From<SendError> for TxnError {
             SendError::TooLarge { key, bytes, limit } => {
                 Self::TooLarge { key: key.into(), bytes, limit }
             }
+            SendError::OverBudget { largest } => Self::OverBudget { largest },
             SendError::CrossRange { message } | SendError::Invalid { message } => {
                 Self::Invalid { message }
             }

@@ -233,6 +233,7 @@ impl Job {
                 _ => WaitPolicy::WaitBlock,
             },
             lock_timeout: Duration::from_millis(if rng.chance(10) { 200 } else { 0 }),
+            ..ReadOptions::default()
         })
     }
 

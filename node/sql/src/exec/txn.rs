@@ -115,7 +115,7 @@ impl<'a> StatementTxn<'a> {
             LockWait::Fail => WaitPolicy::WaitError,
             LockWait::Skip => WaitPolicy::WaitSkip,
         };
-        ReadOptions { wait_policy, lock_timeout: self.lock_timeout }
+        ReadOptions { wait_policy, lock_timeout: self.lock_timeout, ..ReadOptions::default() }
     }
 
     /// Locks a key that holds no row, by an intent, which a new leaseholder finds as well. False if

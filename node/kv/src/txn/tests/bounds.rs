@@ -456,3 +456,46 @@ async fn a_commit_whose_refresh_takes_long_is_not_pushed_again_and_again() {
     assert_eq!(info.kind, CommitKind::Parallel);
     assert_eq!(all(&world.other).await.len(), 3);
 }
+
+#[tokio::test]
+async fn gets_that_find_more_than_their_budget_fail_and_the_transaction_goes_on() {
+    // Each range answers one key at a time.
+    let storage = crdb_storage::Limits { response_bytes: 1, ..crdb_storage::Limits::default() };
+    let world = bounded(storage, Limits::default());
+    for n in 0..10 {
+        set(&world.other, &format!("k{n}"), "0123456789").await;
+    }
+    let read = async |txn: &mut Txn, request: fn(&str) -> Request, names: &str, budget_bytes| {
+        let options = ReadOptions { budget_bytes, ..ReadOptions::default() };
+        let read = txn.read(names.split(' ').map(request).collect(), options).await;
+        read.map(|responses| responses.into_iter().filter_map(text).count())
+    };
+    for request in [get, lock] {
+        let mut txn = world.client.begin(TxnOptions::default());
+        for names in ["k0 k1 k2 k3 k4", "k9 k0 k8 k1 k7"] {
+            let error = read(&mut txn, request, names, 25).await.unwrap_err();
+            assert_eq!(error, TxnError::OverBudget { largest: 10 }, "{names}");
+            assert_eq!(read(&mut txn, request, names, 40).await, Ok(5), "{names}");
+            assert_eq!(read(&mut txn, request, names, 0).await, Ok(5), "{names}");
+        }
+        assert_eq!(read(&mut txn, request, "k0 k00 k01 k99", 1).await, Ok(1));
+        txn.rollback().await;
+    }
+}
+
+#[tokio::test]
+async fn locks_of_gets_that_were_over_their_budget_end_with_the_transaction() {
+    let storage = crdb_storage::Limits { response_bytes: 1, ..crdb_storage::Limits::default() };
+    let world = bounded(storage, Limits::default());
+    let names = ["k0", "k1", "k7", "k8"];
+    for name in names {
+        set(&world.other, name, "old").await;
+    }
+    let mut txn = world.client.begin(TxnOptions::default());
+    let options = ReadOptions { budget_bytes: 1, ..ReadOptions::default() };
+    txn.read(names.map(lock).to_vec(), options).await.unwrap_err();
+    put(&mut txn, "k2", "new").await.unwrap();
+    txn.commit().await.unwrap();
+    let mut next = world.other.begin(TxnOptions::default());
+    next.read(names.map(lock).to_vec(), nowait()).await.unwrap();
+}
