@@ -80,6 +80,9 @@ crdb_settings::limits! {
         /// Bytes of rows that one request should find, going by the rows before. Larger answers
         /// leave the processor's caches before they are decoded.
         pub lookup_bytes: usize = 2 << 20, min 1;
+        /// How many times `lookup_bytes` a request may find where rows are larger than those
+        /// before. Then it is given up, and fewer keys are asked for.
+        pub lookup_excess: usize = 8, min 1;
 
         /// How long a statement or a commit waits for the liveness record of its node to be valid
         /// again before it fails: on a busy machine the record may lapse although nobody is cut

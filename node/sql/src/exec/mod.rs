@@ -245,7 +245,8 @@ impl<'a> ExecCtx<'a> {
 }
 
 /// How many keys are looked up at once: so many that, going by the rows found before, the answer is
-/// no larger than it should be.
+/// no larger than it should be. Where that guess is far off, the budget ends the request, and the
+/// rows that it met make the next one smaller.
 #[derive(Debug, Default)]
 struct Lookups {
     asked: bool,
@@ -260,6 +261,12 @@ impl Lookups {
         let fits = limits.lookup_bytes / self.largest.max(1);
         let most = if known { limits.lookup_keys } else { limits.lookup_first };
         most.min(limits.lookup_keys).min(fits).max(1)
+    }
+
+    /// Bytes that a request may find. No less than `lookup_bytes`, so that fewer keys fit than were
+    /// in a request that found more.
+    fn budget(limits: &Limits) -> usize {
+        limits.lookup_bytes.saturating_mul(limits.lookup_excess)
     }
 
     /// Takes note of a row that was found.

@@ -16,7 +16,7 @@ use crdb_proto::kv::KeyValue;
 use crdb_value::{Result, Row, SqlState};
 
 use super::op::{keep, row_count};
-use super::txn::strength;
+use super::txn::{Looked, strength};
 use super::{ExecCtx, Lookups};
 use crate::encoding::RowDecoder;
 use crate::kv::Batch;
@@ -110,7 +110,7 @@ impl<'p> ScanOp<'p> {
             };
             self.page = ctx.txn.read(page_of(&span)).await?.page(0)?.leaving(spans).into_iter();
             if let Some(next) = spans.last().filter(|span| !span.is_point()) {
-                ctx.txn.read_ahead(page_of(next))?;
+                ctx.txn.read_ahead(page_of(next), None)?;
             }
             return self.decode_page(ctx).await.map(Some);
         }
@@ -268,13 +268,19 @@ impl<'p> ScanOp<'p> {
         goes_on: bool,
     ) -> Result<Vec<Row>> {
         let keys = self.next_keys(ctx, spans);
-        spans.truncate(spans.len() - keys.len());
+        let (behind, _) = spans.split_at(spans.len() - keys.len());
         // Before a row was found, nobody knows how large the next answer would be.
-        if goes_on && self.lookups.largest > 0 && spans.last().is_some_and(Span::is_point) {
-            let next = self.next_keys(ctx, spans);
-            self.keys_ahead = ctx.txn.read_ahead(self.gets(&next))?.then_some(next.len());
+        if goes_on && self.lookups.largest > 0 && behind.last().is_some_and(Span::is_point) {
+            let next = self.next_keys(ctx, behind);
+            let budget = Some(Lookups::budget(&ctx.limits));
+            self.keys_ahead = ctx.txn.read_ahead(self.gets(&next), budget)?.then_some(next.len());
         }
-        self.look_up(ctx, &keys).await
+        let Some(rows) = self.look_up(ctx, &keys).await? else {
+            self.keys_ahead = None;
+            return Ok(Vec::new());
+        };
+        spans.truncate(spans.len() - keys.len());
+        Ok(rows)
     }
 
     /// The single keys at the end of `spans` that one request looks up.
@@ -292,10 +298,18 @@ impl<'p> ScanOp<'p> {
         batch
     }
 
-    /// The rows of keys that are there, locked as the scan says.
-    async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Vec<Row>> {
-        let batch = self.gets(keys);
-        let mut reply = ctx.txn.read_locking(batch, self.scan.lock, &self.scan.table).await?;
+    /// The rows of keys that are there, locked as the scan says. `None` if they are too large: then
+    /// the keys are still to be read, and the next look-up takes fewer of them.
+    async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Option<Vec<Row>>> {
+        let (batch, budget) = (self.gets(keys), Lookups::budget(&ctx.limits));
+        let looked = ctx.txn.look_up(batch, self.scan.lock, &self.scan.table, budget).await?;
+        let mut reply = match looked {
+            Looked::Found(reply) => reply,
+            Looked::OverBudget(largest) => {
+                self.lookups.found(largest);
+                return Ok(None);
+            }
+        };
         let mut rows = Vec::with_capacity(keys.len());
         for (i, key) in keys.iter().enumerate() {
             ctx.pace.row().await?;
@@ -304,7 +318,7 @@ impl<'p> ScanOp<'p> {
             self.lookups.found(value.len());
             rows.push(self.decoder.decode(key, &value)?);
         }
-        Ok(rows)
+        Ok(Some(rows))
     }
 
     /// Rows that one request asks for.
@@ -361,14 +375,13 @@ impl<'p> ScanOp<'p> {
             }
         }
         let mut rows = Vec::new();
-        let mut passing = passing.into_iter();
-        while rows.len() < wanted {
+        let mut passing = passing.as_slice();
+        while rows.len() < wanted && !passing.is_empty() {
             let most = self.lookups.next(&ctx.limits).min(wanted - rows.len());
-            let chunk: Vec<Bytes> = passing.by_ref().take(most).collect();
-            if chunk.is_empty() {
-                break;
-            }
-            for row in self.look_up(ctx, &chunk).await? {
+            let (chunk, behind) = passing.split_at(most.min(passing.len()));
+            let Some(found) = self.look_up(ctx, chunk).await? else { continue };
+            passing = behind;
+            for row in found {
                 if self.passes(ctx, &row)? {
                     rows.push(row);
                 }

@@ -40,6 +40,14 @@ pub(crate) enum NewKeys {
     Exists(Key),
 }
 
+/// What came of a look-up of several keys.
+#[must_use]
+pub(super) enum Looked {
+    Found(Reply),
+    /// The rows are more than the budget, and one of them has so many bytes.
+    OverBudget(usize),
+}
+
 /// How strong a lock is at the leaseholder.
 pub(super) fn strength(lock: Option<RowLock>) -> LockStrength {
     match lock {
@@ -84,9 +92,11 @@ impl<'a> StatementTxn<'a> {
         Ok(Reply { responses })
     }
 
-    /// Says what [`Self::read`] will most likely be asked soon; returns whether it is sent now.
-    pub(super) fn read_ahead(&mut self, batch: Batch) -> Result<bool> {
-        let options = self.options(LockWait::Block);
+    /// Says what [`Self::read`], or with a `budget` [`Self::look_up`], will most likely be asked
+    /// soon; returns whether it is sent now.
+    pub(super) fn read_ahead(&mut self, batch: Batch, budget: Option<usize>) -> Result<bool> {
+        let budget_bytes = budget.unwrap_or(0) as u64;
+        let options = ReadOptions { budget_bytes, ..self.options(LockWait::Block) };
         Ok(!self.locks_reads && self.kv()?.read_ahead(batch.into_requests(), options))
     }
 
@@ -99,13 +109,27 @@ impl<'a> StatementTxn<'a> {
     ) -> Result<Reply> {
         let Some(lock) = lock else { return self.read(batch).await };
         let options = self.options(lock.wait);
+        let read = self.kv()?.read(batch.into_requests(), options).await;
+        Ok(Reply { responses: read.map_err(|error| read_error(error, table))? })
+    }
+
+    /// The same for several gets, whose rows should be no more than `budget` bytes.
+    pub(super) async fn look_up(
+        &mut self,
+        mut batch: Batch,
+        lock: Option<RowLock>,
+        table: &TableDesc,
+        budget: usize,
+    ) -> Result<Looked> {
+        if lock.is_none() && self.locks_reads {
+            batch.lock_reads();
+        }
+        let wait = lock.map_or(LockWait::Block, |lock| lock.wait);
+        let options = ReadOptions { budget_bytes: budget as u64, ..self.options(wait) };
         match self.kv()?.read(batch.into_requests(), options).await {
-            Ok(responses) => Ok(Reply { responses }),
-            Err(TxnError::LockConflict { timed_out: false, .. }) => Err(SqlError::new(
-                SqlState::LOCK_NOT_AVAILABLE,
-                format!("could not obtain lock on row in relation \"{}\"", table.name),
-            )),
-            Err(error) => Err(txn_error(error)),
+            Ok(responses) => Ok(Looked::Found(Reply { responses })),
+            Err(TxnError::OverBudget { largest }) => Ok(Looked::OverBudget(largest)),
+            Err(error) => Err(read_error(error, table)),
         }
     }
 
@@ -196,6 +220,17 @@ impl<'a> StatementTxn<'a> {
             Err(TxnError::Duplicate { key, .. }) => Ok(NewKeys::Exists(key)),
             Err(error) => Err(txn_error(error)),
         }
+    }
+}
+
+/// What a failed read of a table means to its statement.
+fn read_error(error: TxnError, table: &TableDesc) -> SqlError {
+    match error {
+        TxnError::LockConflict { timed_out: false, .. } => SqlError::new(
+            SqlState::LOCK_NOT_AVAILABLE,
+            format!("could not obtain lock on row in relation \"{}\"", table.name),
+        ),
+        error => txn_error(error),
     }
 }
 

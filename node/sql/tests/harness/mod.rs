@@ -43,6 +43,8 @@ const NODE_MEMORY_BYTES: usize = 256 << 20;
 /// Several gateways over one state.
 pub struct Cluster {
     pub nodes: Vec<Arc<SqlNode>>,
+    /// The transactions of each gateway.
+    pub txns: Vec<TxnClient>,
     /// A gateway that is down neither heartbeats nor adopts versions.
     pub down: Vec<AtomicBool>,
     pub local: Arc<LocalSender>,
@@ -261,12 +263,14 @@ impl Cluster {
                 limits: kv_limits,
             })
         };
+        let txns: Vec<TxnClient> = (1..=gateways).map(client).collect();
         let nodes = (1..=gateways)
-            .map(|id| {
+            .zip(&txns)
+            .map(|(id, txns)| {
                 SqlNode::new(SqlNodeConfig {
                     node_id: NodeId(id),
                     cluster_id: "00000000-0000-4000-8000-000000000001".to_owned(),
-                    txns: client(id),
+                    txns: txns.clone(),
                     timer: Arc::clone(&timer) as _,
                     seed: u64::from(id),
                     build_tag: "v0.1.0".to_owned(),
@@ -277,7 +281,7 @@ impl Cluster {
             })
             .collect();
         let down = (0..gateways).map(|_| AtomicBool::new(false)).collect();
-        let cluster = Arc::new(Self { nodes, down, local, wall, clock });
+        let cluster = Arc::new(Self { nodes, txns, down, local, wall, clock });
         timer.0.set(Arc::downgrade(&cluster)).expect("the timer is set once");
         for node in 1..=gateways {
             let peers = Peers { own: NodeId(node), cluster: Arc::downgrade(&cluster) };

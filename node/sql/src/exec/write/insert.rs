@@ -185,31 +185,26 @@ async fn insert_new(
     Ok(rows)
 }
 
-/// The next rows to look up, no more than one request should find.
-fn next_chunk(
-    ctx: &mut ExecCtx<'_>,
-    rows: &mut std::vec::IntoIter<(Key, Row)>,
-) -> Option<Vec<(Key, Row)>> {
-    let most = ctx.next_lookup();
-    let chunk: Vec<(Key, Row)> = rows.take(most).collect();
-    (!chunk.is_empty()).then_some(chunk)
-}
-
-/// The rows that exist with their stored keys, by identity. All keys are locked.
+/// Looks up the first of `rows`, as many as one request should find, and locks their keys. Returns
+/// how many those are, and the rows that exist with their stored keys, by identity.
 async fn existing(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
-    chunk: &[(Key, Row)],
-) -> Result<HashMap<Key, (Key, Row)>> {
+    rows: &[(Key, Row)],
+) -> Result<(usize, HashMap<Key, (Key, Row)>)> {
     let wanted = vec![true; table.columns.len()];
     let decoder = RowDecoder::new(table, &wanted);
-    let identities: Vec<Key> = chunk.iter().map(|(key, row)| identity(table, key, row)).collect();
-    let mut found = HashMap::new();
-    for (identity, (key, value)) in lock_rows(ctx, table, &identities).await? {
-        let row = decoder.decode(&key, &value)?;
-        found.insert(identity, (key, row));
+    loop {
+        let chunk = rows.iter().take(ctx.next_lookup());
+        let identities: Vec<Key> = chunk.map(|(key, row)| identity(table, key, row)).collect();
+        let Some(locked) = lock_rows(ctx, table, &identities).await? else { continue };
+        let mut found = HashMap::new();
+        for (identity, (key, value)) in locked {
+            let row = decoder.decode(&key, &value)?;
+            found.insert(identity, (key, row));
+        }
+        return Ok((identities.len(), found));
     }
-    Ok(found)
 }
 
 fn twice(command: &str) -> SqlError {
@@ -241,9 +236,12 @@ async fn upsert(
     let blind = all_named && !table.is_implicitly_partitioned();
     let mut out = Vec::with_capacity(rows.len());
     let mut rows = rows.into_iter();
-    while let Some(chunk) = next_chunk(ctx, &mut rows) {
-        let mut found = if blind { HashMap::new() } else { existing(ctx, table, &chunk).await? };
-        for (mut key, mut row) in chunk {
+    while rows.len() > 0 {
+        let (count, mut found) = match blind {
+            true => (rows.len(), HashMap::new()),
+            false => existing(ctx, table, rows.as_slice()).await?,
+        };
+        for (mut key, mut row) in rows.by_ref().take(count) {
             ctx.pace.row().await?;
             if let Some((old_key, old)) = found.remove(&identity(table, &key, &row)) {
                 for ((slot, old), source) in row.iter_mut().zip(old).zip(&plan.sources) {
@@ -282,9 +280,9 @@ async fn insert_or_update(
     let table = &plan.table;
     let mut out = Resolved::default();
     let mut rows = rows.into_iter();
-    while let Some(chunk) = next_chunk(ctx, &mut rows) {
-        let mut found = existing(ctx, table, &chunk).await?;
-        for (key, row) in chunk {
+    while rows.len() > 0 {
+        let (count, mut found) = existing(ctx, table, rows.as_slice()).await?;
+        for (key, row) in rows.by_ref().take(count) {
             ctx.pace.row().await?;
             let identity = identity(table, &key, &row);
             let again = !seen.first_time(ctx, &identity)?;

@@ -27,8 +27,8 @@ use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
 pub(crate) use insert::run_insert;
 
 use self::writer::RowWriter;
-use super::ExecCtx;
-use super::txn::NewKeys;
+use super::txn::{Looked, NewKeys};
+use super::{ExecCtx, Lookups};
 use crate::catalog::TableDesc;
 use crate::encoding::{
     checked_row_key, decode_row_key, encode_row_key, shown_implicit_key, shown_key,
@@ -102,25 +102,33 @@ async fn insert_rows(
     Ok(())
 }
 
-/// Reads keys and locks them, those that are absent too.
+/// Reads keys and locks them, those that are absent too. `None` if their rows are too large: then
+/// the next look-up takes fewer.
 async fn lock_keys(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
     keys: &[Key],
-) -> Result<Vec<Option<Bytes>>> {
+) -> Result<Option<Vec<Option<Bytes>>>> {
     ctx.cancel.check()?;
     let mut batch = Batch::new();
     for key in keys {
         batch.get_locked(key.clone(), LockStrength::LockExclusive, true);
     }
-    let mut reply = ctx.txn.read_locking(batch, Some(RowLock::WRITE), table).await?;
+    let budget = Lookups::budget(&ctx.limits);
+    let mut reply = match ctx.txn.look_up(batch, Some(RowLock::WRITE), table, budget).await? {
+        Looked::Found(reply) => reply,
+        Looked::OverBudget(largest) => {
+            ctx.lookups.found(largest);
+            return Ok(None);
+        }
+    };
     let mut values = Vec::with_capacity(keys.len());
     for at in 0..keys.len() {
         let value = reply.value(at)?;
         ctx.lookups.found(value.as_ref().map_or(0, Bytes::len));
         values.push(value);
     }
-    Ok(values)
+    Ok(Some(values))
 }
 
 /// The error of a key that exists.

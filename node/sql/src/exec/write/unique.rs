@@ -27,7 +27,7 @@ use crdb_value::{Datum, Result, Row};
 use super::{duplicate, lock_keys};
 use crate::catalog::TableDesc;
 use crate::encoding::encode_declared_key;
-use crate::exec::ExecCtx;
+use crate::exec::{ExecCtx, Lookups};
 
 /// Bytes that two rows share exactly if their declared keys are equal. `key` is the row's stored
 /// key.
@@ -36,32 +36,39 @@ pub(super) fn identity(table: &TableDesc, key: &Key, row: &[Datum]) -> Key {
 }
 
 /// Locks every key under which a row with one of the `identities` could be stored. Returns the key
-/// and value of the rows that exist, by identity.
+/// and value of the rows that exist, by identity; `None` if they are too large, and then the next
+/// look-up takes fewer.
 pub(super) async fn lock_rows(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
     identities: &[Key],
-) -> Result<HashMap<Key, (Key, Bytes)>> {
+) -> Result<Option<HashMap<Key, (Key, Bytes)>>> {
     let mut found = HashMap::new();
     if !table.is_implicitly_partitioned() {
-        for (key, value) in identities.iter().zip(lock_keys(ctx, table, identities).await?) {
+        let Some(values) = lock_keys(ctx, table, identities).await? else { return Ok(None) };
+        for (key, value) in identities.iter().zip(values) {
             found.extend(value.map(|value| (key.clone(), (key.clone(), value))));
         }
-        return Ok(found);
+        return Ok(Some(found));
     }
     let per_batch = (ctx.limits.lookup_keys / identities.len().max(1)).max(1);
+    let mut bytes = 0;
     for prefixes in table.declared_key_prefixes().chunks(per_batch) {
+        if found.len() > 1 && bytes > Lookups::budget(&ctx.limits) {
+            return Ok(None);
+        }
         let mut keys: Vec<Key> = Vec::with_capacity(prefixes.len() * identities.len());
         for prefix in prefixes {
             keys.extend(identities.iter().map(|it| Key::from([prefix.as_slice(), it].concat())));
         }
-        let values = lock_keys(ctx, table, &keys).await?;
+        let Some(values) = lock_keys(ctx, table, &keys).await? else { return Ok(None) };
+        bytes += values.iter().flatten().map(Bytes::len).sum::<usize>();
         for ((key, value), identity) in keys.into_iter().zip(values).zip(identities.iter().cycle())
         {
             found.extend(value.map(|value| (identity.clone(), (key, value))));
         }
     }
-    Ok(found)
+    Ok(Some(found))
 }
 
 /// Fails if a row exists that has the declared key of one of `rows`, whose stored keys are `keys`.
@@ -75,7 +82,7 @@ pub(super) async fn check_absent(
         let count = ctx.next_lookup().min(keys.len());
         let identities: Vec<Key> =
             keys.iter().zip(rows).take(count).map(|(key, row)| identity(table, key, row)).collect();
-        let found = lock_rows(ctx, table, &identities).await?;
+        let Some(found) = lock_rows(ctx, table, &identities).await? else { continue };
         if let Some((_, row)) = identities.iter().zip(rows).find(|(it, _)| found.contains_key(*it))
         {
             return Err(duplicate(ctx, table, row));

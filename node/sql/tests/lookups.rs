@@ -1,0 +1,128 @@
+//! Rows that are read by their keys, where large ones follow small ones, at the own node and at
+//! another one.
+
+#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
+
+mod harness;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use crdb_kv::local::LocalSender;
+use crdb_kv::{SendError, Sender};
+use crdb_proto::kv;
+use crdb_sql::{Datum, Limits, Session};
+use futures::future::{BoxFuture, join};
+use harness::{Cluster, block_on, run};
+use prost::Message as _;
+
+/// Rows of `t`. The first 40 are small, the others have `LARGE` bytes.
+const ROWS: i64 = 100;
+const LARGE: i64 = 500_000;
+const BYTES: i64 = 40 + (ROWS - 40) * LARGE;
+/// What one answer may have: the budget, and one answer more of each of the two ranges.
+const HELD: usize = (1 << 20) + 2 * (5 << 20);
+
+/// Notes the largest answer.
+struct Scale {
+    local: Arc<LocalSender>,
+    is_remote: bool,
+    largest: Arc<AtomicUsize>,
+}
+
+impl Sender for Scale {
+    fn send(&self, batch: kv::BatchRequest) -> BoxFuture<'_, Result<kv::BatchResponse, SendError>> {
+        Box::pin(async move {
+            let answer = self.local.send(batch).await?;
+            self.largest.fetch_max(answer.encoded_len(), Ordering::Relaxed);
+            Ok(answer)
+        })
+    }
+
+    fn is_remote(&self, _: &[u8]) -> bool {
+        self.is_remote
+    }
+}
+
+/// Runs a test on a table `t` that `create` makes, and checks that no answer was too large.
+fn with_table(is_remote: bool, create: &[&str], test: impl AsyncFnOnce(&mut Session)) {
+    let largest = Arc::<AtomicUsize>::default();
+    let limits = Limits { lookup_bytes: 256 << 10, lookup_excess: 4, ..Limits::default() };
+    let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| {
+        Arc::new(Scale { local, is_remote, largest: Arc::clone(&largest) })
+    });
+    cluster.settle(&["us"]);
+    let mut session = cluster.session(0);
+    let fill = format!(
+        "INSERT INTO t SELECT g, g % 2, 0, repeat('x', CASE WHEN g <= 40 THEN 1 ELSE {LARGE} END)
+         FROM generate_series(1, {ROWS}) AS g"
+    );
+    for sql in create.iter().chain([&fill.as_str()]) {
+        block_on(run(&mut session, sql)).unwrap();
+    }
+    // Nothing is read ahead unless somebody works in the background.
+    let txns = cluster.txns.first().unwrap();
+    block_on(join(txns.clean_up(), async {
+        test(&mut session).await;
+        txns.close();
+    }));
+    let largest = largest.load(Ordering::Relaxed);
+    assert!(largest <= HELD, "an answer had {largest} bytes");
+}
+
+const PLAIN: &[&str] = &[
+    "CREATE TABLE t (k INT PRIMARY KEY, p INT NOT NULL, n INT, v STRING)",
+    "ALTER TABLE t SPLIT AT VALUES (70)",
+];
+
+const PARTITIONED: &[&str] = &[
+    "SET experimental_enable_implicit_column_partitioning = on",
+    "CREATE TABLE t (k INT PRIMARY KEY, p INT NOT NULL, n INT, v STRING)
+     PARTITION BY LIST (p) (PARTITION even VALUES IN (0), PARTITION odd VALUES IN (1))",
+];
+
+fn all_keys() -> String {
+    (1..=ROWS).map(|k| k.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+async fn rows(session: &mut Session, sql: &str) -> Vec<Vec<Datum>> {
+    run(session, sql).await.unwrap_or_else(|error| panic!("{sql}: {error:?}")).rows
+}
+
+#[test]
+fn a_list_of_keys_finds_each_row_once_and_never_all_at_a_time() {
+    let length = |k| if k <= 40 { 1 } else { LARGE };
+    let expected: Vec<_> = (1..=ROWS).map(|k| vec![Datum::Int(k), Datum::Int(length(k))]).collect();
+    for is_remote in [false, true] {
+        with_table(is_remote, PLAIN, async |session| {
+            // Locks go in the background, so what skips them comes before any is taken.
+            for end in ["", "LIMIT 1000", "FOR UPDATE SKIP LOCKED", "FOR UPDATE"] {
+                let keys = all_keys();
+                let sql =
+                    format!("SELECT k, length(v) FROM t WHERE k IN ({keys}) ORDER BY k {end}");
+                assert_eq!(rows(session, &sql).await, expected, "{end}, remote: {is_remote}");
+            }
+            let scanned = rows(session, "SELECT k, length(v) FROM t ORDER BY k").await;
+            assert_eq!(scanned, expected, "remote: {is_remote}");
+        });
+    }
+}
+
+#[test]
+fn writes_by_key_change_each_row_once_and_never_read_all_at_a_time() {
+    let new = format!("SELECT g, g % 2, 1 FROM generate_series(1, {ROWS}) AS g");
+    for create in [PLAIN, PARTITIONED] {
+        with_table(false, create, async |session| {
+            for sql in [
+                format!("UPSERT INTO t (k, p, n) {new}"),
+                format!("INSERT INTO t (k, p, n) {new} ON CONFLICT (k) DO UPDATE SET n = t.n + 1"),
+                format!("INSERT INTO t (k, p, n) {new} ON CONFLICT DO NOTHING"),
+                format!("UPDATE t SET n = n + 1 WHERE k IN ({})", all_keys()),
+            ] {
+                rows(session, &sql).await;
+            }
+            let sums = "SELECT count(*), min(n), max(n), sum(length(v))::INT8 FROM t";
+            assert_eq!(rows(session, sums).await, [[ROWS, 3, 3, BYTES].map(Datum::Int)]);
+        });
+    }
+}
