@@ -14,7 +14,7 @@ use crdb_sql::SqlNode;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 
 use super::shared::{Phase, Shared};
 use crate::clock::elapsed;
@@ -56,6 +56,12 @@ impl SqlHandler for SqlGate {
     ) -> BoxFuture<'static, ()> {
         let (tasks, main) = (self.shared.tasks.clone(), self.shared.main.clone());
         let session = async move {
+            // A socket is watched by the runtime that made it. Left with the one that accepted it,
+            // each message would wake a thread there, which would then wake one here.
+            let stream = match stream.into_std().and_then(TcpStream::from_std) {
+                Ok(stream) => stream,
+                Err(error) => return warn!(%peer, %error, "cannot take over a SQL connection"),
+            };
             let serving = matches!(*self.shared.phase.borrow(), Phase::Serving(_));
             let front = self.shared.running.get().map(|running| Arc::clone(&running.pg));
             let outcome = match front.filter(|_| serving) {
