@@ -53,10 +53,14 @@ impl Version {
     /// configurations have an owner and a history.
     pub const PLACEMENT: Self = Self::new(0, 1, 4);
 
+    /// Rows that a schema change left behind keep their zone configuration until they are
+    /// collected.
+    pub const CLEANUP: Self = Self::new(0, 1, 5);
+
     /// The oldest that this binary can run.
     pub const OLDEST: Self = Self::MEMBERSHIP;
     /// The newest that this binary can run; a new cluster begins with it.
-    pub const NEWEST: Self = Self::PLACEMENT;
+    pub const NEWEST: Self = Self::CLEANUP;
 
     /// The step `step` behind `major.minor`.
     #[must_use]
