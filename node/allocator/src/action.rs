@@ -294,23 +294,28 @@ fn shrink<'a>(
     if bad.contains(&progress.leaseholder) {
         return transfer(progress, good, find).unwrap_or(Action::Wait(Obstacle::NoHeir));
     }
+    let is_down = |store| find(store).is_some_and(|info| info.status != StoreStatus::Live);
     let mut demote = bad.to_vec();
     let mut keep = good.to_vec();
     while keep.len() > target {
-        // The voter goes that the configuration needs least; among equals not the leaseholder, then
-        // the one that adds the least diversity, then the highest store id.
+        // The voter goes that the configuration needs least; among equals one that is down, then
+        // not the leaseholder, then the one that adds the least diversity, then the highest store id.
         let worst = keep.iter().copied().min_by_key(|&store| {
             let others = keep.iter().filter(|other| **other != store);
             let others: Vec<_> = others.filter_map(|other| find(*other)).collect();
             let adds = find(store).map_or(0, |info| diversity::score(info, others.iter().copied()));
-            (config.misfit(&others), store == progress.leaseholder, adds, Reverse(store))
+            let leads = store == progress.leaseholder;
+            (config.misfit(&others), leads || !is_down(store), leads, adds, Reverse(store))
         });
         let Some(worst) = worst else { break };
         keep.retain(|store| *store != worst);
         demote.push(worst);
     }
-    // Those that stay must carry the range alone: what only the others have must not go.
-    let whole = keep.iter().all(|store| progress.caught_up.contains(store));
+    // Those that stay must carry the range alone: what only the others have must not go. The
+    // removal of a dead or decommissioning voter does not wait for a minority that is down.
+    let behind: Vec<_> = keep.iter().filter(|store| !progress.caught_up.contains(store)).collect();
+    let forced = bad.iter().any(|store| find(*store).is_some_and(StoreInfo::is_bad));
+    let whole = behind.len() * 2 < keep.len() && behind.iter().all(|it| forced && is_down(**it));
     if !whole {
         return Action::Wait(Obstacle::NotCaughtUp);
     }
