@@ -60,8 +60,8 @@ pub struct LivenessRecord {
 pub enum DecodeError {
     /// Another version of the software wrote it.
     #[error(
-        "liveness record has format {0}, this version reads format {FORMAT}; run this node with the \
-         binary of the others"
+        "liveness record has format {0}, this version reads formats up to {FORMAT}; run this node \
+         with the binary of the others"
     )]
     Format(u8),
     /// The bytes make no record.
@@ -71,6 +71,9 @@ pub enum DecodeError {
 
 /// First byte of an encoded record.
 const FORMAT: u8 = 2;
+/// The format of version 0.1: fields 1 to 7 alone. It stays readable, because the record of a node
+/// that never returns is not written again.
+const FIRST_FORMAT: u8 = 1;
 
 #[derive(Clone, PartialEq, Message)]
 struct Wire {
@@ -132,7 +135,7 @@ impl LivenessRecord {
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let (&format, rest) =
             bytes.split_first().ok_or_else(|| DecodeError::Damaged("it is empty".into()))?;
-        if format != FORMAT {
+        if !(FIRST_FORMAT..=FORMAT).contains(&format) {
             return Err(DecodeError::Format(format));
         }
         let wire = Wire::decode(rest).map_err(|error| DecodeError::Damaged(error.to_string()))?;
@@ -200,8 +203,23 @@ mod tests {
     }
 
     #[test]
+    fn a_record_of_version_0_1_is_read() {
+        let stored = [1, 0x08, 3, 0x10, 7, 0x18, 12, 0x20, 5, 0x28, 1, 0x30, 99, 0x38, 1];
+        let expected = LivenessRecord {
+            node: NodeId(3),
+            epoch: 7,
+            expiration: Timestamp::new(12, 5),
+            draining: true,
+            min_catalog_version_in_use: 99,
+            membership: Membership::Decommissioning,
+            ..LivenessRecord::default()
+        };
+        assert_eq!(LivenessRecord::decode(&stored), Ok(expected));
+    }
+
+    #[test]
     fn foreign_and_damaged_bytes_are_refused() {
-        assert_eq!(LivenessRecord::decode(&[1, 0]), Err(DecodeError::Format(1)));
+        assert_eq!(LivenessRecord::decode(&[3, 0]), Err(DecodeError::Format(3)));
         assert!(matches!(LivenessRecord::decode(&[]), Err(DecodeError::Damaged(_))));
         assert!(matches!(LivenessRecord::decode(&[2, 0xff]), Err(DecodeError::Damaged(_))));
         // Membership 3 does not exist.

@@ -54,7 +54,7 @@ pub enum StoreDirError {
         /// Its version.
         found: u64,
     },
-    /// The binary does not fit the version of the store's cluster.
+    /// The binary is too old for the version of the store's cluster.
     #[error("store {path}: {error}")]
     OtherVersion {
         /// The directory.
@@ -205,7 +205,7 @@ impl StoreDir {
         }
         let ident =
             ident_from_json(&value).map_err(|what| damaged(format!("{what} is not valid")))?;
-        match ident.version.check_own() {
+        match ident.version.check(Version::FIRST, Version::NEWEST) {
             Ok(()) => Ok(Some(ident)),
             Err(error) => Err(StoreDirError::OtherVersion { path: self.path.clone(), error }),
         }
@@ -356,8 +356,7 @@ mod tests {
         };
         // Binaries that know of no versions may use what the first one left, and nothing later.
         assert_eq!(format(Version::FIRST), Some(1));
-        let error = store.load().unwrap_err().to_string();
-        assert!(error.contains("is at version 0.1, "), "{error}");
+        assert_eq!(store.load().unwrap().unwrap().version, Version::FIRST);
         assert_eq!(format(Version::OLDEST), Some(2));
         assert_eq!(store.load().unwrap().unwrap().version, Version::OLDEST);
         assert_eq!(format(Version::new(99, 1, 0)), Some(2));

@@ -21,6 +21,8 @@
 //! 1. The version in force never goes back.
 //! 2. No node runs a cluster whose version is not between [`Version::OLDEST`] and
 //!    [`Version::NEWEST`] of its binary.
+//! 3. A store of any earlier version opens. One below [`Version::OLDEST`] is raised to it when its
+//!    node starts, which requires a full stop of the cluster.
 
 use std::fmt;
 use std::str::FromStr;
@@ -57,7 +59,7 @@ impl Version {
     /// collected.
     pub const CLEANUP: Self = Self::new(0, 1, 5);
 
-    /// The oldest that this binary can run.
+    /// The oldest that this binary can run, and so the oldest whose nodes it can run beside.
     pub const OLDEST: Self = Self::MEMBERSHIP;
     /// The newest that this binary can run; a new cluster begins with it.
     pub const NEWEST: Self = Self::CLEANUP;
@@ -107,7 +109,7 @@ pub enum VersionError {
         /// The newest that the binary can run.
         newest: Version,
     },
-    /// The cluster was not brought up to what it needs.
+    /// The cluster runs at a version that the binary only upgrades from after a full stop.
     BinaryTooNew {
         /// Version of the cluster.
         active: Version,
@@ -126,9 +128,9 @@ impl fmt::Display for VersionError {
             ),
             Self::BinaryTooNew { active, oldest } => write!(
                 f,
-                "the cluster is at version {active}, the binary is too new for it and needs version \
-                 {oldest} at least: run the cluster with the release between first, until SHOW \
-                 CLUSTER SETTING version says so"
+                "the cluster is running at version {active}, and a rolling upgrade to this binary \
+                 needs version {oldest} at least: stop all nodes, then start each with this \
+                 binary, which upgrades its store"
             ),
         }
     }
@@ -235,6 +237,7 @@ mod tests {
         assert!(old.contains("at version 1.4") && old.contains("use a newer binary"), "{old}");
         let new = run(1).unwrap_err().to_string();
         assert!(new.contains("at version 1.1") && new.contains("needs version 1.2"), "{new}");
+        assert!(new.contains("stop all nodes"), "{new}");
         assert!(Version::OLDEST <= Version::NEWEST);
     }
 

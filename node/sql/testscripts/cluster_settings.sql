@@ -58,7 +58,7 @@ SET CLUSTER SETTING version = 'new'
 
 SET CLUSTER SETTING version = '99.1'
 
-SET CLUSTER SETTING version = '0.1-1'
+SET CLUSTER SETTING version = '0.1-4'
 
 SHOW CLUSTER SETTING version
 

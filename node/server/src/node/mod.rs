@@ -45,6 +45,7 @@ mod store_feed;
 mod store_thread;
 mod transport;
 mod twin;
+mod upgrade;
 mod vital;
 
 use std::path::{Path, PathBuf};
@@ -123,6 +124,14 @@ pub enum NodeError {
     /// The binary cannot run the version of the cluster.
     #[error(transparent)]
     Version(VersionError),
+    /// A peer still runs a binary from which there is no rolling upgrade.
+    #[error("{peer} still runs an old binary, and the store was left unchanged: {error}")]
+    NeedsFullStop {
+        /// The peer.
+        peer: NodeId,
+        /// The versions, and what to do.
+        error: VersionError,
+    },
     /// A member says so.
     #[error("{peer} does not take this node into its cluster: {reason}")]
     Refused {
@@ -500,7 +509,9 @@ async fn come_up(
     };
     let (cluster_id, node_id) = (member.cluster_id.clone(), NodeId(member.node_id));
     if status == StartStatus::Restarted {
-        twin::refuse_twin(shared, node_id).await?;
+        let peers = twin::ask_peers(shared, node_id).await;
+        twin::refuse_twin(shared, node_id, &peers).await?;
+        upgrade::after_full_stop(shared, &cluster_id, &peers)?;
     }
     let thread = running::start(shared, member).await?;
     *slot.lock() = Some(thread);

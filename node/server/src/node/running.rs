@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdb_keys::{Key, NodeId, StoreId, layout};
 use crdb_kv::{DistSender, DistSenderConfig, Sender, Transport, TxnClient, TxnClientConfig};
-use crdb_proto::kv::RangeDescriptor;
+use crdb_proto::kv::{NodeDescriptor, RangeDescriptor};
 use crdb_raftstore::{
     DescriptorChange, Input, Mono, Outputs, RangeCount, SnapshotWork, Store, StoreConfig,
     StoreSettings,
@@ -60,9 +60,10 @@ pub(crate) async fn start(shared: &Arc<Shared>, member: Member) -> Result<StoreT
         incarnation: shared.incarnation,
         version: Arc::clone(&shared.version),
     };
+    // First, so that the node never answers as a member with the descriptor of an earlier process.
+    shared.view.learn_node(NodeDescriptor { node_id: member.node_id, ..shared.descriptor() });
     // Set once: a node becomes a member once in its life.
     drop(shared.identity.set(identity.clone()));
-    shared.view.learn_node(shared.descriptor());
     let store = open_store(shared, &member).await?;
     let handle = store.handle();
     for (_, span) in layout::bootstrap_ranges() {
@@ -493,7 +494,7 @@ async fn publish_descriptor(shared: Arc<Shared>) {
             Ok(mut found) => {
                 read = true;
                 for row in found.rows(0) {
-                    if let Ok(node) = crdb_proto::kv::NodeDescriptor::decode(row.value) {
+                    if let Ok(node) = NodeDescriptor::decode(row.value) {
                         shared.view.learn_node(node);
                     }
                 }

@@ -17,24 +17,31 @@ use super::shared::Shared;
 use crate::clock::elapsed;
 use crate::peer::{PeerBook as _, admin_call};
 
-/// Refuses to go on as `node` while another process does.
-pub(crate) async fn refuse_twin(shared: &Shared, node: NodeId) -> Result<(), NodeError> {
-    let own = shared.advertised.rpc.to_string();
-    let address_of = |node: NodeId| shared.view.peer_address(node).map(|known| known.address);
+/// The cluster status according to each node that `node` knows of and that answers in time.
+pub(crate) async fn ask_peers(shared: &Shared, node: NodeId) -> Vec<ClusterStatusResponse> {
     let peers = shared.view.peers(node, shared.clock.now(), elapsed());
-    let mut others: BTreeSet<String> = peers.into_iter().filter_map(address_of).collect();
+    let known = peers.into_iter().filter_map(|peer| shared.view.peer_address(peer));
+    let mut others: BTreeSet<String> = known.map(|known| known.address).collect();
     others.extend(shared.config.mode.join_list().entries().iter().map(ToString::to_string));
-    others.remove(&own);
+    others.remove(&shared.advertised.rpc.to_string());
     // Nodes that are gone must not hold up those that start without them, nor hide what others say.
     let patience = shared.limits().twin_look;
     let soon = |address| tokio::time::timeout(patience, status(shared, address));
     let heard = join_all(others.iter().map(|address| soon(address))).await;
-    let heard = heard.into_iter().flatten();
-    let rows = heard.flatten().flat_map(|answer| answer.nodes);
-    let said = rows.filter_map(|row| row.descriptor).filter(|it| it.node_id == node.get());
-    let mut places: BTreeSet<String> = said.map(|descriptor| descriptor.address).collect();
-    places.extend(address_of(node));
-    places.remove(&own);
+    heard.into_iter().flatten().flatten().collect()
+}
+
+/// Refuses to go on as `node` while another process does. `peers` are from [`ask_peers`].
+pub(crate) async fn refuse_twin(
+    shared: &Shared,
+    node: NodeId,
+    peers: &[ClusterStatusResponse],
+) -> Result<(), NodeError> {
+    let rows = peers.iter().flat_map(|answer| &answer.nodes);
+    let said = rows.filter_map(|row| row.descriptor.as_ref()).filter(|it| it.node_id == node.get());
+    let mut places: BTreeSet<String> = said.map(|descriptor| descriptor.address.clone()).collect();
+    places.extend(shared.view.peer_address(node).map(|known| known.address));
+    places.remove(&shared.advertised.rpc.to_string());
     let asked = join_all(places.iter().map(|address| status(shared, address)));
     for (address, answer) in places.iter().zip(asked.await) {
         // This process may answer there as well; it belongs to no cluster before its store is open.

@@ -105,7 +105,8 @@ impl SqlNode {
         let damaged = |what: &str| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, what.to_owned());
         let text = reply.value(0)?;
         let active = match &text {
-            None => Version::FIRST,
+            // A cluster of version 0.1 stored none. Its nodes raised their stores as they started.
+            None => Version::OLDEST,
             Some(text) => std::str::from_utf8(text)
                 .ok()
                 .and_then(|text| text.parse().ok())
