@@ -12,7 +12,7 @@ use crdb_proto::kv;
 use crdb_sql::{Datum, SqlState};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use harness::{Cluster, block_on, interleave, run};
+use harness::{Cluster, block_on, interleave, put, run};
 
 const SEEDS: u64 = 60;
 
@@ -43,6 +43,37 @@ fn statement<'c>(
         }
     }
     .boxed()
+}
+
+#[test]
+fn the_ttl_setting_of_version_0_1_becomes_that_of_the_default_zone() {
+    let cluster = Cluster::new(2);
+    let mut session = cluster.session(0);
+    let mut query = |sql: &str| block_on(run(&mut session, sql)).unwrap().rows;
+    let store_setting = || put(&cluster.local, layout::setting_key("kv.gc.ttl"), "48h0m0s".into());
+    let migrate = |gateway: usize| block_on(cluster.nodes[gateway].migrate()).unwrap();
+    let has_ttl = |seconds: u32| {
+        format!(
+            "SELECT raw_config_sql LIKE '%gc.ttlseconds = {seconds},%' \
+             FROM [SHOW ZONE CONFIGURATION FOR RANGE default]"
+        )
+    };
+    migrate(0);
+    assert_eq!(stored(&cluster), 0);
+    store_setting();
+    migrate(0);
+    assert_eq!(query(&has_ttl(172_800)), [[Datum::Bool(true)]]);
+
+    // A node that read the setting before it was removed does not undo a later change.
+    query("ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 90");
+    store_setting();
+    migrate(1);
+    assert_eq!(query(&has_ttl(90)), [[Datum::Bool(true)]]);
+
+    // The setting is gone, so a zone that is reset stays so.
+    query("ALTER RANGE default CONFIGURE ZONE USING DEFAULT");
+    migrate(0);
+    assert_eq!(query(&has_ttl(14_400)), [[Datum::Bool(true)]]);
 }
 
 #[test]

@@ -66,6 +66,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         in_use
     };
     let (mut unusable, mut compiled) = (Vec::new(), 0);
+    let mut migrated = false;
     loop {
         let in_use = report();
         tokio::select! {
@@ -77,6 +78,10 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 continue;
             }
         }
+        if !migrated {
+            let outcome = running.sql.migrate().await;
+            migrated = outcome.inspect_err(|error| debug!(%error, "not migrated yet")).is_ok();
+        }
         match catalog.adopt_latest().await {
             Ok(true) => info!(version = catalog.version(), "new catalog version"),
             Ok(false) => {}
@@ -87,7 +92,8 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             }
         }
         report();
-        if compiled != catalog.version() {
+        // Without span configurations the node collects no garbage.
+        if migrated && compiled != catalog.version() {
             compiled = tell_span_configs(&shared, running);
         }
         match running.sql.refresh_settings().await {

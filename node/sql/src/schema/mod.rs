@@ -17,6 +17,7 @@ mod auto_zones;
 mod conformance;
 mod ddl;
 mod gc;
+mod migration;
 mod rekey;
 mod topology;
 mod zone_history;

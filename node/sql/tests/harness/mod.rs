@@ -341,7 +341,7 @@ impl Cluster {
     }
 }
 
-fn put(local: &LocalSender, key: Bytes, value: Bytes) {
+pub fn put(local: &LocalSender, key: Bytes, value: Bytes) {
     let put = kv::PutRequest { key, value };
     let request = kv::Request { kind: Some(kv::request::Kind::Put(put)) };
     local
