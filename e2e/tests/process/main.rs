@@ -11,6 +11,7 @@ mod cluster;
 mod durability;
 mod large;
 mod membership;
+mod open_files;
 mod pgbench;
 mod placement;
 mod residency;

@@ -45,6 +45,8 @@ pub struct Node {
     program: PathBuf,
     args: Vec<String>,
     envs: Vec<(String, String)>,
+    /// The soft and the hard limit of open files, if they are not inherited.
+    open_files: Option<(u64, u64)>,
     child: Option<Child>,
 }
 
@@ -63,7 +65,17 @@ impl Node {
         ];
         all.extend(args.iter().map(ToString::to_string));
         let (log, program) = (dir.join(format!("{name}.out")), binary()?);
-        Ok(Self { port, http_port, store, log, program, args: all, envs: Vec::new(), child: None })
+        Ok(Self {
+            port,
+            http_port,
+            store,
+            log,
+            program,
+            args: all,
+            envs: Vec::new(),
+            open_files: None,
+            child: None,
+        })
     }
 
     /// Where it listens.
@@ -93,6 +105,11 @@ impl Node {
         self.envs.push((name.to_owned(), value));
     }
 
+    /// Sets the limits of open files for the next start.
+    pub fn limit_open_files(&mut self, soft: u64, hard: u64) {
+        self.open_files = Some((soft, hard));
+    }
+
     /// Starts the process.
     ///
     /// # Errors
@@ -100,7 +117,13 @@ impl Node {
     /// There is no such program.
     pub fn start(&mut self) -> Result<()> {
         let out = File::options().create(true).append(true).open(&self.log)?;
-        let child = Command::new(&self.program)
+        let mut command = Command::new(&self.program);
+        if let Some((soft, hard)) = self.open_files {
+            // It executes the program in its own place, so the pid is the node's.
+            command = Command::new("prlimit");
+            command.arg(format!("--nofile={soft}:{hard}")).arg(&self.program);
+        }
+        let child = command
             .args(&self.args)
             .envs(self.envs.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())

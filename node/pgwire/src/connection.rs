@@ -57,17 +57,10 @@ impl From<io::Error> for End {
 /// Outcome of a step of the worker.
 pub(crate) type Step<T = ()> = Result<T, End>;
 
-/// Serves one connection to its end. `admission` is its place among those that have not said who
-/// they are: a client that is refused keeps it to its end.
-pub(crate) async fn serve<S, A>(
-    server: &PgServer,
-    mut stream: S,
-    peer: &str,
-    admission: A,
-    retirement: &Retirement,
-) where
+/// Serves one connection to its end.
+pub(crate) async fn serve<S>(server: &PgServer, mut stream: S, peer: &str, retirement: &Retirement)
+where
     S: AsyncRead + AsyncWrite + Unpin + Send,
-    A: Send,
 {
     let config = server.config;
     let mut buffer = BytesMut::with_capacity(config.read_bytes);
@@ -79,7 +72,6 @@ pub(crate) async fn serve<S, A>(
     let fatal = match opening {
         Ok(Ok(Opening::Session(_))) if server.is_draining() => shutting_down(),
         Ok(Ok(Opening::Session(startup))) => {
-            drop(admission);
             match session(server, stream, buffer, startup, peer, retirement).await {
                 Ok(()) | Err(End::Gone | End::Sql(_) | End::Fatal(_)) => {}
                 Err(End::Io(error)) => debug!(%peer, %error, "SQL connection broke"),
@@ -89,9 +81,6 @@ pub(crate) async fn serve<S, A>(
         Ok(Ok(Opening::Cancel { pid, key })) => {
             let found = server.cancel(pid, key).await;
             debug!(%peer, pid, found, "cancel request");
-            // A client that asked keeps the place among those that have not said who they are until
-            // here: asking other nodes is bounded by it.
-            drop(admission);
             return;
         }
         Ok(Ok(Opening::Gone)) => return,

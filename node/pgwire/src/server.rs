@@ -68,24 +68,17 @@ impl PgServer {
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
     {
-        self.serve_admitted(stream, peer, (), &Retirement::default()).await;
+        self.serve_retirable(stream, peer, &Retirement::default()).await;
     }
 
-    /// The same for a listener that bounds the clients that have not said who they are: `admission`
-    /// is dropped once this one has. `retirement` lets the caller end the session.
-    pub async fn serve_admitted<S, A>(
-        &self,
-        stream: S,
-        peer: &str,
-        admission: A,
-        retirement: &Retirement,
-    ) where
+    /// The same; `retirement` lets the caller end the session.
+    pub async fn serve_retirable<S>(&self, stream: S, peer: &str, retirement: &Retirement)
+    where
         S: AsyncRead + AsyncWrite + Unpin + Send,
-        A: Send,
     {
         self.connections.fetch_add(1, Ordering::AcqRel);
         let _counted = Counted(self);
-        Box::pin(connection::serve(self, stream, peer, admission, retirement)).await;
+        Box::pin(connection::serve(self, stream, peer, retirement)).await;
     }
 
     /// Interrupts the statement of a session of this node, if the secret is right.
@@ -95,7 +88,7 @@ impl PgServer {
     }
 
     /// The same for a session of any node: behind a balancer the request may come to another one.
-    pub(crate) async fn cancel(&self, process_id: i32, secret: Bytes) -> bool {
+    pub async fn cancel(&self, process_id: i32, secret: Bytes) -> bool {
         let owner = cancel::node_of(process_id);
         if owner == self.registry.node() {
             return self.cancel_here(process_id, &secret);

@@ -4,6 +4,7 @@
 //! here; `/metrics` and `/_status/vars` are the same Prometheus text.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use axum::Router;
@@ -11,9 +12,14 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::serve::Listener;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+
+use crate::net::accept::accept;
+use crate::net::evictable::Evictable;
+use crate::net::slots::Slots;
 
 /// What the HTTP side asks the node.
 pub(crate) trait HttpSource: Send + Sync + 'static {
@@ -24,9 +30,31 @@ pub(crate) trait HttpSource: Send + Sync + 'static {
     fn metrics(&self) -> String;
 }
 
+/// A listener whose oldest connections make room for new ones. Handlers answer at once, so no
+/// connection needs protection while it is busy.
+struct LimitedListener {
+    listener: TcpListener,
+    slots: Arc<Slots>,
+}
+
+impl Listener for LimitedListener {
+    type Io = Evictable;
+    type Addr = SocketAddr;
+
+    async fn accept(&mut self) -> (Evictable, SocketAddr) {
+        let (stream, peer, slot) = accept(&self.listener, &self.slots).await;
+        (Evictable::new(stream, slot), peer)
+    }
+
+    fn local_addr(&self) -> std::io::Result<SocketAddr> {
+        self.listener.local_addr()
+    }
+}
+
 /// Serves HTTP on `listener` until `stop`.
 pub(crate) async fn serve(
     listener: TcpListener,
+    slots: Arc<Slots>,
     source: Arc<dyn HttpSource>,
     stop: CancellationToken,
 ) -> std::io::Result<()> {
@@ -35,6 +63,7 @@ pub(crate) async fn serve(
         .route("/metrics", get(metrics))
         .route("/_status/vars", get(metrics))
         .with_state(source);
+    let listener = LimitedListener { listener, slots };
     axum::serve(listener, app).with_graceful_shutdown(stop.cancelled_owned()).await
 }
 

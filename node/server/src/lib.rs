@@ -15,6 +15,7 @@
 //! | `departure` | what becomes of ranges when nodes leave |
 //! | [`store_file`] | the data directory: lock and identity |
 //! | [`store_keys`] | the rows in a data directory, for `crdb debug keys` |
+//! | `open_files` | the limit of open files, shared among storage, peers and clients |
 //! | `limits` | the bounds of all of it |
 //! | `http`, `admin`, `metrics` | what people and the operator look at |
 
@@ -29,6 +30,7 @@ mod limits;
 pub mod metrics;
 mod net;
 pub mod node;
+mod open_files;
 pub mod peer;
 pub mod status_detail;
 pub mod store_file;
@@ -40,4 +42,5 @@ pub use node::{
     Advertised, ClockAstray, ClockOffsets, HttpAddress, Node, NodeConfig, NodeError, Serving,
     StartError, StartMode, StartStatus,
 };
+pub use open_files::{OPEN_FILES_MIN, TooFewFiles, raise_open_files_limit};
 pub use store_file::{StoreDir, StoreDirError};

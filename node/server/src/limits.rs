@@ -173,8 +173,19 @@ crdb_settings::limits! {
         pub retirement_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// How long a client may take to say what it speaks.
         pub stranger_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(1);
-        /// Connections that have not said who they are; further ones wait in the kernel's queue.
+        /// Connections of a listener that have not named their protocol. This limit and the next
+        /// three are lower where the limit of open files requires it.
         pub strangers_max: usize = 512, min 8;
+        /// Incoming gRPC connections.
+        pub grpc_connections_max: usize = 1_024, min 64;
+        /// HTTP connections.
+        pub http_connections_max: usize = 512, min 8;
+        /// Concurrent calls to peers on behalf of SQL clients; further ones wait.
+        pub sql_peer_calls_max: usize = 256, min 8;
+        /// Target for the time that a connection spends in a full listen queue behind idle ones.
+        pub backlog_wait: Duration = Duration::from_secs(1), min Duration::from_secs(1);
+        /// Shortest idle time after which a connection is closed to make room for another.
+        pub eviction_grace_min: Duration = Duration::from_millis(50), min Duration::from_millis(50);
     }
 }
 

@@ -58,6 +58,8 @@ pub struct Reading {
     pub log_syncs: u64,
     /// Open SQL connections.
     pub sql_connections: u64,
+    /// SQL connections that the limit of open files allows.
+    pub sql_connections_max: u64,
     /// SQL connections that reached their maximum age.
     pub sql_connections_aged_out: u64,
     /// SQL statements that run.
@@ -108,6 +110,7 @@ pub struct Metrics {
     clock_deviation: SignedLevel,
     lock_waits: LockWaits,
     pub(crate) batches_sent: BatchesSent,
+    pub(crate) sql_connections_refused: Counter,
 }
 
 /// How long waits for locks took, as read last.
@@ -139,9 +142,15 @@ impl Default for Metrics {
             clock_deviation: SignedLevel::default(),
             lock_waits: LockWaits::default(),
             batches_sent: BatchesSent::default(),
+            sql_connections_refused: Counter::default(),
         };
         let sent = metrics.batches_sent.clone();
         metrics.registry.register("distsender_rpc_sent", "Batches sent to other nodes", sent);
+        metrics.registry.register(
+            "sql_conns_refused",
+            "SQL connections that arrived while sql_conns_max were open",
+            metrics.sql_connections_refused.clone(),
+        );
         metrics.registry.register(
             "clock_offset_meannanos",
             "Mean offset of the clocks of the other nodes in nanoseconds",
@@ -198,6 +207,7 @@ impl Metrics {
 
     fn add_resources(&mut self) {
         self.add("sql_conns", "Number of open SQL connections", |r| r.sql_connections);
+        self.add("sql_conns_max", "Limit of SQL connections", |r| r.sql_connections_max);
         self.add("sql_conns_aged_out", "Number of SQL connections ended for their age", |r| {
             r.sql_connections_aged_out
         });

@@ -66,6 +66,7 @@ fn start(store: &Path, mode: StartMode) -> Node {
         locality_inferred: false,
         cache_bytes: 8 << 20,
         sql_memory_bytes: 256 << 20,
+        open_files: 1_024,
         max_offset: Duration::from_millis(500),
         build_tag: "v0.1.0".to_owned(),
         limits: limits(),

@@ -122,6 +122,8 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
     };
     let offset = u16::try_from(n - 1).unwrap_or(0);
     let wanted = args.sql_port.unwrap_or(SQL_PORT).saturating_add(offset);
+    // The nodes share one process. Their data is disposable, so a low limit does not stop a demo.
+    let share_of_files = crdb_server::raise_open_files_limit() / u64::from(args.nodes);
     let mut config = NodeConfig {
         store: store.clone(),
         listen: local(wanted),
@@ -138,6 +140,7 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
         locality_inferred: false,
         cache_bytes: 64 << 20,
         sql_memory_bytes: 128 << 20,
+        open_files: share_of_files.max(crdb_server::OPEN_FILES_MIN),
         max_offset: Duration::from_millis(500),
         build_tag: version::build_tag(),
         limits: limits::from_env()?,

@@ -244,6 +244,7 @@ fn config(
         locality_inferred: inferred.is_some(),
         cache_bytes: args.cache.of(memory),
         sql_memory_bytes: args.max_sql_memory.of(memory),
+        open_files: crdb_server::raise_open_files_limit(),
         max_offset: args.max_offset,
         build_tag: super::version::build_tag(),
         limits,

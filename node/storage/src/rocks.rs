@@ -54,11 +54,18 @@ pub struct RocksOptions {
     /// Bytes of keys and values of a file that is written beside the store; one entry is taken
     /// whatever its size.
     pub ingest_file_bytes: usize,
+    /// Table and blob files that are kept open; others are opened when they are read.
+    pub open_files: usize,
 }
 
 impl Default for RocksOptions {
     fn default() -> Self {
-        Self { cache_bytes: 128 * MIB, background_jobs: 2, ingest_file_bytes: 64 * MIB }
+        Self {
+            cache_bytes: 128 * MIB,
+            background_jobs: 2,
+            ingest_file_bytes: 64 * MIB,
+            open_files: 192,
+        }
     }
 }
 
@@ -190,6 +197,9 @@ fn db_options(options: &RocksOptions) -> Options {
     let mut db = Options::default();
     db.create_if_missing(true);
     db.create_missing_column_families(true);
+    db.set_max_open_files(i32::try_from(options.open_files).unwrap_or(i32::MAX));
+    // Each shard of the table cache rounds its share up, so the default of 64 exceeds a low limit.
+    db.set_table_cache_num_shard_bits(if options.open_files < 4_096 { 3 } else { 6 });
     db.set_max_background_jobs(options.background_jobs);
     db.set_recycle_log_file_num(4);
     // Low enough that the families which change little are flushed, and files come free to be

@@ -8,11 +8,9 @@
 //! A trusted proxy may put one PROXY header in front, which is consumed; the same rules then apply
 //! to the bytes behind it. With a header of its own, the proxy retires the sessions that it relays.
 //!
-//! Bounds: [`Bounds::deadline`] to say what it speaks, [`Bounds::room`] connections that have not
-//! done so, or not said yet who they are; more wait in the kernel's queue. A connection's place is
-//! its [`Admission`]: an HTTP/2 connection gives it back when its preface is complete (from then on
-//! the server's pings bound it), a SQL connection when its startup packet is, a peer's stream when
-//! its offer is answered.
+//! A connection has [`Bounds::deadline`] to name its protocol, and holds one of the listener's
+//! [`Bounds::handshakes`] until then. It gives that slot back when it has one of its protocol, or,
+//! for a peer's stream, when its offer is answered. So no kind of client keeps another kind out.
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
@@ -22,13 +20,15 @@ use std::{fmt, io};
 
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tracing::{debug, warn};
 
+use super::evictable::Evictable;
 use super::proxy_protocol::{self, Header, SIGNATURE, SIGNATURE_V1};
 use super::reject::reject;
+use super::slots::{Slot, Slots};
 use crate::limits::Limits;
 use crate::peer::framing::PREFACE;
 
@@ -43,23 +43,20 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Pause after the kernel refused a connection, for want of file descriptors most likely.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// What strangers may take of a listener.
-#[derive(Debug, Clone, Copy)]
+/// The limits of one listener.
+#[derive(Debug)]
 pub(crate) struct Bounds {
-    /// How long a client may take to say what it speaks.
+    /// Timeout for a client to name its protocol.
     pub deadline: Duration,
-    /// How many connections may be there that have not said who they are.
-    pub room: usize,
+    /// Slots for connections that have not done so yet.
+    pub handshakes: Arc<Slots>,
 }
 
-impl From<&Limits> for Bounds {
-    fn from(limits: &Limits) -> Self {
-        Self { deadline: limits.stranger_timeout, room: limits.strangers_max }
+impl Bounds {
+    pub(crate) fn new(handshakes: usize, limits: &Limits) -> Self {
+        Self { deadline: limits.stranger_timeout, handshakes: Slots::new(handshakes, limits) }
     }
 }
-
-/// The place of a connection among those that have not said who they are.
-pub(crate) type Admission = OwnedSemaphorePermit;
 
 /// What a listener takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,9 +73,11 @@ pub(crate) enum Accepts {
 #[derive(Clone)]
 pub(crate) struct Destinations {
     /// Connections that speak HTTP/2; full when the RPC server is overloaded, which delays accept.
-    pub rpc: mpsc::Sender<io::Result<TcpStream>>,
+    pub rpc: mpsc::Sender<io::Result<Evictable>>,
+    /// Slots for those connections.
+    pub rpc_slots: Arc<Slots>,
     /// Streams of raft and key-value batches.
-    pub streams: mpsc::Sender<(TcpStream, Admission)>,
+    pub streams: mpsc::Sender<(TcpStream, Slot)>,
     /// Takes a connection of a PostgreSQL client; runs it to its end.
     pub sql: Arc<dyn SqlHandler>,
 }
@@ -109,12 +108,12 @@ pub(crate) trait SqlHandler: Send + Sync {
     /// Ends the sessions that a proxy has opened so far, each between transactions.
     fn retire_proxy(&self, address: IpAddr);
 
-    /// Serves one connection until it ends; drops `admission` once it has said who it is.
+    /// Serves one connection until it ends; drops `handshake` once it is admitted.
     fn serve(
         self: Arc<Self>,
         stream: TcpStream,
         peer: Peer,
-        admission: Admission,
+        handshake: Slot,
     ) -> futures::future::BoxFuture<'static, ()>;
 }
 
@@ -127,42 +126,43 @@ pub(crate) async fn accept_loop(
     tasks: TaskTracker,
     stop: CancellationToken,
 ) {
-    let strangers = Arc::new(Semaphore::new(bounds.room));
-    loop {
-        let next = async {
-            let admission = Arc::clone(&strangers).acquire_owned().await;
-            (admission, listener.accept().await)
-        };
-        let (admission, accepted) = tokio::select! {
-            () = stop.cancelled() => return,
-            next = next => next,
-        };
-        // The semaphore is never closed.
-        let Ok(admission) = admission else { return };
-        let (mut stream, peer) = match accepted {
-            Ok(accepted) => accepted,
-            Err(error) => {
-                warn!(%error, "cannot accept a connection");
-                tokio::time::sleep(ACCEPT_RETRY).await;
-                continue;
-            }
-        };
+    let deadline = bounds.deadline;
+    while let Some((mut stream, peer, handshake)) =
+        stop.run_until_cancelled(accept(&listener, &bounds.handshakes)).await
+    {
         let destinations = destinations.clone();
         let stop = stop.clone();
         tasks.spawn(async move {
             let sql = destinations.sql.as_ref();
-            let identified = tokio::select! {
-                () = stop.cancelled() => return,
-                identified = identify(&mut stream, peer, sql, bounds.deadline) => identified,
-            };
+            let identify = handshake.until_evicted(identify(&mut stream, peer, sql, deadline));
+            let Some(identified) = stop.run_until_cancelled(identify).await else { return };
             match identified {
-                Ok((opening, peer)) => {
-                    let connection = Connection { stream, peer, admission };
-                    dispatch(connection, opening, accepts, destinations).await;
+                Some(Ok((opening, peer))) => {
+                    let connection = Connection { stream, peer, handshake };
+                    dispatch(connection, opening, accepts, destinations, deadline).await;
                 }
-                Err(error) => debug!(%peer, %error, "connection closed before it said anything"),
+                Some(Err(error)) => {
+                    debug!(%peer, %error, "connection closed before it said anything");
+                }
+                None => debug!(%peer, "silent connection closed to make room"),
             }
         });
+    }
+}
+
+/// Accepts the next connection, and waits for its slot. Others wait in the kernel's queue.
+pub(crate) async fn accept(
+    listener: &TcpListener,
+    slots: &Arc<Slots>,
+) -> (TcpStream, SocketAddr, Slot) {
+    loop {
+        match listener.accept().await {
+            Ok((stream, peer)) => return (stream, peer, slots.acquire().await),
+            Err(error) => {
+                warn!(%error, "cannot accept a connection");
+                tokio::time::sleep(ACCEPT_RETRY).await;
+            }
+        }
     }
 }
 
@@ -184,7 +184,7 @@ enum Opening {
 struct Connection {
     stream: TcpStream,
     peer: Peer,
-    admission: Admission,
+    handshake: Slot,
 }
 
 /// Finds out what a connection speaks and whose it is, all within one deadline.
@@ -255,25 +255,33 @@ async fn dispatch(
     opening: Opening,
     accepts: Accepts,
     destinations: Destinations,
+    deadline: Duration,
 ) {
-    let Connection { stream, peer, admission } = connection;
+    let Connection { mut stream, peer, handshake } = connection;
     match (opening, accepts) {
         (Opening::Http2, Accepts::Both | Accepts::Rpc) => {
-            if destinations.rpc.send(Ok(stream)).await.is_err() {
+            // From here on the client waits for the node, so it does not count as idle.
+            let _busy = handshake.activity().busy();
+            let slot = tokio::time::timeout(deadline, destinations.rpc_slots.acquire());
+            let Ok(slot) = slot.await else {
+                return warn!(%peer, "RPC connection refused: every slot has a call in progress");
+            };
+            if destinations.rpc.send(Ok(Evictable::new(stream, slot))).await.is_err() {
                 debug!(%peer, "RPC connection refused: the node is stopping");
             }
         }
         (Opening::Stream, Accepts::Both | Accepts::Rpc) => {
-            if destinations.streams.send((stream, admission)).await.is_err() {
+            if destinations.streams.send((stream, handshake)).await.is_err() {
                 debug!(%peer, "stream refused: the node is stopping");
             }
         }
         (Opening::Postgres, Accepts::Both | Accepts::Sql) => {
-            destinations.sql.serve(stream, peer, admission).await;
+            destinations.sql.serve(stream, peer, handshake).await;
         }
         (Opening::Postgres, Accepts::Rpc) => {
             let text = "this address serves RPC between nodes, not SQL; use the SQL address";
-            if let Err(error) = reject(stream, "08004", text).await {
+            let rejected = handshake.until_evicted(reject(&mut stream, "08004", text)).await;
+            if let Some(Err(error)) = rejected {
                 debug!(%peer, %error, "SQL client on the RPC address left");
             }
         }
@@ -300,7 +308,7 @@ async fn dispatch(
         (Opening::Unknown(byte), Accepts::Both | Accepts::Sql) => {
             warn!(%peer, "first byte {byte:#04x} belongs to no known protocol");
             // Most likely a startup packet with an impossible length: the SQL side says so.
-            destinations.sql.serve(stream, peer, admission).await;
+            destinations.sql.serve(stream, peer, handshake).await;
         }
         (Opening::Unknown(byte), Accepts::Rpc) => {
             warn!(%peer, "connection refused: first byte {byte:#04x} belongs to no known protocol");
@@ -335,13 +343,13 @@ mod tests {
             self: Arc<Self>,
             _stream: TcpStream,
             peer: Peer,
-            admission: Admission,
+            handshake: Slot,
         ) -> futures::future::BoxFuture<'static, ()> {
             Box::pin(async move {
                 self.came.lock().push(peer.client);
                 self.news.notify_one();
                 self.let_go.notified().await;
-                drop(admission);
+                drop(handshake);
             })
         }
     }
@@ -349,7 +357,7 @@ mod tests {
     struct World {
         address: SocketAddr,
         keeper: Arc<Keeper>,
-        rpc: mpsc::Receiver<io::Result<TcpStream>>,
+        rpc: mpsc::Receiver<io::Result<Evictable>>,
         tasks: TaskTracker,
         stop: CancellationToken,
     }
@@ -360,7 +368,8 @@ mod tests {
         let (rpc, incoming) = mpsc::channel(4);
         let keeper = Arc::new(Keeper::default());
         let (streams, _) = mpsc::channel(1);
-        let destinations = Destinations { rpc, streams, sql: Arc::<Keeper>::clone(&keeper) };
+        let (rpc_slots, sql) = (Slots::new(1, &Limits::default()), Arc::<Keeper>::clone(&keeper));
+        let destinations = Destinations { rpc, rpc_slots, streams, sql };
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         tasks.spawn(accept_loop(
             listener,
@@ -393,7 +402,7 @@ mod tests {
     }
 
     fn bounds() -> Bounds {
-        Bounds::from(&Limits::default())
+        Bounds::new(8, &Limits::default())
     }
 
     #[tokio::test]
@@ -402,13 +411,11 @@ mod tests {
         let mut slow = world.say(b"PRI * HT").await;
         tokio::time::sleep(PREFACE_RECHECK * 3).await;
         slow.write_all(b"TP/2.0\r\n\r\nSM\r\n\r\n and more").await.unwrap();
-        let taken = in_time(world.rpc.recv()).await.unwrap().unwrap();
-        assert_eq!(taken.peer_addr().unwrap(), slow.local_addr().unwrap());
+        let mut taken = in_time(world.rpc.recv()).await.unwrap().unwrap();
         // The task that takes the connection sees all of it.
-        let mut preface = [0; 24];
-        let mut taken = taken;
-        taken.read_exact(&mut preface).await.unwrap();
-        assert_eq!(&preface, HTTP2_PREFACE);
+        let mut sent = [0; 33];
+        taken.read_exact(&mut sent).await.unwrap();
+        assert_eq!(sent[..], [&HTTP2_PREFACE[..], b" and more"].concat());
         for opening in [&[0, 0, 0, 8][..], b"POST / HTTP/1.1\r\n", b"x"] {
             let client = world.say(opening).await;
             in_time(world.keeper.news.notified()).await;
@@ -435,8 +442,34 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn silent_connections_make_room_long_before_their_deadline() {
+        let world = world(Bounds { deadline: Duration::from_secs(3_600), ..bounds() }).await;
+        let mut silent = Vec::new();
+        for _ in 0..24 {
+            silent.push(world.say(b"").await);
+        }
+        let _client = world.say(&[0]).await;
+        in_time(world.keeper.news.notified()).await;
+        assert_eq!(in_time(silent[0].read(&mut [0])).await.unwrap(), 0);
+        world.end().await;
+    }
+
+    #[tokio::test]
+    async fn an_idle_grpc_connection_fails_when_another_needs_its_slot() {
+        let mut world = world(bounds()).await;
+        let _first = world.say(HTTP2_PREFACE).await;
+        let mut idle = in_time(world.rpc.recv()).await.unwrap().unwrap();
+        let _second = world.say(HTTP2_PREFACE).await;
+        let error = in_time(idle.read_to_end(&mut Vec::new())).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionAborted);
+        drop(idle);
+        in_time(world.rpc.recv()).await.unwrap().unwrap();
+        world.end().await;
+    }
+
+    #[tokio::test]
     async fn strangers_beyond_the_room_wait_until_another_has_said_who_it_is() {
-        let world = world(Bounds { room: 1, ..bounds() }).await;
+        let world = world(Bounds::new(1, &Limits::default())).await;
         let first = world.say(&[0]).await;
         in_time(world.keeper.news.notified()).await;
         let second = world.say(&[0]).await;

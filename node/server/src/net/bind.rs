@@ -14,7 +14,7 @@ use tokio::net::TcpListener;
 use crate::address::Address;
 
 /// Length of the queue of connections that wait to be accepted.
-const BACKLOG: i32 = 1024;
+pub(super) const BACKLOG: i32 = 1024;
 
 /// Why a listener could not be opened.
 #[derive(Debug, thiserror::Error)]

@@ -1,6 +1,8 @@
-//! Sockets: who may listen where, and which protocol a connection speaks.
+//! Sockets: who may listen where, which protocol a connection speaks, and how many may stay.
 
 pub(crate) mod accept;
 pub(crate) mod bind;
+pub(crate) mod evictable;
 mod proxy_protocol;
 pub(crate) mod reject;
+pub(crate) mod slots;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -9,33 +10,45 @@ use tokio::net::TcpStream;
 const DEADLINE: Duration = Duration::from_secs(5);
 /// Longest startup packet that is read.
 const STARTUP_BYTES_MAX: u32 = 10_000;
+const CANCEL_REQUEST: u32 = 80_877_102;
 const SSL_REQUEST: u32 = 80_877_103;
 const GSS_REQUEST: u32 = 80_877_104;
 /// A client asks for encryption at most so often before it says who it is.
 const REQUESTS_MAX: usize = 4;
 
-/// Answers the client's startup with a fatal error and closes the connection.
+/// A CancelRequest, which names the session whose statement is to be cancelled.
+#[derive(Debug)]
+pub(crate) struct CancelRequest {
+    pub(crate) process_id: i32,
+    pub(crate) secret: Bytes,
+}
+
+/// Answers the client's startup with a fatal error. A CancelRequest gets no answer and is returned:
+/// it needs no session, and is the means to free one.
 pub(crate) async fn reject(
-    mut stream: TcpStream,
+    stream: &mut TcpStream,
     sqlstate: &str,
     message: &str,
-) -> std::io::Result<()> {
+) -> std::io::Result<Option<CancelRequest>> {
     let exchange = async {
         for _ in 0..REQUESTS_MAX {
             let length = stream.read_u32().await?;
             if !(8..=STARTUP_BYTES_MAX).contains(&length) {
-                return Ok(());
+                return Ok(None);
             }
             let mut rest = vec![0; usize::try_from(length - 4).unwrap_or(0)];
             stream.read_exact(&mut rest).await?;
-            let code = rest.first_chunk::<4>().map_or(0, |code| u32::from_be_bytes(*code));
-            if !matches!(code, SSL_REQUEST | GSS_REQUEST) {
-                break;
+            let mut rest = Bytes::from(rest);
+            match rest.get_u32() {
+                SSL_REQUEST | GSS_REQUEST => stream.write_all(b"N").await?,
+                CANCEL_REQUEST if rest.len() >= 4 => {
+                    return Ok(Some(CancelRequest { process_id: rest.get_i32(), secret: rest }));
+                }
+                _ => break,
             }
-            stream.write_all(b"N").await?;
         }
         stream.write_all(&error_response(sqlstate, message)).await?;
-        stream.shutdown().await
+        stream.shutdown().await.map(|()| None)
     };
     tokio::time::timeout(DEADLINE, exchange).await?
 }

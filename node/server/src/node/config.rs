@@ -33,6 +33,8 @@ pub struct NodeConfig {
     pub cache_bytes: u64,
     /// Memory for what SQL statements hold.
     pub sql_memory_bytes: u64,
+    /// File descriptors that the node may use; see [`crate::raise_open_files_limit`].
+    pub open_files: u64,
     /// Largest difference between the clocks of two nodes.
     pub max_offset: Duration,
     /// Version of the binary.

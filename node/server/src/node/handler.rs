@@ -432,6 +432,7 @@ impl HttpSource for Shared {
             proposals: counts.proposals,
             log_syncs: counts.log_syncs,
             sql_connections: self.running.get().map_or(0, |running| running.pg.connections()),
+            sql_connections_max: u64::try_from(self.files.sql).unwrap_or(u64::MAX),
             sql_connections_aged_out: self.running.get().map_or(0, |running| running.pg.aged_out()),
             sql_statements,
             sql_transactions,

@@ -65,7 +65,6 @@ use listeners::Listeners;
 use parking_lot::Mutex;
 use shared::{Phase, Shared};
 use store_thread::StoreThread;
-use tokio::net::TcpStream;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_stream::wrappers::ReceiverStream;
@@ -84,6 +83,9 @@ use crate::http;
 use crate::metrics::Metrics;
 use crate::net::accept::{Accepts, Bounds, Destinations, accept_loop};
 use crate::net::bind::{AddressLock, BindError};
+use crate::net::evictable::MarkBusy;
+use crate::net::slots::Slots;
+use crate::open_files::{FileBudget, TooFewFiles};
 use crate::peer::{KvStreams, PeerService};
 use crate::store_file::{LockOwner, Member, StoreDir, StoreDirError, StoreIdent};
 
@@ -101,6 +103,9 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error(transparent)]
     StoreDir(#[from] StoreDirError),
+    /// The limit of open files is too low.
+    #[error(transparent)]
+    OpenFiles(#[from] TooFewFiles),
     /// The gRPC or HTTP server could not be set up.
     #[error("cannot serve: {0}")]
     Serve(io::Error),
@@ -255,6 +260,8 @@ impl Node {
     /// Starts to listen, and goes on in the background. Returns when the listeners are up. To be
     /// called within a runtime, which runs the node from then on.
     pub fn start(config: NodeConfig, mut dir: StoreDir) -> Result<Self, StartError> {
+        let files = FileBudget::new(config.open_files, &config.limits.server)?;
+        info!(limit = config.open_files, sql_connections = files.sql, "open files");
         let ident = dir.load()?;
         let io = IoRuntime::start(config.limits.server.io_threads).map_err(StartError::Serve)?;
         let listeners = {
@@ -278,6 +285,7 @@ impl Node {
         let settings = Arc::<Settings>::default();
         let shared = Arc::new(Shared {
             config,
+            files,
             advertised,
             started_at: clock.now(),
             clock,
@@ -556,17 +564,18 @@ async fn wait_until_usable(shared: &Shared) {
 fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>> {
     // What is spawned here runs there.
     let _carried = shared.io.enter();
-    let (rpc, incoming) = mpsc::channel::<io::Result<TcpStream>>(64);
+    let (rpc, incoming) = mpsc::channel(64);
     let sql: Arc<pg::SqlGate> = Arc::new(pg::SqlGate::new(Arc::clone(shared)));
     let (streams, offered) = mpsc::channel(64);
-    let destinations = Destinations { rpc, streams, sql };
     let (tasks, stop, limits) = (&shared.tasks, &shared.stop, shared.limits());
+    let rpc_slots = Slots::new(shared.files.grpc, limits);
+    let destinations = Destinations { rpc, rpc_slots, streams, sql };
     let rpc_accepts = if listeners.sql.is_some() { Accepts::Rpc } else { Accepts::Both };
     let mut locks = vec![listeners.rpc.lock];
     tasks.spawn(accept_loop(
         listeners.rpc.listener,
         rpc_accepts,
-        Bounds::from(limits),
+        Bounds::new(shared.files.handshakes, limits),
         destinations.clone(),
         tasks.clone(),
         stop.clone(),
@@ -576,7 +585,7 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
         tasks.spawn(accept_loop(
             sql.listener,
             Accepts::Sql,
-            Bounds::from(limits),
+            Bounds::new(shared.files.handshakes, limits),
             destinations,
             tasks.clone(),
             stop.clone(),
@@ -592,6 +601,7 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
         .http2_keepalive_timeout(Some(Duration::from_secs(5)))
         .initial_stream_window_size(limits.window_bytes)
         .initial_connection_window_size(limits.window_bytes)
+        .layer(tower::layer::layer_fn(MarkBusy))
         .add_service(peer.calls())
         .add_service(admin);
     let stopped = stop.clone();
@@ -603,7 +613,8 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
         }
     });
     let source: Arc<dyn http::HttpSource> = Arc::<Shared>::clone(shared);
-    let served = http::serve(listeners.http.listener, source, stop.clone());
+    let slots = Slots::new(shared.files.http, limits);
+    let served = http::serve(listeners.http.listener, slots, source, stop.clone());
     tasks.spawn(async move {
         if let Err(error) = served.await {
             warn!(%error, "the HTTP server ended");

@@ -14,12 +14,14 @@ use crdb_sql::SqlNode;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, info, warn};
 
 use super::shared::{Phase, Shared};
 use crate::clock::elapsed;
-use crate::net::accept::{Admission, Peer, SqlHandler};
-use crate::net::reject::reject;
+use crate::net::accept::{Peer, SqlHandler};
+use crate::net::reject::{CancelRequest, error_response, reject};
+use crate::net::slots::Slot;
 
 /// For sessions to end once their statements were abandoned.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -29,11 +31,62 @@ const MAX_AGE_JITTER: f64 = 0.2;
 /// Takes the connections of SQL clients from the listener.
 pub(crate) struct SqlGate {
     shared: Arc<Shared>,
+    /// One permit for each connection that the limit of open files allows.
+    connections: Arc<Semaphore>,
 }
 
 impl SqlGate {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+        Self { connections: Arc::new(Semaphore::new(shared.files.sql)), shared }
+    }
+
+    /// Refuses a client for which there is no permit. It stays within its handshake slot.
+    async fn refuse_surplus(&self, mut stream: TcpStream, peer: Peer, handshake: Slot) {
+        self.shared.metrics.sql_connections_refused.inc();
+        let text = format!(
+            "sorry, too many clients already: this node's limit of {} open files leaves room for \
+             {} SQL connections",
+            self.shared.config.open_files, self.shared.files.sql
+        );
+        if handshake.until_evicted(self.refuse(&mut stream, peer, "53300", &text)).await.is_none() {
+            // Clients accept an error in place of any answer, also before their startup packet.
+            drop(stream.try_write(&error_response("53300", &text)));
+        }
+    }
+
+    /// Refuses a session, but carries out a CancelRequest.
+    async fn refuse(&self, stream: &mut TcpStream, peer: Peer, sqlstate: &str, text: &str) {
+        match (reject(stream, sqlstate, text).await, self.shared.running.get()) {
+            (Ok(Some(CancelRequest { process_id, secret })), Some(running)) => {
+                let found = running.pg.current().cancel(process_id, secret).await;
+                debug!(%peer, process_id, found, "cancel request");
+            }
+            (Ok(_), _) => {}
+            (Err(error), _) => debug!(%peer, %error, "SQL client left before it was turned away"),
+        }
+    }
+
+    /// Runs a session, or tells the client why the node opens none.
+    async fn admit(self: Arc<Self>, stream: TcpStream, peer: Peer, _permit: OwnedSemaphorePermit) {
+        // A socket is watched by the runtime that made it. Left with the one that accepted it,
+        // each message would wake a thread there, which would then wake one here.
+        let mut stream = match stream.into_std().and_then(TcpStream::from_std) {
+            Ok(stream) => stream,
+            Err(error) => return warn!(%peer, %error, "cannot take over a SQL connection"),
+        };
+        let serving = matches!(*self.shared.phase.borrow(), Phase::Serving(_));
+        let front = self.shared.running.get().map(|running| Arc::clone(&running.pg));
+        let (sqlstate, text) = match front.filter(|_| serving) {
+            Some(front) if front.refusing() => {
+                ("57P01", "server is not accepting clients, try another node")
+            }
+            Some(front) => return front.serve(&self.shared, stream, peer).await,
+            None if self.shared.forming.machine.lock().is_member() => {
+                ("57P03", "node is starting up")
+            }
+            None => ("57P03", "node is not initialized; run `crdb init` or wait for the cluster"),
+        };
+        self.refuse(&mut stream, peer, sqlstate, text).await;
     }
 }
 
@@ -52,39 +105,13 @@ impl SqlHandler for SqlGate {
         self: Arc<Self>,
         stream: TcpStream,
         peer: Peer,
-        admission: Admission,
+        handshake: Slot,
     ) -> BoxFuture<'static, ()> {
-        let (tasks, main) = (self.shared.tasks.clone(), self.shared.main.clone());
-        let session = async move {
-            // A socket is watched by the runtime that made it. Left with the one that accepted it,
-            // each message would wake a thread there, which would then wake one here.
-            let stream = match stream.into_std().and_then(TcpStream::from_std) {
-                Ok(stream) => stream,
-                Err(error) => return warn!(%peer, %error, "cannot take over a SQL connection"),
-            };
-            let serving = matches!(*self.shared.phase.borrow(), Phase::Serving(_));
-            let front = self.shared.running.get().map(|running| Arc::clone(&running.pg));
-            let outcome = match front.filter(|_| serving) {
-                Some(front) if front.refusing() => {
-                    let text = "server is not accepting clients, try another node";
-                    reject(stream, "57P01", text).await
-                }
-                Some(front) => {
-                    front.serve(&self.shared, stream, peer, admission).await;
-                    return;
-                }
-                None if self.shared.forming.machine.lock().is_member() => {
-                    reject(stream, "57P03", "node is starting up").await
-                }
-                None => {
-                    let text = "node is not initialized; run `crdb init` or wait for the cluster";
-                    reject(stream, "57P03", text).await
-                }
-            };
-            if let Err(error) = outcome {
-                debug!(%peer, %error, "SQL client left before it was turned away");
-            }
+        let Ok(permit) = Arc::clone(&self.connections).try_acquire_owned() else {
+            return Box::pin(async move { self.refuse_surplus(stream, peer, handshake).await });
         };
+        let (tasks, main) = (self.shared.tasks.clone(), self.shared.main.clone());
+        let session = self.admit(stream, peer, permit);
         // Statements are not for the threads that carry bytes.
         Box::pin(async move { drop(tasks.spawn_on(session, &main).await) })
     }
@@ -194,11 +221,11 @@ impl PgFront {
         self.aged_out.load(Ordering::Relaxed)
     }
 
-    async fn serve(&self, shared: &Shared, stream: TcpStream, peer: Peer, admission: Admission) {
+    async fn serve(&self, shared: &Shared, stream: TcpStream, peer: Peer) {
         let (server, client) = (self.current(), peer.client.to_string());
         let retirement = Retirement::default();
         let retired = peer.proxy.map(|proxy| self.proxies.join(proxy)).unwrap_or_default();
-        let mut session = pin!(server.serve_admitted(stream, &client, admission, &retirement));
+        let mut session = pin!(server.serve_retirable(stream, &client, &retirement));
         tokio::select! {
             biased;
             () = &mut session => return,

@@ -157,7 +157,9 @@ async fn open_store(
     let path = shared.dir.db();
     let cache_bytes = usize::try_from(shared.config.cache_bytes).unwrap_or(usize::MAX);
     let ingest_file_bytes = shared.limits().snapshot_file_bytes;
-    let options = RocksOptions { cache_bytes, ingest_file_bytes, ..RocksOptions::default() };
+    let open_files = shared.files.table_files;
+    let options =
+        RocksOptions { cache_bytes, ingest_file_bytes, open_files, ..RocksOptions::default() };
     let (node, store) = (NodeId(member.node_id), StoreId(member.node_id));
     let all = &shared.config.limits;
     let config = StoreConfig {

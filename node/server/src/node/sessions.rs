@@ -16,6 +16,7 @@ use crdb_proto::peer::{
 };
 use crdb_sql::{SqlPeers, Target};
 use futures::future::{BoxFuture, join, join_all};
+use tokio::sync::Semaphore;
 use tonic::Status;
 use tonic::transport::Channel;
 use tracing::debug;
@@ -36,12 +37,16 @@ pub(crate) struct NodeSqlPeers {
     catalog: Arc<CatalogWatch>,
     clock: Clock,
     limits: Limits,
+    /// Limits the connections that these calls open.
+    calls: Semaphore,
 }
 
 impl NodeSqlPeers {
     pub(crate) fn new(shared: &Shared, own: Identity, store: DiskStore) -> Self {
         let (view, catalog) = (Arc::clone(&shared.view), Arc::clone(&shared.catalog));
-        Self { own, store, view, catalog, clock: shared.clock.clone(), limits: *shared.limits() }
+        let (clock, limits) = (shared.clock.clone(), *shared.limits());
+        let calls = Semaphore::new(shared.files.sql_peer_calls);
+        Self { own, store, view, catalog, clock, limits, calls }
     }
 
     async fn ask<T, F>(
@@ -55,7 +60,10 @@ impl NodeSqlPeers {
         let peer = self.view.peer_address(node);
         let peer = peer.ok_or_else(|| format!("the address of {node} is not known"))?;
         let greeting = hello(&self.own, node, &peer.store_uuid);
-        let answer = one_shot(&peer.address, &self.limits, |client| call(client, greeting));
+        let answer = async {
+            let _permit = self.calls.acquire().await;
+            one_shot(&peer.address, &self.limits, |client| call(client, greeting)).await
+        };
         let patience = self.limits.sessions_timeout;
         match tokio::time::timeout(patience, answer).await {
             Ok(answer) => answer.map_err(|status| status.message().to_owned()),

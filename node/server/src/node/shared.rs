@@ -37,6 +37,7 @@ use crate::cluster_view::ClusterView;
 use crate::departure::Pace;
 use crate::limits::Limits;
 use crate::metrics::Metrics;
+use crate::open_files::FileBudget;
 use crate::peer::{Identity, KvStreams};
 use crate::store_file::{StoreDir, StoreIdent};
 
@@ -46,6 +47,7 @@ pub(crate) type DiskStore = StoreHandle<RocksEngine>;
 /// The state of a node, from its start to its end.
 pub(crate) struct Shared {
     pub(crate) config: NodeConfig,
+    pub(crate) files: FileBudget,
     pub(crate) advertised: Advertised,
     pub(crate) clock: Clock,
     pub(crate) dir: StoreDir,

@@ -24,6 +24,7 @@ use tracing::{debug, warn};
 
 use super::{KvStreams, PeerHandler, hello, snapshot};
 use crate::limits::Limits;
+use crate::net::slots::Activity;
 
 /// A peer that is refused tries again and again: it is logged once in this time.
 const REFUSAL_LOG_PAUSE: Duration = Duration::from_secs(5);
@@ -108,6 +109,7 @@ impl Peer for PeerService {
         &self,
         request: Call<Streaming<SnapshotFrame>>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
+        let busy = request.extensions().get::<Activity>().map(Activity::busy);
         let mut frames = request.into_inner();
         let opening = frames.message().await?.unwrap_or_default();
         let from = StoreId(self.check_member(opening.hello.as_ref())?.get());
@@ -118,6 +120,7 @@ impl Peer for PeerService {
         let (handler, room) = (Arc::clone(&self.handler), Arc::clone(&self.snapshots));
         let (stop, limits) = (self.stop.clone(), self.limits);
         self.tasks.spawn(async move {
+            let _busy = busy;
             tokio::select! {
                 () = stop.cancelled() => {}
                 () = snapshot::receive(handler, from, offer, frames, room, answers, limits) => {}

@@ -20,7 +20,7 @@ use tracing::debug;
 
 use super::PeerService;
 use super::framing::{self, Inlet, Outlet, Writer};
-use crate::net::accept::Admission;
+use crate::net::slots::Slot;
 
 /// Most requests of a batch that is evaluated where bytes are carried.
 const SIGN_REQUESTS: usize = 4;
@@ -148,14 +148,14 @@ impl PeerService {
     /// Serves the connections that begin with the preface of a stream, until the service stops.
     pub(crate) async fn serve_streams(
         self: Arc<Self>,
-        mut incoming: mpsc::Receiver<(TcpStream, Admission)>,
+        mut incoming: mpsc::Receiver<(TcpStream, Slot)>,
     ) {
-        while let Some(Some((stream, admission))) =
+        while let Some(Some((stream, handshake))) =
             self.stop.run_until_cancelled(incoming.recv()).await
         {
             let service = Arc::clone(&self);
             self.tasks.spawn(async move {
-                let served = service.stop.run_until_cancelled(service.serve(stream, admission));
+                let served = service.stop.run_until_cancelled(service.serve(stream, handshake));
                 if let Some(Err(error)) = served.await {
                     debug!(%error, "stream from a peer ended");
                 }
@@ -163,15 +163,16 @@ impl PeerService {
         }
     }
 
-    async fn serve(&self, mut stream: TcpStream, admission: Admission) -> io::Result<()> {
-        let offer = framing::read_offer(&mut stream);
-        let offer = tokio::time::timeout(self.limits.stranger_timeout, offer).await??;
+    async fn serve(&self, mut stream: TcpStream, handshake: Slot) -> io::Result<()> {
+        let offer = handshake.until_evicted(framing::read_offer(&mut stream));
+        let offer = tokio::time::timeout(self.limits.stranger_timeout, offer).await?;
+        let offer = offer.ok_or(io::ErrorKind::ConnectionAborted)??;
         // Taken before the look at `closing`, so that `close` misses no stream.
         let _open = (offer.kind() == StreamKind::Kv).then(|| self.kv_streams.open.token());
         let from = self.admit(&offer);
         let refusal = from.as_ref().err().cloned().unwrap_or_default();
         framing::answer(&mut stream, &StreamAnswer { accepted: from.is_ok(), refusal }).await?;
-        drop(admission);
+        drop(handshake);
         let Ok(from) = from else { return Ok(()) };
         let outlet = Outlet::new(self.limits.kv_link_bytes);
         let inlet = outlet.connect(stream, &self.limits);

@@ -30,7 +30,8 @@ use tonic::Status;
 
 use super::{Identity, KvStreams, PeerAddress, PeerBook, PeerHandler, PeerLinks, PeerService};
 use crate::limits::Limits;
-use crate::net::accept::{Accepts, Admission, Bounds, Destinations, Peer, SqlHandler, accept_loop};
+use crate::net::accept::{Accepts, Bounds, Destinations, Peer, SqlHandler, accept_loop};
+use crate::net::slots::{Slot, Slots};
 
 struct Notes {
     identity: Identity,
@@ -186,7 +187,7 @@ impl SqlHandler for NoSql {
 
     fn retire_proxy(&self, _: IpAddr) {}
 
-    fn serve(self: Arc<Self>, _: TcpStream, _: Peer, _: Admission) -> BoxFuture<'static, ()> {
+    fn serve(self: Arc<Self>, _: TcpStream, _: Peer, _: Slot) -> BoxFuture<'static, ()> {
         Box::pin(async {})
     }
 }
@@ -222,8 +223,9 @@ async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
         server_stop.clone(),
     );
     let ((rpc, calls), (offers, offered)) = (mpsc::channel(4), mpsc::channel(4));
-    let destinations = Destinations { rpc, streams: offers, sql: Arc::new(NoSql) };
-    let (bounds, ends) = (Bounds::from(&limits), server_stop.clone());
+    let rpc_slots = Slots::new(limits.grpc_connections_max, &limits);
+    let destinations = Destinations { rpc, rpc_slots, streams: offers, sql: Arc::new(NoSql) };
+    let (bounds, ends) = (Bounds::new(limits.strangers_max, &limits), server_stop.clone());
     tasks.spawn(accept_loop(listener, Accepts::Rpc, bounds, destinations, tasks.clone(), ends));
     tasks.spawn(Arc::clone(&service).serve_streams(offered));
     let serving = tonic::transport::Server::builder()

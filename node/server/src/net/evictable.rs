@@ -1,0 +1,120 @@
+//! Connections of the gRPC and HTTP servers, which hold a [`Slot`] and fail when it is evicted.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use futures::future::BoxFuture;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_util::sync::WaitForCancellationFutureOwned;
+use tonic::transport::server::Connected;
+use tower::Service;
+
+use super::slots::{Activity, Slot};
+
+/// A socket whose I/O fails after eviction instead of waiting, so that its server drops it.
+#[derive(Debug)]
+pub(crate) struct Evictable {
+    // Closed before the slot is released.
+    stream: TcpStream,
+    evicted: Pin<Box<WaitForCancellationFutureOwned>>,
+    slot: Slot,
+}
+
+impl Evictable {
+    pub(crate) fn new(stream: TcpStream, slot: Slot) -> Self {
+        Self { stream, evicted: Box::pin(slot.evicted()), slot }
+    }
+
+    fn poll_io<T>(
+        &mut self,
+        cx: &mut Context<'_>,
+        io: impl FnOnce(Pin<&mut TcpStream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        match io(Pin::new(&mut self.stream), cx) {
+            Poll::Pending => self
+                .evicted
+                .as_mut()
+                .poll(cx)
+                .map(|()| Err(io::ErrorKind::ConnectionAborted.into())),
+            ready => ready,
+        }
+    }
+}
+
+impl AsyncRead for Evictable {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        self.poll_io(cx, |stream, cx| stream.poll_read(cx, buffer))
+    }
+}
+
+impl AsyncWrite for Evictable {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_io(cx, |stream, cx| stream.poll_write(cx, bytes))
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_io(cx, |stream, cx| stream.poll_write_vectored(cx, slices))
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_flush(cx)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+/// Tonic puts the [`Activity`] into the extensions of each request.
+impl Connected for Evictable {
+    type ConnectInfo = Activity;
+
+    fn connect_info(&self) -> Activity {
+        self.slot.activity().clone()
+    }
+}
+
+/// Middleware that marks a gRPC connection as busy while the handler of a call runs. A call that
+/// streams beyond its handler takes a guard of its own.
+#[derive(Clone, Debug)]
+pub(crate) struct MarkBusy<S>(pub(crate) S);
+
+impl<S, B> Service<http::Request<B>> for MarkBusy<S>
+where
+    S: Service<http::Request<B>, Future: Send + 'static>,
+{
+    type Response = S::Response;
+    type Error = S::Error;
+    type Future = BoxFuture<'static, Result<S::Response, S::Error>>;
+
+    fn poll_ready(&mut self, cx: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.0.poll_ready(cx)
+    }
+
+    fn call(&mut self, request: http::Request<B>) -> Self::Future {
+        let busy = request.extensions().get::<Activity>().map(Activity::busy);
+        let response = self.0.call(request);
+        Box::pin(async move {
+            let _busy = busy;
+            response.await
+        })
+    }
+}
