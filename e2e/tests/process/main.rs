@@ -18,5 +18,6 @@ mod residency;
 mod schema;
 mod service;
 mod transactions;
+mod upgrade;
 mod workload;
 mod zones;

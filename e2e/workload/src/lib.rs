@@ -20,6 +20,7 @@
 
 pub mod cluster;
 pub mod driver;
+pub mod frozen_store;
 pub mod history;
 pub mod linearizable;
 pub mod links;

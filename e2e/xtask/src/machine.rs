@@ -72,6 +72,10 @@ const FOR_LAB: &[Package] = &[
     Package { name: "iproute2", sign: Sign::Program("ip") },
     Package { name: "util-linux", sign: Sign::Program("nsenter") },
 ];
+const FOR_FROZEN_STORES: &[Package] = &[
+    Package { name: "iproute2", sign: Sign::Program("ip") },
+    Package { name: "xz-utils", sign: Sign::Program("xz") },
+];
 
 const FOR_CLIENTS: &[Package] = &[
     Package { name: "postgresql-client", sign: Sign::Program("psql") },
@@ -97,6 +101,11 @@ pub(crate) fn ready_to_build(progress: &Progress) -> Result<()> {
 /// Installs what the lab needs besides.
 pub(crate) fn ready_for_lab(progress: &Progress) -> Result<()> {
     install(FOR_LAB.iter(), progress)
+}
+
+/// Installs what packing frozen stores needs, and running them in a network namespace.
+pub(crate) fn ready_for_frozen_stores(progress: &Progress) -> Result<()> {
+    install(FOR_FROZEN_STORES.iter(), progress)
 }
 
 /// Checks and installs the tool chains of the drivers that the tier `clients` runs.

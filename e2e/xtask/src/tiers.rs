@@ -211,6 +211,7 @@ fn run_part(
             Ok(Counts::of_check(succeeded(workspace, command)?))
         }
         Part::WithPrograms(line) => {
+            machine::ready_for_frozen_stores(workspace.progress())?;
             let test_clock = build_test_clock(workspace, left)?;
             build_programs(workspace, left)?;
             let cargo = workspace.cargo(line).envs(&our_programs(workspace));

@@ -1,0 +1,162 @@
+//! The frozen stores of earlier versions, started with the binary under test.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, ensure};
+use crdb_workload::frozen_store::{self, answer};
+use tokio::process::Command;
+
+use crate::cluster::{Node, PATIENCE, until, within};
+
+/// Set for a test that runs in its own network namespace.
+const ISOLATED: &str = "CRDB_TEST_ISOLATED";
+/// Nodes check for a version to raise more often than in production.
+const LIMITS: &str = "server.catalog_upkeep=250";
+
+fn stores() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../compat/stores")
+}
+
+/// Runs the calling test again in a new network namespace, and only there awaits `body`. The nodes
+/// dial the addresses that their stores remember, which on this machine may be anybody's.
+async fn isolated(body: impl Future<Output = Result<()>>) -> Result<()> {
+    if std::env::var_os(ISOLATED).is_some() {
+        return body.await;
+    }
+    let test = std::thread::current().name().context("the test has no name")?.to_owned();
+    let mut unshare = Command::new("unshare");
+    if !rustix::process::geteuid().is_root() {
+        unshare.args(["--user", "--map-root-user"]);
+    }
+    unshare.args(["--net", "sh", "-c", r#"PATH="$PATH:/usr/sbin" ip link set lo up && exec "$@""#]);
+    unshare.arg("sh").arg(std::env::current_exe()?).args(["--exact", &test]).env(ISOLATED, "1");
+    let output = unshare.output().await.context("run unshare")?;
+    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    // Without the lines of the test harness, which the summary of `make test` would count.
+    let failure: Vec<&str> = said.lines().filter(|line| !line.starts_with("test ")).collect();
+    ensure!(said.contains("ok. 1 passed"), "{}", failure.join("\n"));
+    Ok(())
+}
+
+fn start(nodes: &mut [Node]) -> Result<()> {
+    for node in nodes {
+        node.push_env("CRDB_LIMITS", LIMITS.to_owned());
+        node.start()?;
+    }
+    Ok(())
+}
+
+async fn check_answers(node: &Node, expected: &BTreeMap<String, String>) -> Result<()> {
+    let client = node.connect().await?;
+    for (query, expected) in expected {
+        let found = answer(&client, query).await?;
+        let wrong = found.lines().zip(expected.lines()).find(|(found, expected)| found != expected);
+        ensure!(found == *expected, "{query}: rows are missing, surplus or wrong: {wrong:?}");
+    }
+    Ok(())
+}
+
+/// Waits until the cluster is at the newest version, and each node has noted that in its store.
+async fn newest_version(nodes: &[Node]) -> Result<()> {
+    for node in nodes {
+        let client = node.connect().await?;
+        let newest = answer(&client, "SELECT crdb_internal.node_executable_version()").await?;
+        until("the newest cluster version", async || {
+            let store = std::fs::read_to_string(node.store.join("STORE"))?;
+            let active = answer(&client, "SHOW CLUSTER SETTING version").await?;
+            Ok((active == newest && store.contains(&format!("\"{newest}\""))).then_some(()))
+        })
+        .await?;
+    }
+    Ok(())
+}
+
+/// Writes to the old tables without changing their answers, and uses features of later versions.
+async fn write(node: &Node) -> Result<()> {
+    let client = node.connect().await?;
+    let statements = [
+        "UPDATE shop.kinds SET s = s, j = j, d = d",
+        "ALTER TABLE shop.pair SPLIT AT VALUES ('2', 77)",
+        "UPDATE shop.pair SET v = v",
+        "INSERT INTO shop.keyless VALUES (-1, 'new')",
+        "DELETE FROM shop.keyless WHERE a = -1",
+        "INSERT INTO shop.serial DEFAULT VALUES",
+        "CREATE TABLE shop.later (v STRING PRIMARY KEY) \
+         PARTITION BY LIST (v) (PARTITION p VALUES IN ('none'))",
+        "ALTER PARTITION p OF TABLE shop.later CONFIGURE ZONE USING gc.ttlseconds = 600",
+        "INSERT INTO shop.later SELECT v FROM shop.serial WHERE v = 'none'",
+        "DELETE FROM shop.serial WHERE v = 'none'",
+    ];
+    for statement in statements {
+        within(client.batch_execute(statement)).await.context(statement)?;
+    }
+    // Ranges of version 0.1 have no statistics until they are counted.
+    let rows = answer(&client, "SELECT count(*) FROM shop.kinds").await?;
+    let live = "SELECT sum((span_stats->>'live_count')::INT) >= $ROWS \
+                FROM [SHOW RANGES FROM TABLE shop.kinds WITH DETAILS]";
+    let counted =
+        async || Ok((answer(&client, &live.replace("$ROWS", &rows)).await? == "t").then_some(()));
+    until("statistics of the old ranges", counted).await
+}
+
+async fn upgrade(archive: &Path) -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut expected = frozen_store::unpack(archive, dir.path()).await?;
+    let mut nodes = frozen_store::nodes(dir.path())?;
+    start(&mut nodes)?;
+    for node in &nodes {
+        check_answers(node, &expected).await?;
+    }
+    newest_version(&nodes).await?;
+    write(&nodes[2]).await?;
+    // The list of tables has changed.
+    expected.retain(|query, _| !query.contains("SHOW TABLES"));
+    expected.insert("TABLE shop.later".to_owned(), "none".to_owned());
+
+    nodes.iter_mut().for_each(Node::kill);
+    nodes.iter_mut().try_for_each(Node::start)?;
+    let join = format!("--join={}", nodes[0].address());
+    let mut fourth = Node::new(dir.path(), "node4", "start", &[&join])?;
+    fourth.start()?;
+    for node in [&nodes[0], &fourth] {
+        check_answers(node, &expected).await.context("after a restart")?;
+    }
+    ensure!(fourth.status().await?.answered_by == 4, "the new node did not get the next id");
+    nodes[1].execute_retrying("UPDATE shop.kinds SET s = 'after the restart'").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_frozen_store_opens_whole_and_accepts_writes() -> Result<()> {
+    isolated(Box::pin(async {
+        let mut opened = 0;
+        for entry in std::fs::read_dir(stores())? {
+            let archive = entry?.path();
+            Box::pin(upgrade(&archive)).await.with_context(|| archive.display().to_string())?;
+            opened += 1;
+        }
+        ensure!(opened >= 2, "only {opened} frozen stores were found");
+        Ok(())
+    }))
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_of_version_0_1_that_never_returns_can_be_decommissioned() -> Result<()> {
+    isolated(Box::pin(async {
+        let dir = tempfile::tempdir()?;
+        let expected = frozen_store::unpack(&stores().join("0.1.tar.xz"), dir.path()).await?;
+        let [first, second, _lost] = frozen_store::nodes(dir.path())?;
+        let mut nodes = [first, second];
+        start(&mut nodes)?;
+        check_answers(&nodes[1], &expected).await?;
+        let client = nodes[0].connect().await?;
+        let raise = answer(&client, "SET CLUSTER SETTING version = '0.1-4'").await;
+        let refusal = format!("{:?}", raise.err().context("the version was raised without n3")?);
+        ensure!(refusal.contains("n3 (0.1)"), "{refusal}");
+        nodes[0].command(&["node", "decommission", "3"], PATIENCE).await?;
+        newest_version(&nodes).await?;
+        check_answers(&nodes[0], &expected).await
+    }))
+    .await
+}

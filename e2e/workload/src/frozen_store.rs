@@ -1,0 +1,131 @@
+//! Frozen stores: the data directories of a three-node cluster, as some version left them.
+//!
+//! An archive `compat/stores/VERSION.tar.xz` holds `node1` to `node3`, and `expected.json`, which
+//! maps queries to their answers in the form of `psql -At`. Every archive has the tables `kinds`,
+//! `serial`, `keyless` and `pair` in the database `shop`, with the same columns.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, ensure};
+use tokio::process::Command;
+use tokio_postgres::{Client, SimpleQueryMessage};
+
+use crate::process::{Node, PATIENCE, within};
+
+const REGIONS: [&str; 3] = ["us", "eu", "ap"];
+const EXPECTED: &str = "expected.json";
+const CONTENT: &str = include_str!("frozen_store.sql");
+
+/// Queries whose answers do not depend on the time, the version or the placement of ranges.
+const QUERIES: &[&str] = &[
+    "SELECT * FROM shop.kinds ORDER BY k",
+    "SELECT * FROM shop.serial ORDER BY id",
+    "SELECT * FROM shop.keyless ORDER BY a, b",
+    "SELECT a, b, md5(v) FROM shop.pair ORDER BY a, b",
+    "SELECT * FROM shop.users ORDER BY id",
+    "SELECT * FROM shop.emptied ORDER BY id",
+    "SELECT * FROM shop.rekeyed ORDER BY id",
+    "SELECT id, md5(v) FROM shop.abandoned ORDER BY id",
+    "SELECT table_name FROM [SHOW TABLES FROM shop] ORDER BY 1",
+    "SELECT partition_name FROM [SHOW PARTITIONS FROM TABLE shop.users] ORDER BY 1",
+    "SELECT raw_config_sql LIKE '%gc.ttlseconds = 1234%' \
+     FROM [SHOW ZONE CONFIGURATION FOR TABLE shop.pair]",
+    "SHOW CLUSTER SETTING server.time_until_store_dead",
+];
+
+/// The three nodes of the stores in `dir`, not started yet.
+pub fn nodes(dir: &Path) -> Result<[Node; 3]> {
+    let node = |n: usize, region: &str| {
+        let locality = format!("--locality=region={region},zone={region}-a");
+        Node::new(dir, &format!("node{n}"), "start", &[&locality])
+    };
+    let [first, second, third] = REGIONS;
+    let mut nodes = [node(1, first)?, node(2, second)?, node(3, third)?];
+    let join = format!("--join={}", nodes.each_ref().map(Node::address).join(","));
+    nodes.iter_mut().for_each(|node| node.push_arg(join.clone()));
+    Ok(nodes)
+}
+
+/// The answer to a query, as `psql -At` prints it.
+pub async fn answer(client: &Client, query: &str) -> Result<String> {
+    let messages = within(client.simple_query(query)).await.with_context(|| query.to_owned())?;
+    let line = |message: &SimpleQueryMessage| {
+        let SimpleQueryMessage::Row(row) = message else { return None };
+        Some((0..row.len()).map(|n| row.get(n).unwrap_or_default()).collect::<Vec<_>>().join("|"))
+    };
+    Ok(messages.iter().filter_map(line).collect::<Vec<_>>().join("\n"))
+}
+
+/// Unpacks an archive into `dir`, and returns its queries with their answers.
+///
+/// The stores remember the addresses of the run that wrote them, and their nodes will dial those.
+/// Start them only in a network namespace of their own.
+pub async fn unpack(archive: &Path, dir: &Path) -> Result<BTreeMap<String, String>> {
+    run(Command::new("tar").args(["--no-same-owner", "-xf"]).arg(archive).arg("-C").arg(dir))
+        .await?;
+    Ok(serde_json::from_slice(&fs::read(dir.join(EXPECTED))?)?)
+}
+
+/// Fills a new cluster of the binary under test, and writes its archive into the directory
+/// `stores`. `is_released` protects archives from being replaced.
+pub async fn freeze(stores: &Path, is_released: impl Fn(&str) -> bool) -> Result<PathBuf> {
+    let dir = tempfile::tempdir()?;
+    let mut nodes = nodes(dir.path())?;
+    nodes.iter_mut().try_for_each(Node::start)?;
+    let [first, second, third] = &mut nodes;
+    let client = first.connect().await?;
+    let name = format!("{}.tar.xz", answer(&client, "SHOW CLUSTER SETTING version").await?);
+    ensure!(!is_released(&name), "{name} is released; only a newer version can be frozen");
+    // A node is ready once every range has its replicas.
+    for node in [&*first, second, third] {
+        node.connect().await?;
+        let ready = async {
+            while node.http_get("/health?ready=1").await?.0 != 200 {
+                tokio::time::sleep(PATIENCE / 600).await;
+            }
+            anyhow::Ok(())
+        };
+        tokio::time::timeout(PATIENCE, ready).await.context("a node does not get ready")??;
+    }
+    for statement in CONTENT.split_terminator(";\n") {
+        within(client.batch_execute(statement)).await.with_context(|| statement.to_owned())?;
+    }
+    // A restart turns the log into table files, so that the archive has both.
+    second.kill();
+    second.start()?;
+    second.connect().await?;
+    first.execute_retrying("UPDATE shop.pair SET v = md5(b::STRING) WHERE b % 2 = 0").await?;
+    let mut expected = BTreeMap::new();
+    for query in QUERIES {
+        expected.insert(*query, answer(&client, query).await?);
+    }
+    fs::write(dir.path().join(EXPECTED), serde_json::to_string_pretty(&expected)?)?;
+
+    // The gateway of this transaction dies. It is too large for the gateway's buffer, so it leaves
+    // intents, which must never become visible.
+    let doomed = third.connect().await?;
+    let insert = "INSERT INTO shop.abandoned \
+                  SELECT g, repeat('x', 40000) FROM generate_series(100, 249) g";
+    within(doomed.batch_execute(&format!("BEGIN; {insert}"))).await?;
+    third.kill();
+    drop(client);
+    for node in [first, second] {
+        node.terminate()?;
+        node.exit(PATIENCE).await?;
+    }
+
+    let archive = stores.join(name);
+    let mut tar = Command::new("tar");
+    // Logs name paths of this machine.
+    tar.args(["--exclude=logs", "--exclude=LOG*", "--owner=0", "--group=0", "-cJf"]).arg(&archive);
+    run(tar.arg("-C").arg(dir.path()).args(["node1", "node2", "node3", EXPECTED])).await?;
+    Ok(archive)
+}
+
+async fn run(command: &mut Command) -> Result<()> {
+    let output = command.output().await.with_context(|| format!("run {command:?}"))?;
+    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}

@@ -1,0 +1,42 @@
+-- The content of a frozen store. A feature that stores something new adds a use of it here.
+SET CLUSTER SETTING server.time_until_store_dead = '7m';
+CREATE DATABASE shop;
+CREATE TABLE shop.kinds (
+    k INT PRIMARY KEY, s STRING, d DECIMAL(12, 4), f FLOAT, b BOOL, t TIMESTAMPTZ, i INTERVAL,
+    j JSONB, y BYTES, a INT[], u UUID, day DATE
+);
+INSERT INTO shop.kinds
+SELECT g, 'é' || md5(g::STRING), g / 7.0, g::FLOAT / 4, g % 2 = 0,
+       '2026-01-01 00:00:00+00'::TIMESTAMPTZ + g * '1 hour'::INTERVAL, g * '1 minute'::INTERVAL,
+       ('{"n": ' || g::STRING || '}')::JSONB, 'ab', ARRAY[g, NULL], md5(g::STRING)::UUID,
+       '2026-01-01'::DATE + g
+FROM generate_series(1, 200) g;
+INSERT INTO shop.kinds (k) VALUES (0);
+ALTER TABLE shop.kinds SPLIT AT VALUES (100);
+UPDATE shop.kinds SET f = -f WHERE k % 3 = 0;
+DELETE FROM shop.kinds WHERE k % 11 = 1;
+CREATE TABLE shop.serial (id SERIAL PRIMARY KEY, v STRING DEFAULT 'none');
+INSERT INTO shop.serial (v) SELECT g::STRING FROM generate_series(1, 50) g;
+CREATE TABLE shop.keyless (a INT, b STRING);
+INSERT INTO shop.keyless VALUES (1, 'x'), (1, 'x'), (NULL, NULL);
+CREATE TABLE shop.pair (a STRING, b INT, v STRING, PRIMARY KEY (a, b DESC));
+INSERT INTO shop.pair SELECT (g % 5)::STRING, g, repeat('v', g * 20) FROM generate_series(1, 200) g;
+ALTER TABLE shop.pair CONFIGURE ZONE USING gc.ttlseconds = 1234;
+CREATE TABLE shop.users (id INT PRIMARY KEY, region STRING NOT NULL, name STRING)
+PARTITION BY LIST (region) (PARTITION us VALUES IN ('us'), PARTITION eu VALUES IN ('eu'));
+INSERT INTO shop.users
+SELECT g, CASE g % 2 WHEN 0 THEN 'us' ELSE 'eu' END, g::STRING FROM generate_series(1, 100) g;
+CREATE TABLE shop.rekeyed (id INT NOT NULL, v STRING);
+INSERT INTO shop.rekeyed SELECT g, g::STRING FROM generate_series(1, 20) g;
+ALTER TABLE shop.rekeyed ADD PRIMARY KEY (id);
+CREATE TABLE shop.emptied (id INT PRIMARY KEY);
+ALTER TABLE shop.emptied CONFIGURE ZONE USING gc.ttlseconds = 600;
+INSERT INTO shop.emptied SELECT generate_series(1, 20);
+TRUNCATE shop.emptied;
+INSERT INTO shop.emptied VALUES (21);
+CREATE TABLE shop.dropped (id INT PRIMARY KEY);
+ALTER TABLE shop.dropped CONFIGURE ZONE USING gc.ttlseconds = 600;
+INSERT INTO shop.dropped SELECT generate_series(1, 20);
+DROP TABLE shop.dropped;
+CREATE TABLE shop.abandoned (id INT PRIMARY KEY, v STRING);
+INSERT INTO shop.abandoned VALUES (1, 'committed');
