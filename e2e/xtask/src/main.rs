@@ -7,6 +7,7 @@
 //! Exit status: 0 done, 1 something failed, 2 wrong usage, 4 system packages are missing and cannot
 //! be installed by this user.
 
+mod freeze;
 mod images;
 mod machine;
 mod proxies;
@@ -92,6 +93,9 @@ enum Verb {
     },
     /// Rewrite the expected output of golden tests
     Golden,
+    /// Record what this build stores and sends, for the tests of later versions
+    #[command(subcommand)]
+    Freeze(freeze::Freeze),
     /// Rewrite `crds/` from the types
     Crds,
     /// Rewrite the rendered manifests in `deploy/`
@@ -151,6 +155,7 @@ fn run(verb: &Verb, progress: &Progress) -> Result<()> {
             crds(&workspace)?;
             manifests(&workspace)
         }
+        Verb::Freeze(what) => freeze::run(&workspace, *what),
         Verb::Crds => crds(&workspace),
         Verb::Manifests => manifests(&workspace),
         Verb::Image { release } => {

@@ -16,6 +16,13 @@ use crate::{StoreConfig, StoreHandle};
 
 const RANGE: RangeId = RangeId(4);
 
+/// Released versions compute it too, so it must not change.
+#[test]
+fn the_checksum_is_that_of_released_versions() {
+    let entry = SnapshotEntry { family: 1, key: "key".into(), value: "value".into() };
+    assert_eq!(checksum(7, &[entry]), 0x4db2_dde2);
+}
+
 fn store(engine: MemoryEngine) -> StoreHandle<MemoryEngine> {
     let wall = Arc::new(ManualClock::new(1));
     let clock = Clock::new(wall, std::time::Duration::from_millis(500));

@@ -1,0 +1,95 @@
+//! `cargo xtask freeze`: records what the current build stores and sends, in `compat/`.
+//!
+//! The files of a version may be frozen again until `compat/RELEASED` lists their checksums.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context as _, Result, ensure};
+use clap::Subcommand;
+use crdb_kind::Cmd;
+
+use crate::workspace::{BUILD_FOR_TESTS, Profile, Workspace};
+use crate::{machine, passed};
+
+const UNRELEASED: &str = "formats/unreleased.txt";
+
+/// The thing to freeze.
+#[derive(Clone, Copy, Subcommand)]
+pub(crate) enum Freeze {
+    /// Rewrite the list of unreleased formats; fails if one lacks a version gate
+    Formats,
+    /// Write the stores of three nodes at the newest version, with their expected answers
+    Store,
+    /// Do both, and mark the newest version as released: its files never change again
+    Release,
+}
+
+pub(crate) fn run(workspace: &Workspace, what: Freeze) -> Result<()> {
+    machine::ready_to_build(workspace.progress())?;
+    let workspace = workspace.with_rocksdb()?;
+    match what {
+        Freeze::Formats => formats(&workspace),
+        Freeze::Store => store(&workspace),
+        Freeze::Release => {
+            formats(&workspace)?;
+            store(&workspace)?;
+            release(&workspace.root().join("compat"))
+        }
+    }
+}
+
+fn formats(workspace: &Workspace) -> Result<()> {
+    passed(workspace.cargo("test --workspace --test formats").env("CRDB_FREEZE_FORMATS", 1))
+}
+
+fn store(workspace: &Workspace) -> Result<()> {
+    machine::ready_for_frozen_stores(workspace.progress())?;
+    passed(workspace.cargo(BUILD_FOR_TESTS))?;
+    let programs = workspace.programs(Profile::Dev);
+    let freeze =
+        Cmd::new(programs.join("crdb-freeze-store")).path(&workspace.root().join("compat"));
+    passed(freeze.env("CRDB_BIN", programs.join("crdb").display()))
+}
+
+/// Files the unreleased formats under their version, and records the checksums of that version.
+fn release(compat: &Path) -> Result<()> {
+    let additions = fs::read_to_string(compat.join(UNRELEASED))?;
+    let heading = additions.lines().next().unwrap_or_default();
+    let (_, version) = heading.rsplit_once(' ').context("the list of formats names no version")?;
+    let files = [format!("formats/{version}.txt"), format!("stores/{version}.tar.xz")];
+    let [formats, store] = &files;
+    ensure!(!compat.join(formats).exists(), "version {version} is released already");
+    fs::write(compat.join(formats), &additions)?;
+    fs::write(compat.join(UNRELEASED), format!("{heading}\n"))?;
+    let checksums = Cmd::new("sha256sum").args_of(&[formats, store]).dir(compat).output()?;
+    let released = fs::read_to_string(compat.join("RELEASED"))?;
+    Ok(fs::write(compat.join("RELEASED"), format!("{released}{}\n", checksums.trim_end()))?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_version_is_released_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name: &str| dir.path().join(name);
+        let read = |name: &str| fs::read_to_string(path(name)).unwrap();
+        for name in ["formats", "stores"] {
+            fs::create_dir(path(name)).unwrap();
+        }
+        let additions = "# Formats added up to version 0.2\na = b\n";
+        fs::write(path(UNRELEASED), additions).unwrap();
+        fs::write(path("stores/0.2.tar.xz"), "stores").unwrap();
+        fs::write(path("RELEASED"), "").unwrap();
+
+        release(dir.path()).unwrap();
+        assert_eq!(read("formats/0.2.txt"), additions);
+        assert_eq!(read(UNRELEASED), "# Formats added up to version 0.2\n");
+        assert_eq!(read("RELEASED").lines().count(), 2);
+        Cmd::new("sha256sum").words("--check RELEASED").dir(dir.path()).run().unwrap();
+        release(dir.path()).unwrap_err();
+        assert_eq!(read("formats/0.2.txt"), additions);
+    }
+}

@@ -1,0 +1,189 @@
+//! The bytes that hand-written encodings give for fixed values.
+//!
+//! A sample is never edited once it is released. A new encoding gets a new sample, with its gate in
+//! [`Form::comment`]. Matches here are exhaustive, so that a new variant has to be listed.
+
+use std::fs;
+
+use crdb_concurrency::TimestampCache;
+use crdb_keys::layout::{self, RangeLocal};
+use crdb_keys::{NodeId, RangeId, Span, Timestamp};
+use crdb_liveness::{LivenessRecord, Membership};
+use crdb_server::store_file::{Bootstrap, Member, StoreDir, StoreIdent};
+use crdb_settings::Version;
+use crdb_sql::catalog::{DatabaseDesc, DescState};
+use crdb_storage::{Family, Op, RocksEngine, RocksOptions, WriteBatch, lock, mvcc};
+
+use crate::rules::Form;
+
+const TIME: Timestamp = Timestamp::new(0x0102_0304_0506_0708, 9);
+
+/// The options that decide whether RocksDB's files can be read, and their keys found.
+const FILE_OPTIONS: &[&str] = &[
+    "blob_compression_type",
+    "bottommost_compression",
+    "checksum",
+    "comparator",
+    "compression",
+    "compression_per_level",
+    "data_block_index_type",
+    "enable_blob_files",
+    "filter_policy",
+    "format_version",
+    "index_type",
+    "merge_operator",
+    "prefix_extractor",
+    "table_factory",
+    "wal_compression",
+    "whole_key_filtering",
+];
+
+pub(crate) fn forms() -> Vec<Form> {
+    [keys(), local_keys(), engine(), records(), settings(), store_file(), rocksdb()].concat()
+}
+
+fn keys() -> Vec<Form> {
+    let (node, id) = (NodeId(0x0102), 0x0304);
+    let keys = [
+        ("meta", layout::meta_key(b"end")),
+        ("liveness", layout::liveness_key(node)),
+        ("membership generation", layout::membership_generation_key()),
+        ("node id counter", layout::node_id_counter()),
+        ("range id counter", layout::range_id_counter()),
+        ("node descriptor", layout::node_descriptor_key(node)),
+        ("setting", layout::setting_key("a.b")),
+        ("cluster", layout::cluster_key("a/b")),
+        ("event", layout::event_key(7, id)),
+        ("catalog version", layout::catalog_version_key()),
+        ("namespace", layout::namespace_key(id, "t")),
+        ("descriptor", layout::descriptor_key(id)),
+        ("dropped span", layout::dropped_span_key(id)),
+        ("zone", layout::zone_config_key(id)),
+        ("zone change", layout::zone_change_key(7, id)),
+        ("residency check", layout::residency_check_key()),
+        ("residency ledger", layout::residency_ledger_key(id)),
+        ("index", layout::index_prefix(id, 7).into()),
+        ("store wall stamp", layout::store_wall_stamp_key()),
+        ("version", mvcc::version_key(b"a\0b", TIME)),
+        ("intent", lock::intent_key(b"a\0b")),
+        ("transaction record", lock::record_key(b"a\0b", b"id")),
+    ];
+    keys.map(|(name, key)| Form::bytes(format!("key {name}"), key)).into()
+}
+
+fn local_keys() -> Vec<Form> {
+    use RangeLocal::{
+        AppliedState, Applying, Descriptor, HardState, RaftLog, Replica, Tombstone, TruncatedState,
+    };
+    let all = [
+        RaftLog(7),
+        HardState,
+        TruncatedState,
+        AppliedState,
+        Descriptor,
+        Replica,
+        Tombstone,
+        Applying,
+    ];
+    let form = |what| {
+        let name = match what {
+            RaftLog(_) => "key raft log",
+            HardState => "key hard state",
+            TruncatedState => "key truncated state",
+            AppliedState => "key applied state",
+            Descriptor => "key range descriptor",
+            Replica => "key replica",
+            Tombstone => "key tombstone",
+            Applying => "key applying",
+        };
+        Form::bytes(name, layout::range_local_key(RangeId(0x0102), what))
+    };
+    all.map(form).into()
+}
+
+/// Write batches, which raft commands carry, and the values of versions in them.
+fn engine() -> Vec<Form> {
+    let mut batch = WriteBatch::new();
+    mvcc::put(&mut batch, b"k", TIME, Some(&[7; 130]));
+    batch.delete(Family::Lock, &b"k"[..]);
+    batch.delete_range(Family::Raft, &b"a"[..], &b"z"[..]);
+    mvcc::put(&mut batch, b"k", TIME, None);
+    let (Op::Put { .. } | Op::Delete { .. } | Op::DeleteRange { .. }) =
+        batch.ops().first().unwrap();
+    let family = |it: Family| Form::new(format!("family {}", it.name()), it.code().to_string());
+    [&[Form::bytes("write batch", batch.encode())][..], &Family::ALL.map(family)].concat()
+}
+
+fn records() -> Vec<Form> {
+    let liveness = |membership| {
+        let name = match membership {
+            Membership::Active => "liveness of an active node",
+            Membership::Decommissioning => "liveness of a decommissioning node",
+            Membership::Decommissioned => "liveness of a decommissioned node",
+        };
+        let record =
+            LivenessRecord { node: NodeId(3), expiration: TIME, membership, ..Default::default() };
+        Form::bytes(name, record.encode())
+    };
+    let database = |state| {
+        let name = match state {
+            DescState::Public => "public database",
+            DescState::Offline => "offline database",
+            DescState::Dropping => "dropping database",
+        };
+        let database =
+            DatabaseDesc { id: 104, name: "d".into(), state, modified: 2, modified_nanos: 3 };
+        Form::bytes(name, database.encode())
+    };
+    // A leaseholder hands the hashes of the keys that were read to the next one.
+    let mut reads = TimestampCache::new(&crdb_concurrency::Limits::default());
+    reads.add(&Span::point(&b"a key of 17 bytes"[..]), TIME, None);
+    let summary = prost::Message::encode_to_vec(&reads.summary(1, 1 << 10));
+    let memberships = [Membership::Active, Membership::Decommissioning, Membership::Decommissioned];
+    let states = [DescState::Public, DescState::Offline, DescState::Dropping];
+    [&memberships.map(liveness)[..], &states.map(database), &[Form::bytes("read summary", summary)]]
+        .concat()
+}
+
+/// A setting is stored under its name, as text of its kind.
+fn settings() -> Vec<Form> {
+    let form = |setting: &crdb_settings::Definition| Form {
+        exempt: Some("old nodes ignore unknown settings"),
+        ..Form::new(format!("setting {}", setting.name), setting.kind.letter())
+    };
+    crdb_settings::all().iter().map(form).collect()
+}
+
+fn store_file() -> Vec<Form> {
+    let dir = tempfile::tempdir().unwrap();
+    let bootstrap = Some(Bootstrap { reserved: vec!["a:1".into()] });
+    let member = Some(Member { cluster_id: "c".into(), node_id: 3, bootstrap });
+    let ident = StoreIdent { store_uuid: "s".into(), version: Version::PLACEMENT, member };
+    StoreDir::open(dir.path()).unwrap().save(&ident, || true).unwrap();
+    let text = fs::read_to_string(dir.path().join("STORE")).unwrap();
+    let mut json: serde_json::Value = serde_json::from_str(&text).unwrap();
+    json.sort_all_objects();
+    vec![Form::new("STORE file", json.to_string())]
+}
+
+/// The options in force, from the file in which RocksDB records them. That includes its defaults,
+/// which an update of the library may change.
+fn rocksdb() -> Vec<Form> {
+    let dir = tempfile::tempdir().unwrap();
+    drop(RocksEngine::open(dir.path(), &RocksOptions::default()).unwrap());
+    let files = fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap());
+    let options = files.filter(|file| file.file_name().to_string_lossy().starts_with("OPTIONS-"));
+    let text = fs::read_to_string(options.map(|file| file.path()).max().unwrap()).unwrap();
+    let (mut forms, mut section) = (Vec::new(), "");
+    for line in text.lines().map(str::trim) {
+        if line.starts_with('[') {
+            section = line.split('"').nth(1).unwrap_or("db");
+        } else if let Some((name, value)) = line.split_once('=')
+            && FILE_OPTIONS.contains(&name)
+            && section != "default"
+        {
+            forms.push(Form::new(format!("rocksdb {section} {name}"), value));
+        }
+    }
+    forms
+}
