@@ -167,7 +167,7 @@ impl<E: Engine> Replica<E> {
             || conf.is_joint()
             || self.is_sole_voter()
             || self.is_log_long(ctx)
-            || led.sends_snapshots()
+            || led.catch_up.sends_snapshots()
             || led.lease_index > self.applied.lease_index
             || self.raw.raft.lead_transferee.is_some();
         if busy || !self.leads_by_lease() {

@@ -10,7 +10,9 @@
 //! | `ready` | what raft wants written and sent |
 //! | `apply` | committed entries |
 //! | `ingest` | a snapshot is taken over |
-//! | `lead` | lease, its transfer, stepping down |
+//! | `lead` | lease, stepping down |
+//! | `transfer` | the lease moves to another replica |
+//! | `catch_up` | replicas that are behind the leader, and their snapshots |
 //! | `split` | a range becomes two |
 //! | `close` | timestamps at or below which nothing is written any more |
 //! | `change` | changes of the replicas |
@@ -28,6 +30,7 @@
 //!    writing it.
 
 mod apply;
+mod catch_up;
 mod change;
 mod close;
 mod count;
@@ -41,6 +44,7 @@ mod ready;
 mod receive;
 mod split;
 mod tick;
+mod transfer;
 mod waiting;
 
 use std::collections::{BTreeMap, VecDeque};

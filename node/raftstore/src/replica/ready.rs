@@ -179,7 +179,7 @@ impl<E: Engine> Replica<E> {
     /// Asks for a snapshot to be sent when there is room.
     fn request_snapshot(&mut self, ctx: &mut Ctx<'_, E>, to: StoreId, message: Message) {
         let Some(led) = &mut self.leadership else { return };
-        let hold = led.note_snapshot(message.to);
+        let hold = led.catch_up.note_snapshot(message.to);
         ctx.outputs.snapshots.push(SnapshotRequest {
             to,
             range_id: self.range_id,

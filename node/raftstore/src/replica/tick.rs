@@ -174,14 +174,14 @@ impl<E: Engine> Replica<E> {
     ) -> Option<u64> {
         let limits = &ctx.config.limits;
         let (log, matched) = (self.raw.store(), progress.matched);
-        if let Some(hold) = led.snapshot_for(replica) {
+        if let Some(hold) = led.catch_up.snapshot_for(replica) {
             // One that waits for its turn will hold what is written until then.
             let index = hold.index()?;
             let snapshot = hold.bytes().saturating_mul(limits.snapshot_log_ratio);
             let kept = log.bytes() < limits.log_bytes_lag_max.max(snapshot);
             return kept.then(|| matched.max(index));
         }
-        if led.is_cut_off(replica) && matched < log.truncated_index() {
+        if led.catch_up.is_cut_off(replica) && matched < log.truncated_index() {
             return None;
         }
         let here = self.is_responsive(ctx, replica) || is_recent(ctx, led.since);
@@ -233,7 +233,7 @@ impl<E: Engine> Replica<E> {
             live += 1;
             // A replica that needs a snapshot has not all that was written: losing another may lose
             // it.
-            whole += usize::from(!led.is_some_and(|led| led.is_cut_off(*voter)));
+            whole += usize::from(!led.is_some_and(|led| led.catch_up.is_cut_off(*voter)));
         }
         (live, self.upkeep.conformance.is_under_replicated(whole) || conf.is_joint())
     }

@@ -8,6 +8,8 @@
 #![allow(dead_code, reason = "each test binary uses its own part")]
 #![allow(unreachable_pub, reason = "shared by the test binaries of this folder")]
 
+mod requests;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -17,10 +19,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use crdb_allocator::{StoreInfo, StoreStatus};
 use crdb_keys::hlc::{Clock, ManualClock};
-use crdb_keys::{NodeId, RangeId, StoreId, Timestamp, layout};
-use crdb_proto::kv::{
-    self, BatchHeader, BatchRequest, BatchResponse, RangeDescriptor, Request, request,
-};
+use crdb_keys::{NodeId, RangeId, StoreId};
+use crdb_proto::kv::{self, BatchRequest, BatchResponse, RangeDescriptor};
 use crdb_proto::peer::RaftBatch;
 use crdb_raftstore::{
     DescriptorChange, Evaluation, Input, LockWait, Mono, Outputs, Progress, RangeStatus,
@@ -30,6 +30,8 @@ use crdb_raftstore::{
 use crdb_storage::{Engine as _, MemoryEngine};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+
+pub use self::requests::*;
 
 /// Wall time at which every test begins.
 const EPOCH_NANOS: u64 = 1_700_000_000_000_000_000;
@@ -643,114 +645,4 @@ fn joint(range: &RangeStatus) -> bool {
         .replicas
         .iter()
         .any(|replica| !matches!(replica.r#type(), kv::ReplicaType::Voter))
-}
-
-/// The key of a table row called `name`.
-pub fn key(name: &str) -> Bytes {
-    let mut key = layout::table_prefix(100);
-    key.extend_from_slice(name.as_bytes());
-    key.into()
-}
-
-pub fn batch(kinds: Vec<request::Kind>) -> BatchRequest {
-    BatchRequest {
-        header: Some(BatchHeader { range_id: 4, ..BatchHeader::default() }),
-        requests: kinds.into_iter().map(|kind| Request { kind: Some(kind) }).collect(),
-    }
-}
-
-pub fn put(name: &str, value: &str) -> BatchRequest {
-    let put = kv::PutRequest { key: key(name), value: Bytes::copy_from_slice(value.as_bytes()) };
-    batch(vec![request::Kind::Put(put)])
-}
-
-/// Calls for `count` writes of 500 bytes each at once: their rows, and the calls.
-pub fn puts(cluster: &mut Cluster, holder: u32, count: usize) -> Vec<(String, u64)> {
-    (0..count)
-        .map(|n| {
-            let name = format!("k{n}");
-            let call = cluster.call(holder, put(&name, &"z".repeat(500)));
-            (name, call)
-        })
-        .collect()
-}
-
-/// Splits at the row `name`.
-pub fn split(name: &str, range: u64, sticky_until: Option<u64>) -> BatchRequest {
-    batch(vec![request::Kind::Split(kv::SplitRequest {
-        key: key(name),
-        new_range_id: range,
-        sticky_until: sticky_until
-            .map(|secs| kv::Timestamp { wall_nanos: secs * 1_000_000_000, logical: 0 }),
-    })])
-}
-
-pub fn unsplit(name: &str) -> BatchRequest {
-    batch(vec![request::Kind::Unsplit(kv::UnsplitRequest { key: key(name) })])
-}
-
-/// Gives the lease of the range of the row `name` to a node.
-pub fn transfer(name: &str, to_node: u32) -> BatchRequest {
-    let key = key(name);
-    batch(vec![request::Kind::TransferLease(kv::TransferLeaseRequest { key, to_node })])
-}
-
-pub fn range_status(name: &str) -> BatchRequest {
-    let key = key(name);
-    batch(vec![request::Kind::RangeStatus(kv::RangeStatusRequest { key, with_stats: true })])
-}
-
-/// Collects the garbage of a whole range.
-pub fn gc(range: &RangeDescriptor, threshold: Timestamp) -> BatchRequest {
-    batch(vec![request::Kind::Gc(kv::GcRequest {
-        start: range.start_key.clone(),
-        end: range.end_key.clone(),
-        threshold: Some(threshold.into()),
-        max_versions: 0,
-        bare: Vec::new(),
-    })])
-}
-
-/// A read in the past that any replica may serve.
-pub fn get_nearest(name: &str, read: Timestamp) -> BatchRequest {
-    let mut request = get(name);
-    let header = request.header.get_or_insert_default();
-    header.read_timestamp = Some(read.into());
-    header.set_routing(kv::Routing::Nearest);
-    request
-}
-
-pub fn get(name: &str) -> BatchRequest {
-    batch(vec![request::Kind::Get(kv::GetRequest { key: key(name), ..Default::default() })])
-}
-
-pub fn increment(name: &str, delta: i64) -> BatchRequest {
-    batch(vec![request::Kind::Increment(kv::IncrementRequest { key: key(name), delta })])
-}
-
-pub fn value_of(response: &BatchResponse) -> Option<String> {
-    match response.responses.first()?.kind.as_ref()? {
-        kv::response::Kind::Get(get) => {
-            get.value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned())
-        }
-        kv::response::Kind::Increment(increment) => Some(increment.value.to_string()),
-        _ => None,
-    }
-}
-
-/// A response in one word or line.
-pub fn outcome(response: &BatchResponse) -> String {
-    use kv::error::Kind;
-    match &response.error {
-        None => value_of(response).unwrap_or_else(|| "ok".into()),
-        Some(error) => match &error.kind {
-            Some(Kind::NotLeaseholder(not)) => match &not.leaseholder {
-                Some(replica) => format!("not leaseholder, try s{}", replica.store_id),
-                None => "not leaseholder".into(),
-            },
-            Some(Kind::Ambiguous(_)) => "ambiguous".into(),
-            Some(Kind::Unavailable(_)) => format!("unavailable: {}", error.message),
-            _ => error.message.clone(),
-        },
-    }
 }

@@ -1,0 +1,101 @@
+//! A leader's record of the replicas that are behind it, and of the snapshots that catch them up.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+use crdb_storage::Engine;
+use raft::{ProgressState, SnapshotStatus};
+
+use super::{Ctx, Replica};
+use crate::config::Mono;
+use crate::snapshot::LogHold;
+
+/// The last snapshot for a replica that has not caught up since.
+#[derive(Debug)]
+struct SnapshotOut {
+    /// Keeps the log behind it, which is what the replica needs next. None when it was given up.
+    hold: Option<Arc<LogHold>>,
+    /// Since it arrived: when the replica last got further.
+    further_at: Option<Mono>,
+    /// How far it was then.
+    matched: u64,
+}
+
+/// The replicas that a leader has to catch up.
+#[derive(Debug, Default)]
+pub(super) struct CatchUp {
+    /// By replica, of those that the log alone could not catch up.
+    snapshots: BTreeMap<u64, SnapshotOut>,
+}
+
+impl CatchUp {
+    /// Notes that `replica` needs a snapshot; one for it before is void. The task that sends the
+    /// new one shares what comes back.
+    pub(super) fn note_snapshot(&mut self, replica: u64) -> Weak<LogHold> {
+        let hold = Arc::new(LogHold::new());
+        let shared = Arc::downgrade(&hold);
+        let out = SnapshotOut { hold: Some(hold), further_at: None, matched: 0 };
+        self.snapshots.insert(replica, out);
+        shared
+    }
+
+    /// What is kept for the snapshot that `replica` is to take over.
+    pub(super) fn snapshot_for(&self, replica: u64) -> Option<&LogHold> {
+        self.snapshots.get(&replica)?.hold.as_deref()
+    }
+
+    /// Whether any replica has to be caught up by a snapshot.
+    pub(super) fn sends_snapshots(&self) -> bool {
+        !self.snapshots.is_empty()
+    }
+
+    /// Whether `replica` has to be caught up by a snapshot, and is not yet.
+    pub(super) fn is_cut_off(&self, replica: u64) -> bool {
+        self.snapshots.contains_key(&replica)
+    }
+}
+
+impl<E: Engine> Replica<E> {
+    /// Forgets the snapshots whose receivers caught up since, and gives up those whose receivers do
+    /// not get any further.
+    pub(super) fn sweep_snapshots(&mut self, ctx: &Ctx<'_, E>) {
+        let Some(led) = &mut self.leadership else { return };
+        let (limits, raft) = (&ctx.config.limits, &self.raw.raft);
+        let (last, truncated) = (raft.raft_log.last_index(), raft.store().truncated_index());
+        led.catch_up.snapshots.retain(|replica, out| {
+            let Some(progress) = raft.prs().get(*replica) else { return false };
+            let matched = progress.matched;
+            if let Some(at) = &mut out.further_at {
+                if matched > out.matched {
+                    (out.matched, *at) = (matched, ctx.now);
+                } else if ctx.now.since(*at) > limits.snapshot_adopt_wait {
+                    out.hold = None;
+                }
+            }
+            let start = out.hold.as_ref().and_then(|hold| hold.index()).unwrap_or(truncated);
+            progress.state == ProgressState::Snapshot
+                || matched < start
+                || matched.saturating_add(limits.caught_up_entries) < last
+        });
+    }
+
+    /// Takes in the end of a snapshot's way. Its receiver has still to catch up from there.
+    pub(crate) fn report_snapshot(&mut self, ctx: &mut Ctx<'_, E>, replica: u64, accepted: bool) {
+        let Some(led) = &mut self.leadership else { return };
+        let Some(out) = led.catch_up.snapshots.get_mut(&replica) else { return };
+        let sent = out.hold.as_ref().and_then(|hold| hold.index());
+        if accepted && let Some(index) = sent {
+            out.further_at = Some(ctx.now);
+            // It goes on behind what was sent, which is later than what raft asked for.
+            let progress = self.raw.raft.mut_prs().get_mut(replica);
+            if let Some(progress) = progress.filter(|it| it.state == ProgressState::Snapshot) {
+                progress.pending_snapshot = progress.pending_snapshot.max(index);
+            }
+        } else {
+            out.hold = None;
+        }
+        let status = if accepted { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
+        self.raw.report_snapshot(replica, status);
+        self.after_raft(ctx);
+    }
+}

@@ -1,0 +1,243 @@
+//! The transfer of a lease to another replica.
+//!
+//! 1. the lease cell is cleared, so that nothing new is served, and the whole range is latched, so
+//!    that what is being written is decided;
+//! 2. at T, the clock's present, "lease ended at T" goes through the log: the next lease starts
+//!    above T and need not wait for the bounds of promises to this one;
+//! 3. raft hands leadership to the target, whose votes are forced and pass every promise;
+//! 4. if that has not happened within [`Limits::transfer_wait`], this replica steps down and
+//!    campaigns itself, by force as well: it never serves again in a term whose lease it ended.
+
+use std::task::Waker;
+
+use crdb_allocator::StoreInfo;
+use crdb_keys::{ReplicaId, StoreId};
+use crdb_storage::{Engine, MvccStats};
+use raft::eraftpb::{Message, MessageType};
+
+use super::apply::Effects;
+use super::{Ctx, Replica};
+use crate::command::{EndLease, Kind};
+use crate::config::Mono;
+use crate::handle::{Completion, LatchGuard};
+use crate::io::ProposalResult;
+use crate::limits::Limits;
+
+#[derive(Debug)]
+enum Stage {
+    /// Waiting for the latch on the whole range.
+    Latching,
+    /// The end of the lease is in the log.
+    Ending,
+    /// The lease has ended; leadership moves.
+    Moving,
+}
+
+/// A lease transfer in progress.
+#[derive(Debug)]
+pub(super) struct Transfer {
+    target: Option<StoreId>,
+    stage: Stage,
+    since: Mono,
+    /// Held until leadership is lost, so that the requests that wait behind it find a new leader.
+    guard: LatchGuard,
+}
+
+impl<E: Engine> Replica<E> {
+    /// Begins to give the lease away, if this replica has it.
+    pub(crate) fn transfer_lease(&mut self, ctx: &mut Ctx<'_, E>, target: Option<StoreId>) {
+        let Some(led) = &mut self.leadership else { return };
+        let lease = &self.applied.lease;
+        if led.transfer.is_some() || lease.term != led.term || lease.end().is_some() {
+            return;
+        }
+        self.handle.set_serving(None);
+        led.lapsed_since = led.lapsed_since.or(Some(ctx.now));
+        let guard = self.handle.latches.acquire_all();
+        led.transfer = Some(Transfer { target, stage: Stage::Latching, since: ctx.now, guard });
+        self.refuse_waiting();
+        self.show_role();
+        self.handle.wake_lease_waiters();
+        self.advance_transfer(ctx);
+    }
+
+    /// Begins to give the lease to the store `target`, and tells `slot` when it is elsewhere, or
+    /// that it stays.
+    pub(super) fn transfer_for(&mut self, ctx: &mut Ctx<'_, E>, target: StoreId, slot: Completion) {
+        let there = self.transfer_target(ctx, Some(target));
+        let heard = there.filter(|replica| self.is_responsive(ctx, replica.get()));
+        let obstacle = match heard {
+            None => Some("the lease stays: the node it is for was not heard from lately"),
+            Some(replica) if !self.can_lead(ctx, replica.get()) => {
+                Some("the lease stays: the node it is for has still to catch up by a snapshot")
+            }
+            Some(_) => None,
+        };
+        if let Some(why) = obstacle {
+            return slot.complete(ProposalResult::Failed(why));
+        }
+        self.transfer_waiters.push((slot, ctx.now.after(ctx.config.limits.transfer_answer)));
+        self.transfer_lease(ctx, Some(target));
+    }
+
+    /// Tells the requests that wait for a transfer what the applied lease says about it.
+    pub(super) fn settle_transfer(&mut self, effects: &Effects) {
+        let lease = &self.applied.lease;
+        if !effects.lease_changed || lease.end().is_some() || self.transfer_waiters.is_empty() {
+            return;
+        }
+        let elsewhere = lease.replica_id != self.replica_id.get();
+        let result = if elsewhere {
+            ProposalResult::Applied
+        } else {
+            ProposalResult::Failed("the lease stays: the node it is for did not take it in time")
+        };
+        self.answer_transfer(result);
+    }
+
+    fn answer_transfer(&mut self, result: ProposalResult) {
+        for (slot, _) in self.transfer_waiters.drain(..) {
+            slot.complete(result);
+        }
+    }
+
+    /// Lets go of the requests that have waited long enough for a transfer.
+    pub(super) fn expire_transfer_waiters(&mut self, now: Mono) {
+        let expired = |(_, until): &mut (Completion, Mono)| *until <= now;
+        for (slot, _) in self.transfer_waiters.extract_if(.., expired) {
+            slot.complete(ProposalResult::Failed(
+                "the lease was given up, and nobody is known to have taken it yet",
+            ));
+        }
+    }
+
+    /// Takes a transfer as far as it goes now.
+    pub(crate) fn advance_transfer(&mut self, ctx: &mut Ctx<'_, E>) {
+        let Some(transfer) = self.leadership.as_ref().and_then(|led| led.transfer.as_ref()) else {
+            return;
+        };
+        match transfer.stage {
+            Stage::Latching if transfer.guard.is_granted(Waker::noop()) => self.end_lease(ctx),
+            Stage::Latching
+                if ctx.now.since(transfer.since) > ctx.config.limits.transfer_latch_wait =>
+            {
+                self.give_up_transfer("writes under way were not decided in time");
+            }
+            Stage::Latching => {}
+            Stage::Ending if self.applied.lease.end().is_some() => self.move_leadership(ctx),
+            Stage::Ending => {}
+            Stage::Moving if ctx.now.since(transfer.since) > ctx.config.limits.transfer_wait => {
+                self.reelect_self(ctx);
+            }
+            Stage::Moving => {}
+        }
+    }
+
+    /// When a transfer wants to be looked at again.
+    pub(crate) fn transfer_deadline(&self, limits: &Limits) -> Option<Mono> {
+        let transfer = self.leadership.as_ref()?.transfer.as_ref()?;
+        Some(transfer.since.after(limits.transfer_wait))
+    }
+
+    fn end_lease(&mut self, ctx: &mut Ctx<'_, E>) {
+        let sequence = self.applied.lease.sequence;
+        let end = ctx.clock.now();
+        let handover = self.handle.hand_over(None, &ctx.config.limits, ctx.now);
+        let end = EndLease { end: end.into(), handover };
+        match self.propose_command(ctx, sequence, Kind::EndLease(end), MvccStats::default()) {
+            Some(pending) => {
+                // Nobody waits for it; it is watched through the applied lease.
+                pending.complete(ProposalResult::Applied);
+                if let Some(transfer) =
+                    self.leadership.as_mut().and_then(|led| led.transfer.as_mut())
+                {
+                    transfer.stage = Stage::Ending;
+                    transfer.since = ctx.now;
+                }
+            }
+            None => self.give_up_transfer("raft refused the end of the lease"),
+        }
+    }
+
+    fn give_up_transfer(&mut self, why: &str) {
+        tracing::info!(range = %self.range_id, why, "keeps the lease");
+        if let Some(led) = &mut self.leadership {
+            led.transfer = None;
+        }
+        self.answer_transfer(ProposalResult::Failed(
+            "the lease stays: writes under way were not decided in time",
+        ));
+        self.show_role();
+    }
+
+    fn move_leadership(&mut self, ctx: &mut Ctx<'_, E>) {
+        let Some(transfer) = self.leadership.as_mut().and_then(|led| led.transfer.as_mut()) else {
+            return;
+        };
+        transfer.stage = Stage::Moving;
+        transfer.since = ctx.now;
+        let target = transfer.target;
+        if let Some(replica) = self.transfer_target(ctx, target) {
+            tracing::info!(range = %self.range_id, to = %replica, "transfers leadership");
+            self.raw.transfer_leader(replica.get());
+            self.after_raft(ctx);
+        }
+    }
+
+    /// The voter to hand leadership to: the one on `target`, or the one with most of the log,
+    /// rather one that does not have to hand it on at once.
+    fn transfer_target(&self, ctx: &Ctx<'_, E>, target: Option<StoreId>) -> Option<ReplicaId> {
+        let own = self.replica_id.get();
+        self.applied
+            .conf
+            .voters
+            .iter()
+            .filter(|voter| **voter != own)
+            .filter(|voter| target.is_none() || self.addresses.get(voter) == target.as_ref())
+            .filter_map(|voter| Some((voter, self.raw.raft.prs().get(*voter)?)))
+            .max_by_key(|(voter, progress)| {
+                let there = self.can_lead(ctx, **voter);
+                let stays = there && self.stays(ctx, **voter);
+                (stays, there, progress.matched, std::cmp::Reverse(**voter))
+            })
+            .map(|(voter, _)| ReplicaId(*voter))
+    }
+
+    /// Whether somebody could take the lease, and keep it.
+    pub(crate) fn has_transfer_target(&self, ctx: &Ctx<'_, E>) -> bool {
+        let mut others =
+            self.applied.conf.voters.iter().filter(|voter| **voter != self.replica_id.get());
+        others.any(|voter| self.can_lead(ctx, *voter) && self.stays(ctx, *voter))
+    }
+
+    /// Whether a voter answers and has the log. One that waits for a snapshot never wins, and each
+    /// attempt would end the snapshot with the term.
+    fn can_lead(&self, ctx: &Ctx<'_, E>, voter: u64) -> bool {
+        let cut_off = self.leadership.as_ref().is_some_and(|led| led.catch_up.is_cut_off(voter));
+        self.is_responsive(ctx, voter) && !cut_off
+    }
+
+    /// Whether the store of `replica` is not known to be about to stop, or to lose its replicas.
+    fn stays(&self, ctx: &Ctx<'_, E>, replica: u64) -> bool {
+        let store = self.addresses.get(&replica);
+        let leaves = |info: &StoreInfo| info.draining || info.decommissioning;
+        !ctx.stores.iter().any(|info| leaves(info) && Some(&info.store_id) == store)
+    }
+
+    /// The transfer did not happen: leads in a new term instead.
+    fn reelect_self(&mut self, ctx: &mut Ctx<'_, E>) {
+        tracing::info!(range = %self.range_id, "the transfer did not happen, campaigns again");
+        let term = self.raw.raft.term;
+        self.raw.raft.become_follower(term, 0);
+        self.after_raft(ctx);
+        let mut timeout = Message::default();
+        timeout.set_msg_type(MessageType::MsgTimeoutNow);
+        timeout.from = self.replica_id.get();
+        timeout.to = self.replica_id.get();
+        self.note_campaign();
+        if let Err(error) = self.raw.raft.step(timeout) {
+            tracing::debug!(range = %self.range_id, %error, "raft refused to campaign");
+        }
+        self.after_raft(ctx);
+    }
+}
