@@ -173,11 +173,13 @@ pub enum PlantedBug {
     LeaseServesAfterEnd,
     /// The acknowledgement of a learner counts in the quorum of a lease.
     LearnerInQuorum,
+    /// The report of an earlier snapshot ends the current one.
+    StaleSnapshotReport,
 }
 
 impl PlantedBug {
     /// All of them.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -195,6 +197,7 @@ impl PlantedBug {
         Self::OrphanStays,
         Self::LeaseServesAfterEnd,
         Self::LearnerInQuorum,
+        Self::StaleSnapshotReport,
     ];
 }
 
@@ -218,6 +221,7 @@ impl fmt::Display for PlantedBug {
             Self::OrphanStays => "orphan-stays",
             Self::LeaseServesAfterEnd => "lease-serves-after-end",
             Self::LearnerInQuorum => "learner-in-quorum",
+            Self::StaleSnapshotReport => "stale-snapshot-report",
         })
     }
 }

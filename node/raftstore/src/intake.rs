@@ -48,9 +48,9 @@ impl<E: Engine> Store<E> {
             Input::SnapshotIngested { range_id, files, result } => {
                 self.take_ingested(now, range_id, files, result)?;
             }
-            Input::SnapshotReport { range_id, to_replica, accepted } => {
-                self.on_range(now, range_id, |replica, ctx| {
-                    replica.report_snapshot(ctx, to_replica.get(), accepted);
+            Input::SnapshotReport { id, outcome } => {
+                self.on_range(now, id.range_id, |replica, ctx| {
+                    replica.report_snapshot(ctx, id, outcome)
                 });
             }
             Input::Unreachable(store) => {

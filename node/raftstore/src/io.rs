@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use crdb_allocator::{SpanConfigs, StoreInfo};
-use crdb_keys::{Key, NodeId, RangeId, ReplicaId, StoreId};
+use crdb_keys::{Key, NodeId, RangeId, StoreId};
 use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::RaftBatch;
 use crdb_storage::{Engine, MvccStats};
@@ -14,7 +14,9 @@ use crate::config::Mono;
 use crate::evaluate::Held;
 use crate::handle::Completion;
 use crate::range_stats::RangeCount;
-use crate::snapshot::{ReceivedSnapshot, SnapshotRequest, SnapshotWork};
+use crate::snapshot::{
+    ReceivedSnapshot, SnapshotId, SnapshotOutcome, SnapshotRequest, SnapshotWork,
+};
 
 /// One thing for [`Store::begin`](crate::Store::begin) to take in.
 #[derive(Debug)]
@@ -39,14 +41,12 @@ pub enum Input {
         /// An error stops the store.
         result: Result<(), crdb_storage::Error>,
     },
-    /// A snapshot sent earlier arrived and was taken over, or not.
+    /// The end of a snapshot request.
     SnapshotReport {
-        /// Range of the snapshot.
-        range_id: RangeId,
-        /// Replica it was meant for.
-        to_replica: ReplicaId,
-        /// Whether the receiver has it.
-        accepted: bool,
+        /// The request.
+        id: SnapshotId,
+        /// Its result.
+        outcome: SnapshotOutcome,
     },
     /// Messages to a store were lost, or its connection broke.
     Unreachable(StoreId),

@@ -74,7 +74,7 @@ pub use limits::Limits;
 pub use range_stats::{RangeCount, check_stats};
 pub use settings::StoreSettings;
 pub use snapshot::{
-    ReceivedSnapshot, SnapshotError, SnapshotReceiver, SnapshotRequest, SnapshotSend,
-    SnapshotStream, SnapshotWork,
+    ReceivedSnapshot, SnapshotError, SnapshotId, SnapshotOutcome, SnapshotReceiver,
+    SnapshotRequest, SnapshotSend, SnapshotStream, SnapshotWork,
 };
 pub use store::Store;

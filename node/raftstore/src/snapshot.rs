@@ -35,7 +35,7 @@ use crdb_storage::{Family, FamilySpan, WriteBatch, mvcc};
 pub(crate) use self::receive::Incoming;
 pub use self::receive::{ReceivedSnapshot, SnapshotReceiver};
 pub(crate) use self::send::LogHold;
-pub use self::send::{SnapshotRequest, SnapshotSend, SnapshotStream};
+pub use self::send::{SnapshotId, SnapshotOutcome, SnapshotRequest, SnapshotSend, SnapshotStream};
 pub use self::work::SnapshotWork;
 use crate::record::RecordError;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::{Cluster, key, outcome, put, split, transfer};
 use crdb_keys::{RangeId, StoreId, Timestamp};
-use crdb_raftstore::{Input, ReplicaChange, StoreConfig};
+use crdb_raftstore::{Input, ReplicaChange, SnapshotOutcome, SnapshotRequest, StoreConfig};
 use crdb_storage::{Engine as _, Family, Reader as _};
 
 fn short_logs(config: &mut StoreConfig) {
@@ -214,4 +214,37 @@ fn a_replica_that_is_removed_while_its_data_comes_in_leaves_nothing_behind() {
     cluster.run(Duration::from_secs(1));
     assert_eq!(data(&cluster, 3), []);
     assert!(cluster.nodes[&3].engine.files().unwrap().is_empty());
+}
+
+/// Waits for the next snapshot request, which the test has to send.
+fn next_request(cluster: &mut Cluster) -> (u32, SnapshotRequest) {
+    cluster.wait("a snapshot request", |it| it.held_snapshots.iter().flatten().next().is_some());
+    cluster.held_snapshots.as_mut().unwrap().remove(0)
+}
+
+/// A cluster in which n3 needs a snapshot of the range of tables, and of no other.
+fn with_held_snapshots() -> Cluster {
+    let mut cluster = three();
+    cluster.held_snapshots = Some(Vec::new());
+    cut_off(&mut cluster);
+    cluster
+}
+
+#[test]
+fn the_late_report_of_an_earlier_snapshot_leaves_the_current_one_alone() {
+    let mut cluster = with_held_snapshots();
+    let (leader, earlier) = next_request(&mut cluster);
+    for to in [3 - leader, leader] {
+        assert_eq!(outcome(&cluster.routed("k1", &transfer("k1", to))), "ok");
+        cluster.run(Duration::from_millis(500));
+    }
+    let (from, current) = cluster.held_snapshots.take().unwrap().pop().unwrap();
+    assert_eq!((from, current.id.to_replica), (leader, earlier.id.to_replica));
+    cluster.snapshots_sent = 0;
+    cluster
+        .input(leader, Input::SnapshotReport { id: earlier.id, outcome: SnapshotOutcome::Failed });
+    cluster.run(Duration::from_secs(1));
+    cluster.send_snapshot(leader, current);
+    wait_whole(&mut cluster, "by the current snapshot");
+    assert_eq!(cluster.snapshots_sent, 1);
 }

@@ -2,8 +2,10 @@
 
 use std::ops::ControlFlow;
 
-use crdb_keys::{RangeId, ReplicaId};
-use crdb_raftstore::{Input, SnapshotReceiver, SnapshotRequest, SnapshotStream, SnapshotWork};
+use crdb_raftstore::{
+    Input, SnapshotId, SnapshotOutcome, SnapshotReceiver, SnapshotRequest, SnapshotStream,
+    SnapshotWork,
+};
 use crdb_storage::MemoryEngine;
 
 use crate::event::Event;
@@ -17,8 +19,7 @@ pub(crate) struct Transfer {
     to: usize,
     /// The processes at both ends: it ends with either.
     processes: (u64, u64),
-    range_id: RangeId,
-    to_replica: ReplicaId,
+    id: SnapshotId,
     stage: Stage,
 }
 
@@ -36,9 +37,9 @@ impl World {
         self.stats.snapshots += u64::from(self.phase != Phase::Forming);
         let to = index_of(request.to);
         let processes = (self.node(from).process, self.node(to).process);
-        let (range_id, to_replica) = (request.range_id, request.to_replica);
+        let id = request.id;
         let stage = Stage::Waiting(Box::new(request));
-        let transfer = Transfer { from, to, processes, range_id, to_replica, stage };
+        let transfer = Transfer { from, to, processes, id, stage };
         let longest = if self.rng.chance(20) { 500 * MS } else { 5 * MS };
         let delay = self.rng.within(0..longest);
         self.after(delay, Event::Snapshot(Box::new(transfer)));
@@ -50,11 +51,8 @@ impl World {
         if !self.node(from).is_up() || self.node(from).process != transfer.processes.0 {
             return;
         }
-        let report = |accepted| {
-            let (range_id, to_replica) = (transfer.range_id, transfer.to_replica);
-            Box::new(Input::SnapshotReport { range_id, to_replica, accepted })
-        };
-        let (taken, lost) = (report(true), report(false));
+        let report = |outcome| Box::new(Input::SnapshotReport { id: transfer.id, outcome });
+        let (taken, lost) = (report(SnapshotOutcome::Delivered), report(SnapshotOutcome::Failed));
         match self.next_frame(&mut transfer) {
             Ok(None) => {
                 let delay = self.rng.within(MS / 10..3 * MS);
@@ -68,7 +66,7 @@ impl World {
                 }
             }
             Err(why) => {
-                self.trace(|| format!("s{}: {:?} is lost: {why}", from + 1, transfer.range_id));
+                self.trace(|| format!("s{}: {:?} is lost: {why}", from + 1, transfer.id.range_id));
                 self.after(100 * MS, Event::Tell { to: from, input: lost });
             }
         }

@@ -1,18 +1,21 @@
 //! A leader's record of the replicas that are behind it, and of the snapshots that catch them up.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 
+use crdb_keys::{ReplicaId, StoreId};
 use crdb_storage::Engine;
+use raft::eraftpb::Message;
 use raft::{ProgressState, SnapshotStatus};
 
 use super::{Ctx, Replica};
-use crate::config::Mono;
-use crate::snapshot::LogHold;
+use crate::config::{Mono, PlantedBug};
+use crate::snapshot::{LogHold, SnapshotId, SnapshotOutcome, SnapshotRequest};
 
 /// The last snapshot for a replica that has not caught up since.
 #[derive(Debug)]
 struct SnapshotOut {
+    id: SnapshotId,
     /// Keeps the log behind it, which is what the replica needs next. None when it was given up.
     hold: Option<Arc<LogHold>>,
     /// Since it arrived: when the replica last got further.
@@ -26,20 +29,12 @@ struct SnapshotOut {
 pub(super) struct CatchUp {
     /// By replica, of those that the log alone could not catch up.
     snapshots: BTreeMap<u64, SnapshotOut>,
+    /// Snapshots requested in this term.
+    requests: u64,
 }
 
 impl CatchUp {
-    /// Notes that `replica` needs a snapshot; one for it before is void. The task that sends the
-    /// new one shares what comes back.
-    pub(super) fn note_snapshot(&mut self, replica: u64) -> Weak<LogHold> {
-        let hold = Arc::new(LogHold::new());
-        let shared = Arc::downgrade(&hold);
-        let out = SnapshotOut { hold: Some(hold), further_at: None, matched: 0 };
-        self.snapshots.insert(replica, out);
-        shared
-    }
-
-    /// What is kept for the snapshot that `replica` is to take over.
+    /// The hold on the log for the snapshot that `replica` is to take over.
     pub(super) fn snapshot_for(&self, replica: u64) -> Option<&LogHold> {
         self.snapshots.get(&replica)?.hold.as_deref()
     }
@@ -56,6 +51,20 @@ impl CatchUp {
 }
 
 impl<E: Engine> Replica<E> {
+    /// Asks for a snapshot to be sent when there is room. An earlier one for the replica is void.
+    pub(super) fn request_snapshot(&mut self, ctx: &mut Ctx<'_, E>, to: StoreId, message: Message) {
+        let Some(led) = &mut self.leadership else { return };
+        led.catch_up.requests += 1;
+        let sequence = (led.term, led.catch_up.requests);
+        let id =
+            SnapshotId { range_id: self.range_id, to_replica: ReplicaId(message.to), sequence };
+        let held = Arc::new(LogHold::new());
+        let hold = Arc::downgrade(&held);
+        let out = SnapshotOut { id, hold: Some(held), further_at: None, matched: 0 };
+        led.catch_up.snapshots.insert(message.to, out);
+        ctx.outputs.snapshots.push(SnapshotRequest { to, id, message, hold });
+    }
+
     /// Forgets the snapshots whose receivers caught up since, and gives up those whose receivers do
     /// not get any further.
     pub(super) fn sweep_snapshots(&mut self, ctx: &Ctx<'_, E>) {
@@ -80,9 +89,19 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Takes in the end of a snapshot's way. Its receiver has still to catch up from there.
-    pub(crate) fn report_snapshot(&mut self, ctx: &mut Ctx<'_, E>, replica: u64, accepted: bool) {
+    pub(crate) fn report_snapshot(
+        &mut self,
+        ctx: &mut Ctx<'_, E>,
+        id: SnapshotId,
+        outcome: SnapshotOutcome,
+    ) {
+        let replica = id.to_replica.get();
         let Some(led) = &mut self.leadership else { return };
         let Some(out) = led.catch_up.snapshots.get_mut(&replica) else { return };
+        if out.id != id && !ctx.config.has(PlantedBug::StaleSnapshotReport) {
+            return;
+        }
+        let accepted = outcome == SnapshotOutcome::Delivered;
         let sent = out.hold.as_ref().and_then(|hold| hold.index());
         if accepted && let Some(index) = sent {
             out.further_at = Some(ctx.now);

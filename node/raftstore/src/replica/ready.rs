@@ -5,7 +5,6 @@
 //! second half, once the batch is durable: it sends votes and acknowledgements and returns what is
 //! committed.
 
-use crdb_keys::{ReplicaId, StoreId};
 use crdb_proto::peer::{RaftMessage, RangeHeartbeat};
 use crdb_storage::{Engine, WriteBatch};
 use protobuf::Message as _;
@@ -17,7 +16,6 @@ use crate::config::PlantedBug;
 use crate::io::StoreError;
 use crate::outbox::Lane;
 use crate::record::{HardState, RecordError};
-use crate::snapshot::SnapshotRequest;
 
 impl<E: Engine> Replica<E> {
     /// Takes what raft has ready; returns whether the batch must be synced for it.
@@ -174,19 +172,6 @@ impl<E: Engine> Replica<E> {
             || self.raw.raft.prs().get(message.to).is_some_and(|progress| progress.matched == 0);
         is_vote_request(kind)
             || matches!(kind, MessageType::MsgAppend | MessageType::MsgHeartbeat) && has_nothing()
-    }
-
-    /// Asks for a snapshot to be sent when there is room.
-    fn request_snapshot(&mut self, ctx: &mut Ctx<'_, E>, to: StoreId, message: Message) {
-        let Some(led) = &mut self.leadership else { return };
-        let hold = led.catch_up.note_snapshot(message.to);
-        ctx.outputs.snapshots.push(SnapshotRequest {
-            to,
-            range_id: self.range_id,
-            to_replica: ReplicaId(message.to),
-            message,
-            hold,
-        });
     }
 }
 

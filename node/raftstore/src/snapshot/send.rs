@@ -45,23 +45,44 @@ impl LogHold {
     }
 }
 
+/// The identity of one snapshot request. A replica may be sent several snapshots in a row, and the
+/// report of an earlier one must not be taken for that of the current one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SnapshotId {
+    /// Range of the snapshot.
+    pub range_id: RangeId,
+    /// Replica it is meant for.
+    pub to_replica: ReplicaId,
+    /// The leader's term, and the number of the request in that term.
+    pub(crate) sequence: (u64, u64),
+}
+
+/// The result of a snapshot request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SnapshotOutcome {
+    /// The receiver has the snapshot.
+    Delivered,
+    /// The receiver refused it, or the transfer broke off.
+    Failed,
+    /// The sender's queue was full, which says nothing about the receiver.
+    Deferred,
+}
+
 /// A snapshot that raft asks for. A worker begins it by [`StoreHandle::begin_snapshot`] when there
 /// is room, and tells the store the end by [`Input::SnapshotReport`](crate::Input::SnapshotReport),
 /// whatever it is.
 pub struct SnapshotRequest {
     /// Store to send it to.
     pub to: StoreId,
-    /// Range it is of.
-    pub range_id: RangeId,
-    /// Replica it is meant for.
-    pub to_replica: ReplicaId,
+    /// Identifies the request in its report.
+    pub id: SnapshotId,
     pub(crate) message: eraftpb::Message,
     pub(crate) hold: Weak<LogHold>,
 }
 
 impl std::fmt::Debug for SnapshotRequest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "snapshot of {}/{} to {}", self.range_id, self.to_replica, self.to)
+        write!(f, "snapshot of {}/{} to {}", self.id.range_id, self.id.to_replica, self.to)
     }
 }
 
@@ -93,6 +114,12 @@ impl<E: Engine> std::fmt::Debug for SnapshotStream<E> {
 }
 
 impl<E: Engine> SnapshotStream<E> {
+    /// Whether the leader has given the snapshot up.
+    #[must_use]
+    pub fn is_abandoned(&self) -> bool {
+        self.hold.strong_count() == 0
+    }
+
     /// The next frame, with about a chunk of entries at most; `None` behind the last.
     pub fn next_frame(&mut self) -> Result<Option<SnapshotFrame>, SnapshotError> {
         if self.is_done {
@@ -173,7 +200,7 @@ impl<E: Engine> StoreHandle<E> {
         request: SnapshotRequest,
         hold: &Arc<LogHold>,
     ) -> Result<SnapshotSend<E>, SnapshotError> {
-        let SnapshotRequest { range_id: range, mut message, .. } = request;
+        let SnapshotRequest { id: SnapshotId { range_id: range, .. }, mut message, .. } = request;
         let snapshot = self.shared.engine.snapshot();
         // A replica that is taking in a snapshot itself has no consistent data to send.
         if record::read::<SnapshotFiles>(&snapshot, range, RangeLocal::Applying)?.is_some() {

@@ -24,8 +24,8 @@ use crdb_proto::kv::{self, BatchRequest, BatchResponse, RangeDescriptor};
 use crdb_proto::peer::RaftBatch;
 use crdb_raftstore::{
     DescriptorChange, Evaluation, Input, LockWait, Mono, Outputs, Progress, RangeStatus,
-    ReceivedSnapshot, ReplicaChange, SnapshotError, SnapshotRequest, SnapshotSend, SnapshotWork,
-    Store, StoreConfig, StoreHandle, check_stats,
+    ReceivedSnapshot, ReplicaChange, SnapshotError, SnapshotId, SnapshotOutcome, SnapshotRequest,
+    SnapshotSend, SnapshotWork, Store, StoreConfig, StoreHandle, check_stats,
 };
 use crdb_storage::{Engine as _, MemoryEngine};
 use rand::rngs::StdRng;
@@ -57,7 +57,7 @@ pub struct Node {
 /// An event on its way.
 enum Flight {
     Batch { from: u32, to: u32, batch: RaftBatch },
-    Snapshot { from: u32, to: u32, send: Box<SnapshotSend<MemoryEngine>> },
+    Snapshot { from: u32, to: u32, id: SnapshotId, send: Box<SnapshotSend<MemoryEngine>> },
     Work { node: u32, incarnation: u64, work: SnapshotWork<MemoryEngine> },
     Report { to: u32, input: Input },
 }
@@ -96,6 +96,10 @@ pub struct Cluster {
     pub lose_snapshots: bool,
     /// Nobody has room for a snapshot.
     pub refuse_snapshots: bool,
+    /// Nodes that have no room for a snapshot.
+    pub full: BTreeSet<u32>,
+    /// If set, snapshot requests wait here, with their senders, until the test sends them.
+    pub held_snapshots: Option<Vec<(u32, SnapshotRequest)>>,
     /// Snapshots that left.
     pub snapshots_sent: usize,
     /// Parts of the work for snapshots that are still done; then it rests.
@@ -122,6 +126,8 @@ impl Default for Cluster {
             filter: None,
             lose_snapshots: false,
             refuse_snapshots: false,
+            full: BTreeSet::new(),
+            held_snapshots: None,
             snapshots_sent: 0,
             work_parts: usize::MAX,
         }
@@ -325,17 +331,16 @@ impl Cluster {
     fn land(&mut self, flight: Flight) {
         let (to, input) = match flight {
             Flight::Batch { from, to, batch } => (to, Input::Raft { from: StoreId(from), batch }),
-            Flight::Snapshot { from, to, send } => {
-                let (range_id, to_replica) = (send.header.range_id, send.header.to_replica);
+            Flight::Snapshot { from, to, id, send } => {
                 let received = self.nodes[&to]
                     .store
                     .as_ref()
                     .map(|store| receive(&store.handle(), from, *send).map(Box::new));
-                let report = Input::SnapshotReport {
-                    range_id: RangeId(range_id),
-                    to_replica: crdb_keys::ReplicaId(to_replica),
-                    accepted: matches!(received, Some(Ok(_))),
+                let outcome = match received {
+                    Some(Ok(_)) => SnapshotOutcome::Delivered,
+                    _ => SnapshotOutcome::Failed,
                 };
+                let report = Input::SnapshotReport { id, outcome };
                 let report = Flight::Report { to: from, input: report };
                 self.flights.push_back((self.now.after(LATENCY), report));
                 let Some(Ok(received)) = received else { return };
@@ -425,12 +430,14 @@ impl Cluster {
         self.nodes.get_mut(&from).unwrap().descriptors.extend(outputs.descriptors);
     }
 
-    fn send_snapshot(&mut self, from: u32, request: SnapshotRequest) {
-        let (range_id, to_replica) = (request.range_id, request.to_replica);
-        let to = request.to.get();
+    pub fn send_snapshot(&mut self, from: u32, request: SnapshotRequest) {
+        if let Some(held) = &mut self.held_snapshots {
+            return held.push((from, request));
+        }
+        let (id, to) = (request.id, request.to.get());
         let at = self.now.after(LATENCY);
-        if self.refuse_snapshots {
-            let input = Input::SnapshotReport { range_id, to_replica, accepted: false };
+        let input = Input::SnapshotReport { id, outcome: SnapshotOutcome::Failed };
+        if self.refuse_snapshots || self.full.contains(&to) {
             return self.flights.push_back((at, Flight::Report { to: from, input }));
         }
         self.snapshots_sent += 1;
@@ -440,12 +447,9 @@ impl Cluster {
         }
         let flight = match begun {
             Ok(send) if !self.cut.contains(&(from, to)) => {
-                Flight::Snapshot { from, to, send: Box::new(send) }
+                Flight::Snapshot { from, to, id, send: Box::new(send) }
             }
-            _ => {
-                let input = Input::SnapshotReport { range_id, to_replica, accepted: false };
-                Flight::Report { to: from, input }
-            }
+            _ => Flight::Report { to: from, input },
         };
         self.flights.push_back((at, flight));
     }

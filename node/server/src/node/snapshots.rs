@@ -7,9 +7,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crdb_keys::{NodeId, RangeId, ReplicaId, StoreId};
+use crdb_keys::{NodeId, StoreId};
 use crdb_proto::peer::{SnapshotFrame, SnapshotOffer, SnapshotResult};
-use crdb_raftstore::{Input, SnapshotError, SnapshotRequest};
+use crdb_raftstore::{Input, SnapshotError, SnapshotId, SnapshotOutcome, SnapshotRequest};
 use crdb_settings::SNAPSHOT_MAX_RATE;
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -41,21 +41,19 @@ pub(crate) struct SnapshotSender {
 /// Tells the store the end of a snapshot's way, also if its task is dropped.
 struct Report {
     inbox: Arc<Inbox>,
-    range_id: RangeId,
-    to_replica: ReplicaId,
-    accepted: bool,
+    id: SnapshotId,
+    outcome: SnapshotOutcome,
 }
 
 impl Report {
-    fn end(mut self, accepted: bool) {
-        self.accepted = accepted;
+    fn end(mut self, outcome: SnapshotOutcome) {
+        self.outcome = outcome;
     }
 }
 
 impl Drop for Report {
     fn drop(&mut self) {
-        let Self { range_id, to_replica, accepted, .. } = *self;
-        self.inbox.push(Input::SnapshotReport { range_id, to_replica, accepted });
+        self.inbox.push(Input::SnapshotReport { id: self.id, outcome: self.outcome });
     }
 }
 
@@ -78,11 +76,11 @@ impl SnapshotSender {
     }
 
     /// Sends a snapshot when there is room. One for which there is not even room to wait is
-    /// reported as lost, and asked for again.
+    /// reported as deferred, and asked for again.
     pub(crate) fn send(&self, request: SnapshotRequest) {
-        let (range_id, to_replica) = (request.range_id, request.to_replica);
+        let range_id = request.id.range_id;
         let inbox = Arc::clone(&self.inbox);
-        let report = Report { inbox, range_id, to_replica, accepted: false };
+        let report = Report { inbox, id: request.id, outcome: SnapshotOutcome::Deferred };
         let Ok(place) = Arc::clone(&self.waiting).try_acquire_owned() else {
             debug!(range = %range_id, "too many snapshots wait");
             return;
@@ -122,7 +120,11 @@ impl SnapshotSender {
                     }
                 }
             }
-            report.end(sent.is_ok());
+            report.end(if sent.is_ok() {
+                SnapshotOutcome::Delivered
+            } else {
+                SnapshotOutcome::Failed
+            });
         });
     }
 }
