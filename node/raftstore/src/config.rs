@@ -175,11 +175,13 @@ pub enum PlantedBug {
     LearnerInQuorum,
     /// The report of an earlier snapshot ends the current one.
     StaleSnapshotReport,
+    /// A new leader steps down while its quorum waits for a snapshot.
+    StepsDownDuringSnapshot,
 }
 
 impl PlantedBug {
     /// All of them.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -198,6 +200,7 @@ impl PlantedBug {
         Self::LeaseServesAfterEnd,
         Self::LearnerInQuorum,
         Self::StaleSnapshotReport,
+        Self::StepsDownDuringSnapshot,
     ];
 }
 
@@ -222,6 +225,7 @@ impl fmt::Display for PlantedBug {
             Self::LeaseServesAfterEnd => "lease-serves-after-end",
             Self::LearnerInQuorum => "learner-in-quorum",
             Self::StaleSnapshotReport => "stale-snapshot-report",
+            Self::StepsDownDuringSnapshot => "steps-down-during-snapshot",
         })
     }
 }

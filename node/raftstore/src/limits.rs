@@ -118,6 +118,9 @@ crdb_settings::limits! {
         pub acknowledge_within: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// How long a request waits for a leader to gain its lease.
         pub lease_wait: Duration = Duration::from_secs(2), min Duration::from_millis(100);
+        /// How long a new leader that a quorum supports waits for its lease to commit before it
+        /// steps down. The time that a snapshot for a voter takes does not count.
+        pub lease_commit_timeout: Duration = Duration::from_secs(60), min Duration::from_secs(10);
         /// How long a transfer of the lease waits for the writes under way before it is given up.
         pub transfer_latch_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// How long raft gets to hand leadership over once the lease has ended.

@@ -248,3 +248,31 @@ fn the_late_report_of_an_earlier_snapshot_leaves_the_current_one_alone() {
     wait_whole(&mut cluster, "by the current snapshot");
     assert_eq!(cluster.snapshots_sent, 1);
 }
+
+#[test]
+fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
+    let mut cluster = with_held_snapshots();
+    let (old, _) = next_request(&mut cluster);
+    cluster.crash(old, usize::MAX);
+    let (leader, request) = next_request(&mut cluster);
+    let term = cluster.status(leader, 4).unwrap().term;
+    // Longer than the leader waits for anything else.
+    cluster.run(Duration::from_secs(90));
+    let status = cluster.status(leader, 4).unwrap();
+    assert!(status.is_leader && status.unavailable, "{status:?}");
+    cluster.send_snapshot(leader, request);
+    wait_whole(&mut cluster, "by that snapshot");
+    assert_eq!(cluster.status(leader, 4).unwrap().term, term);
+    write(&mut cluster, 1);
+}
+
+#[test]
+fn a_new_leader_steps_down_when_its_quorum_goes_during_the_snapshot() {
+    let mut cluster = with_held_snapshots();
+    let (old, _) = next_request(&mut cluster);
+    cluster.crash(old, usize::MAX);
+    let (leader, _request) = next_request(&mut cluster);
+    cluster.crash(3, usize::MAX);
+    cluster.run(Duration::from_secs(3));
+    assert!(!cluster.status(leader, 4).unwrap().is_leader);
+}

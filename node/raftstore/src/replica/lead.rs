@@ -33,8 +33,10 @@ pub(crate) struct Leadership {
     pub(super) since: Mono,
     /// The largest lease index given to a command.
     pub(crate) lease_index: u64,
-    /// Since when the leader has had no valid lease.
+    /// Since when the leader has had no valid lease, and no quorum to wait for.
     pub(super) lapsed_since: Option<Mono>,
+    /// When it began, or was last sending a snapshot to a voter.
+    catching_up_at: Mono,
     pub(super) transfer: Option<Transfer>,
     pub(super) catch_up: CatchUp,
     /// By replica: the last entry that was sent among bulk.
@@ -103,6 +105,7 @@ impl<E: Engine> Replica<E> {
             since: ctx.now,
             lease_index: self.applied.lease_index,
             lapsed_since: Some(ctx.now),
+            catching_up_at: ctx.now,
             transfer: None,
             catch_up: CatchUp::default(),
             bulk: BTreeMap::new(),
@@ -196,6 +199,7 @@ impl<E: Engine> Replica<E> {
     /// without one, forgets the snapshots that served their purpose.
     pub(super) fn tick_leader(&mut self, ctx: &mut Ctx<'_, E>) {
         self.sweep_snapshots(ctx);
+        self.wait_for_quorum_to_catch_up(ctx);
         let Some(led) = &self.leadership else { return };
         let lapsed = led.lapsed_since.map(|since| ctx.now.since(since));
         let moving = led.transfer.is_some();
@@ -212,6 +216,28 @@ impl<E: Engine> Replica<E> {
                 self.handle.wake_lease_waiters();
             }
             None => {}
+        }
+    }
+
+    /// Keeps a new leader from stepping down while a quorum supports it but lacks the log to commit
+    /// its lease. Stepping down would abandon the snapshot, or the large entries, that the quorum
+    /// needs, and the next leader would begin again.
+    fn wait_for_quorum_to_catch_up(&mut self, ctx: &Ctx<'_, E>) {
+        let Some(led) = self.leadership.as_mut().filter(|led| led.term != self.applied.lease.term)
+        else {
+            return;
+        };
+        let conf = &self.applied.conf;
+        if conf.all_voters().any(|voter| led.catch_up.snapshot_for(voter).is_some()) {
+            led.catching_up_at = ctx.now;
+        }
+        let voters = [&conf.voters[..], &conf.voters_outgoing[..]];
+        let quorum = ctx.stamp.and(self.tracker.quorum(self.replica_id.get(), ctx.sent, voters));
+        let supported = quorum
+            .is_some_and(|sent| ctx.now.since(sent.mono) < ctx.config.timing.lease_duration());
+        let in_time = ctx.now.since(led.catching_up_at) < ctx.config.limits.lease_commit_timeout;
+        if supported && in_time && !ctx.config.has(PlantedBug::StepsDownDuringSnapshot) {
+            led.lapsed_since = Some(ctx.now);
         }
     }
 
