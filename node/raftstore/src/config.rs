@@ -177,11 +177,13 @@ pub enum PlantedBug {
     StaleSnapshotReport,
     /// A new leader steps down while its quorum waits for a snapshot.
     StepsDownDuringSnapshot,
+    /// A replica counts as caught up only within a number of entries.
+    LagInEntries,
 }
 
 impl PlantedBug {
     /// All of them.
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -201,6 +203,7 @@ impl PlantedBug {
         Self::LearnerInQuorum,
         Self::StaleSnapshotReport,
         Self::StepsDownDuringSnapshot,
+        Self::LagInEntries,
     ];
 }
 
@@ -226,6 +229,7 @@ impl fmt::Display for PlantedBug {
             Self::LearnerInQuorum => "learner-in-quorum",
             Self::StaleSnapshotReport => "stale-snapshot-report",
             Self::StepsDownDuringSnapshot => "steps-down-during-snapshot",
+            Self::LagInEntries => "lag-in-entries",
         })
     }
 }

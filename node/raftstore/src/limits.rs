@@ -63,8 +63,11 @@ crdb_settings::limits! {
         /// Bytes of committed entries of one range applied in one step; one is taken whatever its
         /// size.
         pub applied_bytes_max: u64 = 1 << 20, min 1;
-        /// Entries that a learner may be behind to count as caught up.
+        /// Entries that a replica may be behind to count as caught up.
         pub caught_up_entries: u64 = 64, min 1;
+        /// A replica that is further behind counts as caught up if it has what was committed this
+        /// long ago.
+        pub caught_up_lag: Duration = Duration::from_secs(1), min Duration::from_secs(1);
         /// Ticks between two looks of a leader at the replicas and the log.
         pub queue_ticks: u64 = 5, min 1;
         /// Idle replicas whose heartbeats take the short way; those beyond take the long one, which

@@ -1,7 +1,8 @@
 //! A leader's record of the replicas that are behind it, and of the snapshots that catch them up.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Duration;
 
 use crdb_keys::{ReplicaId, StoreId};
 use crdb_storage::Engine;
@@ -24,6 +25,31 @@ struct SnapshotOut {
     matched: u64,
 }
 
+/// The recent values of a leader's commit index.
+#[derive(Debug, Default)]
+struct CommitHistory {
+    /// Oldest first, each with the tick at which it was first seen. Only the first may be older
+    /// than the lag.
+    samples: VecDeque<(Mono, u64)>,
+}
+
+impl CommitHistory {
+    fn record(&mut self, now: Mono, committed: u64, lag: Duration) {
+        if self.samples.back().is_none_or(|(_, last)| *last < committed) {
+            self.samples.push_back((now, committed));
+        }
+        while self.samples.get(1).is_some_and(|(at, _)| now.since(*at) >= lag) {
+            self.samples.pop_front();
+        }
+    }
+
+    /// The commit index of `lag` ago, or the first of the term.
+    fn before(&self, now: Mono, lag: Duration) -> Option<u64> {
+        let old = self.samples.iter().take_while(|(at, _)| now.since(*at) >= lag);
+        old.last().or(self.samples.front()).map(|(_, committed)| *committed)
+    }
+}
+
 /// The replicas that a leader has to catch up.
 #[derive(Debug, Default)]
 pub(super) struct CatchUp {
@@ -31,6 +57,7 @@ pub(super) struct CatchUp {
     snapshots: BTreeMap<u64, SnapshotOut>,
     /// Snapshots requested in this term.
     requests: u64,
+    commits: CommitHistory,
 }
 
 impl CatchUp {
@@ -65,12 +92,35 @@ impl<E: Engine> Replica<E> {
         ctx.outputs.snapshots.push(SnapshotRequest { to, id, message, hold });
     }
 
+    /// The index that a replica must have acknowledged to count as caught up. It goes by time
+    /// because a healthy replica is always a round trip behind, however many entries that is.
+    pub(super) fn caught_up_index(&self, ctx: &Ctx<'_, E>) -> u64 {
+        let limits = &ctx.config.limits;
+        let by_entries = self.raw.raft.raft_log.committed.saturating_sub(limits.caught_up_entries);
+        let led = self.leadership.as_ref().filter(|_| !ctx.config.has(PlantedBug::LagInEntries));
+        let by_time =
+            led.and_then(|led| led.catch_up.commits.before(ctx.now, limits.caught_up_lag));
+        by_time.map_or(by_entries, |index| index.min(by_entries))
+    }
+
+    /// Follows the progress of the other replicas, once a tick.
+    pub(super) fn track_catch_up(&mut self, ctx: &Ctx<'_, E>) {
+        let Some(led) = &mut self.leadership else { return };
+        let log = &self.raw.raft.raft_log;
+        // Until the lease commits, the commit index of a new leader may be far too low.
+        let committed =
+            if led.term == self.applied.lease.term { log.committed } else { log.last_index() };
+        led.catch_up.commits.record(ctx.now, committed, ctx.config.limits.caught_up_lag);
+        self.sweep_snapshots(ctx);
+    }
+
     /// Forgets the snapshots whose receivers caught up since, and gives up those whose receivers do
     /// not get any further.
-    pub(super) fn sweep_snapshots(&mut self, ctx: &Ctx<'_, E>) {
+    fn sweep_snapshots(&mut self, ctx: &Ctx<'_, E>) {
+        let caught_up = self.caught_up_index(ctx);
         let Some(led) = &mut self.leadership else { return };
         let (limits, raft) = (&ctx.config.limits, &self.raw.raft);
-        let (last, truncated) = (raft.raft_log.last_index(), raft.store().truncated_index());
+        let truncated = raft.store().truncated_index();
         led.catch_up.snapshots.retain(|replica, out| {
             let Some(progress) = raft.prs().get(*replica) else { return false };
             let matched = progress.matched;
@@ -82,9 +132,7 @@ impl<E: Engine> Replica<E> {
                 }
             }
             let start = out.hold.as_ref().and_then(|hold| hold.index()).unwrap_or(truncated);
-            progress.state == ProgressState::Snapshot
-                || matched < start
-                || matched.saturating_add(limits.caught_up_entries) < last
+            progress.state == ProgressState::Snapshot || matched < start.max(caught_up)
         });
     }
 

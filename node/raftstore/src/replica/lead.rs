@@ -198,7 +198,7 @@ impl<E: Engine> Replica<E> {
     /// Looks after a leader once a tick: pings while the lease has lapsed, steps down after E
     /// without one, forgets the snapshots that served their purpose.
     pub(super) fn tick_leader(&mut self, ctx: &mut Ctx<'_, E>) {
-        self.sweep_snapshots(ctx);
+        self.track_catch_up(ctx);
         self.wait_for_quorum_to_catch_up(ctx);
         let Some(led) = &self.leadership else { return };
         let lapsed = led.lapsed_since.map(|since| ctx.now.since(since));

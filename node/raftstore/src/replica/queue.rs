@@ -258,7 +258,7 @@ impl<E: Engine> Replica<E> {
     }
 
     fn caught_up_stores(&self, ctx: &Ctx<'_, E>) -> std::collections::BTreeSet<StoreId> {
-        let committed = self.raw.raft.raft_log.committed;
+        let index = self.caught_up_index(ctx);
         let early = ctx.config.has(PlantedBug::PromoteEarly);
         let caught_up = |replica: &&ReplicaDescriptor| {
             early
@@ -268,7 +268,7 @@ impl<E: Engine> Replica<E> {
                     progress.state != ProgressState::Snapshot
                         && progress.matched > 0
                         && self.is_responsive(ctx, replica.replica_id)
-                        && progress.matched + ctx.config.limits.caught_up_entries >= committed
+                        && progress.matched >= index
                 })
         };
         let replicas = self.descriptor.iter().flat_map(|descriptor| &descriptor.replicas);

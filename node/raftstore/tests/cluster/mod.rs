@@ -62,6 +62,17 @@ enum Flight {
     Report { to: u32, input: Input },
 }
 
+/// Events on their way, in the order of their arrival.
+#[derive(Default)]
+struct Flights(VecDeque<(Mono, Flight)>);
+
+impl Flights {
+    fn push(&mut self, flight: (Mono, Flight)) {
+        let place = self.0.partition_point(|(at, _)| *at <= flight.0);
+        self.0.insert(place, flight);
+    }
+}
+
 /// A request under way.
 pub struct Call {
     pub node: u32,
@@ -75,9 +86,11 @@ pub type Filter = Box<dyn FnMut(u32, u32, &mut RaftBatch)>;
 pub struct Cluster {
     pub now: Mono,
     pub nodes: BTreeMap<u32, Node>,
-    flights: VecDeque<(Mono, Flight)>,
+    flights: Flights,
     /// Pairs that cannot talk, in the direction given.
     pub cut: BTreeSet<(u32, u32)>,
+    /// A node whose raft messages take this long, each way.
+    pub distant: Option<(u32, Duration)>,
     pub calls: BTreeMap<u64, Call>,
     /// Whom the calls that wait for locks waited for last.
     pub lock_waits: BTreeMap<u64, LockWait>,
@@ -88,6 +101,7 @@ pub struct Cluster {
     pub limits_seed: Option<u64>,
     pub members: BTreeSet<u32>,
     pub dead: BTreeSet<u32>,
+    pub decommissioning: BTreeSet<u32>,
     /// Nodes that say that they are about to stop.
     pub draining: BTreeSet<u32>,
     /// Drops of the batches for which it answers true.
@@ -112,8 +126,9 @@ impl Default for Cluster {
             // Not zero: a clock reads zero only where nobody set it.
             now: Mono(1_000_000_000),
             nodes: BTreeMap::new(),
-            flights: VecDeque::new(),
+            flights: Flights::default(),
             cut: BTreeSet::new(),
+            distant: None,
             calls: BTreeMap::new(),
             lock_waits: BTreeMap::new(),
             responses: BTreeMap::new(),
@@ -122,6 +137,7 @@ impl Default for Cluster {
             limits_seed: None,
             members: BTreeSet::new(),
             dead: BTreeSet::new(),
+            decommissioning: BTreeSet::new(),
             draining: BTreeSet::new(),
             filter: None,
             lose_snapshots: false,
@@ -236,6 +252,7 @@ impl Cluster {
             .map(|id| StoreInfo {
                 status: if self.dead.contains(id) { StoreStatus::Dead } else { StoreStatus::Live },
                 draining: self.draining.contains(id),
+                decommissioning: self.decommissioning.contains(id),
                 ..StoreInfo::empty(NodeId(*id))
             })
             .collect();
@@ -284,7 +301,7 @@ impl Cluster {
     /// Goes to the next event before `end`; false once there is none.
     pub fn advance(&mut self, end: Mono) -> bool {
         self.settle();
-        let flight = self.flights.front().map_or(Mono::NEVER, |(at, _)| *at);
+        let flight = self.flights.0.front().map_or(Mono::NEVER, |(at, _)| *at);
         let due = self.nodes.values().filter(|node| node.store.is_some());
         let next = due.map(|node| node.deadline).min().unwrap_or(Mono::NEVER).min(flight);
         if next > end {
@@ -296,8 +313,8 @@ impl Cluster {
         self.now = self.now.max(next);
         let ids: Vec<u32> = self.nodes.keys().copied().collect();
         ids.iter().for_each(|id| self.set_clock(*id));
-        while self.flights.front().is_some_and(|(at, _)| *at <= self.now) {
-            let (_, flight) = self.flights.pop_front().unwrap();
+        while self.flights.0.front().is_some_and(|(at, _)| *at <= self.now) {
+            let (_, flight) = self.flights.0.pop_front().unwrap();
             self.land(flight);
         }
         for id in ids {
@@ -342,7 +359,7 @@ impl Cluster {
                 };
                 let report = Input::SnapshotReport { id, outcome };
                 let report = Flight::Report { to: from, input: report };
-                self.flights.push_back((self.now.after(LATENCY), report));
+                self.flights.push((self.now.after(LATENCY), report));
                 let Some(Ok(received)) = received else { return };
                 (to, Input::Snapshot(received))
             }
@@ -362,7 +379,7 @@ impl Cluster {
                     ControlFlow::Break(Some(input)) => (node, input),
                     ControlFlow::Continue(()) => {
                         let flight = Flight::Work { node, incarnation, work };
-                        return self.flights.push_back((self.now.after(LATENCY), flight));
+                        return self.flights.push((self.now.after(LATENCY), flight));
                     }
                 }
             }
@@ -397,7 +414,9 @@ impl Cluster {
             let encoded = prost::Message::encode_to_vec(&batch);
             let batch = prost::Message::decode(Bytes::from(encoded)).unwrap();
             if !self.cut.contains(&(from, to)) && self.nodes.contains_key(&to) {
-                self.flights.push_back((at, Flight::Batch { from, to, batch }));
+                let far = self.distant.filter(|(node, _)| [from, to].contains(node));
+                let at = far.map_or(at, |(_, delay)| self.now.after(delay));
+                self.flights.push((at, Flight::Batch { from, to, batch }));
             }
         }
         for request in outputs.snapshots {
@@ -405,7 +424,7 @@ impl Cluster {
         }
         let incarnation = self.nodes[&from].incarnation;
         for work in outputs.work {
-            self.flights.push_back((at, Flight::Work { node: from, incarnation, work }));
+            self.flights.push((at, Flight::Work { node: from, incarnation, work }));
         }
         for lookup in outputs.lookups {
             // As the meta range would lead there.
@@ -416,7 +435,7 @@ impl Cluster {
             });
             if let Some(range) = holder.and_then(|store| store.descriptor_of(&lookup.key)) {
                 let input = Input::Descriptor((*range).clone());
-                self.flights.push_back((at, Flight::Report { to: from, input }));
+                self.flights.push((at, Flight::Report { to: from, input }));
             }
         }
         for mut count in outputs.counts {
@@ -425,7 +444,7 @@ impl Cluster {
                     break counted;
                 }
             };
-            self.flights.push_back((at, Flight::Report { to: from, input: counted }));
+            self.flights.push((at, Flight::Report { to: from, input: counted }));
         }
         self.nodes.get_mut(&from).unwrap().descriptors.extend(outputs.descriptors);
     }
@@ -438,7 +457,7 @@ impl Cluster {
         let at = self.now.after(LATENCY);
         let input = Input::SnapshotReport { id, outcome: SnapshotOutcome::Failed };
         if self.refuse_snapshots || self.full.contains(&to) {
-            return self.flights.push_back((at, Flight::Report { to: from, input }));
+            return self.flights.push((at, Flight::Report { to: from, input }));
         }
         self.snapshots_sent += 1;
         let begun = self.handle(from).begin_snapshot(request);
@@ -451,7 +470,7 @@ impl Cluster {
             }
             _ => Flight::Report { to: from, input },
         };
-        self.flights.push_back((at, flight));
+        self.flights.push((at, flight));
     }
 
     /// Looks whether the statistics of each replica are those that a count finds; returns how many

@@ -1,0 +1,59 @@
+//! The replicate queue with replicas that are far away, have just crashed, or cannot be caught up.
+#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
+
+mod cluster;
+
+use std::time::Duration;
+
+use cluster::{Cluster, outcome};
+
+const TICK: Duration = Duration::from_millis(100);
+
+/// Three nodes with all replicas, which stay where they are, and empty nodes up to `last`.
+fn with_nodes(last: u32) -> Cluster {
+    let mut cluster = Cluster::three(|config| {
+        config.limits.balance_moves_max = 0;
+        config.limits.caught_up_entries = 2;
+        config.limits.log_bytes_stale = 1_000;
+        config.limits.log_bytes_max = 2_000;
+    });
+    for id in 4..=last {
+        cluster.add(id);
+        cluster.start(id);
+    }
+    cluster.tell_stores();
+    cluster.wait("n1 leads", |cluster| cluster.leaseholder(4) == Some(1));
+    cluster
+}
+
+/// The stores of the voters and of the other replicas of the range of tables, as n1 knows them.
+fn replicas(cluster: &Cluster) -> (Vec<u32>, Vec<u32>) {
+    let range = cluster.status(1, 4).unwrap().descriptor;
+    let stores = |votes| {
+        let replicas = range.replicas.iter().filter(|replica| replica.votes() == votes);
+        replicas.map(|replica| replica.store_id).collect()
+    };
+    (stores(true), stores(false))
+}
+
+fn has_voters(cluster: &Cluster, voters: &[u32]) -> bool {
+    replicas(cluster) == (voters.to_vec(), Vec::new())
+}
+
+#[test]
+fn a_distant_learner_of_a_busy_range_is_promoted() {
+    let mut cluster = with_nodes(4);
+    cluster.distant = Some((4, Duration::from_millis(150)));
+    for round in 0..500 {
+        assert_eq!(outcome(&cluster.put(1, "k", "v")), "ok");
+        cluster.run(TICK / 5);
+        if round == 20 {
+            cluster.decommissioning.insert(3);
+            cluster.tell_stores();
+        }
+        if has_voters(&cluster, &[1, 2, 4]) {
+            return;
+        }
+    }
+    panic!("the replicas are {:?}", replicas(&cluster));
+}
