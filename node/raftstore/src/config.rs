@@ -179,11 +179,13 @@ pub enum PlantedBug {
     StepsDownDuringSnapshot,
     /// A replica counts as caught up only within a number of entries.
     LagInEntries,
+    /// The timeout of a lease transfer ignores the distance of its target.
+    FixedTransferTimeout,
 }
 
 impl PlantedBug {
     /// All of them.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 21] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -204,6 +206,7 @@ impl PlantedBug {
         Self::StaleSnapshotReport,
         Self::StepsDownDuringSnapshot,
         Self::LagInEntries,
+        Self::FixedTransferTimeout,
     ];
 }
 
@@ -230,6 +233,7 @@ impl fmt::Display for PlantedBug {
             Self::StaleSnapshotReport => "stale-snapshot-report",
             Self::StepsDownDuringSnapshot => "steps-down-during-snapshot",
             Self::LagInEntries => "lag-in-entries",
+            Self::FixedTransferTimeout => "fixed-transfer-timeout",
         })
     }
 }

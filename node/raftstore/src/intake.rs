@@ -148,6 +148,9 @@ impl<E: Engine> Store<E> {
                 note_refusal(range, from, result)?;
             }
         }
+        if let Some(ack) = batch.lease_acks.last() {
+            self.outbox.sample_round_trip(from, ack, now);
+        }
         for ack in &batch.lease_acks {
             self.take_lease_ack(now, from, ack);
         }

@@ -126,7 +126,8 @@ crdb_settings::limits! {
         pub lease_commit_timeout: Duration = Duration::from_secs(60), min Duration::from_secs(10);
         /// How long a transfer of the lease waits for the writes under way before it is given up.
         pub transfer_latch_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// How long raft gets to hand leadership over once the lease has ended.
+        /// How long raft gets to hand leadership over once the lease has ended, beside the round
+        /// trips to the target.
         pub transfer_wait: Duration = Duration::from_millis(300), min Duration::from_millis(100);
         /// How long the caller that asked for a transfer waits to hear that the lease is elsewhere.
         pub transfer_answer: Duration = Duration::from_secs(5), min Duration::from_secs(1);

@@ -26,6 +26,7 @@
 //!    again.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use crdb_keys::{RangeId, StoreId, nanos};
 use crdb_proto::peer::{
@@ -33,6 +34,7 @@ use crdb_proto::peer::{
 };
 use prost::Message as _;
 
+use crate::config::Mono;
 use crate::lease::SentAt;
 use crate::limits::Limits;
 
@@ -52,6 +54,8 @@ pub(crate) enum Lane {
 struct Peer {
     sequence: u64,
     ring: VecDeque<(u64, SentAt)>,
+    /// Moving average of the time from a batch to its acknowledgement.
+    round_trip: Option<Duration>,
     prompt: Batches,
     bulk: Batches,
 }
@@ -190,6 +194,21 @@ impl Outbox {
         let ring = &self.peers.get(&to)?.ring;
         let at = ring.binary_search_by_key(&sequence, |(sequence, _)| *sequence).ok()?;
         ring.get(at).map(|(_, sent)| *sent)
+    }
+
+    /// Takes the acknowledgement `ack`, which came from `from` at `now`, as a sample of the round
+    /// trip.
+    pub(crate) fn sample_round_trip(&mut self, from: StoreId, ack: &LeaseAck, now: Mono) {
+        let sent = self.sent(from, ack.sequence).filter(|_| ack.incarnation == self.incarnation);
+        if let (Some(sent), Some(peer)) = (sent, self.peers.get_mut(&from)) {
+            let sample = now.since(sent.mono);
+            peer.round_trip = Some(peer.round_trip.map_or(sample, |old| (old * 3 + sample) / 4));
+        }
+    }
+
+    /// The round trip to a store; zero before it has acknowledged anything.
+    pub(crate) fn round_trip(&self, to: StoreId) -> Duration {
+        self.peers.get(&to).and_then(|peer| peer.round_trip).unwrap_or_default()
     }
 
     /// When the newest batch to `to` was sent: only the planted bug asks.

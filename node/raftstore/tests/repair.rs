@@ -5,7 +5,7 @@ mod cluster;
 
 use std::time::Duration;
 
-use cluster::{Cluster, outcome};
+use cluster::{Cluster, outcome, transfer};
 
 const TICK: Duration = Duration::from_millis(100);
 
@@ -56,4 +56,15 @@ fn a_distant_learner_of_a_busy_range_is_promoted() {
         }
     }
     panic!("the replicas are {:?}", replicas(&cluster));
+}
+
+#[test]
+fn a_lease_moves_to_a_distant_voter_in_one_election() {
+    let mut cluster = with_nodes(3);
+    cluster.distant = Some((3, Duration::from_millis(150)));
+    cluster.run(Duration::from_secs(3));
+    let term = cluster.status(1, 4).unwrap().term;
+    assert_eq!(outcome(&cluster.request(1, transfer("k", 3))), "ok");
+    cluster.run(Duration::from_secs(1));
+    assert_eq!((cluster.leaseholder(4), cluster.status(3, 4).unwrap().term), (Some(3), term + 1));
 }

@@ -5,10 +5,12 @@
 //! 2. at T, the clock's present, "lease ended at T" goes through the log: the next lease starts
 //!    above T and need not wait for the bounds of promises to this one;
 //! 3. raft hands leadership to the target, whose votes are forced and pass every promise;
-//! 4. if that has not happened within [`Limits::transfer_wait`], this replica steps down and
-//!    campaigns itself, by force as well: it never serves again in a term whose lease it ended.
+//! 4. if that has not happened within [`Limits::transfer_wait`] and three round trips to the
+//!    target, this replica steps down and campaigns itself, by force as well: it never serves again
+//!    in a term whose lease it ended.
 
 use std::task::Waker;
+use std::time::Duration;
 
 use crdb_allocator::StoreInfo;
 use crdb_keys::{ReplicaId, StoreId};
@@ -18,7 +20,7 @@ use raft::eraftpb::{Message, MessageType};
 use super::apply::Effects;
 use super::{Ctx, Replica};
 use crate::command::{EndLease, Kind};
-use crate::config::Mono;
+use crate::config::{Mono, PlantedBug};
 use crate::handle::{Completion, LatchGuard};
 use crate::io::ProposalResult;
 use crate::limits::Limits;
@@ -39,8 +41,18 @@ pub(super) struct Transfer {
     target: Option<StoreId>,
     stage: Stage,
     since: Mono,
+    /// The round trip to the target, once leadership moves.
+    round_trip: Duration,
     /// Held until leadership is lost, so that the requests that wait behind it find a new leader.
     guard: LatchGuard,
+}
+
+impl Transfer {
+    /// When leadership must have moved. The target acknowledges the end of the log, which takes up
+    /// to two round trips on a busy range, and a third passes until its vote request arrives.
+    fn deadline(&self, limits: &Limits) -> Mono {
+        self.since.after(limits.transfer_wait + self.round_trip * 3)
+    }
 }
 
 impl<E: Engine> Replica<E> {
@@ -54,7 +66,8 @@ impl<E: Engine> Replica<E> {
         self.handle.set_serving(None);
         led.lapsed_since = led.lapsed_since.or(Some(ctx.now));
         let guard = self.handle.latches.acquire_all();
-        led.transfer = Some(Transfer { target, stage: Stage::Latching, since: ctx.now, guard });
+        let (stage, round_trip) = (Stage::Latching, Duration::ZERO);
+        led.transfer = Some(Transfer { target, stage, since: ctx.now, round_trip, guard });
         self.refuse_waiting();
         self.show_role();
         self.handle.wake_lease_waiters();
@@ -126,7 +139,7 @@ impl<E: Engine> Replica<E> {
             Stage::Latching => {}
             Stage::Ending if self.applied.lease.end().is_some() => self.move_leadership(ctx),
             Stage::Ending => {}
-            Stage::Moving if ctx.now.since(transfer.since) > ctx.config.limits.transfer_wait => {
+            Stage::Moving if ctx.now > transfer.deadline(&ctx.config.limits) => {
                 self.reelect_self(ctx);
             }
             Stage::Moving => {}
@@ -136,7 +149,7 @@ impl<E: Engine> Replica<E> {
     /// When a transfer wants to be looked at again.
     pub(crate) fn transfer_deadline(&self, limits: &Limits) -> Option<Mono> {
         let transfer = self.leadership.as_ref()?.transfer.as_ref()?;
-        Some(transfer.since.after(limits.transfer_wait))
+        Some(transfer.deadline(limits))
     }
 
     fn end_lease(&mut self, ctx: &mut Ctx<'_, E>) {
@@ -171,13 +184,20 @@ impl<E: Engine> Replica<E> {
     }
 
     fn move_leadership(&mut self, ctx: &mut Ctx<'_, E>) {
+        let wanted = self.leadership.as_ref().and_then(|led| led.transfer.as_ref()?.target);
+        let target = self.transfer_target(ctx, wanted);
+        let store = target.and_then(|replica| self.addresses.get(&replica.get()));
         let Some(transfer) = self.leadership.as_mut().and_then(|led| led.transfer.as_mut()) else {
             return;
         };
         transfer.stage = Stage::Moving;
         transfer.since = ctx.now;
-        let target = transfer.target;
-        if let Some(replica) = self.transfer_target(ctx, target) {
+        if let Some(store) = store.filter(|_| !ctx.config.has(PlantedBug::FixedTransferTimeout)) {
+            // The range serves nothing meanwhile, so one stalled answer must not count in full.
+            let longest = ctx.config.timing.election_timeout() / 2;
+            transfer.round_trip = ctx.outbox.round_trip(*store).min(longest);
+        }
+        if let Some(replica) = target {
             tracing::info!(range = %self.range_id, to = %replica, "transfers leadership");
             self.raw.transfer_leader(replica.get());
             self.after_raft(ctx);
