@@ -181,11 +181,13 @@ pub enum PlantedBug {
     LagInEntries,
     /// The timeout of a lease transfer ignores the distance of its target.
     FixedTransferTimeout,
+    /// The voters change on the strength of answers from before the change was planned.
+    SkipQuorumCheck,
 }
 
 impl PlantedBug {
     /// All of them.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -207,6 +209,7 @@ impl PlantedBug {
         Self::StepsDownDuringSnapshot,
         Self::LagInEntries,
         Self::FixedTransferTimeout,
+        Self::SkipQuorumCheck,
     ];
 }
 
@@ -234,6 +237,7 @@ impl fmt::Display for PlantedBug {
             Self::StepsDownDuringSnapshot => "steps-down-during-snapshot",
             Self::LagInEntries => "lag-in-entries",
             Self::FixedTransferTimeout => "fixed-transfer-timeout",
+            Self::SkipQuorumCheck => "skip-quorum-check",
         })
     }
 }

@@ -161,6 +161,11 @@ impl LeaseTracker {
         }
     }
 
+    /// When the newest message that `replica` has acknowledged was sent.
+    pub(crate) fn acknowledged(&self, replica: u64) -> Option<Mono> {
+        self.acks.iter().find(|(id, _)| *id == replica).map(|(_, sent)| sent.mono)
+    }
+
     /// The newest instant that a majority of each set of `voters` has acknowledged, the leader
     /// `own` counting with `own_sent`.
     pub(crate) fn quorum<'a>(

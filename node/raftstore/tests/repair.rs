@@ -68,3 +68,20 @@ fn a_lease_moves_to_a_distant_voter_in_one_election() {
     cluster.run(Duration::from_secs(1));
     assert_eq!((cluster.leaseholder(4), cluster.status(3, 4).unwrap().term), (Some(3), term + 1));
 }
+
+#[test]
+fn no_voter_is_removed_in_favour_of_one_that_has_just_crashed() {
+    for ticks in [0, 1, 5, 15] {
+        let mut cluster = with_nodes(3);
+        cluster.crash(3, usize::MAX);
+        cluster.run(TICK * ticks);
+        cluster.decommissioning.insert(2);
+        cluster.tell_stores();
+        cluster.run(Duration::from_secs(10));
+        assert!(has_voters(&cluster, &[1, 2, 3]), "{ticks}: {:?}", replicas(&cluster));
+        assert_eq!(outcome(&cluster.put(1, "k", "v")), "ok");
+        cluster.start(3);
+        cluster.tell_stores();
+        cluster.wait("n2 has left", |cluster| has_voters(cluster, &[1, 3]));
+    }
+}

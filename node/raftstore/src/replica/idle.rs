@@ -164,6 +164,7 @@ impl<E: Engine> Replica<E> {
     fn idle_leader(&mut self, ctx: &Ctx<'_, E>) -> Option<Leader> {
         let (led, conf) = (self.leadership.as_ref()?, &self.applied.conf);
         let busy = self.changing
+            || self.upkeep.quorum_check.is_some()
             || conf.is_joint()
             || self.is_sole_voter()
             || self.is_log_long(ctx)

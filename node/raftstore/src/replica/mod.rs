@@ -17,6 +17,7 @@
 //! | `close` | timestamps at or below which nothing is written any more |
 //! | `change` | changes of the replicas |
 //! | `queue` | when and why the replicas change |
+//! | `quorum_check` | the new voters must answer before they change |
 //! | `count` | counts of what the range holds |
 //! | `tick` | the passing of time |
 //! | `idle` | heartbeats while nothing else happens |
@@ -40,6 +41,7 @@ mod lead;
 mod load;
 mod propose;
 mod queue;
+mod quorum_check;
 mod ready;
 mod receive;
 mod split;

@@ -19,6 +19,7 @@
 //! 4. A change of configurations costs a look only for the ranges whose keys it affects.
 //! 5. A range with keys of several configurations is repaired, but not otherwise moved before it is
 //!    split: the constraints of its first key would drag the other keys along.
+//! 6. The voters change only after the new quorum has answered, see `quorum_check`.
 
 use std::sync::atomic::Ordering;
 
@@ -31,6 +32,7 @@ use crdb_storage::Engine;
 use raft::ProgressState;
 
 use super::load::LoadMeter;
+use super::quorum_check::QuorumCheck;
 use super::{Ctx, Replica};
 use crate::config::{Mono, PlantedBug};
 use crate::io::{Look, ProposalResult, ReplicaChange};
@@ -48,6 +50,7 @@ pub(super) struct Upkeep {
     turn: Option<Priority>,
     /// The move that somebody asked for, and until when it is remembered.
     relocation: Option<(Relocation, Mono)>,
+    pub(super) quorum_check: Option<QuorumCheck>,
     /// How the range differs from its configuration.
     pub(super) conformance: Conformance,
     /// The placement and the generation of the range for which that holds.
@@ -161,6 +164,8 @@ impl<E: Engine> Replica<E> {
         let (action, turn) = self.next_action(ctx, descriptor, relocation.map(|(it, _)| it), level);
         self.upkeep.relocation = relocation;
         self.upkeep.turn = turn;
+        let passes = self.passes_quorum_check(ctx, &action);
+        let action = if passes { action } else { Action::Wait(Obstacle::NotCaughtUp) };
         self.note_look(ctx, &action);
         let change = match action {
             Action::None | Action::Wait(_) => return,
@@ -257,7 +262,8 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    fn caught_up_stores(&self, ctx: &Ctx<'_, E>) -> std::collections::BTreeSet<StoreId> {
+    /// The stores whose replica answers and has nearly the whole log.
+    pub(super) fn caught_up_stores(&self, ctx: &Ctx<'_, E>) -> std::collections::BTreeSet<StoreId> {
         let index = self.caught_up_index(ctx);
         let early = ctx.config.has(PlantedBug::PromoteEarly);
         let caught_up = |replica: &&ReplicaDescriptor| {

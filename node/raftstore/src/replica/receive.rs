@@ -266,10 +266,14 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Counts an acknowledgement for what was sent at `sent`.
-    pub(crate) fn credit(&mut self, ctx: &Ctx<'_, E>, ack: &LeaseAck, sent: SentAt) {
+    pub(crate) fn credit(&mut self, ctx: &mut Ctx<'_, E>, ack: &LeaseAck, sent: SentAt) {
         if self.is_leader() && self.raw.raft.term == ack.term {
+            let awaited = self.awaits_answer(ack.from_replica);
             let voters = &self.applied.conf.voters;
             self.tracker.credit_among(voters, ack.from_replica, sent, ctx.config);
+            if awaited && !self.awaits_answer(ack.from_replica) {
+                self.run_replicate_queue(ctx);
+            }
         }
     }
 
