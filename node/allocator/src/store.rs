@@ -43,6 +43,8 @@ pub struct StoreInfo {
     pub draining: bool,
     /// Its node leaves the cluster: its replicas are moved away.
     pub decommissioning: bool,
+    /// A replica could not be caught up there a moment ago: it keeps its replicas and gets none.
+    pub in_backoff: bool,
     /// Replicas it holds.
     pub replicas: u64,
     /// Leases it holds.
@@ -66,6 +68,7 @@ impl StoreInfo {
             status: StoreStatus::Live,
             draining: false,
             decommissioning: false,
+            in_backoff: false,
             replicas: 0,
             leases: 0,
             used_bytes: 0,
@@ -78,7 +81,7 @@ impl StoreInfo {
     #[must_use]
     pub fn is_candidate(&self) -> bool {
         let stays = self.status == StoreStatus::Live && !self.draining && !self.decommissioning;
-        stays && !self.is_nearly_full()
+        stays && !self.in_backoff && !self.is_nearly_full()
     }
 
     /// Whether it is to placement what `other` is, but for how much there is on it.

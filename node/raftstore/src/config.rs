@@ -183,11 +183,13 @@ pub enum PlantedBug {
     FixedTransferTimeout,
     /// The voters change on the strength of answers from before the change was planned.
     SkipQuorumCheck,
+    /// A replica that cannot be caught up is never replaced.
+    WaitsForStalledReplica,
 }
 
 impl PlantedBug {
     /// All of them.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,
         Self::SkipSync,
@@ -210,6 +212,7 @@ impl PlantedBug {
         Self::LagInEntries,
         Self::FixedTransferTimeout,
         Self::SkipQuorumCheck,
+        Self::WaitsForStalledReplica,
     ];
 }
 
@@ -238,6 +241,7 @@ impl fmt::Display for PlantedBug {
             Self::LagInEntries => "lag-in-entries",
             Self::FixedTransferTimeout => "fixed-transfer-timeout",
             Self::SkipQuorumCheck => "skip-quorum-check",
+            Self::WaitsForStalledReplica => "waits-for-stalled-replica",
         })
     }
 }

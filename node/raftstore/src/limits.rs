@@ -68,6 +68,13 @@ crdb_settings::limits! {
         /// A replica that is further behind counts as caught up if it has what was committed this
         /// long ago.
         pub caught_up_lag: Duration = Duration::from_secs(1), min Duration::from_secs(1);
+        /// How long a learner may be behind without advancing, and how long the snapshots for any
+        /// replica may fail, before the replica is replaced.
+        pub catch_up_timeout: Duration = Duration::from_secs(20), min Duration::from_secs(5);
+        /// Snapshots in a row that must have failed to catch a replica up before it is replaced.
+        pub snapshot_attempts: u32 = 3, min 2;
+        /// How long a store gets no new replicas from this one after a replica stalled there.
+        pub stalled_store_backoff: Duration = Duration::from_secs(30), min Duration::from_secs(1);
         /// Ticks between two looks of a leader at the replicas and the log.
         pub queue_ticks: u64 = 5, min 1;
         /// Idle replicas whose heartbeats take the short way; those beyond take the long one, which

@@ -85,6 +85,8 @@ pub struct Store<E: Engine> {
     pub(crate) turns: BTreeSet<(Priority, RangeId)>,
     /// When a range may next move only to level the stores.
     balance_at: Mono,
+    /// Stores on which a replica stalled, and until when they get no new one.
+    backoff: BTreeMap<StoreId, Mono>,
     pub(crate) draining: bool,
     /// Its disk hangs: it gives its leases away as if it drained.
     pub(crate) ails: bool,
@@ -152,6 +154,7 @@ impl<E: Engine> Store<E> {
             moving: BTreeSet::new(),
             turns: BTreeSet::new(),
             balance_at: Mono::default(),
+            backoff: BTreeMap::new(),
             draining: false,
             ails: false,
             log_batch: WriteBatch::new(),
@@ -285,6 +288,7 @@ impl<E: Engine> Store<E> {
     /// Ticks every replica, and finds those that have become idle.
     fn tick(&mut self, now: Mono, tick: Tick) {
         self.early_messages.expire(now);
+        self.backoff.retain(|_, until| now < *until);
         let (mut ctx, replicas, idle) = self.parts(now);
         let (mut busy, mut beaten) = (Vec::new(), Vec::new());
         // Both are in the order of ids, and each idle replica is among the replicas.
@@ -512,6 +516,7 @@ impl<E: Engine> Store<E> {
             moving: self.moving.len(),
             first_turn: self.turns.last().map(|(priority, _)| *priority),
             balance_at: &mut self.balance_at,
+            backoff: &mut self.backoff,
             outbox: &mut self.outbox,
             outputs: &mut self.outputs,
             draining: self.draining || self.ails,

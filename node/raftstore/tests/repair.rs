@@ -5,7 +5,7 @@ mod cluster;
 
 use std::time::Duration;
 
-use cluster::{Cluster, outcome, transfer};
+use cluster::{Cluster, outcome, split, transfer};
 
 const TICK: Duration = Duration::from_millis(100);
 
@@ -16,6 +16,7 @@ fn with_nodes(last: u32) -> Cluster {
         config.limits.caught_up_entries = 2;
         config.limits.log_bytes_stale = 1_000;
         config.limits.log_bytes_max = 2_000;
+        config.limits.catch_up_timeout = Duration::from_secs(5);
     });
     for id in 4..=last {
         cluster.add(id);
@@ -84,4 +85,68 @@ fn no_voter_is_removed_in_favour_of_one_that_has_just_crashed() {
         cluster.tell_stores();
         cluster.wait("n2 has left", |cluster| has_voters(cluster, &[1, 3]));
     }
+}
+
+/// Crashes n3 and has it count as dead.
+fn lose_n3(cluster: &mut Cluster) {
+    cluster.crash(3, usize::MAX);
+    cluster.dead.insert(3);
+    cluster.tell_stores();
+    cluster.wait("a learner on n4", |cluster| replicas(cluster).1 == [4]);
+}
+
+#[test]
+fn a_learner_that_refuses_its_snapshots_is_replaced() {
+    let mut cluster = with_nodes(5);
+    cluster.full.insert(4);
+    lose_n3(&mut cluster);
+    cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 5]));
+}
+
+#[test]
+fn a_learner_that_the_leader_cannot_reach_is_replaced() {
+    let mut cluster = with_nodes(5);
+    cluster.cut.insert((1, 4));
+    lose_n3(&mut cluster);
+    cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 5]));
+}
+
+#[test]
+fn a_stalled_learner_makes_way_for_splits_and_is_tried_again() {
+    let mut cluster = with_nodes(4);
+    cluster.full.insert(4);
+    lose_n3(&mut cluster);
+    cluster.wait("no learner", |cluster| has_voters(cluster, &[1, 2, 3]));
+    cluster.run(Duration::from_secs(20));
+    assert_eq!(outcome(&cluster.request(1, split("m", 5, None))), "ok");
+    cluster.full.clear();
+    cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 4]));
+}
+
+#[test]
+fn a_learner_whose_snapshot_is_only_slow_is_kept() {
+    let mut cluster = with_nodes(5);
+    cluster.held_snapshots = Some(Vec::new());
+    lose_n3(&mut cluster);
+    cluster.run(Duration::from_secs(60));
+    for (from, request) in cluster.held_snapshots.take().unwrap() {
+        assert_eq!(request.to.get(), 4);
+        cluster.send_snapshot(from, request);
+    }
+    cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 4]));
+}
+
+#[test]
+fn a_voter_that_refuses_its_snapshots_is_replaced() {
+    let mut cluster = with_nodes(4);
+    cluster.crash(3, usize::MAX);
+    cluster.run(Duration::from_secs(3));
+    for _ in 0..15 {
+        assert_eq!(outcome(&cluster.put(1, "k", &"v".repeat(300))), "ok");
+    }
+    cluster.run(Duration::from_secs(1));
+    cluster.full.insert(3);
+    cluster.start(3);
+    cluster.tell_stores();
+    cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 4]));
 }

@@ -206,6 +206,7 @@ impl ClusterView {
                 },
                 draining: record.is_some_and(|r| r.draining) || stats.ails,
                 decommissioning: record.is_some_and(|r| r.membership != Membership::Active),
+                in_backoff: false,
                 replicas: stats.replicas,
                 leases: stats.leases,
                 used_bytes: stats.used_bytes,

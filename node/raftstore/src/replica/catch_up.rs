@@ -1,15 +1,20 @@
 //! A leader's record of the replicas that are behind it, and of the snapshots that catch them up.
+//!
+//! A replica is *stalled* if waiting for it is of no use: it needs one snapshot after another, or
+//! it is a learner that is behind and does not advance. The time that a snapshot spends in a queue
+//! or in transfer never counts, however long it is.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_keys::{ReplicaId, StoreId};
+use crdb_proto::kv::ReplicaType;
 use crdb_storage::Engine;
 use raft::eraftpb::Message;
 use raft::{ProgressState, SnapshotStatus};
 
-use super::{Ctx, Replica};
+use super::{Ctx, Replica, is_recent};
 use crate::config::{Mono, PlantedBug};
 use crate::snapshot::{LogHold, SnapshotId, SnapshotOutcome, SnapshotRequest};
 
@@ -23,6 +28,26 @@ struct SnapshotOut {
     further_at: Option<Mono>,
     /// How far it was then.
     matched: u64,
+    /// The earlier snapshots that did not catch the replica up, and when the first of them ended.
+    failures: Option<(u32, Mono)>,
+    /// Whether this one never left the sender.
+    deferred: bool,
+    /// Whether the earlier ones were too many.
+    stalled: bool,
+}
+
+impl SnapshotOut {
+    /// Whether the snapshot has yet to arrive, or to be asked for again.
+    fn is_pending(&self) -> bool {
+        self.further_at.is_none()
+    }
+}
+
+/// The last progress of a learner.
+#[derive(Clone, Copy, Debug)]
+struct LearnerProgress {
+    matched: u64,
+    at: Mono,
 }
 
 /// The recent values of a leader's commit index.
@@ -58,6 +83,7 @@ pub(super) struct CatchUp {
     /// Snapshots requested in this term.
     requests: u64,
     commits: CommitHistory,
+    learners: BTreeMap<u64, LearnerProgress>,
 }
 
 impl CatchUp {
@@ -87,7 +113,23 @@ impl<E: Engine> Replica<E> {
             SnapshotId { range_id: self.range_id, to_replica: ReplicaId(message.to), sequence };
         let held = Arc::new(LogHold::new());
         let hold = Arc::downgrade(&held);
-        let out = SnapshotOut { id, hold: Some(held), further_at: None, matched: 0 };
+        let failures = led.catch_up.snapshots.get(&message.to).and_then(|before| {
+            let (count, since) = before.failures.unwrap_or((0, ctx.now));
+            if before.deferred { before.failures } else { Some((count.saturating_add(1), since)) }
+        });
+        let limits = &ctx.config.limits;
+        let stalled = failures.is_some_and(|(count, since)| {
+            count >= limits.snapshot_attempts && ctx.now.since(since) >= limits.catch_up_timeout
+        });
+        let out = SnapshotOut {
+            id,
+            hold: Some(held),
+            further_at: None,
+            matched: 0,
+            failures,
+            deferred: false,
+            stalled,
+        };
         led.catch_up.snapshots.insert(message.to, out);
         ctx.outputs.snapshots.push(SnapshotRequest { to, id, message, hold });
     }
@@ -112,6 +154,39 @@ impl<E: Engine> Replica<E> {
             if led.term == self.applied.lease.term { log.committed } else { log.last_index() };
         led.catch_up.commits.record(ctx.now, committed, ctx.config.limits.caught_up_lag);
         self.sweep_snapshots(ctx);
+        self.track_learners(ctx);
+    }
+
+    fn track_learners(&mut self, ctx: &Ctx<'_, E>) {
+        let caught_up = if self.changing { self.caught_up_stores(ctx) } else { BTreeSet::new() };
+        let (Some(led), Some(descriptor)) = (&mut self.leadership, &self.descriptor) else {
+            return;
+        };
+        let before = std::mem::take(&mut led.catch_up.learners);
+        let learners = descriptor.replicas.iter().filter(|it| it.r#type() == ReplicaType::Learner);
+        for learner in learners {
+            let id = learner.replica_id;
+            let Some(progress) = self.raw.raft.prs().get(id) else { continue };
+            let heard = self.heard.get(&id).is_some_and(|at| is_recent(ctx, *at));
+            // A learner that answers and needs a snapshot is judged by its snapshots.
+            let is_well = caught_up.contains(&StoreId(learner.store_id))
+                || (heard && led.catch_up.snapshots.get(&id).is_some_and(SnapshotOut::is_pending));
+            let stuck = before.get(&id).filter(|last| !is_well && last.matched == progress.matched);
+            let now = LearnerProgress { matched: progress.matched, at: ctx.now };
+            led.catch_up.learners.insert(id, stuck.copied().unwrap_or(now));
+        }
+    }
+
+    /// The stores whose replica is stalled.
+    pub(super) fn stalled_stores(&self, ctx: &Ctx<'_, E>) -> BTreeSet<StoreId> {
+        let waits = ctx.config.has(PlantedBug::WaitsForStalledReplica);
+        let Some(led) = self.leadership.as_ref().filter(|_| !waits) else { return BTreeSet::new() };
+        let CatchUp { snapshots, learners, .. } = &led.catch_up;
+        let timeout = ctx.config.limits.catch_up_timeout;
+        let failing = snapshots.iter().filter(|(_, out)| out.stalled).map(|(id, _)| id);
+        let stuck = learners.iter().filter(|(_, last)| ctx.now.since(last.at) >= timeout);
+        let stalled = failing.chain(stuck.map(|(id, _)| id));
+        stalled.filter_map(|replica| self.addresses.get(replica).copied()).collect()
     }
 
     /// Forgets the snapshots whose receivers caught up since, and gives up those whose receivers do
@@ -149,6 +224,7 @@ impl<E: Engine> Replica<E> {
         if out.id != id && !ctx.config.has(PlantedBug::StaleSnapshotReport) {
             return;
         }
+        out.deferred = outcome == SnapshotOutcome::Deferred;
         let accepted = outcome == SnapshotOutcome::Delivered;
         let sent = out.hold.as_ref().and_then(|hold| hold.index());
         if accepted && let Some(index) = sent {

@@ -20,11 +20,16 @@
 //! 5. A range with keys of several configurations is repaired, but not otherwise moved before it is
 //!    split: the constraints of its first key would drag the other keys along.
 //! 6. The voters change only after the new quorum has answered, see `quorum_check`.
+//! 7. A stalled replica is replaced like a dead one, see `catch_up`. A stalled learner goes even
+//!    without a replacement, because it blocks splits and counts against `moves_max`.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 use crdb_allocator::{
-    Action, Conformance, Obstacle, Priority, Progress, Relocation, SpanConfigs, Weight,
+    Action, Conformance, Obstacle, Priority, Progress, Relocation, SpanConfigs, StoreInfo,
+    StoreStatus, Weight,
 };
 use crdb_keys::{NodeId, Span, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
@@ -193,9 +198,11 @@ impl<E: Engine> Replica<E> {
         level: bool,
     ) -> (Action, Option<Priority>) {
         let config = ctx.span_configs.at(&descriptor.start_key);
+        let stalled = self.stalled_stores(ctx);
+        let stores = &*usable_stores(ctx, &stalled);
         if !self.is_moving()
             && ctx.span_configs.boundary(&span_of(descriptor)).is_some()
-            && crdb_allocator::priority(descriptor, ctx.stores, config) == Priority::Placement
+            && crdb_allocator::priority(descriptor, stores, config) == Priority::Placement
         {
             return (Action::Wait(Obstacle::Split), None);
         }
@@ -206,14 +213,16 @@ impl<E: Engine> Replica<E> {
         let weight = Weight { load: load.unwrap_or_default(), bytes };
         let mut progress =
             Progress { leaseholder, caught_up, may_balance: false, relocation, weight };
-        let action = crdb_allocator::next_action(descriptor, &progress, ctx.stores, config);
+        let action = crdb_allocator::next_action(descriptor, &progress, stores, config);
         let limits = &ctx.config.limits;
         // A lease that came here for its load must not leave again before that is measured.
         let due = load.is_some() && ctx.now >= *ctx.balance_at;
-        let quiet = due && ctx.moving < limits.balance_moves_max;
+        // A lease that moves ends the snapshots of its range.
+        let sends = self.leadership.as_ref().is_some_and(|led| led.catch_up.sends_snapshots());
+        let quiet = due && !sends && ctx.moving < limits.balance_moves_max;
         match action {
             Action::AddLearner(_) if !self.is_moving() => {
-                let own = crdb_allocator::priority(descriptor, ctx.stores, config);
+                let own = crdb_allocator::priority(descriptor, stores, config);
                 let others_first = ctx.first_turn.is_some_and(|first| first > own);
                 if ctx.moving >= limits.moves_max || others_first {
                     return (Action::Wait(Obstacle::Turn), Some(own));
@@ -222,11 +231,25 @@ impl<E: Engine> Replica<E> {
             }
             Action::None if limits.balance_moves_max > 0 && (quiet || level) => {
                 progress.may_balance = true;
-                let action = crdb_allocator::next_action(descriptor, &progress, ctx.stores, config);
+                let action = crdb_allocator::next_action(descriptor, &progress, stores, config);
                 if action != Action::None {
                     tracing::info!(range = %self.range_id, %action, "levels the stores");
                     let haste = crdb_allocator::haste(&action, ctx.stores);
                     *ctx.balance_at = ctx.now.after(limits.balance_pause / haste);
+                }
+                (action, None)
+            }
+            Action::RemoveLearner(store) | Action::RemoveNonVoter(store)
+                if stalled.contains(&store) =>
+            {
+                tracing::warn!(range = %self.range_id, %store, "gives up a replica that does not catch up");
+                // A store that is down is no candidate anyway, and is a good one when it is back.
+                if ctx
+                    .stores
+                    .iter()
+                    .any(|it| it.store_id == store && it.status == StoreStatus::Live)
+                {
+                    ctx.backoff.insert(store, ctx.now.after(limits.stalled_store_backoff));
                 }
                 (action, None)
             }
@@ -263,7 +286,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// The stores whose replica answers and has nearly the whole log.
-    pub(super) fn caught_up_stores(&self, ctx: &Ctx<'_, E>) -> std::collections::BTreeSet<StoreId> {
+    pub(super) fn caught_up_stores(&self, ctx: &Ctx<'_, E>) -> BTreeSet<StoreId> {
         let index = self.caught_up_index(ctx);
         let early = ctx.config.has(PlantedBug::PromoteEarly);
         let caught_up = |replica: &&ReplicaDescriptor| {
@@ -280,6 +303,23 @@ impl<E: Engine> Replica<E> {
         let replicas = self.descriptor.iter().flat_map(|descriptor| &descriptor.replicas);
         replicas.filter(caught_up).map(|replica| StoreId(replica.store_id)).collect()
     }
+}
+
+/// The stores as the allocator is to see them for one range. A store with a `stalled` replica is of
+/// no more use to the range than a dead one.
+fn usable_stores<'a, E: Engine>(
+    ctx: &Ctx<'a, E>,
+    stalled: &BTreeSet<StoreId>,
+) -> Cow<'a, [StoreInfo]> {
+    if stalled.is_empty() && ctx.backoff.is_empty() {
+        return Cow::Borrowed(ctx.stores);
+    }
+    let view = |store: &StoreInfo| StoreInfo {
+        status: if stalled.contains(&store.store_id) { StoreStatus::Dead } else { store.status },
+        in_backoff: ctx.backoff.contains_key(&store.store_id),
+        ..store.clone()
+    };
+    ctx.stores.iter().map(view).collect()
 }
 
 fn span_of(descriptor: &RangeDescriptor) -> Span {
