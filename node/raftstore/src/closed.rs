@@ -38,6 +38,13 @@ pub(crate) struct History {
 struct Bounds {
     closed: Timestamp,
     threshold: Timestamp,
+    suspensions: u64,
+}
+
+/// Proof that a timestamp was closed at some moment, for [`History::still_holds`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ClosedToken {
+    suspensions: u64,
 }
 
 impl History {
@@ -54,7 +61,21 @@ impl History {
 
     /// Nothing counts as closed until [`Self::close`] says so again.
     pub(crate) fn suspend(&self) {
-        self.bounds.lock().closed = Timestamp::ZERO;
+        let bounds = &mut *self.bounds.lock();
+        bounds.closed = Timestamp::ZERO;
+        bounds.suspensions += 1;
+    }
+
+    /// A token, if `timestamp` is closed.
+    pub(crate) fn token_for(&self, timestamp: Timestamp) -> Option<ClosedToken> {
+        let Bounds { closed, suspensions, .. } = *self.bounds.lock();
+        (timestamp <= closed).then_some(ClosedToken { suspensions })
+    }
+
+    /// Whether the data has been in place ever since `token` was given. That the timestamp is closed
+    /// again does not show it: a snapshot may have cleared and replaced the data in between.
+    pub(crate) fn still_holds(&self, token: ClosedToken) -> bool {
+        self.bounds.lock().suspensions == token.suspensions
     }
 
     /// Reads below may miss versions.
@@ -137,5 +158,18 @@ mod tests {
         assert_eq!(history.closed(), Timestamp::ZERO);
         history.close(Timestamp::new(4, 0));
         assert_eq!(history.closed(), Timestamp::new(4, 0));
+    }
+
+    #[test]
+    fn a_token_does_not_outlive_a_suspension() {
+        let (history, read) = (History::default(), Timestamp::new(5, 0));
+        assert!(history.token_for(read).is_none());
+        history.close(read);
+        let token = history.token_for(read).unwrap();
+        history.close(Timestamp::new(6, 0));
+        assert!(history.still_holds(token));
+        history.suspend();
+        history.close(Timestamp::new(7, 0));
+        assert!(!history.still_holds(token));
     }
 }

@@ -1,7 +1,7 @@
 //! Reads of the settled past, at a replica without the lease.
 //!
 //! ```text
-//! closed ≥ timestamp? ─ snapshot ─ evaluate ─ still closed? still here? ─▶ answer
+//! closed ≥ timestamp? ─ snapshot ─ evaluate ─ never suspended? still here? ─▶ answer
 //! ```
 //!
 //! The timestamp must be closed up to the end of the uncertainty interval too: what was written
@@ -39,11 +39,9 @@ pub(crate) fn read<E: Engine>(
     }
     let read = header.read_timestamp.map(Timestamp::from).filter(|read| !read.is_zero())?;
     let limit = header.uncertainty_limit.map_or(read, |limit| read.max(limit.into()));
-    let is_closed =
-        || limit <= replica.history.closed() || config.has(PlantedBug::FollowerReadAboveClosed);
-    if !is_closed() {
-        return None;
-    }
+    let checked =
+        if config.has(PlantedBug::FollowerReadAboveClosed) { Timestamp::ZERO } else { limit };
+    let token = replica.history.token_for(checked)?;
     let snapshot = store.engine().snapshot();
     let args = EvalArgs {
         certain_above: Timestamp::MAX,
@@ -59,7 +57,7 @@ pub(crate) fn read<E: Engine>(
         }
     };
     // In this order: what narrows the replica shows its bounds before anything is closed again.
-    let still = is_closed()
+    let still = replica.history.still_holds(token)
         && !replica.is_removed()
         && !store.is_stopped()
         && evaluate::out_of_bounds(request, &replica.descriptor()).is_none();
