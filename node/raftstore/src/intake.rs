@@ -484,6 +484,9 @@ impl<E: Engine> Store<E> {
         if let Some(idle) = self.idle.remove(&range) {
             replica.wake(idle);
         }
+        if let Some(files) = replica.abandon_snapshot() {
+            self.remove_files(files);
+        }
         Some(replica)
     }
 

@@ -276,3 +276,20 @@ fn a_new_leader_steps_down_when_its_quorum_goes_during_the_snapshot() {
     cluster.run(Duration::from_secs(3));
     assert!(!cluster.status(leader, 4).unwrap().is_leader);
 }
+
+#[test]
+fn a_replica_that_is_removed_in_the_step_of_its_snapshot_leaves_no_files() {
+    let mut cluster = with_held_snapshots();
+    let (leader, request) = next_request(&mut cluster);
+    let send = cluster.handle(leader).begin_snapshot(request).unwrap();
+    let received = cluster::receive(&cluster.handle(3), leader, send).unwrap();
+    let mut without = (*cluster.status(leader, 4).unwrap().descriptor).clone();
+    without.generation += 3;
+    without.replicas.retain(|replica| replica.store_id != 3);
+    assert_eq!(cluster.nodes[&3].engine.files().unwrap().len(), 1);
+    cluster.input(3, Input::Snapshot(Box::new(received)));
+    cluster.input(3, Input::Descriptor(without));
+    cluster.run(Duration::from_millis(100));
+    assert!(cluster.status(3, 4).is_none());
+    assert!(cluster.nodes[&3].engine.files().unwrap().is_empty());
+}

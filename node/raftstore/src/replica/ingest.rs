@@ -43,6 +43,12 @@ impl<E: Engine> Replica<E> {
         self.ingestion.files == Some(files)
     }
 
+    /// Drops a snapshot that was accepted in this step, and returns its files, which no record
+    /// names yet.
+    pub(crate) fn abandon_snapshot(&mut self) -> Option<u64> {
+        self.incoming.take().map(|incoming| incoming.files)
+    }
+
     /// Adds a snapshot that raft accepted to the log batch.
     pub(super) fn accept_snapshot(
         &mut self,
