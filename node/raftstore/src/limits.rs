@@ -49,6 +49,8 @@ crdb_settings::limits! {
         pub entry_cache_bytes: usize = 4 << 20, min 1;
         /// Key and value bytes of one snapshot chunk; one entry is taken whatever its size.
         pub snapshot_chunk_bytes: usize = 256 << 10, min 1;
+        /// Bytes of the largest range whose snapshots pass those of larger ones.
+        pub small_snapshot_bytes: u64 = 8 << 20, min 0;
         /// Bytes of entries sent to a replica in one go; one entry is taken whatever its size.
         pub append_bytes_max: u64 = 64 << 10, min 1;
         /// Appends sent to a replica and not yet acknowledged.

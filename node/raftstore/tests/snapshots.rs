@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cluster::{Cluster, key, outcome, put, split, transfer};
 use crdb_keys::{RangeId, StoreId, Timestamp};
+use crdb_proto::peer::SnapshotQueue;
 use crdb_raftstore::{Input, ReplicaChange, SnapshotOutcome, SnapshotRequest, StoreConfig};
 use crdb_storage::{Engine as _, Family, Reader as _};
 
@@ -17,6 +18,7 @@ fn short_logs(config: &mut StoreConfig) {
     config.limits.log_bytes_max = 2_000;
     config.limits.snapshot_chunk_bytes = 1_000;
     config.limits.applied_bytes_max = 1_000;
+    config.limits.small_snapshot_bytes = 1_000;
     config.replicate_queue = false;
 }
 
@@ -252,9 +254,10 @@ fn the_late_report_of_an_earlier_snapshot_leaves_the_current_one_alone() {
 #[test]
 fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
     let mut cluster = with_held_snapshots();
-    let (old, _) = next_request(&mut cluster);
+    let (old, first) = next_request(&mut cluster);
     cluster.crash(old, usize::MAX);
     let (leader, request) = next_request(&mut cluster);
+    assert_eq!((first.queue, request.queue), (SnapshotQueue::Normal, SnapshotQueue::Quorum));
     let term = cluster.status(leader, 4).unwrap().term;
     // Longer than the leader waits for anything else.
     cluster.run(Duration::from_secs(90));

@@ -73,11 +73,11 @@ crdb_settings::limits! {
         /// A gRPC connection is checked after this much silence, and closed when the check takes as
         /// long.
         pub keepalive: Duration = Duration::from_secs(2), min Duration::from_secs(1);
-        /// Snapshots sent at a time.
+        /// Snapshots of one queue that are sent at a time.
         pub snapshots_sent: usize = 2, min 1;
-        /// Snapshots that wait to be sent; further ones are reported as lost and asked for again.
+        /// Snapshots of one queue that wait to be sent; further ones are asked for again.
         pub snapshots_waiting: usize = 16, min 1;
-        /// Snapshots received at a time; further ones wait.
+        /// Snapshots of one queue that are received at a time; further ones wait.
         pub snapshots_received: usize = 2, min 1;
         /// A snapshot waits while more files than this wait for their first compaction.
         pub snapshot_level0_files: u64 = 40, min 16;

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use crdb_keys::{ReplicaId, StoreId};
 use crdb_proto::kv::ReplicaType;
+use crdb_proto::peer::SnapshotQueue;
 use crdb_storage::Engine;
 use raft::eraftpb::Message;
 use raft::{ProgressState, SnapshotStatus};
@@ -106,6 +107,7 @@ impl CatchUp {
 impl<E: Engine> Replica<E> {
     /// Asks for a snapshot to be sent when there is room. An earlier one for the replica is void.
     pub(super) fn request_snapshot(&mut self, ctx: &mut Ctx<'_, E>, to: StoreId, message: Message) {
+        let queue = self.snapshot_queue(ctx, message.to);
         let Some(led) = &mut self.leadership else { return };
         led.catch_up.requests += 1;
         let sequence = (led.term, led.catch_up.requests);
@@ -131,7 +133,30 @@ impl<E: Engine> Replica<E> {
             stalled,
         };
         led.catch_up.snapshots.insert(message.to, out);
-        ctx.outputs.snapshots.push(SnapshotRequest { to, id, message, hold });
+        ctx.outputs.snapshots.push(SnapshotRequest { to, id, queue, message, hold });
+    }
+
+    /// The queue for a snapshot to `replica`. Large snapshots for rebalancing can take minutes, and
+    /// an unavailable range must not wait for them.
+    fn snapshot_queue(&self, ctx: &Ctx<'_, E>, replica: u64) -> SnapshotQueue {
+        let has_log = |voter: &&u64| {
+            let cut_off =
+                self.leadership.as_ref().is_some_and(|led| led.catch_up.is_cut_off(**voter));
+            // In this term: a leader that crashed a moment ago was heard recently, too.
+            let answers = self.tracker.acknowledged(**voter).is_some_and(|at| is_recent(ctx, at));
+            **voter != replica && !cut_off && (answers || **voter == self.replica_id.get())
+        };
+        let needs = |voters: &Vec<u64>| {
+            voters.contains(&replica) && voters.iter().filter(has_log).count() <= voters.len() / 2
+        };
+        let bytes = self.applied.stats.unwrap_or_default().sums.total_bytes();
+        if bytes <= ctx.config.limits.small_snapshot_bytes {
+            SnapshotQueue::Small
+        } else if needs(&self.applied.conf.voters) || needs(&self.applied.conf.voters_outgoing) {
+            SnapshotQueue::Quorum
+        } else {
+            SnapshotQueue::Normal
+        }
     }
 
     /// The index that a replica must have acknowledged to count as caught up. It goes by time

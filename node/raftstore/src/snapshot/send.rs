@@ -9,7 +9,7 @@ use bytes::Bytes;
 use crdb_keys::layout::RangeLocal;
 use crdb_keys::{RangeId, ReplicaId, StoreId};
 use crdb_proto::kv::RangeDescriptor;
-use crdb_proto::peer::{SnapshotEntry, SnapshotFrame, SnapshotHeader};
+use crdb_proto::peer::{SnapshotEntry, SnapshotFrame, SnapshotHeader, SnapshotQueue};
 use crdb_storage::{Engine, FamilySpan, Reader as _};
 use prost::Message as _;
 use protobuf::Message as _;
@@ -76,6 +76,8 @@ pub struct SnapshotRequest {
     pub to: StoreId,
     /// Identifies the request in its report.
     pub id: SnapshotId,
+    /// The queue in which it is to wait.
+    pub queue: SnapshotQueue,
     pub(crate) message: eraftpb::Message,
     pub(crate) hold: Weak<LogHold>,
 }

@@ -1,8 +1,8 @@
 //! Snapshots on their way from and to this node's store, all of it beside the store's thread.
 //!
 //! A snapshot that raft asks for waits until its receiver has room, then until fewer than
-//! [`Limits::snapshots_sent`] are being sent; only then the range is frozen and the log behind it
-//! kept. All together keep to the rate `kv.snapshot_rebalance.max_rate`.
+//! [`Limits::snapshots_sent`] of its queue are being sent; only then the range is frozen and the log
+//! behind it kept. All together keep to the rate `kv.snapshot_rebalance.max_rate`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crdb_raftstore::{Input, SnapshotError, SnapshotId, SnapshotOutcome, Snapshot
 use crdb_settings::SNAPSHOT_MAX_RATE;
 use parking_lot::Mutex;
 use prost::Message as _;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, info, warn};
 
@@ -21,7 +21,7 @@ use super::shared::{DiskStore, Shared};
 use super::store_thread::Inbox;
 #[cfg(doc)]
 use crate::limits::Limits;
-use crate::peer::PeerLinks;
+use crate::peer::{PeerLinks, SnapshotSlots};
 
 /// For how long a sender that was late may send faster.
 const BURST: Duration = Duration::from_millis(100);
@@ -33,8 +33,8 @@ pub(crate) struct SnapshotSender {
     inbox: Arc<Inbox>,
     links: Arc<PeerLinks>,
     /// One for each snapshot that is being sent, and for each that waits for that.
-    sent: Arc<Semaphore>,
-    waiting: Arc<Semaphore>,
+    sent: SnapshotSlots,
+    waiting: SnapshotSlots,
     pace: Arc<Pace>,
 }
 
@@ -69,8 +69,8 @@ impl SnapshotSender {
             store,
             inbox: Arc::clone(inbox),
             links: Arc::clone(links),
-            sent: Arc::new(Semaphore::new(shared.limits().snapshots_sent)),
-            waiting: Arc::new(Semaphore::new(shared.limits().snapshots_waiting)),
+            sent: SnapshotSlots::new(shared.limits().snapshots_sent),
+            waiting: SnapshotSlots::new(shared.limits().snapshots_waiting),
             pace: Arc::default(),
         }
     }
@@ -81,18 +81,19 @@ impl SnapshotSender {
         let range_id = request.id.range_id;
         let inbox = Arc::clone(&self.inbox);
         let report = Report { inbox, id: request.id, outcome: SnapshotOutcome::Deferred };
-        let Ok(place) = Arc::clone(&self.waiting).try_acquire_owned() else {
+        let Ok(place) = self.waiting.of(request.queue).try_acquire_owned() else {
             debug!(range = %range_id, "too many snapshots wait");
             return;
         };
         let (links, room, pace) =
-            (Arc::clone(&self.links), Arc::clone(&self.sent), Arc::clone(&self.pace));
+            (Arc::clone(&self.links), self.sent.of(request.queue), Arc::clone(&self.pace));
         let (shared, store) = (Arc::clone(&self.shared), self.store.clone());
         self.shared.tasks.spawn(async move {
             let to = NodeId(request.to.get());
             let deliver = async {
                 let bytes = store.range_bytes(range_id);
-                let offer = SnapshotOffer { range_id: range_id.get(), bytes };
+                let offer =
+                    SnapshotOffer { range_id: range_id.get(), bytes, queue: request.queue.into() };
                 let mut link = links.offer_snapshot(to, offer).await?;
                 let _room = room.acquire().await;
                 drop(place);

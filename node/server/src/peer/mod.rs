@@ -43,6 +43,7 @@ use futures::future::BoxFuture;
 pub use links::PeerLinks;
 pub use service::PeerService;
 pub use snapshot::SnapshotLink;
+pub(crate) use snapshot::SnapshotSlots;
 pub use streams::KvStreams;
 use tokio::sync::mpsc;
 use tonic::Status;

@@ -14,7 +14,7 @@ use crdb_proto::peer::{
 use crdb_sql::Target;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
@@ -22,7 +22,7 @@ use tokio_util::task::TaskTracker;
 use tonic::{Request as Call, Response, Status, Streaming};
 use tracing::{debug, warn};
 
-use super::{KvStreams, PeerHandler, hello, snapshot};
+use super::{KvStreams, PeerHandler, SnapshotSlots, hello, snapshot};
 use crate::limits::Limits;
 use crate::net::slots::Activity;
 
@@ -34,7 +34,7 @@ pub struct PeerService {
     pub(super) handler: Arc<dyn PeerHandler>,
     pub(super) limits: Limits,
     /// One for each snapshot that is being received.
-    snapshots: Arc<Semaphore>,
+    snapshots: SnapshotSlots,
     /// Where batches are evaluated: not where bytes are carried, but for signs of life.
     pub(super) evaluators: Handle,
     pub(super) kv_streams: KvStreams,
@@ -54,7 +54,7 @@ impl PeerService {
         tasks: TaskTracker,
         stop: CancellationToken,
     ) -> Arc<Self> {
-        let snapshots = Arc::new(Semaphore::new(limits.snapshots_received));
+        let snapshots = SnapshotSlots::new(limits.snapshots_received);
         let refusal_logged = Mutex::new(None);
         Arc::new(Self {
             handler,
@@ -117,7 +117,7 @@ impl Peer for PeerService {
             Status::failed_precondition("this node takes no snapshot that was not offered")
         })?;
         let (answers, stream) = mpsc::channel(2);
-        let (handler, room) = (Arc::clone(&self.handler), Arc::clone(&self.snapshots));
+        let (handler, room) = (Arc::clone(&self.handler), self.snapshots.of(offer.queue()));
         let (stop, limits) = (self.stop.clone(), self.limits);
         self.tasks.spawn(async move {
             let _busy = busy;

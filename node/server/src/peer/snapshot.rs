@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_keys::{NodeId, StoreId};
-use crdb_proto::peer::{SnapshotFrame, SnapshotOffer, SnapshotResult};
+use crdb_proto::peer::{SnapshotFrame, SnapshotOffer, SnapshotQueue, SnapshotResult};
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
@@ -20,6 +20,29 @@ use tonic::{Status, Streaming};
 use super::dial::dial_any;
 use super::{Identity, PeerBook, PeerHandler, hello};
 use crate::limits::Limits;
+
+/// A limit on concurrent snapshots that each [`SnapshotQueue`] has for itself.
+#[derive(Clone, Debug)]
+pub(crate) struct SnapshotSlots {
+    normal: Arc<Semaphore>,
+    small: Arc<Semaphore>,
+    quorum: Arc<Semaphore>,
+}
+
+impl SnapshotSlots {
+    pub(crate) fn new(each: usize) -> Self {
+        let slots = || Arc::new(Semaphore::new(each));
+        Self { normal: slots(), small: slots(), quorum: slots() }
+    }
+
+    pub(crate) fn of(&self, queue: SnapshotQueue) -> Arc<Semaphore> {
+        Arc::clone(match queue {
+            SnapshotQueue::Normal => &self.normal,
+            SnapshotQueue::Small => &self.small,
+            SnapshotQueue::Quorum => &self.quorum,
+        })
+    }
+}
 
 /// A peer that has room for a snapshot.
 pub struct SnapshotLink {

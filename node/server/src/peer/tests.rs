@@ -14,7 +14,8 @@ use crdb_proto::kv::{
 };
 use crdb_proto::peer::{
     GossipMessage, JoinRequest, JoinResponse, ListReplicasResponse, PromiseRequest,
-    PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
+    PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotQueue, SnapshotResult,
+    SqlSession,
 };
 use crdb_settings::{ActiveVersion, Version};
 use crdb_sql::Target;
@@ -321,7 +322,7 @@ async fn a_decommissioned_node_is_cut_off_from_ranges_but_for_its_batches() {
         world.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
         world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap();
     }
-    let offer = SnapshotOffer { range_id: 7, bytes: 5 };
+    let offer = SnapshotOffer { range_id: 7, bytes: 5, ..SnapshotOffer::default() };
     let refused = world.links.offer_snapshot(NodeId(2), offer).await.err().unwrap();
     assert!(refused.starts_with("n1 was permanently removed from the cluster at "), "{refused}");
     assert!(server.raft.lock().iter().all(|(_, sequence)| *sequence < last + 1_000));
@@ -528,7 +529,12 @@ async fn signs_of_life_do_not_wait_for_evaluations() {
 async fn a_snapshot_waits_for_room_and_is_taken_whole_or_not_at_all() {
     let server = notes(2, false);
     let world = world(&server).await;
-    let offer = |bytes| world.links.offer_snapshot(NodeId(2), SnapshotOffer { range_id: 7, bytes });
+    let offer_in = |queue: SnapshotQueue, bytes| {
+        world
+            .links
+            .offer_snapshot(NodeId(2), SnapshotOffer { range_id: 7, bytes, queue: queue.into() })
+    };
+    let offer = |bytes| offer_in(SnapshotQueue::Normal, bytes);
     assert_eq!(offer(1_001).await.err().unwrap(), "the disk is full");
     let (mut first, mut second) = (offer(5).await.unwrap(), offer(5).await.unwrap());
     // There is room for two: the third waits for the end of one of them.
@@ -538,6 +544,9 @@ async fn a_snapshot_waits_for_room_and_is_taken_whole_or_not_at_all() {
     }
     let early = tokio::time::timeout(Duration::from_millis(200), &mut third);
     assert!(early.await.is_err(), "more are taken than there is room for");
+    for queue in [SnapshotQueue::Small, SnapshotQueue::Quorum] {
+        tokio::time::timeout(Duration::from_secs(10), offer_in(queue, 5)).await.unwrap().unwrap();
+    }
     first.send(SnapshotFrame { done: true, ..SnapshotFrame::default() }).await.unwrap();
     first.close().await.unwrap();
     tokio::time::timeout(Duration::from_secs(10), &mut third).await.unwrap().unwrap();
