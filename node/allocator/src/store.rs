@@ -53,6 +53,8 @@ pub struct StoreInfo {
     pub used_bytes: u64,
     /// Bytes it can use; 0 if that is not known.
     pub capacity_bytes: u64,
+    /// Bytes of its capacity that no snapshot may use.
+    pub reserved_bytes: u64,
     /// The load of its leases and the bytes of its replicas.
     pub weight: Weight,
 }
@@ -73,6 +75,7 @@ impl StoreInfo {
             leases: 0,
             used_bytes: 0,
             capacity_bytes: 0,
+            reserved_bytes: 0,
             weight: Weight::default(),
         }
     }
@@ -96,9 +99,11 @@ impl StoreInfo {
     }
 
     /// Whether it uses more than 92.5 % of what it can: what is left is for the replicas it has.
+    /// An almost empty store on a crowded disk is full too, because it refuses every snapshot.
     fn is_nearly_full(&self) -> bool {
         let (used, capacity) = (u128::from(self.used_bytes), u128::from(self.capacity_bytes));
-        capacity > 0 && used * 1000 > capacity * 925
+        let refuses = used + u128::from(self.reserved_bytes) >= capacity;
+        capacity > 0 && (refuses || used * 1000 > capacity * 925)
     }
 
     /// Whether replicas here are to be replaced.

@@ -211,6 +211,7 @@ impl ClusterView {
                 leases: stats.leases,
                 used_bytes: stats.used_bytes,
                 capacity_bytes: stats.capacity_bytes,
+                reserved_bytes: stats.reserved_bytes,
                 weight: Weight { load: stats.load, bytes },
             })
         };

@@ -198,6 +198,7 @@ fn parse_store_info(
         leases: args.take_key("leases").map_or(Ok(0), str::parse)?,
         used_bytes: args.take_key("used").map_or(Ok(0), str::parse)?,
         capacity_bytes: 1000,
+        reserved_bytes: args.take_key("reserved").map_or(Ok(0), str::parse)?,
         weight: parse_weight(args)?,
         ..StoreInfo::empty(NodeId(id.get()))
     })

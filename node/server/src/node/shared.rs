@@ -188,6 +188,7 @@ impl Shared {
             used_bytes: used,
             // Where others fill the disk as well, less is left for the store.
             capacity_bytes: used.saturating_add(available(&self.dir)),
+            reserved_bytes: super::snapshots::disk_space(self).map_or(0, |space| space.reserve),
             ranges_unavailable: counts.unavailable,
             ranges_underreplicated: counts.under_replicated,
             ranges_overreplicated: counts.over_replicated,

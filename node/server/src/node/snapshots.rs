@@ -183,11 +183,23 @@ pub(super) fn has_room(shared: &Shared, bytes: u64) -> Result<(), String> {
     if shared.running.get().is_none() {
         return Err("this node is starting".to_owned());
     }
-    let stat = rustix::fs::statvfs(shared.dir.path())
+    let space = disk_space(shared)
         .map_err(|error| format!("the free space of this node's disk is not known: {error}"))?;
+    fits(bytes, space.free, space.reserve)
+}
+
+/// The free bytes of a store's file system.
+pub(super) struct DiskSpace {
+    free: u64,
+    /// The bytes that no snapshot may use. Allocators are told, so that they agree on what is full.
+    pub(super) reserve: u64,
+}
+
+pub(super) fn disk_space(shared: &Shared) -> rustix::io::Result<DiskSpace> {
+    let stat = rustix::fs::statvfs(shared.dir.path())?;
     let capacity = stat.f_frsize.saturating_mul(stat.f_blocks);
     let free = stat.f_frsize.saturating_mul(stat.f_bavail);
-    fits(bytes, free, (capacity / 20).min(shared.limits().disk_reserve_bytes))
+    Ok(DiskSpace { free, reserve: (capacity / 20).min(shared.limits().disk_reserve_bytes) })
 }
 
 fn fits(bytes: u64, free: u64, reserve: u64) -> Result<(), String> {
