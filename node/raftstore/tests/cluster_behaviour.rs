@@ -108,3 +108,24 @@ fn a_store_that_drains_gives_its_leases_to_one_that_stays_and_else_keeps_them() 
         assert_eq!(cluster.leaseholder(4), Some(stays));
     }
 }
+
+#[test]
+fn a_read_that_skips_latches_does_not_wait_for_a_write() {
+    let mut cluster = Cluster::of_three();
+    let holder = cluster.leaseholder(4).unwrap();
+    assert_eq!(outcome(&cluster.put(holder, "a", "1")), "ok");
+    let skipping = |mut batch: crdb_proto::kv::BatchRequest| {
+        batch.header.get_or_insert_default().skip_latches = true;
+        batch
+    };
+    let write = cluster.call(holder, cluster::put("a", "2"));
+    let waits = cluster.call(holder, cluster::get("a"));
+    let passes = cluster.call(holder, skipping(cluster::get("a")));
+    // A write takes its latches whatever its header says.
+    let later = cluster.call(holder, skipping(cluster::put("a", "3")));
+    cluster.settle();
+    assert_eq!(cluster.responses.keys().collect::<Vec<_>>(), [&passes]);
+    cluster.wait("all", |cluster| cluster.responses.len() == 4);
+    let answers = [write, waits, passes, later].map(|call| outcome(&cluster.responses[&call]));
+    assert_eq!(answers, ["ok", "2", "1", "ok"]);
+}

@@ -318,6 +318,7 @@ impl<E: Engine> Evaluation<E> {
             None if gc::collects(&self.request) => {
                 replica.latches.try_acquire(&[&*self.spans, &gc::turn()].concat())
             }
+            None if wants::skips_latches(&self.request) => Some(replica.latches.acquire(&[])),
             None => replica.latches.try_acquire(&self.spans),
         };
         match latch {

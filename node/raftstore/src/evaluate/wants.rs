@@ -4,7 +4,7 @@ use crdb_concurrency::{LockRequest, LockUse};
 use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::Effect;
 use crdb_proto::kv::request::Kind;
-use crdb_proto::kv::{BatchRequest, LockStrength};
+use crdb_proto::kv::{BatchRequest, LockStrength, Request};
 
 /// How the versions and intents that a batch writes get their timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +33,15 @@ impl Writes {
             _ => Self::Present,
         }
     }
+}
+
+/// Whether `batch` asks to take no latches, and is a plain read that may.
+pub(super) fn skips_latches(batch: &BatchRequest) -> bool {
+    let reads = |request: &Request| {
+        request.kind.as_ref().is_some_and(|kind| kind.effect() == Effect::ReadsRows)
+    };
+    batch.header.as_ref().is_some_and(|header| header.skip_latches && header.txn.is_none())
+        && batch.requests.iter().all(reads)
 }
 
 /// The spans of `batch` in which locks and intents of others are in its way, with reads at `read`.

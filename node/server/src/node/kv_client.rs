@@ -4,7 +4,7 @@ use bytes::Bytes;
 use crdb_keys::Span;
 use crdb_kv::{SendError, Sender};
 use crdb_proto::kv::{
-    BatchRequest, ConditionalPutRequest, DeleteRequest, EnqueueRequest, GetRequest,
+    BatchHeader, BatchRequest, ConditionalPutRequest, DeleteRequest, EnqueueRequest, GetRequest,
     IncrementRequest, KeyValue, PutRequest, Request, ScanRequest, SplitRequest, request, response,
 };
 
@@ -60,7 +60,24 @@ impl OwnBatch {
     }
 
     pub(crate) async fn send(self, sender: &dyn Sender) -> Result<Answers, SendError> {
-        let response = sender.send(BatchRequest { header: None, requests: self.0 }).await?;
+        self.send_with(None, sender).await
+    }
+
+    /// Sends reads that neither wait for writes in flight nor delay later ones.
+    pub(crate) async fn read_without_latches(
+        self,
+        sender: &dyn Sender,
+    ) -> Result<Answers, SendError> {
+        let header = BatchHeader { skip_latches: true, ..BatchHeader::default() };
+        self.send_with(Some(header), sender).await
+    }
+
+    async fn send_with(
+        self,
+        header: Option<BatchHeader>,
+        sender: &dyn Sender,
+    ) -> Result<Answers, SendError> {
+        let response = sender.send(BatchRequest { header, requests: self.0 }).await?;
         Ok(Answers(response.responses.into_iter().map(|r| r.kind).collect()))
     }
 }

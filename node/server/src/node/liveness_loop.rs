@@ -97,10 +97,13 @@ impl Heart<'_> {
         let bytes = record.encode();
         // Until the outcome is known, what is stored is not.
         self.known = false;
-        let batch = OwnBatch::default()
-            .put_if(key, bytes.clone(), self.stored.clone())
-            .scan(layout::liveness_record_span());
-        let mut answers = batch.send(sender).await?;
+        let write = OwnBatch::default().put_if(key, bytes.clone(), self.stored.clone());
+        // A latch on all records would admit one heartbeat for each round of consensus, in the
+        // whole cluster.
+        let read = OwnBatch::default().scan(layout::liveness_record_span());
+        let (written, records) =
+            tokio::join!(write.send(sender), read.read_without_latches(sender));
+        written?;
         self.known = true;
         self.stored = Some(bytes);
         self.epoch = Some(record.epoch);
@@ -108,7 +111,7 @@ impl Heart<'_> {
         self.running.sql.set_liveness_expiration(record.expiration);
         self.shared.catalog.record(version);
         self.shared.view.learn_record(record);
-        for row in answers.rows(1) {
+        for row in records?.rows(0) {
             match LivenessRecord::decode(&row.value) {
                 Ok(record) => self.shared.view.learn_record(record),
                 Err(error) => warn!(%error, "a liveness record cannot be read"),
