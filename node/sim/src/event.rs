@@ -73,6 +73,8 @@ pub(crate) enum Event {
         op: u64,
     },
     Fault,
+    /// The next write of the steady load of an outage.
+    Load,
     Restart {
         node: usize,
     },

@@ -29,16 +29,22 @@
 //! 6. Transactions are serializable in the order of their timestamps, all or nothing, and see what
 //!    was known before they began; nothing of those that were left alone stays in the way.
 //! 7. The same seed gives the same run.
+//!
+//! In every fourth run the faults are few and last (`outage`), and the cluster must serve and repair
+//! itself before they end (`liveness`).
 
 mod client;
 mod event;
 mod exec;
 mod gateway;
 mod history;
+mod liveness;
 mod nemesis;
 mod network;
 mod node;
 mod oracle;
+mod outage;
+mod outcome;
 mod plan;
 mod rng;
 mod serve;
@@ -49,5 +55,6 @@ mod watch;
 mod world;
 mod zones;
 
+pub use outcome::{Outcome, Stats};
 pub use plan::{Bug, Options};
-pub use world::{Outcome, Stats, run};
+pub use world::run;

@@ -10,7 +10,7 @@ use crdb_proto::kv::{
 };
 
 use crate::event::Event;
-use crate::node::TOLERABLE;
+use crate::node::{Disk, TOLERABLE};
 use crate::plan::{Flavour, MS};
 use crate::world::{Phase, World};
 
@@ -20,6 +20,9 @@ impl World {
             return;
         }
         self.stats.faults += 1;
+        if self.is_in_outage() {
+            return self.advance_outage();
+        }
         let nodes = self.nodes.len();
         let victim = self.rng.index(nodes);
         let other = (victim + 1 + self.rng.index(nodes - 1)) % nodes;
@@ -100,6 +103,7 @@ impl World {
             node.paused_until = now;
             node.slow_disk_until = now;
             node.decommissioning = false;
+            (node.isolated, node.disk) = (false, Disk::Roomy);
             let up = node.is_up() || node.lost;
             let input = Box::new(crdb_raftstore::Input::Drain(false));
             self.after(0, Event::Tell { to: index, input });
@@ -233,7 +237,7 @@ impl World {
         Some(if self.rng.chance(30) { crdb_keys::encoding::next_key(&key).into() } else { key })
     }
 
-    fn split_range(&mut self) {
+    pub(crate) fn split_range(&mut self) {
         let Some(key) = self.some_key() else { return };
         let new_range_id = 100 + self.hub.fresh();
         let sticky_until = Some(Timestamp::MAX.into()).filter(|_| self.rng.chance(50));
@@ -406,7 +410,7 @@ impl World {
         }
     }
 
-    fn cut_both(&mut self, a: usize, b: usize, until: u64) {
+    pub(crate) fn cut_both(&mut self, a: usize, b: usize, until: u64) {
         self.network.cut(a, b, until);
         self.network.cut(b, a, until);
     }

@@ -44,6 +44,11 @@ impl Network {
         self.links.get(&(from, to)).is_some_and(|link| now < link.cut_until)
     }
 
+    /// Repairs the link from `from` to `to`.
+    pub(crate) fn repair(&mut self, from: usize, to: usize) {
+        self.links.remove(&(from, to));
+    }
+
     /// Repairs all links.
     pub(crate) fn heal(&mut self) {
         self.links.clear();
@@ -67,6 +72,7 @@ impl Network {
             return Vec::new();
         }
         let extra = if now < link.slow_until { link.extra } else { 0 };
+        let extra = extra + if healthy { 0 } else { plan.distance.one_way(from, to) };
         let copies = if !healthy && rng.chance(plan.duplicate) { 2 } else { 1 };
         let longest = if healthy { plan.delay.0 * 4 } else { plan.delay.1 };
         (0..copies).map(|_| now + extra + rng.within(plan.delay.0..longest)).collect()

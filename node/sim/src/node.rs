@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_keys::hlc::{Clock, ManualClock};
-use crdb_keys::{NodeId, StoreId};
+use crdb_keys::{NodeId, RangeId, StoreId};
 use crdb_kv::DistSender;
 use crdb_proto::kv::RangeDescriptor;
-use crdb_raftstore::{Input, Mono, Store, StoreConfig, StoreError, StoreHandle};
+use crdb_raftstore::{Input, Mono, RangeStatus, Store, StoreConfig, StoreError, StoreHandle};
 use crdb_storage::MemoryEngine;
 
 use crate::exec::Hub;
@@ -23,6 +23,16 @@ pub(crate) const TOLERABLE: u64 = 400 * MS;
 
 /// Wall time when a run starts.
 pub(crate) const EPOCH: u64 = 1_700_000_000_000_000_000;
+
+/// The free space of a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Disk {
+    Roomy,
+    /// It refuses snapshots, and the other stores know.
+    Full,
+    /// It refuses snapshots although it reports room, as when the range is larger than that.
+    NearlyFull,
+}
 
 /// One store and its surroundings. Numbered from 0; its store id is one more.
 pub(crate) struct Node {
@@ -46,6 +56,9 @@ pub(crate) struct Node {
     pub(crate) slow_disk_until: u64,
     pub(crate) down_since: u64,
     pub(crate) decommissioning: bool,
+    /// It runs, but is cut off from all others for so long that it counts as down.
+    pub(crate) isolated: bool,
+    pub(crate) disk: Disk,
     /// Its disk is gone, and it never comes back.
     pub(crate) lost: bool,
     /// Where ranges were, as the last process heard.
@@ -72,6 +85,8 @@ impl Node {
             slow_disk_until: 0,
             down_since: 0,
             decommissioning: false,
+            isolated: false,
+            disk: Disk::Roomy,
             lost: false,
             heard: Vec::new(),
             desk: None,
@@ -89,6 +104,16 @@ impl Node {
 
     pub(crate) fn is_up(&self) -> bool {
         self.store.is_some()
+    }
+
+    pub(crate) fn is_reachable(&self) -> bool {
+        self.is_up() && !self.isolated
+    }
+
+    /// The status of the replica of `range` here, if the node runs and has one.
+    pub(crate) fn status(&self, range: RangeId) -> Option<RangeStatus> {
+        let ranges = self.handle.as_ref()?.ranges();
+        ranges.into_iter().find(|status| status.descriptor.range_id == range.get())
     }
 
     /// Sets the wall clock for what happens at `now`, and reads the monotonic one.

@@ -72,6 +72,29 @@ pub(crate) enum Flavour {
     LateNews,
     /// Clients do not wait for the end of what takes long, and go back to a savepoint.
     GivingUp,
+    /// A few faults that last, while the ranges must serve and be repaired: see `outage`.
+    Outage,
+}
+
+/// The distances between the nodes while faults happen.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Distance {
+    pub(crate) round_trip: u64,
+    /// The one node that is so far from the others; without it all are from each other.
+    pub(crate) node: Option<usize>,
+}
+
+impl Distance {
+    fn draw(rng: &mut Rng, stores: usize) -> Self {
+        let node = rng.chance(75).then(|| rng.index(stores));
+        Self { round_trip: rng.within(20 * MS..300 * MS), node }
+    }
+
+    /// The time that a message takes from one node to another.
+    pub(crate) fn one_way(self, from: usize, to: usize) -> u64 {
+        let far = self.node.is_none_or(|node| node == from || node == to);
+        if far { self.round_trip / 2 } else { 0 }
+    }
 }
 
 /// The shape of a run.
@@ -85,6 +108,11 @@ pub(crate) struct Plan {
     pub(crate) think: u64,
     /// Shortest and longest way of a message.
     pub(crate) delay: (u64, u64),
+    pub(crate) distance: Distance,
+    /// The time that a snapshot takes while faults happen, as if its range were large.
+    pub(crate) snapshot_time: u64,
+    /// How long a store is away before it counts as dead.
+    pub(crate) dead_after: u64,
     /// Messages lost and doubled, of 100.
     pub(crate) drop: u32,
     pub(crate) duplicate: u32,
@@ -141,6 +169,9 @@ impl Plan {
             keys_per_range: 1 + rng.index(3),
             think: [10, 40, 120].get(rng.index(3)).copied().unwrap_or(40) * MS,
             delay: (MS / 10, if rough { 40 * MS } else { 3 * MS }),
+            distance: Distance::default(),
+            snapshot_time: 0,
+            dead_after: 3_000 * MS,
             drop: if rough { 5 } else { 0 },
             duplicate: if rough { 5 } else { 1 },
             sync: if rng.chance(20) { 30 * MS } else { MS },
@@ -166,6 +197,7 @@ impl Plan {
         let mixed = if rng.chance(70) { mixed.bounded(rng) } else { mixed };
         let mixed = if rng.chance(20) { mixed.with_many_keys(rng) } else { mixed };
         let plan = match rng.index(100) {
+            85.. => mixed.far_and_slow(rng),
             0..15 => mixed.with_handovers(rng),
             15..30 => mixed.with_late_news(rng),
             30..40 => mixed.with_giving_up(),
@@ -177,6 +209,42 @@ impl Plan {
         // To level the stores, leases are handed over as well.
         let balance_moves_max = if plan.steady { 0 } else { plan.limits.balance_moves_max };
         Self { limits: Limits { balance_moves_max, ..plan.limits }, ..plan }
+    }
+
+    /// The plan of a run with an outage on `stores` stores. Nothing else goes wrong in it, so that
+    /// a range has no excuse for not serving.
+    pub(crate) fn with_outage(self, rng: &mut Rng, stores: usize) -> Self {
+        let limits = Limits {
+            log_bytes_lag_max: Limits::default().log_bytes_lag_max,
+            // The load of a run is a hundredth of that of a busy range.
+            caught_up_entries: rng.within(1..4),
+            catch_up_timeout: Duration::from_secs(5),
+            stalled_store_backoff: Duration::from_secs(rng.within(2..10)),
+            ..short_logs()
+        };
+        Self {
+            flavour: Flavour::Outage,
+            stores,
+            clients: 2,
+            txn_clients: self.txn_clients.min(1),
+            think: 400 * MS,
+            distance: if rng.chance(60) {
+                Distance::draw(rng, stores)
+            } else {
+                Distance::default()
+            },
+            snapshot_time: if rng.chance(75) { rng.within(1_000 * MS..8_000 * MS) } else { 0 },
+            dead_after: rng.within(3_000 * MS..10_000 * MS),
+            offset: self.offset.min(250 * MS),
+            limits,
+            ..self.busy()
+        }
+    }
+
+    /// Distant nodes and slow snapshots among all other faults.
+    fn far_and_slow(self, rng: &mut Rng) -> Self {
+        let distance = Distance::draw(rng, self.stores);
+        Self { distance, snapshot_time: rng.within(0..3_000 * MS), ..self }
     }
 
     /// With bounds drawn at random, often so small that a run of short values reaches them.

@@ -9,7 +9,7 @@ use crdb_raftstore::{
 use crdb_storage::MemoryEngine;
 
 use crate::event::Event;
-use crate::node::{index_of, store_id};
+use crate::node::{Disk, index_of, store_id};
 use crate::plan::MS;
 use crate::world::{Phase, World};
 
@@ -21,6 +21,8 @@ pub(crate) struct Transfer {
     processes: (u64, u64),
     id: SnapshotId,
     stage: Stage,
+    /// No data arrives before this time while faults happen.
+    slow_until: u64,
 }
 
 enum Stage {
@@ -39,7 +41,7 @@ impl World {
         let processes = (self.node(from).process, self.node(to).process);
         let id = request.id;
         let stage = Stage::Waiting(Box::new(request));
-        let transfer = Transfer { from, to, processes, id, stage };
+        let transfer = Transfer { from, to, processes, id, stage, slow_until: 0 };
         let longest = if self.rng.chance(20) { 500 * MS } else { 5 * MS };
         let delay = self.rng.within(0..longest);
         self.after(delay, Event::Snapshot(Box::new(transfer)));
@@ -55,7 +57,8 @@ impl World {
         let (taken, lost) = (report(SnapshotOutcome::Delivered), report(SnapshotOutcome::Failed));
         match self.next_frame(&mut transfer) {
             Ok(None) => {
-                let delay = self.rng.within(MS / 10..3 * MS);
+                let slow = self.is_slow(&transfer);
+                let delay = if slow { 100 * MS } else { self.rng.within(MS / 10..3 * MS) };
                 self.after(delay, Event::Snapshot(transfer));
             }
             Ok(Some(received)) => {
@@ -67,9 +70,15 @@ impl World {
             }
             Err(why) => {
                 self.trace(|| format!("s{}: {:?} is lost: {why}", from + 1, transfer.id.range_id));
-                self.after(100 * MS, Event::Tell { to: from, input: lost });
+                // A node pauses for a second before it reports a failure.
+                let pause = if self.plan.snapshot_time > 0 { 1_000 * MS } else { 100 * MS };
+                self.after(pause, Event::Tell { to: from, input: lost });
             }
         }
+    }
+
+    fn is_slow(&self, transfer: &Transfer) -> bool {
+        self.phase == Phase::Faulty && self.now < transfer.slow_until
     }
 
     /// Sends and takes one frame; returns the whole snapshot at the end.
@@ -79,7 +88,11 @@ impl World {
         if !there || self.network.is_cut(from, to, now) || self.network.is_cut(to, from, now) {
             return Err("the connection broke".into());
         }
-        let damaged = self.phase == Phase::Faulty && self.rng.chance(1);
+        if self.node(to).disk != Disk::Roomy {
+            return Err("the disk is full".into());
+        }
+        let slow = self.is_slow(transfer);
+        let damaged = self.is_in_chaos() && self.rng.chance(1);
         let text = |error: crdb_raftstore::SnapshotError| error.to_string();
         let handle = |node: usize| self.nodes.get(node).and_then(|node| node.handle.as_ref());
         let (Some(sender), Some(receiver)) = (handle(from), handle(to)) else {
@@ -90,6 +103,11 @@ impl World {
                 let send = sender.begin_snapshot(*request).map_err(text)?;
                 let taker = receiver.receive_snapshot(store_id(from), send.header).map_err(text)?;
                 transfer.stage = Stage::Sending(Box::new((send.stream, taker)));
+                transfer.slow_until = now + self.plan.snapshot_time;
+                Ok(None)
+            }
+            Stage::Sending(ends) if slow && !ends.0.is_abandoned() => {
+                transfer.stage = Stage::Sending(ends);
                 Ok(None)
             }
             Stage::Sending(ends) => {

@@ -5,7 +5,7 @@ use crdb_raftstore::Input;
 
 use crate::client::Client;
 use crate::event::Event;
-use crate::node::Node;
+use crate::node::{Disk, Node};
 use crate::plan::MS;
 use crate::txn::drive::TxnClientState;
 use crate::world::{Phase, World};
@@ -25,8 +25,12 @@ impl World {
         }
         self.reconfigure();
         self.gossip();
-        self.check_replicas()?;
+        // An outage writes much, and a comparison reads all of it.
+        if !self.is_in_outage() || self.rng.chance(5) {
+            self.check_replicas()?;
+        }
         self.check_records()?;
+        let outage_is_over = self.is_in_outage() && self.check_liveness()?;
         let elapsed = self.now - self.phase_started;
         match self.phase {
             // Faults begin only once the ranges have the replicas to survive them.
@@ -41,9 +45,12 @@ impl World {
                 for client in 0..self.txn_clients.len() {
                     self.after(0, Event::InvokeTxn { client });
                 }
+                self.begin_outage();
                 self.after(self.plan.fault_gap, Event::Fault);
             }
-            Phase::Faulty if elapsed > self.plan.faulty => {
+            Phase::Faulty
+                if outage_is_over || (self.is_in_chaos() && elapsed > self.plan.faulty) =>
+            {
                 self.heal();
                 self.enter(Phase::Healing);
             }
@@ -104,9 +111,9 @@ impl World {
     pub(crate) fn stores(&self) -> Vec<StoreInfo> {
         let info = |node: &Node| {
             let down = self.now.saturating_sub(node.down_since);
-            let status = match node.is_up() {
+            let status = match node.is_reachable() {
                 true => StoreStatus::Live,
-                false if down > 3_000 * MS => StoreStatus::Dead,
+                false if down > self.plan.dead_after => StoreStatus::Dead,
                 false => StoreStatus::Suspect,
             };
             let counts = node.handle.as_ref().map(|handle| handle.counts()).unwrap_or_default();
@@ -116,6 +123,8 @@ impl World {
                 decommissioning: node.decommissioning,
                 replicas: counts.replicas,
                 leases: counts.leases,
+                capacity_bytes: 100,
+                used_bytes: if node.disk == Disk::Full { 99 } else { 0 },
                 ..StoreInfo::empty(node.node_id())
             }
         };

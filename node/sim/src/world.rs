@@ -15,59 +15,18 @@ use crate::client::Client;
 use crate::event::{Event, Note, Scheduled};
 use crate::exec::{Caller, Hub, Tasks, Want};
 use crate::history::Op;
+use crate::liveness::Liveness;
 use crate::network::Network;
 use crate::node::{Node, TOLERABLE, index_of, store_id};
 use crate::oracle::Oracle;
+use crate::outage::Outage;
+use crate::outcome::{Outcome, Stats};
 use crate::plan::{MS, Options, Plan};
 use crate::rng::Rng;
 use crate::txn::drive::TxnClientState;
 use crate::txn::log::Log;
 use crate::txn::work::Keys;
 use crate::verdict;
-
-/// How a run went.
-#[derive(Clone, Debug)]
-pub struct Outcome {
-    /// Its seed.
-    pub seed: u64,
-    /// A number made of everything that happened: equal for equal runs.
-    pub digest: u64,
-    /// What happened, in numbers.
-    pub stats: Stats,
-    /// Which promise was broken, if one was.
-    pub failure: Option<String>,
-}
-
-/// What happened in a run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Stats {
-    /// Events.
-    pub events: u64,
-    /// Reads that returned a value or its absence.
-    pub reads: u64,
-    /// Writes acknowledged.
-    pub writes: u64,
-    /// Writes of unknown outcome.
-    pub ambiguous: u64,
-    /// Operations certain to have had no effect.
-    pub refused: u64,
-    /// Faults of all kinds.
-    pub faults: u64,
-    /// Processes that crashed.
-    pub crashes: u64,
-    /// Leases that served something.
-    pub leases: u64,
-    /// Snapshots sent after the cluster had formed.
-    pub snapshots: u64,
-    /// Reads served without a lease.
-    pub follower_reads: u64,
-    /// Transactions that committed.
-    pub txns_committed: u64,
-    /// Transactions certain to have had no effect.
-    pub txns_failed: u64,
-    /// Transactions of unknown outcome.
-    pub txns_unknown: u64,
-}
 
 /// Runs a seed.
 #[must_use]
@@ -165,6 +124,9 @@ pub(crate) struct World {
     pub(crate) swept: Result<(), String>,
     /// The configuration of all ranges, in a run that draws them.
     pub(crate) zone: Option<crdb_allocator::SpanConfig>,
+    /// The faults of a run that has an outage instead of random ones.
+    pub(crate) outage: Option<Outage>,
+    pub(crate) liveness: Liveness,
     pub(crate) hub: Arc<Hub>,
     pub(crate) tasks: Tasks,
     pub(crate) stats: Stats,
@@ -179,6 +141,10 @@ impl World {
             // A new learner may replace the leaseholder, which then hands its lease over.
             (plan.stores, plan.steady) = (5, false);
         }
+        let outage = Outage::of(seed, &mut rng);
+        if let Some(outage) = &outage {
+            plan = outage.plan(plan, &mut rng);
+        }
         let mut keys = Vec::new();
         for at in 0..plan.keys_per_range {
             for prefix in ["\x03zz", "\x04zz", "\x05zz"] {
@@ -188,6 +154,8 @@ impl World {
         Self {
             options,
             zone,
+            outage,
+            liveness: Liveness::default(),
             now: 0,
             events: BinaryHeap::new(),
             sequence: 0,
@@ -320,6 +288,7 @@ impl World {
             Event::InvokeTxn { client } => self.invoke_txn(client),
             Event::CancelTxn { client, op } => self.cancel_txn(client, op),
             Event::Fault => self.fault(),
+            Event::Load => self.write_load(),
             Event::Restart { node } => {
                 if !self.node(node).is_up() && !self.node(node).lost {
                     self.start(node)?;
@@ -573,6 +542,7 @@ impl World {
         for DescriptorChange { descriptor, leader } in outputs.descriptors {
             self.ranges.insert(RangeId(descriptor.range_id));
             self.check_new_voters(&descriptor)?;
+            self.check_new_quorum(&descriptor)?;
             if let Some(gateway) = &self.node(from).gateway {
                 gateway.descriptor_changed(descriptor, leader);
             }

@@ -114,7 +114,7 @@ impl World {
 
     /// A client asks for a commit: a good moment to lose it.
     pub(crate) fn committing(&mut self, index: usize, op: u64, gateway: usize) {
-        if self.phase != Phase::Faulty {
+        if !self.is_in_chaos() {
             return;
         }
         let soon = self.rng.within(0..12 * MS);
@@ -130,7 +130,7 @@ impl World {
 
     /// A client takes its time before a commit: much may change until then.
     pub(crate) fn dawdling(&mut self, key: Key) {
-        if self.phase == Phase::Faulty && !self.plan.steady && self.rng.chance(60) {
+        if self.is_in_chaos() && !self.plan.steady && self.rng.chance(60) {
             self.transfer_under(key);
         }
     }

@@ -1,0 +1,220 @@
+//! The liveness check, which runs while the faults of an outage persist.
+//!
+//! Counted from the last fault or command:
+//! 1. A range whose majority of voters is up and connected serves: it has a leaseholder whose log
+//!    advances. The bound follows the time of a snapshot.
+//! 2. Such a range is repaired: it has three voters with its data, or one on each store that may
+//!    have one and has room, and no learner.
+//! 3. A lease that is asked for arrives.
+//! 4. No change of voters needs a node that had failed before the change was planned.
+
+use std::collections::BTreeMap;
+
+use crdb_keys::{RangeId, StoreId};
+use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
+use crdb_raftstore::RangeStatus;
+
+use crate::node::{Disk, Node, index_of};
+use crate::outage::{BUSY, Outage};
+use crate::plan::MS;
+use crate::world::World;
+
+/// The time for elections, some of which split, and for the ingestion of a snapshot.
+const FAILOVER: u64 = 8_000 * MS;
+
+/// The time for giving up a stalled learner, the leases that move meanwhile, and all other steps.
+const REPAIR: u64 = 25_000 * MS;
+
+/// The least time for which an outage lasts, so that a wrong step is taken before it ends.
+const SHORTEST: u64 = 3_000 * MS;
+
+/// The state of the check.
+#[derive(Debug, Default)]
+pub(crate) struct Liveness {
+    /// The time of the last fault or command.
+    since: u64,
+    ranges: BTreeMap<RangeId, Progress>,
+    /// The newest descriptor of each range, and when it was first applied.
+    descriptors: BTreeMap<RangeId, (RangeDescriptor, u64)>,
+    pub(crate) decommissioned_at: u64,
+    /// The node that is to get the lease of the busy range, until it has it.
+    pub(crate) lease_wanted_at: Option<usize>,
+}
+
+/// The progress of one range since the last fault.
+#[derive(Clone, Copy, Debug, Default)]
+struct Progress {
+    /// The highest index that any replica had applied at the fault.
+    applied_at_fault: u64,
+    /// The last index of the leaseholder when it was last seen to serve.
+    awaited: u64,
+    /// When it last served, or had no majority.
+    excused_at: u64,
+    repaired: bool,
+}
+
+impl World {
+    /// Starts all bounds anew, after a fault or a command.
+    pub(crate) fn restart_liveness(&mut self) {
+        self.liveness.since = self.now;
+        for range in &self.ranges {
+            let statuses = self.nodes.iter().filter_map(|node| node.status(*range));
+            let applied_at_fault = statuses.map(|it| it.applied_index).max().unwrap_or_default();
+            self.liveness
+                .ranges
+                .insert(*range, Progress { applied_at_fault, ..Progress::default() });
+        }
+    }
+
+    /// Fails if a bound has passed; returns whether the outage may end.
+    pub(crate) fn check_liveness(&mut self) -> Result<bool, String> {
+        let since = self.liveness.since.max(self.phase_started);
+        let elapsed = self.now - since;
+        // A store that missed a split needs the snapshot of the left side before that of the right.
+        let serve_within = FAILOVER + 2 * self.plan.snapshot_time;
+        // Each move of the lease begins the snapshot again.
+        let repair_within = self.plan.dead_after + REPAIR + 4 * self.plan.snapshot_time;
+        let mut done = self.outage.as_ref().is_some_and(Outage::is_complete) && elapsed > SHORTEST;
+        for range in self.ranges.clone() {
+            let has_majority = self.has_majority(range);
+            let mut progress = self.liveness.ranges.get(&range).copied().unwrap_or_default();
+            let serving = self.leaseholder(range).filter(|it| it.applied_index >= progress.awaited);
+            if let Some(status) = &serving {
+                progress.awaited = status.last_index;
+                progress.repaired |= self.is_repaired(status, progress.applied_at_fault);
+            }
+            if serving.is_some() || !has_majority {
+                progress.excused_at = self.now;
+            }
+            self.liveness.ranges.insert(range, progress);
+            if self.now - progress.excused_at.max(since) > serve_within {
+                return Err(self.stuck(
+                    range,
+                    "has a live majority and does not serve",
+                    serve_within,
+                ));
+            }
+            if has_majority && !progress.repaired && elapsed > repair_within {
+                return Err(self.stuck(range, "is not repaired", repair_within));
+            }
+            done &= !has_majority || (progress.repaired && serving.is_some());
+        }
+        Ok(self.check_wanted_lease(elapsed)? && done)
+    }
+
+    /// Asks for the lease again, if one is wanted; returns whether none is any more.
+    fn check_wanted_lease(&mut self, elapsed: u64) -> Result<bool, String> {
+        let Some(target) = self.liveness.lease_wanted_at else { return Ok(true) };
+        let status = self.node(target).status(BUSY);
+        // Rebalancing may have taken its replica away.
+        if status.is_none_or(|it| it.is_leaseholder || !self.votes(target, BUSY)) {
+            self.liveness.lease_wanted_at = None;
+            return Ok(true);
+        }
+        if elapsed > FAILOVER {
+            let what = format!("does not give its lease to s{}", target + 1);
+            return Err(self.stuck(BUSY, &what, FAILOVER));
+        }
+        if self.leaseholder(BUSY).is_some() {
+            self.move_busy_lease(target);
+        }
+        Ok(false)
+    }
+
+    /// Follows the descriptors, and fails if a new quorum needs a node that cannot have answered.
+    pub(crate) fn check_new_quorum(&mut self, new: &RangeDescriptor) -> Result<(), String> {
+        let range = RangeId(new.range_id);
+        let known = self.liveness.descriptors.get(&range);
+        if known.is_some_and(|(known, _)| known.generation >= new.generation) {
+            return Ok(());
+        }
+        let mut planned_after = known.map_or(0, |(_, at)| *at);
+        self.liveness.descriptors.insert(range, (new.clone(), self.now));
+        let of_type = |kind| new.replicas.iter().filter(move |it| it.r#type() == kind);
+        let (incoming, outgoing) =
+            (of_type(ReplicaType::VoterIncoming), of_type(ReplicaType::VoterOutgoing));
+        let decommissions = outgoing.clone().any(|it| self.node_of(it).decommissioning);
+        if !self.is_in_outage() || incoming.clone().chain(outgoing).next().is_none() {
+            return Ok(());
+        }
+        if decommissions && incoming.count() == 0 {
+            planned_after = planned_after.max(self.liveness.decommissioned_at);
+        }
+        let could_answer = |node: &Node| node.is_reachable() || node.down_since >= planned_after;
+        if self.is_majority(new, ReplicaType::VoterIncoming, could_answer) {
+            return Ok(());
+        }
+        Err(format!("the new quorum of {range} needs a node that had failed before: {new:?}"))
+    }
+
+    fn node_of(&self, replica: &ReplicaDescriptor) -> &Node {
+        self.nodes.get(index_of(StoreId(replica.store_id))).expect("replicas are on nodes")
+    }
+
+    fn votes(&self, node: usize, range: RangeId) -> bool {
+        let replicas = self.liveness.descriptors.get(&range).map(|(it, _)| &it.replicas);
+        let mut replicas = replicas.into_iter().flatten();
+        replicas.any(|it| it.r#type() == ReplicaType::Voter && self.node_of(it).index == node)
+    }
+
+    /// Whether the nodes that `count` are a majority of the voters on one `side` of a joint
+    /// configuration, or of all voters of another one.
+    fn is_majority(
+        &self,
+        range: &RangeDescriptor,
+        side: ReplicaType,
+        counts: impl Fn(&Node) -> bool,
+    ) -> bool {
+        let voters =
+            range.replicas.iter().filter(|it| [ReplicaType::Voter, side].contains(&it.r#type()));
+        voters.clone().filter(|it| counts(self.node_of(it))).count() > voters.count() / 2
+    }
+
+    /// Whether a majority of the voters is up and connected: by the newest descriptor, and by the
+    /// newest that the survivors have, which is all that they can go by.
+    fn has_majority(&self, range: RangeId) -> bool {
+        let reachable = self.nodes.iter().filter(|node| node.is_reachable());
+        let known = reachable.filter_map(|node| node.status(range)).map(|it| it.descriptor);
+        let Some(known) = known.max_by_key(|descriptor| descriptor.generation) else {
+            return false;
+        };
+        let newest = self.liveness.descriptors.get(&range).map_or(&*known, |(newest, _)| newest);
+        [newest, &known].into_iter().all(|descriptor| {
+            [ReplicaType::VoterIncoming, ReplicaType::VoterOutgoing]
+                .into_iter()
+                .all(|side| self.is_majority(descriptor, side, Node::is_reachable))
+        })
+    }
+
+    fn leaseholder(&self, range: RangeId) -> Option<RangeStatus> {
+        let holds = |node: &&Node| {
+            node.handle.as_ref().is_some_and(|it| it.holds_lease(range, node.mono(self.now)))
+        };
+        self.nodes.iter().filter(|node| node.is_reachable()).find(holds)?.status(range)
+    }
+
+    /// Whether the range of the leaseholder with `status` has all the voters that it can have, each
+    /// with the data up to `index`.
+    fn is_repaired(&self, status: &RangeStatus, index: u64) -> bool {
+        let descriptor = &status.descriptor;
+        let is_whole = |node: &Node| {
+            descriptor.replicas.iter().any(|it| it.store_id == node.store_id().get())
+                && node
+                    .status(RangeId(descriptor.range_id))
+                    .is_some_and(|it| it.applied_index >= index)
+        };
+        let allowed = self.nodes.iter().filter(|it| it.is_reachable() && !it.decommissioning);
+        let possible = allowed.clone().filter(|it| it.disk == Disk::Roomy || is_whole(it)).count();
+        !descriptor.is_changing() && allowed.filter(|it| is_whole(it)).count() >= possible.min(3)
+    }
+
+    fn stuck(&self, range: RangeId, what: &str, bound: u64) -> String {
+        let reachable = self.nodes.iter().filter(|node| node.is_reachable());
+        let line = |node: &Node| format!("\n  s{}: {:?}", node.index + 1, node.status(range));
+        format!(
+            "{range} {what} within {} ms{}",
+            bound / MS,
+            reachable.map(line).collect::<String>()
+        )
+    }
+}

@@ -1,0 +1,258 @@
+//! Outages: a few faults and membership commands in quick succession, which then last.
+//!
+//! The random faults of other runs are over within seconds, so a range that is stuck until the next
+//! fault or the final healing goes unnoticed there. An outage ends only once `liveness` is content.
+//! A steady load keeps the range of tables busy, so that an absent replica soon needs a snapshot
+//! and a distant one is always behind.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use crdb_keys::{RangeId, StoreId};
+use crdb_proto::kv::{BatchRequest, PutRequest, Request, request};
+use crdb_raftstore::Input;
+
+use crate::event::Event;
+use crate::node::{Disk, index_of, store_id};
+use crate::plan::{Distance, MS, Plan};
+use crate::rng::Rng;
+use crate::world::{Phase, World};
+
+/// The range that takes the load.
+pub(crate) const BUSY: RangeId = RangeId(4);
+
+/// The time between two writes of the load.
+const LOAD_INTERVAL: u64 = 40 * MS;
+
+/// A sequence of faults. Its nodes, times and conditions are drawn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scenario {
+    /// A voter is away, and returns just as another goes.
+    SecondFailure,
+    /// A voter is away, and the lease moves there and back while it catches up.
+    LeaseBounce,
+    /// A voter goes, and another is decommissioned at once.
+    DecommissionAfterFailure,
+    /// A voter has to be replaced, and one of the spare stores is full.
+    FullSpare,
+    /// A voter returns without room for its snapshot.
+    FullVoter,
+    /// A voter is decommissioned, and the only spare store is far away.
+    DistantSpare,
+    /// The lease is to go to a voter that is far away.
+    DistantLease,
+}
+
+impl Scenario {
+    const ALL: [Self; 7] = [
+        Self::SecondFailure,
+        Self::LeaseBounce,
+        Self::DecommissionAfterFailure,
+        Self::FullSpare,
+        Self::FullVoter,
+        Self::DistantSpare,
+        Self::DistantLease,
+    ];
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    Crash(usize),
+    Isolate(usize),
+    Return(usize),
+    Decommission(usize),
+    Fill(usize, Disk),
+    Split,
+    /// Asks once for the lease of the busy range to go to a node.
+    MoveLease(usize),
+    /// Asks for that until it is there.
+    DemandLease(usize),
+}
+
+/// The nodes by their part in the busy range when the outage begins.
+struct Roles {
+    leader: usize,
+    /// The other voters, in random order.
+    followers: [usize; 2],
+    spare: Option<usize>,
+}
+
+/// The outage of one run.
+#[derive(Debug)]
+pub(crate) struct Outage {
+    scenario: Scenario,
+    /// The steps to come, each with the pause that follows it.
+    steps: VecDeque<(Step, u64)>,
+}
+
+impl Outage {
+    /// The outage of the run of `seed`, if it has one.
+    pub(crate) fn of(seed: u64, rng: &mut Rng) -> Option<Self> {
+        let scenario = (seed % 4 == 2).then(|| rng.pick(&Scenario::ALL))??;
+        Some(Self { scenario, steps: VecDeque::new() })
+    }
+
+    /// Adapts the plan of a run to the outage.
+    pub(crate) fn plan(&self, plan: Plan, rng: &mut Rng) -> Plan {
+        let stores = match self.scenario {
+            Scenario::DistantSpare => 4,
+            Scenario::FullSpare | Scenario::FullVoter => 4 + rng.index(2),
+            _ if rng.chance(60) => 3,
+            _ => 4 + rng.index(2),
+        };
+        plan.with_outage(rng, stores)
+    }
+
+    /// Whether all faults have happened.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.steps.is_empty()
+    }
+}
+
+impl World {
+    /// Whether the faults of an outage are in force.
+    pub(crate) fn is_in_outage(&self) -> bool {
+        self.phase == Phase::Faulty && self.outage.is_some()
+    }
+
+    /// Whether random faults are happening.
+    pub(crate) fn is_in_chaos(&self) -> bool {
+        self.phase == Phase::Faulty && self.outage.is_none()
+    }
+
+    /// Draws the steps of the outage, if the run has one, and starts the load.
+    pub(crate) fn begin_outage(&mut self) {
+        let Some(scenario) = self.outage.as_ref().map(|outage| outage.scenario) else { return };
+        let roles = self.roles();
+        let steps = self.draw_steps(scenario, &roles);
+        let (distance, time) = (self.plan.distance, self.plan.snapshot_time / MS);
+        self.trace(|| format!("{scenario:?} at {distance:?}, snapshots take {time} ms: {steps:?}"));
+        self.outage = Some(Outage { scenario, steps: steps.into() });
+        self.after(0, Event::Load);
+    }
+
+    fn roles(&mut self) -> Roles {
+        let mut statuses = self.nodes.iter().filter_map(|it| Some((it.index, it.status(BUSY)?)));
+        let (leader, status) =
+            statuses.find(|(_, status)| status.is_leaseholder).expect("the cluster has formed");
+        let voters: Vec<usize> =
+            status.descriptor.replicas.iter().map(|it| index_of(StoreId(it.store_id))).collect();
+        let followers: Vec<usize> = voters.iter().copied().filter(|it| *it != leader).collect();
+        let mut followers: [usize; 2] = followers.try_into().expect("it has three voters");
+        followers.rotate_left(self.rng.index(2));
+        let spares: Vec<usize> = (0..self.nodes.len()).filter(|it| !voters.contains(it)).collect();
+        Roles { leader, followers, spare: self.rng.pick(&spares) }
+    }
+
+    fn draw_steps(&mut self, scenario: Scenario, roles: &Roles) -> Vec<(Step, u64)> {
+        let Roles { leader, followers: [first, second], spare } = *roles;
+        let spare = spare.unwrap_or(second);
+        let rng = &mut self.rng;
+        let other = if rng.chance(50) { leader } else { second };
+        let any = if rng.chance(30) { leader } else { first };
+        let fail = if rng.chance(70) { Step::Crash } else { Step::Isolate };
+        let full = if rng.chance(75) { Disk::NearlyFull } else { Disk::Full };
+        // Long enough for the leader to cut its log.
+        let away = rng.within(3_000 * MS..5_000 * MS);
+        let soon = rng.within(0..1_500 * MS);
+        let far = |node| Distance { round_trip: 0, node: Some(node) };
+        let round_trip = rng.within(100 * MS..300 * MS);
+        match scenario {
+            Scenario::SecondFailure => {
+                let mut steps = vec![(fail(first), away)];
+                steps.extend(rng.chance(30).then_some((Step::Split, soon)));
+                let mut last = [(fail(other), soon), (Step::Return(first), soon)];
+                last.rotate_left(rng.index(2));
+                steps.extend(last);
+                steps
+            }
+            Scenario::LeaseBounce => vec![
+                (fail(first), away),
+                (Step::Return(first), 500 * MS + soon),
+                (Step::MoveLease(second), rng.within(100 * MS..1_000 * MS)),
+                (Step::MoveLease(leader), 0),
+            ],
+            Scenario::DecommissionAfterFailure => {
+                vec![(fail(first), soon), (Step::Decommission(other), 0)]
+            }
+            Scenario::FullSpare => {
+                let leave = if rng.chance(50) { fail } else { Step::Decommission };
+                vec![(Step::Fill(spare, full), soon), (leave(any), 0)]
+            }
+            Scenario::FullVoter => {
+                vec![(Step::Fill(any, full), 0), (fail(any), away), (Step::Return(any), 0)]
+            }
+            Scenario::DistantSpare => {
+                self.plan.distance = Distance { round_trip, ..far(spare) };
+                vec![(Step::Decommission(any), 0)]
+            }
+            Scenario::DistantLease => {
+                self.plan.distance = Distance { round_trip, ..far(first) };
+                vec![(Step::DemandLease(first), 0)]
+            }
+        }
+    }
+
+    /// Takes the next step of the outage.
+    pub(crate) fn advance_outage(&mut self) {
+        let next = self.outage.as_mut().and_then(|outage| outage.steps.pop_front());
+        let Some((step, pause)) = next else { return };
+        self.trace(|| format!("outage: {step:?}"));
+        let (now, nodes) = (self.now, self.nodes.len());
+        match step {
+            // Longer than any run.
+            Step::Crash(node) => self.crash(node, 3_600_000 * MS),
+            Step::Isolate(node) => {
+                (0..nodes).for_each(|other| self.cut_both(node, other, u64::MAX));
+                let node = self.node(node);
+                (node.isolated, node.down_since) = (true, now);
+            }
+            Step::Return(node) => {
+                self.node(node).isolated = false;
+                for other in 0..nodes {
+                    if !self.node(other).isolated {
+                        self.network.repair(node, other);
+                        self.network.repair(other, node);
+                    }
+                }
+                self.after(0, Event::Restart { node });
+            }
+            Step::Decommission(node) => {
+                self.node(node).decommissioning = true;
+                self.liveness.decommissioned_at = now;
+            }
+            Step::Fill(node, disk) => self.node(node).disk = disk,
+            Step::Split => self.split_range(),
+            Step::MoveLease(node) => self.move_busy_lease(node),
+            Step::DemandLease(node) => self.liveness.lease_wanted_at = Some(node),
+        }
+        self.restart_liveness();
+        self.after(pause, Event::Fault);
+    }
+
+    /// Asks the leader of the busy range, whichever it is, to give its lease to `target`.
+    pub(crate) fn move_busy_lease(&mut self, target: usize) {
+        for node in (0..self.nodes.len()).filter(|node| *node != target) {
+            self.give(
+                node,
+                Input::TransferLease { range_id: BUSY, target: Some(store_id(target)) },
+            );
+        }
+    }
+
+    /// Writes a new key into the busy range, without waiting for the write before.
+    pub(crate) fn write_load(&mut self) {
+        if !self.is_in_outage() {
+            return;
+        }
+        self.after(LOAD_INTERVAL, Event::Load);
+        let Some(node) = self.nodes.iter().find(|node| node.is_reachable()) else { return };
+        let Some(gateway) = &node.gateway else { return };
+        // Before all keys of the clients, so that it stays in the range when that splits.
+        let key = Bytes::from(format!("\x05a{}", self.now / LOAD_INTERVAL));
+        let put = request::Kind::Put(PutRequest { key, value: Bytes::from_static(b"0") });
+        let batch = BatchRequest { header: None, requests: vec![Request { kind: Some(put) }] };
+        let (node, work) = (node.index, gateway.send(batch, drop));
+        self.spawn(node, None, work);
+    }
+}

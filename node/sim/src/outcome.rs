@@ -1,0 +1,45 @@
+//! The result of a run.
+
+/// How a run went.
+#[derive(Clone, Debug)]
+pub struct Outcome {
+    /// Its seed.
+    pub seed: u64,
+    /// A number made of everything that happened: equal for equal runs.
+    pub digest: u64,
+    /// What happened, in numbers.
+    pub stats: Stats,
+    /// Which promise was broken, if one was.
+    pub failure: Option<String>,
+}
+
+/// What happened in a run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Stats {
+    /// Events.
+    pub events: u64,
+    /// Reads that returned a value or its absence.
+    pub reads: u64,
+    /// Writes acknowledged.
+    pub writes: u64,
+    /// Writes of unknown outcome.
+    pub ambiguous: u64,
+    /// Operations certain to have had no effect.
+    pub refused: u64,
+    /// Faults of all kinds.
+    pub faults: u64,
+    /// Processes that crashed.
+    pub crashes: u64,
+    /// Leases that served something.
+    pub leases: u64,
+    /// Snapshots sent after the cluster had formed.
+    pub snapshots: u64,
+    /// Reads served without a lease.
+    pub follower_reads: u64,
+    /// Transactions that committed.
+    pub txns_committed: u64,
+    /// Transactions certain to have had no effect.
+    pub txns_failed: u64,
+    /// Transactions of unknown outcome.
+    pub txns_unknown: u64,
+}
