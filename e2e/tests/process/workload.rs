@@ -23,7 +23,13 @@ async fn with_clocks(seed: u64, spare: bool) -> Result<Cluster> {
     )?;
     let limits = drawn_limits(&program, seed)?;
     let (program, test_clock) = (Some(program), true);
-    let options = ClusterOptions { program, test_clock, limits, spare, planted_bug: None };
+    let options = ClusterOptions {
+        program,
+        test_clock,
+        limits,
+        spares: spare.into(),
+        ..ClusterOptions::default()
+    };
     Cluster::start(&options).await.context("start the cluster")
 }
 
@@ -33,14 +39,14 @@ async fn workloads_see_what_is_promised_under_each_kind_of_fault() -> Result<()>
     let keep = Path::new(env!("CARGO_TARGET_TMPDIR")).join("workload");
     let seed = u64::from(rand::random::<u32>());
     println!("seed {seed}");
-    // There are as many workloads as kinds; which meet is a matter of the seed.
+    // Each kind and each workload runs at least once; which meet is a matter of the seed.
     let faults: Vec<String> = Faults::names().into_iter().filter(|name| name != "none").collect();
-    ensure!(faults.len() < NAMES.len(), "not each kind of fault would be there");
+    ensure!(faults.len() >= NAMES.len() - 1, "not each workload would be there");
     let first = usize::try_from(seed)?;
     let mut target = Target::Cluster(with_clocks(seed, true).await?);
     let mut reports = Vec::new();
     let histories = NAMES.into_iter().filter(|name| *name != oracle::NAME);
-    for (n, workload) in histories.enumerate() {
+    for (n, workload) in histories.cycle().take(faults.len()).enumerate() {
         let nemesis = faults.get((first + n) % faults.len()).context("no faults")?;
         let plan = Plan {
             nemesis: nemesis.parse()?,

@@ -1,4 +1,4 @@
-//! Three or four nodes to do things to: their processes, the links between them, their clocks.
+//! Three or more nodes to do things to: their processes, the links between them, their clocks.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -28,8 +28,10 @@ pub struct ClusterOptions {
     pub planted_bug: Option<String>,
     /// Bounds of the nodes that are not those of production, as `crate.name=number,...`.
     pub limits: Option<String>,
-    /// Whether there is a fourth node, so that replicas can move.
-    pub spare: bool,
+    /// Nodes beyond three, so that replicas can move.
+    pub spares: usize,
+    /// The delay of all links of the last node, each way.
+    pub distance: Duration,
 }
 
 /// A cluster.
@@ -54,11 +56,13 @@ impl Cluster {
         check_features(options, &program)?;
         let dir = tempfile::tempdir()?;
         let mut nodes = Vec::new();
-        for n in 1..=if options.spare { 4 } else { 3 } {
+        for n in 1..=3 + options.spares {
             nodes.push(Node::new(dir.path(), &format!("node{n}"), "start", &[])?);
         }
         let ports: Vec<u16> = nodes.iter().map(|node| node.port).collect();
         let links = Links::open(&ports).await?;
+        let last = nodes.len() - 1;
+        (0..last).for_each(|n| links.set_distance(n, last, options.distance));
         let front = |n| format!("127.0.0.1:{}", links.port(n));
         let join: Vec<String> = (0..nodes.len()).map(front).collect();
         let mut clocks = Vec::new();

@@ -28,9 +28,11 @@ use tokio::time::Instant;
 /// So many bytes a slow link holds; more wait where they come from.
 const MOST_HELD: usize = 1024 * 1024;
 
-/// What is wrong with a link.
+/// The length of a link, and what is wrong with it.
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {
+    /// A delay that healing does not end.
+    distance: Duration,
     cut: bool,
     delay: Duration,
 }
@@ -91,6 +93,12 @@ impl Links {
         self.change(from, to, |link| link.delay = delay);
     }
 
+    /// Makes the way between two nodes take `one_way` for good, in both directions.
+    pub fn set_distance(&self, a: usize, b: usize, one_way: Duration) {
+        self.change(a, b, |link| link.distance = one_way);
+        self.change(b, a, |link| link.distance = one_way);
+    }
+
     fn change(&self, from: usize, to: usize, change: impl FnOnce(&mut Link)) {
         self.state.send_modify(|state| {
             if let Some(link) = state.get_mut(from).and_then(|row| row.get_mut(to)) {
@@ -101,7 +109,7 @@ impl Links {
 
     /// Heals all links.
     pub fn heal(&self) {
-        let whole = |link: &mut Link| *link = Link::default();
+        let whole = |link: &mut Link| *link = Link { distance: link.distance, ..Link::default() };
         self.state.send_modify(|state| state.iter_mut().flatten().for_each(whole));
     }
 }
@@ -206,7 +214,8 @@ async fn pump(
                 passes(&mut state, link).await?;
                 let read = buffer.get(..outcome?).unwrap_or_default();
                 ended = read.is_empty();
-                let delay = link_of(&state.borrow(), link).delay;
+                let Link { distance, delay, .. } = link_of(&state.borrow(), link);
+                let delay = distance + delay;
                 if delay.is_zero() && held.is_empty() && !ended {
                     output.write_all(read).await?;
                     continue;
@@ -296,6 +305,14 @@ mod tests {
         stream.write_all(b"34").await.unwrap();
         assert!(answers(&mut stream).await && answers(&mut stream).await);
         assert!(sent.elapsed() >= delay, "{:?}", sent.elapsed());
+        // A distance outlasts the healing.
+        links.set_distance(0, 1, delay / 2);
+        links.heal();
+        let sent = Instant::now();
+        stream.write_all(b"56").await.unwrap();
+        stream.read_exact(&mut [0; 2]).await.unwrap();
+        assert!(sent.elapsed() >= delay, "{:?}", sent.elapsed());
+        links.set_distance(0, 1, Duration::ZERO);
         // Another's cut does not matter.
         links.cut(0, 0);
         stream.write_all(b"ef").await.unwrap();

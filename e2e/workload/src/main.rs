@@ -68,6 +68,9 @@ struct Args {
     /// seed
     #[arg(long, value_name = "LIMITS")]
     limits: Option<String>,
+    /// Delay all links of the last node by this many milliseconds, each way
+    #[arg(long, value_name = "MS", default_value_t = 0)]
+    distance_ms: u64,
     /// Plant a bug; the crdb has to be built with the feature planted-bugs
     #[arg(long, value_name = "NAME")]
     planted_bug: Option<String>,
@@ -182,7 +185,8 @@ async fn start(args: &Args, nemesis: &Faults, test_clock: bool, seed: u64) -> Re
         },
         test_clock,
         planted_bug: args.planted_bug.clone(),
-        spare: nemesis.need_a_spare(),
+        spares: nemesis.need_a_spare().into(),
+        distance: Duration::from_millis(args.distance_ms),
         ..ClusterOptions::default()
     };
     Ok(match args.on {

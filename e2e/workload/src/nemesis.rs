@@ -19,6 +19,7 @@ use crate::run::Course;
 use crate::workload::Table;
 
 mod members;
+mod snapshots;
 
 /// The furthest a clock is set off: two clocks stay below 80 % of the default maximum of 500 ms.
 const MOST_SKEW_NS: i64 = 170_000_000;
@@ -51,11 +52,13 @@ pub enum FaultKind {
     /// Replicas are moved to another node; a node leaves the cluster, in part or for good, and is
     /// taken back.
     Members,
+    /// A node returns needing a snapshot that is throttled, and another is killed meanwhile.
+    Snapshots,
 }
 
 impl FaultKind {
     /// All kinds.
-    pub const ALL: [FaultKind; 9] = [
+    pub const ALL: [FaultKind; 10] = [
         FaultKind::Kill,
         FaultKind::Pause,
         FaultKind::Partition,
@@ -65,6 +68,7 @@ impl FaultKind {
         FaultKind::Splits,
         FaultKind::Leases,
         FaultKind::Members,
+        FaultKind::Snapshots,
     ];
 
     fn needs_clocks(self) -> bool {
@@ -82,6 +86,7 @@ impl FaultKind {
             FaultKind::Splits => "splits",
             FaultKind::Leases => "leases",
             FaultKind::Members => "members",
+            FaultKind::Snapshots => "snapshots",
         }
     }
 }
@@ -266,6 +271,7 @@ impl<'a> Nemesis<'a> {
             FaultKind::Leases => self.move_lease().await,
             FaultKind::Members if self.rng.random_bool(0.5) => self.move_replica().await,
             FaultKind::Members => self.depart(deadline).await,
+            FaultKind::Snapshots => self.throttle_snapshot(deadline).await,
         }
     }
 

@@ -34,6 +34,9 @@ pub(crate) struct Soak {
     /// Clients at once
     #[arg(long, value_name = "N", default_value_t = 30)]
     clients: u32,
+    /// Delay all links of the last node by this many milliseconds, each way
+    #[arg(long, value_name = "MS")]
+    distance_ms: Option<u64>,
     /// Where the randomness of the workloads comes from
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
@@ -89,6 +92,7 @@ pub(crate) fn run(workspace: &Workspace, soak: &Soak) -> Result<()> {
             ("seconds", soak.minutes.or(minute).map(|time| time.as_secs())),
             ("transactions", soak.transactions),
             ("seed", soak.seed),
+            ("distance-ms", soak.distance_ms),
         ];
         options.into_iter().fold(command, |command, (name, value)| match value {
             Some(value) => command.arg(format_args!("--{name}={value}")),

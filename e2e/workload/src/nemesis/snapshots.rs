@@ -1,0 +1,57 @@
+//! A slow snapshot that a range needs for its quorum.
+//!
+//! The tables of the workloads are too small for that. A ballast table is created behind them, and
+//! so shares the last of their ranges.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use tokio::time::{Instant, timeout};
+
+use super::{Nemesis, ask};
+use crate::process::PATIENCE;
+
+const THROTTLE: &str = "SET CLUSTER SETTING kv.snapshot_rebalance.max_rate = '1 MiB'";
+const UNTHROTTLE: &str = "RESET CLUSTER SETTING kv.snapshot_rebalance.max_rate";
+
+/// The time after which a leader stops keeping its log for a silent replica, in milliseconds.
+const SILENCE_MS: std::ops::Range<u64> = 2_200..2_500;
+
+/// How long the second node stays down: the snapshot of 2 MiB, and an election.
+const SECOND_OUTAGE: Duration = Duration::from_secs(4);
+
+impl Nemesis<'_> {
+    /// Keeps a node down until the log is cut, and kills another as it returns.
+    pub(super) async fn throttle_snapshot(&mut self, deadline: Instant) -> Result<()> {
+        let (size, absent) = (self.cluster.size(), self.any_node());
+        let (second, asked) = ((absent + 1) % size, (absent + 2) % size);
+        let port = self.cluster.ports().get(asked).copied().context("no such node")?;
+        let run = async |sql: &str| timeout(PATIENCE, ask(port, sql)).await.context("no answer")?;
+        let ballast = format!("{}_ballast", self.tables.last().context("no tables")?.name);
+        let rows = |from, to| {
+            format!(
+                "INSERT INTO {ballast} SELECT g, repeat('x', 262144) \
+                 FROM generate_series({from}, {to}) g ON CONFLICT DO NOTHING"
+            )
+        };
+        run(&format!("CREATE TABLE IF NOT EXISTS {ballast} (k INT PRIMARY KEY, v TEXT)")).await?;
+        run(&rows(1, 8)).await?;
+        run(THROTTLE).await?;
+
+        self.note(format!("kill {absent} until it needs a snapshot"));
+        self.cluster.kill(absent)?;
+        self.wait(SILENCE_MS, Instant::now() + PATIENCE).await;
+        // More than the 16 MiB of log that are kept for it, and nothing that stays in the range.
+        let filled = run(&format!("BEGIN; {}; ROLLBACK", rows(9, 104))).await;
+        self.cluster.start_node(absent)?;
+        self.note(format!("start {absent}, kill {second}"));
+        self.cluster.kill(second)?;
+        tokio::time::sleep(SECOND_OUTAGE).await;
+        self.hold(deadline).await;
+        self.cluster.start_node(second)?;
+        self.note(format!("start {second}"));
+        let node = self.cluster.nodes().get(asked).context("no such node")?;
+        node.execute_retrying(UNTHROTTLE).await?;
+        filled.map(drop)
+    }
+}
