@@ -3,6 +3,7 @@
 //! Each test starts its own cluster on free ports in a temporary directory and leaves nothing.
 //! `CRDB_SOAK_ROUNDS=20` makes the rounds of kills as many; seeds are printed.
 
+mod availability;
 mod bad_input;
 mod balancer;
 mod busy;

@@ -26,6 +26,7 @@ pub mod linearizable;
 pub mod links;
 pub mod nemesis;
 pub mod oracle;
+pub mod outage;
 pub mod planted;
 pub mod ports;
 pub mod postgres;

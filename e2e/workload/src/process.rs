@@ -234,6 +234,17 @@ impl Node {
         }
     }
 
+    /// The first value that a query returns, as text.
+    pub async fn query_value(&self, sql: &str) -> Result<String> {
+        let answer = self.try_connect().await?.simple_query(sql).await;
+        let cell = |message: &tokio_postgres::SimpleQueryMessage| match message {
+            tokio_postgres::SimpleQueryMessage::Row(row) => row.get(0).map(str::to_owned),
+            _ => None,
+        };
+        let answer = answer.with_context(|| sql.to_owned())?;
+        answer.iter().find_map(cell).with_context(|| format!("{sql} returns nothing"))
+    }
+
     /// What the node says about the cluster.
     ///
     /// # Errors

@@ -5,6 +5,7 @@
 //! lost or wrong.
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
+mod availability;
 mod data;
 mod idle;
 mod large;
@@ -38,6 +39,8 @@ enum Suite {
     Copies,
     /// Five nodes under load: nodes leave, join, stop and die
     Membership,
+    /// Ranges that depend on a slow snapshot, or on a distant node
+    Availability,
     /// Three nodes with up to 5,000 idle ranges
     Idle,
     /// Three nodes: a short statement beside long ones, and a large answer at another gateway
@@ -52,6 +55,7 @@ async fn main() -> Result<()> {
         Suite::Large => large::run(rows).await,
         Suite::Copies => large::concurrent_copies(rows).await,
         Suite::Membership => membership::run(rows, &args.only).await,
+        Suite::Availability => availability::run().await,
         Suite::Idle => idle::run().await,
         Suite::Neighbours => neighbours::run().await,
     }

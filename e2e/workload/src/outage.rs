@@ -1,0 +1,97 @@
+//! Steps of the outages in which a range depends on a slow snapshot. Tests run them small, and the
+//! benchmark `availability` at full size.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::nemesis::{ranges_of, relocate};
+use crate::process::{PATIENCE, TestCluster};
+
+/// The bytes of a row of the table `t`.
+pub const ROW_BYTES: u64 = 1_000;
+
+const POLL: Duration = Duration::from_millis(50);
+
+/// Three nodes, of which n3 is down and needs a snapshot of the table `t`. n1 has the lease.
+#[derive(Debug)]
+pub struct CutOff {
+    /// The nodes.
+    pub cluster: TestCluster,
+    range: String,
+    rows: u64,
+}
+
+impl CutOff {
+    /// Kills n3 and loads `rows` rows, which have to be more than the log that is kept for it.
+    /// Snapshots are then sent at `rate`, such as `1 MiB`.
+    pub async fn new(rows: u64, rate: &str, limits: Option<&str>) -> Result<Self> {
+        let mut cluster = TestCluster::start_with(3, limits).await?;
+        cluster.wait_replicated(3).await?;
+        let first = cluster.node(1)?;
+        first.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY, v TEXT)").await?;
+        let setting = format!("SET CLUSTER SETTING kv.snapshot_rebalance.max_rate = '{rate}'");
+        first.execute_retrying(&setting).await?;
+        let (range, _) = ranges_of(first.port, "t").await?.pop().context("t has no range")?;
+        cluster.node(3)?.kill();
+        let mut this = Self { cluster, range, rows };
+        this.move_lease(1).await?;
+        let first = &*this.cluster.node(1)?;
+        until("n3 is missed", async || Ok(first.metric("ranges_underreplicated").await? > 0))
+            .await?;
+        for from in (0..rows).step_by(2_000) {
+            let to = rows.min(from + 2_000) - 1;
+            let values =
+                format!("g, repeat('x', {ROW_BYTES}) FROM generate_series({from}, {to}) g");
+            first.execute_retrying(&format!("UPSERT INTO t SELECT {values}")).await?;
+        }
+        Ok(this)
+    }
+
+    /// Moves the lease of `t` to a node.
+    pub async fn move_lease(&mut self, to: usize) -> Result<()> {
+        let port = self.cluster.node(2)?.port;
+        let moved = async || Ok(relocate(port, &self.range, to).await.is_ok());
+        until("the lease moves", moved).await.map(drop)
+    }
+
+    /// Waits until n2 counts all rows; returns how long that took.
+    pub async fn wait_served(&mut self) -> Result<Duration> {
+        let (node, rows) = (&*self.cluster.node(2)?, self.rows.to_string());
+        until("t is served", async || {
+            match timeout(PATIENCE, node.query_value("SELECT count(*) FROM t")).await? {
+                Ok(found) => {
+                    ensure!(found == rows, "t has {found} of {rows} rows");
+                    Ok(true)
+                }
+                Err(_) => Ok(false),
+            }
+        })
+        .await
+    }
+
+    /// Waits until n3 has begun to receive the snapshot of `t`.
+    pub async fn wait_receiving(&mut self) -> Result<()> {
+        let dir = self.cluster.node(3)?.store.join("ingest");
+        let has_files = || std::fs::read_dir(&dir).is_ok_and(|mut files| files.next().is_some());
+        until("a snapshot arrives", async || Ok(has_files())).await.map(drop)
+    }
+
+    /// Waits until n3 has taken the snapshot of `t` over; returns how long that took.
+    pub async fn wait_caught_up(&mut self) -> Result<Duration> {
+        let line = format!("took over a snapshot range=r{} ", self.range);
+        let node = &*self.cluster.node(3)?;
+        until("n3 catches up", async || Ok(node.log_line_with(&line).is_some())).await
+    }
+}
+
+/// Polls until `done`; returns how long that took.
+async fn until(what: &str, mut done: impl AsyncFnMut() -> Result<bool>) -> Result<Duration> {
+    let began = Instant::now();
+    while !done().await? {
+        ensure!(began.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
+        sleep(POLL).await;
+    }
+    Ok(began.elapsed())
+}
