@@ -11,7 +11,7 @@ use crate::text::{none, root};
 /// Which crates of ours each may depend on directly. Those under `node/` stand in layers: one may
 /// use every crate below it, never one above.
 const LAYERS: &[&[&str]] = &[
-    &["crdb-keys", "crdb-proto", "crdb-settings"],
+    &["crdb-keys", "crdb-proto", "crdb-settings", "crdb-text"],
     &["crdb-storage", "crdb-concurrency", "crdb-liveness", "crdb-allocator"],
     &["crdb-raftstore", "crdb-zoneconfig"],
     &["crdb-kv"],
@@ -24,7 +24,7 @@ const LAYERS: &[&[&str]] = &[
 ];
 /// The crates beside the layers, with everything of ours that they may use.
 const BESIDE: &[(&str, &[&str])] = &[
-    ("crdb-shell", &[]),
+    ("crdb-shell", &["crdb-text"]),
     ("crdb-balancer", &[]),
     (
         "crdb-sim",
