@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast::Show;
-use crdb_value::{Result, Row};
+use crdb_value::{Datum, Result, Row, SqlType};
 use futures::future::BoxFuture;
 
 use crate::catalog::VirtualDesc;
@@ -32,5 +32,12 @@ pub(crate) struct SystemTables {
     pub(crate) find: fn(&str, Option<&str>, &str) -> Option<VirtualDesc>,
     pub(crate) rows: for<'a> fn(&'a SessionInfo, &'a VirtualDesc) -> FetchedRows<'a>,
     pub(crate) show_columns: fn(&Show) -> Result<Vec<Column>>,
-    pub(crate) show_rows: for<'a> fn(&'a SessionInfo, &'a Show) -> FetchedRows<'a>,
+    pub(crate) show_rows: for<'a> fn(&'a SessionInfo, &'a Show, Params<'a>) -> FetchedRows<'a>,
+}
+
+/// The parameters of the running statement, for expressions that are analyzed only when it runs.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Params<'a> {
+    pub(crate) types: &'a [SqlType],
+    pub(crate) values: &'a [Datum],
 }

@@ -12,7 +12,7 @@ use crdb_kv::{SendError, Sender};
 use crdb_proto::kv::{self, RangeDescriptor, ReplicaDescriptor, request, response};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready};
-use harness::{Cluster, block_on, run, show};
+use harness::{Cluster, block_on, run, run_params, show};
 use parking_lot::Mutex;
 use prost::Message as _;
 
@@ -196,4 +196,83 @@ fn ranges_are_listed_split_and_moved() {
         out.push('\n');
     }
     expect_test::expect_file![dir.join("ranges.out")].assert_eq(&out);
+}
+
+/// Statements with their parameters, and the types that are inferred for those.
+const PARAMETERIZED: &[(&str, &[&str], &str)] = &[
+    ("ALTER TABLE t SPLIT AT VALUES ($1, $2), ($3, 'z')", &["1", "a", "5"], "bigint text bigint"),
+    (
+        "ALTER TABLE t SPLIT AT SELECT $1 WITH EXPIRATION $2",
+        &["9", "2100-01-01"],
+        "bigint timestamp with time zone",
+    ),
+    ("ALTER INDEX t@t_pkey SPLIT AT SELECT $1 + 1", &["20"], "bigint"),
+    ("SHOW RANGE FROM TABLE t FOR ROW ($1, $2)", &["6", "a"], "bigint text"),
+    (
+        "SELECT $2, range_id FROM [SHOW RANGE FROM TABLE t FOR ROW ($1, 'a')]",
+        &["9", "x"],
+        "bigint text",
+    ),
+    ("SHOW RANGE FROM TABLE t FOR ROW ($1, $2, $3)", &["6", "a", "b"], "bigint text text"),
+    ("ALTER RANGE $1 RELOCATE LEASE TO $2", &["5", "2"], "bigint bigint"),
+    ("ALTER RANGE RELOCATE LEASE TO $1 FOR SELECT $2", &["3", "6"], "bigint bigint"),
+    ("ALTER RANGE 5 RELOCATE FROM $1 TO $2", &["3", "2"], "bigint bigint"),
+    ("ALTER TABLE t SCATTER FROM ($1) TO ($2)", &["5", "9"], "bigint bigint"),
+    ("ALTER TABLE t UNSPLIT AT VALUES ($1)", &["9"], "bigint"),
+    (
+        "ALTER TABLE t CONFIGURE ZONE USING gc.ttlseconds = $1, constraints = $2",
+        &["700", "[]"],
+        "bigint text",
+    ),
+    ("ALTER TABLE t CONFIGURE ZONE = $1", &["num_replicas: 5"], "text"),
+    ("SHOW ZONE CONFIGURATION FROM TABLE t", &[], ""),
+    ("CANCEL QUERY IF EXISTS $1", &["a0000000000000000000000000000001"], "text"),
+    ("CANCEL SESSIONS IF EXISTS VALUES ($1)", &["a0000000000000000000000000000001"], "text"),
+    ("SET application_name = $1", &["billing"], "text"),
+    ("SHOW application_name", &[], ""),
+    ("SET CLUSTER SETTING server.time_until_store_dead = $1", &["2m"], "text"),
+    ("SHOW CLUSTER SETTING server.time_until_store_dead", &[], ""),
+];
+
+#[test]
+fn parameters_of_utility_statements_act_as_literals() {
+    let clusters = [(); 2].map(|()| {
+        Cluster::over(1, |local| {
+            describe_nodes(&local);
+            Arc::new(Books::new(local))
+        })
+    });
+    let [mut bound, mut literal] = clusters.each_ref().map(|cluster| cluster.session(0));
+    block_on(async {
+        for session in [&mut bound, &mut literal] {
+            let create = "CREATE TABLE t (a INT, b STRING, PRIMARY KEY (a, b))";
+            run(session, create).await.expect(create);
+        }
+        for (sql, values, types) in PARAMETERIZED {
+            let parsed = Arc::new(crdb_sqlfront::parse(sql).expect(sql).remove(0));
+            let prepared = bound.prepare(&parsed, &[]).await.expect(sql);
+            let inferred: Vec<_> = prepared.param_types.iter().map(ToString::to_string).collect();
+            assert_eq!(inferred.join(" "), *types, "{sql}");
+
+            let mut text = (*sql).to_owned();
+            for (at, value) in values.iter().enumerate() {
+                let quote = if value.parse::<i64>().is_ok() { "" } else { "'" };
+                text = text.replace(&format!("${}", at + 1), &format!("{quote}{value}{quote}"));
+            }
+            let expected = run(&mut literal, &text).await;
+            assert_eq!(expected.is_err(), sql.contains("$2, $3"), "{text}: {expected:?}");
+            let values: Vec<_> = values.iter().copied().map(Some).collect();
+            let found = run_params(&mut bound, sql, &values).await;
+            assert_eq!(show(&bound, &found), show(&literal, &expected), "{sql}");
+        }
+        for (sql, code) in [
+            ("SET application_name = $1", "22004"),
+            ("ALTER RANGE $1 RELOCATE LEASE TO 1", "22004"),
+            ("CREATE TABLE u (a INT DEFAULT $1)", "42P02"),
+            ("SHOW RANGE FROM TABLE missing FOR ROW ($1)", "42P01"),
+        ] {
+            let error = run_params(&mut bound, sql, &[None]).await.expect_err(sql);
+            assert_eq!(error.code.0, code, "{sql}");
+        }
+    });
 }

@@ -12,7 +12,7 @@ use super::select::expand_sets;
 use super::{Analyzer, Frame, Named, Place, Relation, Scope, ScopeColumn};
 use crate::catalog::TableDesc;
 use crate::expr::CmpOp;
-use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, with_condition};
+use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, ShowPlan, with_condition};
 
 impl Analyzer<'_> {
     /// The cross product of the members of a FROM clause.
@@ -127,7 +127,12 @@ impl Analyzer<'_> {
             ScopeColumn::new(None, column.name, TypeSpec { ty: column.ty, typmod: column.typmod })
         });
         let scope = Scope::of(named.collect());
-        let plan = Plan::Show(Arc::new(source.show.clone()));
+        if !self.params.is_empty() {
+            self.show_params(&source.show)?;
+        }
+        // Parameters that have no type yet are not used by the SHOW.
+        let param_types = self.params.iter().map(|ty| ty.unwrap_or(SqlType::Unknown)).collect();
+        let plan = Plan::Show(Arc::new(ShowPlan { show: source.show.clone(), param_types }));
         let (plan, mut scope) =
             with_ordinality(plan, scope, source.ordinality, source.alias.as_ref());
         if let Some(alias) = &source.alias {

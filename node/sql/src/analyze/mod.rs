@@ -17,6 +17,7 @@ mod sets;
 mod subquery;
 mod table;
 mod types;
+mod utility;
 mod window;
 mod with;
 mod write;
@@ -30,11 +31,12 @@ use crdb_value::{Datum, Fields, Result, Retry, SqlError, SqlState, SqlType, Type
 pub(crate) use partition::partitioned;
 pub(crate) use table::{new_table, with_primary_key};
 use types::coerce;
+pub(crate) use utility::zone_field_type;
 
 use self::raw::{Raw, Typed, lower};
 use self::with::Cte;
 use crate::catalog::{CatalogData, DescState, TableDesc, TableName, VirtualDesc, undefined_table};
-use crate::context::SessionInfo;
+use crate::context::{Params, SessionInfo};
 use crate::expr::EvalCtx;
 use crate::plan::{Column, Plan, SlotPlan, StatementPlan};
 
@@ -182,6 +184,9 @@ pub(crate) fn analyze(
     params.resize(placeholders.max(params.len()), None);
     let mut analyzer = Analyzer::new(info, snapshot, params);
     let (plan, columns) = analyzer.statement(statement)?;
+    if placeholders > 0 && matches!(plan, StatementPlan::Utility) {
+        analyzer.utility_params(statement)?;
+    }
     let params = analyzer
         .params
         .iter()
@@ -204,8 +209,10 @@ pub(crate) fn constant(
     catalog: &CatalogData,
     e: &ast::Expr,
     spec: TypeSpec,
+    params: Params<'_>,
 ) -> Result<Datum> {
-    let mut analyzer = Analyzer::new(info, catalog, Vec::new());
+    let mut analyzer =
+        Analyzer::new(info, catalog, params.types.iter().copied().map(Some).collect());
     let typed = analyzer.expr(&mut Scope::default(), e, Place::Plain("constants"))?;
     let expr = analyzer
         .coerce(typed, spec, crdb_value::cast::CastContext::Assignment)
@@ -213,7 +220,8 @@ pub(crate) fn constant(
     if expr.any(&mut |part| matches!(part, Raw::Unplanned(..))) {
         return Err(SqlError::unsupported("a subquery here").with_position(e.pos().0));
     }
-    lower(expr)?.eval(&EvalCtx { env: &info.env, params: &[], outer: &[], slots: &[] }, &[])
+    lower(expr)?
+        .eval(&EvalCtx { env: &info.env, params: params.values, outer: &[], slots: &[] }, &[])
 }
 
 /// The value of an expression that reads nothing, as its own type.

@@ -27,7 +27,7 @@ pub(crate) enum Op<'p> {
     /// Rows that are computed already, or will be by an operator that needs all its input first.
     Rows(std::vec::IntoIter<Row>),
     Virtual(&'p crate::catalog::VirtualDesc),
-    Show(&'p crdb_sqlfront::ast::Show),
+    Show(&'p crate::plan::ShowPlan),
     Scan(Box<ScanOp<'p>>),
     Filter {
         input: Box<Op<'p>>,
@@ -198,8 +198,10 @@ impl<'p> Op<'p> {
                 let rows = (ctx.info.tables.rows)(ctx.info, table).await?;
                 Ok(self.become_rows(rows))
             }
-            Self::Show(show) => {
-                let rows = (ctx.info.tables.show_rows)(ctx.info, show).await?;
+            Self::Show(plan) => {
+                let params =
+                    crate::context::Params { types: &plan.param_types, values: ctx.params };
+                let rows = (ctx.info.tables.show_rows)(ctx.info, &plan.show, params).await?;
                 Ok(self.become_rows(rows))
             }
             Self::Scan(scan) => scan.next(ctx).await,

@@ -88,7 +88,8 @@ impl Plan {
                 line(out, depth, "virtual table");
                 detail(out, depth, &format!("table: {}.{}", table.schema, table.name));
             }
-            Self::Show(show) => {
+            Self::Show(plan) => {
+                let show = &plan.show;
                 line(out, depth, "show");
                 detail(out, depth, &format!("statement: {show}"));
             }

@@ -204,7 +204,7 @@ pub(crate) enum Plan {
     /// A table computed from the catalog and the session.
     Virtual(VirtualDesc),
     /// The rows of a SHOW.
-    Show(Arc<crdb_sqlfront::ast::Show>),
+    Show(Arc<ShowPlan>),
     Filter {
         input: Box<Plan>,
         predicate: Expr,
@@ -272,6 +272,14 @@ pub(crate) enum Plan {
         input: Box<Plan>,
         items: Vec<ApplyItem>,
     },
+}
+
+/// A SHOW statement in FROM.
+#[derive(Debug)]
+pub(crate) struct ShowPlan {
+    pub(crate) show: crdb_sqlfront::ast::Show,
+    /// The types of the statement's parameters, with which its values are analyzed when it runs.
+    pub(crate) param_types: Vec<crdb_value::SqlType>,
 }
 
 /// A subquery that runs once, before the rows of the statement.

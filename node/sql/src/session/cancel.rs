@@ -9,6 +9,7 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 use super::{CancelFlag, ExecResult, Session};
 use crate::activity::{Target, node_of};
 use crate::analyze::constant;
+use crate::context::Params;
 use crate::node::SqlNode;
 
 fn noun(what: CancelWhat) -> &'static str {
@@ -24,10 +25,11 @@ impl Session {
     pub(super) async fn cancel(
         &mut self,
         statement: &ast::Cancel,
+        params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
         let what = statement.what;
-        let ids = self.ids(statement, cancel).await?;
+        let ids = self.ids(statement, params, cancel).await?;
         let mut targets = Vec::with_capacity(ids.len());
         for text in ids {
             let id = parse(&text).ok_or_else(|| {
@@ -61,14 +63,19 @@ impl Session {
     }
 
     /// The ids as text; NULL names nothing.
-    async fn ids(&mut self, statement: &ast::Cancel, cancel: &CancelFlag) -> Result<Vec<Arc<str>>> {
+    async fn ids(
+        &mut self,
+        statement: &ast::Cancel,
+        params: Params<'_>,
+        cancel: &CancelFlag,
+    ) -> Result<Vec<Arc<str>>> {
         let values = match &statement.ids {
             CancelIds::One(id) => {
                 let snapshot = self.begin_statement().await?;
-                vec![constant(&self.info, &snapshot, id, TypeSpec::plain(S::Text))?]
+                vec![constant(&self.info, &snapshot, id, TypeSpec::plain(S::Text), params)?]
             }
             CancelIds::Query(query) => {
-                let (columns, rows) = self.rows_of(query, cancel).await?;
+                let (columns, rows) = self.rows_of(query, params, cancel).await?;
                 match &*columns {
                     [one] if one.ty == S::Text => {}
                     _ => {

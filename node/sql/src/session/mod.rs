@@ -411,7 +411,8 @@ impl Session {
             self.check_usable(&prepared.parsed.statement)?;
         }
         if matches!(prepared.plan().statement, StatementPlan::Utility) {
-            let done = Box::pin(self.utility(&prepared.parsed.statement, cancel)).await;
+            let params = crate::context::Params { types: &prepared.param_types, values: params };
+            let done = Box::pin(self.utility(&prepared.parsed.statement, params, cancel)).await;
             return done.map(Answer::Whole);
         }
         self.run_planned(prepared, params, cancel, last, buffer).await

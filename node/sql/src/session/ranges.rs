@@ -16,6 +16,7 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S, TypeSpec}
 
 use super::{CancelFlag, ExecResult, Session};
 use crate::analyze::constant;
+use crate::context::Params;
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::plan::Column;
@@ -51,14 +52,21 @@ impl Session {
     pub(super) async fn change_ranges(
         &mut self,
         statement: &Statement,
+        params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
         let (tag, rows) = match statement {
-            Statement::SplitAt(split) => ("ALTER TABLE", self.split_at(split, cancel).await?),
-            Statement::UnsplitAt(unsplit) => ("ALTER TABLE", self.unsplit(unsplit, cancel).await?),
-            Statement::Scatter(scatter) => ("ALTER TABLE", self.scatter(scatter, cancel).await?),
+            Statement::SplitAt(split) => {
+                ("ALTER TABLE", self.split_at(split, params, cancel).await?)
+            }
+            Statement::UnsplitAt(unsplit) => {
+                ("ALTER TABLE", self.unsplit(unsplit, params, cancel).await?)
+            }
+            Statement::Scatter(scatter) => {
+                ("ALTER TABLE", self.scatter(scatter, params, cancel).await?)
+            }
             Statement::Relocate(relocate) => {
-                ("ALTER RANGE", self.relocate(relocate, cancel).await?)
+                ("ALTER RANGE", self.relocate(relocate, params, cancel).await?)
             }
             _ => return Err(SqlError::internal("not a statement about ranges")),
         };
@@ -74,14 +82,17 @@ impl Session {
     pub(super) async fn rows_of(
         &mut self,
         query: &ast::Query,
+        params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<(Arc<[Column]>, Vec<Row>)> {
         let statement = Statement::Query(Box::new(query.clone()));
         let parsed = Parsed { text: statement.to_string(), statement, placeholders: 0 };
-        let prepared = self.try_prepare(&Arc::new(parsed), &[]).await?;
+        let oids: Vec<u32> = params.types.iter().map(|ty| ty.oid()).collect();
+        let prepared = self.try_prepare(&Arc::new(parsed), &oids).await?;
         let columns = prepared.columns.clone().unwrap_or_default();
         let all = usize::MAX;
-        let result = Box::pin(self.run_alone(&prepared, &[], cancel, None, all)).await?.whole()?;
+        let result =
+            Box::pin(self.run_alone(&prepared, params.values, cancel, None, all)).await?.whole()?;
         Ok((columns, result.rows))
     }
 
@@ -96,9 +107,10 @@ impl Session {
         object: &Object,
         query: &ast::Query,
         what: &str,
+        params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<Vec<Key>> {
-        let (columns, rows) = self.rows_of(query, cancel).await?;
+        let (columns, rows) = self.rows_of(query, params, cancel).await?;
         if columns.len() > object.table.primary.key.len() {
             return Err(SqlError::syntax(format!("too many columns in {what} data")));
         }
@@ -130,13 +142,18 @@ impl Session {
         Ok(keys)
     }
 
-    async fn split_at(&mut self, split: &ast::SplitAt, cancel: &CancelFlag) -> Result<Vec<Row>> {
+    async fn split_at(
+        &mut self,
+        split: &ast::SplitAt,
+        params: Params<'_>,
+        cancel: &CancelFlag,
+    ) -> Result<Vec<Row>> {
         let object = self.object(&split.of).await?;
         let until = match &split.expiration {
             None => Timestamp::new(FOR_EVER, 0),
-            Some(at) => self.expiration(at).await?,
+            Some(at) => self.expiration(at, params).await?,
         };
-        let keys = self.keys_of(&object, &split.rows, "SPLIT AT", cancel).await?;
+        let keys = self.keys_of(&object, &split.rows, "SPLIT AT", params, cancel).await?;
         let node = Arc::clone(&self.info.node);
         let mut rows = Vec::with_capacity(keys.len());
         for key in keys {
@@ -150,10 +167,10 @@ impl Session {
     }
 
     /// The time of WITH EXPIRATION.
-    async fn expiration(&mut self, at: &ast::Expr) -> Result<Timestamp> {
+    async fn expiration(&mut self, at: &ast::Expr, params: Params<'_>) -> Result<Timestamp> {
         let snapshot = self.begin_statement().await?;
         let spec = TypeSpec::plain(S::TimestampTz);
-        let value = constant(&self.info, &snapshot, at, spec)?;
+        let value = constant(&self.info, &snapshot, at, spec, params)?;
         let now = self.info.env.format.now_micros;
         match value {
             Datum::TimestampTz(at) if at > now => {
@@ -171,11 +188,16 @@ impl Session {
         }
     }
 
-    async fn unsplit(&mut self, unsplit: &ast::UnsplitAt, cancel: &CancelFlag) -> Result<Vec<Row>> {
+    async fn unsplit(
+        &mut self,
+        unsplit: &ast::UnsplitAt,
+        params: Params<'_>,
+        cancel: &CancelFlag,
+    ) -> Result<Vec<Row>> {
         let object = self.object(&unsplit.of).await?;
         let node = Arc::clone(&self.info.node);
         let keys = match &unsplit.rows {
-            Some(query) => self.keys_of(&object, query, "UNSPLIT AT", cancel).await?,
+            Some(query) => self.keys_of(&object, query, "UNSPLIT AT", params, cancel).await?,
             None => {
                 let span = &object.index_span;
                 let ranges = load(&node, span, false).await?;

@@ -19,6 +19,7 @@ use futures::{FutureExt as _, stream};
 use super::ranges::bytes;
 use super::{CancelFlag, Session};
 use crate::analyze::constant;
+use crate::context::Params;
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::ranges::{load, pretty, status};
@@ -29,17 +30,18 @@ impl Session {
     pub(super) async fn relocate(
         &mut self,
         relocate: &ast::Relocate,
+        params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<Vec<Row>> {
-        let to = self.store(&relocate.to).await?;
+        let to = self.store(&relocate.to, params).await?;
         let from = match &relocate.from {
             None => None,
-            Some(from) => Some(self.store(from).await?),
+            Some(from) => Some(self.store(from, params).await?),
         };
         let wanted: Vec<i64> = match &relocate.ranges {
-            ast::RangeNumbers::One(one) => vec![self.number(one, "the range").await?],
+            ast::RangeNumbers::One(one) => vec![self.number(one, "the range", params).await?],
             ast::RangeNumbers::Query(query) => {
-                let (_, rows) = self.rows_of(query, cancel).await?;
+                let (_, rows) = self.rows_of(query, params, cancel).await?;
                 let number = |row: Row| match row.into_iter().next() {
                     Some(Datum::Int(number)) => Ok(number),
                     _ => Err(SqlError::syntax("RELOCATE takes numbers of ranges")),
@@ -75,6 +77,7 @@ impl Session {
     pub(super) async fn scatter(
         &mut self,
         scatter: &ast::Scatter,
+        params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<Vec<Row>> {
         let object = self.object(&scatter.of).await?;
@@ -82,8 +85,8 @@ impl Session {
             None => object.index_span.clone(),
             Some((from, to)) => {
                 let catalog = self.begin_statement().await?;
-                let from = key_of(&self.info, &catalog, &object, from)?;
-                Span::new(from, key_of(&self.info, &catalog, &object, to)?)
+                let from = key_of(&self.info, &catalog, &object, from, params)?;
+                Span::new(from, key_of(&self.info, &catalog, &object, to, params)?)
             }
         };
         if span.start >= span.end {
@@ -104,17 +107,17 @@ impl Session {
     }
 
     /// A store, which is called as its node.
-    async fn store(&mut self, value: &ast::Expr) -> Result<u32> {
-        let number = self.number(value, "the store").await?;
+    async fn store(&mut self, value: &ast::Expr, params: Params<'_>) -> Result<u32> {
+        let number = self.number(value, "the store", params).await?;
         u32::try_from(number).map_err(|_| {
             let text = format!("no store has the number {number}");
             SqlError::new(SqlState::INVALID_PARAMETER_VALUE, text)
         })
     }
 
-    async fn number(&mut self, value: &ast::Expr, what: &str) -> Result<i64> {
+    async fn number(&mut self, value: &ast::Expr, what: &str, params: Params<'_>) -> Result<i64> {
         let snapshot = self.begin_statement().await?;
-        match constant(&self.info, &snapshot, value, TypeSpec::plain(S::Int8))? {
+        match constant(&self.info, &snapshot, value, TypeSpec::plain(S::Int8), params)? {
             Datum::Int(number) => Ok(number),
             _ => Err(SqlError::new(
                 SqlState::NULL_NOT_ALLOWED,

@@ -10,6 +10,7 @@ use super::run::read_only_error;
 use super::{CancelFlag, Effect, ExecResult, Notice, Session, Severity, literal_text};
 use crate::analyze::{new_table, table_name, with_primary_key};
 use crate::catalog::{TableName, ZoneObject};
+use crate::context::Params;
 use crate::expr::VarChange;
 use crate::tables::show::show_rows;
 
@@ -41,6 +42,7 @@ impl Session {
     pub(super) async fn utility(
         &mut self,
         statement: &Statement,
+        params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
         cancel.check()?;
@@ -75,14 +77,14 @@ impl Session {
             Statement::DropDatabase(_) | Statement::DropTable(_) => {
                 self.drop_something(statement).await
             }
-            Statement::Show(show) => self.show(show, cancel).await,
+            Statement::Show(show) => self.show(show, params, cancel).await,
             Statement::SplitAt(_)
             | Statement::UnsplitAt(_)
             | Statement::Scatter(_)
-            | Statement::Relocate(_) => self.change_ranges(statement, cancel).await,
-            Statement::ConfigureZone(configure) => self.configure_zone(configure).await,
+            | Statement::Relocate(_) => self.change_ranges(statement, params, cancel).await,
+            Statement::ConfigureZone(configure) => self.configure_zone(configure, params).await,
             Statement::SetVariable { scope, name, value, pos } => {
-                self.set(*scope, name, value).await.map_err(|e| e.with_position(pos.0))
+                self.set(*scope, name, value, params).await.map_err(|e| e.with_position(pos.0))
             }
             Statement::ResetVariable { name, pos } => {
                 let told = self.info.env.vars.reset(name).map_err(|e| e.with_position(pos.0))?;
@@ -110,10 +112,11 @@ impl Session {
             }
             Statement::SetClusterSetting { name, value, pos } => {
                 let node = std::sync::Arc::clone(&self.info.node);
+                let value = value.as_ref().map(|it| self.bind_setting(it, params)).transpose()?;
                 let set = super::settings::set(&node, name, value.as_ref()).await;
                 set.map_err(|error| error.with_position(pos.0))
             }
-            Statement::Cancel(ids) => self.cancel(ids, cancel).await,
+            Statement::Cancel(ids) => self.cancel(ids, params, cancel).await,
             other => Err(refused(other)),
         }
     }
@@ -232,11 +235,16 @@ impl Session {
         Ok(found)
     }
 
-    async fn show(&mut self, show: &ast::Show, cancel: &CancelFlag) -> Result<ExecResult> {
+    async fn show(
+        &mut self,
+        show: &ast::Show,
+        params: Params<'_>,
+        cancel: &CancelFlag,
+    ) -> Result<ExecResult> {
         loop {
             cancel.check()?;
             let snapshot = self.begin_statement().await?;
-            match show_rows(&self.info, show).await {
+            match show_rows(&self.info, show, params).await {
                 Ok(rows) => {
                     let columns = crate::tables::show::show_columns(show)?;
                     return Ok(ExecResult {
@@ -254,7 +262,13 @@ impl Session {
         }
     }
 
-    async fn set(&mut self, scope: SetScope, name: &str, value: &SetValue) -> Result<ExecResult> {
+    async fn set(
+        &mut self,
+        scope: SetScope,
+        name: &str,
+        value: &SetValue,
+        params: Params<'_>,
+    ) -> Result<ExecResult> {
         let mut notices = Vec::new();
         if scope == SetScope::Local && !self.remember_local(name)? {
             notices.push(Notice {
@@ -265,6 +279,7 @@ impl Session {
             });
             return Ok(ExecResult { notices, ..tagged("SET") });
         }
+        let text = |value: &ast::Expr| literal_text(&self.bind_setting(value, params)?);
         let values = match value {
             SetValue::Default => {
                 let told = self.info.env.vars.reset(name)?;
@@ -276,14 +291,33 @@ impl Session {
                     && matches!(values.as_slice(), [ast::Expr::Cast { ty, .. }]
                         if ty.name.last().value == "interval") =>
             {
-                format!("interval {}", values.iter().map(literal_text).collect::<Result<String>>()?)
+                format!("interval {}", values.iter().map(text).collect::<Result<String>>()?)
             }
             SetValue::Values(values) => {
-                values.iter().map(literal_text).collect::<Result<Vec<_>>>()?.join(", ")
+                values.iter().map(text).collect::<Result<Vec<_>>>()?.join(", ")
             }
         };
         let told = self.assign(name, &values).await?;
         Ok(ExecResult { parameters: told.into_iter().collect(), ..tagged("SET") })
+    }
+
+    /// Replaces a parameter in the value of a SET with its text.
+    fn bind_setting(&self, value: &ast::Expr, params: Params<'_>) -> Result<ast::Expr> {
+        let (number, pos) = match value {
+            ast::Expr::Placeholder(number, pos) => (*number, *pos),
+            // A setting ignores casts, as in `$1::INT`.
+            ast::Expr::Cast { expr, .. } => return self.bind_setting(expr, params),
+            other => return Ok(other.clone()),
+        };
+        match params.values.iter().zip(params.types).nth(usize::from(number).wrapping_sub(1)) {
+            Some((value, ty)) if !value.is_null() => {
+                let text = value.to_text(*ty, self.format_settings());
+                Ok(ast::Expr::Literal(ast::Literal::String(text), pos))
+            }
+            _ => Err(SqlError::new(SqlState::NULL_NOT_ALLOWED, "a setting cannot be NULL")
+                .with_hint("RESET returns it to its default.")
+                .with_position(pos.0)),
+        }
     }
 
     /// Gives a variable a value; returns what the client is to be told.

@@ -5,24 +5,31 @@ use std::sync::Arc;
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::ZoneAction;
 use crdb_value::{Datum, Result, Retry, SqlType as S, TypeSpec};
-use crdb_zoneconfig::{Field, FieldKind, FieldValue, ZoneChange, ZoneError};
+use crdb_zoneconfig::{Field, FieldValue, ZoneChange, ZoneError};
 
 use super::{ExecResult, Notice, Session};
-use crate::analyze::constant;
+use crate::analyze::{constant, zone_field_type};
 use crate::catalog::{CatalogData, zone_error};
-use crate::context::SessionInfo;
+use crate::context::{Params, SessionInfo};
 use crate::schema::ZoneAuthor;
 use crate::tables::zones::object;
 
 /// The change that a statement asks for.
-fn change(info: &SessionInfo, catalog: &CatalogData, action: &ZoneAction) -> Result<ZoneChange> {
+fn change(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    action: &ZoneAction,
+    params: Params<'_>,
+) -> Result<ZoneChange> {
     Ok(match action {
         ZoneAction::Default => ZoneChange::Default,
         ZoneAction::Discard => ZoneChange::Discard,
-        ZoneAction::Yaml(text) => match constant(info, catalog, text, TypeSpec::plain(S::Text))? {
-            Datum::Text(text) => ZoneChange::Yaml(text.to_string()),
-            _ => ZoneChange::Discard,
-        },
+        ZoneAction::Yaml(text) => {
+            match constant(info, catalog, text, TypeSpec::plain(S::Text), params)? {
+                Datum::Text(text) => ZoneChange::Yaml(text.to_string()),
+                _ => ZoneChange::Discard,
+            }
+        }
         ZoneAction::Set(fields) => {
             let mut set = Vec::with_capacity(fields.len());
             for asked in fields {
@@ -31,7 +38,7 @@ fn change(info: &SessionInfo, catalog: &CatalogData, action: &ZoneAction) -> Res
                 let value = match &asked.value {
                     None => None,
                     Some(value) => Some(
-                        field_value(info, catalog, field, value)?
+                        field_value(info, catalog, field, value, params)?
                             .ok_or_else(|| at(ZoneError::Null(field.name())))?,
                     ),
                 };
@@ -48,13 +55,9 @@ fn field_value(
     catalog: &CatalogData,
     field: Field,
     value: &ast::Expr,
+    params: Params<'_>,
 ) -> Result<Option<FieldValue>> {
-    let ty = match field.kind() {
-        FieldKind::Int => S::Int8,
-        FieldKind::Bool => S::Bool,
-        FieldKind::Text => S::Text,
-    };
-    Ok(match constant(info, catalog, value, TypeSpec::plain(ty))? {
+    Ok(match constant(info, catalog, value, TypeSpec::plain(zone_field_type(field)), params)? {
         Datum::Int(value) => Some(FieldValue::Int(value)),
         Datum::Bool(value) => Some(FieldValue::Bool(value)),
         Datum::Text(value) => Some(FieldValue::Text(value.to_string())),
@@ -67,11 +70,14 @@ impl Session {
     pub(super) async fn configure_zone(
         &mut self,
         configure: &ast::ConfigureZone,
+        params: Params<'_>,
     ) -> Result<ExecResult> {
         let (object, change) = loop {
             let snapshot = self.begin_statement().await?;
             match object(&self.info, &snapshot, &configure.target) {
-                Ok(object) => break (object, change(&self.info, &snapshot, &configure.action)?),
+                Ok(object) => {
+                    break (object, change(&self.info, &snapshot, &configure.action, params)?);
+                }
                 Err(error) if error.retry == Some(Retry::Offline) => {
                     drop(snapshot);
                     self.wait_offline().await?;

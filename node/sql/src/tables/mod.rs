@@ -68,7 +68,7 @@ pub(crate) static SYSTEM_TABLES: SystemTables = SystemTables {
     find: describe,
     rows,
     show_columns: show::show_columns,
-    show_rows: |info, show| show::show_rows(info, show).boxed(),
+    show_rows: |info, show, params| show::show_rows(info, show, params).boxed(),
 };
 
 /// The tables of the database `system`.

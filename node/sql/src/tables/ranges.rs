@@ -9,7 +9,7 @@ use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 use super::range_columns::{Col, Line, Object};
 use crate::analyze::{constant, user_table};
 use crate::catalog::{CatalogData, TableDesc};
-use crate::context::SessionInfo;
+use crate::context::{Params, SessionInfo};
 use crate::encoding::encode_key_datum;
 use crate::plan::Column;
 use crate::ranges::keys::Form;
@@ -304,6 +304,7 @@ pub(crate) async fn range_of_row(
     catalog: &CatalogData,
     of: &ast::TableOrIndex,
     values: &[ast::Expr],
+    params: Params<'_>,
 ) -> Result<Vec<Row>> {
     let object = table_of(info, catalog, of)?;
     let key = &object.table.primary.key;
@@ -320,7 +321,7 @@ pub(crate) async fn range_of_row(
         let columns = object.table.column_names(key);
         return Err(error.with_hint(format!("The partition columns come first: ({columns}).")));
     }
-    let key = key_of(info, catalog, &object, values)?;
+    let key = key_of(info, catalog, &object, values, params)?;
     row_range(info, &object, key).await
 }
 
@@ -330,6 +331,7 @@ pub(crate) fn key_of(
     catalog: &CatalogData,
     object: &Object,
     values: &[ast::Expr],
+    params: Params<'_>,
 ) -> Result<Key> {
     let key = &object.table.primary.key;
     if values.len() > key.len() {
@@ -340,7 +342,7 @@ pub(crate) fn key_of(
     for (value, part) in values.iter().zip(key) {
         let column = object.table.columns.get(part.column);
         let spec = column.map_or(TypeSpec::plain(S::Text), |column| column.spec);
-        row.push(constant(info, catalog, value, spec)?);
+        row.push(constant(info, catalog, value, spec, params)?);
     }
     Ok(split_key(&object.table, &row))
 }

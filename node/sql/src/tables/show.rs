@@ -8,7 +8,7 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 use super::{activity, partitions, settings, text, zones};
 use crate::analyze::{shown, user_table};
 use crate::catalog::{CatalogData, TableDesc, key_list};
-use crate::context::SessionInfo;
+use crate::context::{Params, SessionInfo};
 use crate::plan::Column;
 use crate::tables::ranges::{ranges_columns, ranges_rows, row_columns};
 
@@ -112,13 +112,17 @@ fn unavailable(show: &ast::Show) -> SqlError {
 }
 
 /// The rows of a SHOW.
-pub(crate) async fn show_rows(info: &SessionInfo, show: &ast::Show) -> Result<Vec<Row>> {
+pub(crate) async fn show_rows(
+    info: &SessionInfo,
+    show: &ast::Show,
+    params: Params<'_>,
+) -> Result<Vec<Row>> {
     let catalog = info.env.catalog.clone();
     let catalog = catalog.ok_or_else(|| SqlError::internal("SHOW without a catalog"))?;
     match show {
         ast::Show::Ranges { of, options, .. } => ranges_rows(info, &catalog, of, options).await,
         ast::Show::RangeForRow { of, values, pos } => {
-            let rows = super::ranges::range_of_row(info, &catalog, of, values).await;
+            let rows = super::ranges::range_of_row(info, &catalog, of, values, params).await;
             rows.map_err(|error| error.with_position(pos.0))
         }
         ast::Show::Activity { what, local, all } => {

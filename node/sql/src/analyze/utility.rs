@@ -1,0 +1,151 @@
+//! Types the parameters of statements that have no plan, such as SPLIT AT or CONFIGURE ZONE.
+//!
+//! The session evaluates their expressions when they run, and reports any other mistake then.
+
+use crdb_sqlfront::ast;
+use crdb_sqlfront::ast::{CancelIds, QueryBody, RangeNumbers, SetValue, Statement, ZoneAction};
+use crdb_value::cast::CastContext;
+use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
+use crdb_zoneconfig::{Field, FieldKind};
+
+use super::{Analyzer, Place, Scope, user_table};
+
+/// The SQL type of a field of a zone configuration.
+pub(crate) fn zone_field_type(field: Field) -> SqlType {
+    match field.kind() {
+        FieldKind::Int => SqlType::Int8,
+        FieldKind::Bool => SqlType::Bool,
+        FieldKind::Text => SqlType::Text,
+    }
+}
+
+impl Analyzer<'_> {
+    /// Infers the types of the parameters of a utility statement.
+    pub(super) fn utility_params(&mut self, statement: &Statement) -> Result<()> {
+        match statement {
+            Statement::Show(show) => self.show_params(show),
+            Statement::SplitAt(split) => {
+                self.query_params(&split.rows, &self.key_types(&split.of)?)?;
+                self.value_params(&split.expiration, SqlType::TimestampTz)
+            }
+            Statement::UnsplitAt(ast::UnsplitAt { of, rows: Some(rows), .. }) => {
+                self.query_params(rows, &self.key_types(of)?)
+            }
+            Statement::Scatter(scatter) => scatter.bounds.iter().try_for_each(|(from, to)| {
+                self.key_params(&scatter.of, from)?;
+                self.key_params(&scatter.of, to)
+            }),
+            Statement::Relocate(relocate) => {
+                self.value_params(relocate.from.iter().chain([&relocate.to]), SqlType::Int8)?;
+                match &relocate.ranges {
+                    RangeNumbers::One(range) => self.value_params([range], SqlType::Int8),
+                    RangeNumbers::Query(query) => self.query_params(query, &[SqlType::Int8]),
+                }
+            }
+            Statement::Cancel(cancel) => match &cancel.ids {
+                CancelIds::One(id) => self.value_params([id], SqlType::Text),
+                CancelIds::Query(query) => self.query_params(query, &[SqlType::Text]),
+            },
+            Statement::ConfigureZone(configure) => self.zone_params(&configure.action),
+            // Settings are parsed from text. An unsupported statement fails when it runs.
+            Statement::SetVariable { value: SetValue::Values(_), .. }
+            | Statement::SetClusterSetting { .. }
+            | Statement::Unsupported(_) => {
+                for ty in &mut self.params {
+                    ty.get_or_insert(SqlType::Text);
+                }
+                Ok(())
+            }
+            _ => Err(SqlError::new(
+                SqlState::UNDEFINED_PARAMETER,
+                "this statement does not take parameters",
+            )
+            .with_hint("Write the value into the statement.")),
+        }
+    }
+
+    /// Infers the types of the parameters of a SHOW.
+    pub(super) fn show_params(&mut self, show: &ast::Show) -> Result<()> {
+        match show {
+            ast::Show::RangeForRow { of, values, .. } => self.key_params(of, values),
+            _ => Ok(()),
+        }
+    }
+
+    fn zone_params(&mut self, action: &ZoneAction) -> Result<()> {
+        match action {
+            ZoneAction::Yaml(text) => self.value_params([text], SqlType::Text),
+            ZoneAction::Set(fields) => fields.iter().try_for_each(|field| {
+                let known = Field::find(&field.name).map_err(|error| {
+                    crate::catalog::zone_error(error).with_position(field.pos.0)
+                })?;
+                self.value_params(&field.value, zone_field_type(known))
+            }),
+            ZoneAction::Default | ZoneAction::Discard => Ok(()),
+        }
+    }
+
+    /// The types of the primary key's columns.
+    fn key_types(&self, of: &ast::TableOrIndex) -> Result<Vec<SqlType>> {
+        let table = user_table(self.info, self.snapshot, &of.table)?;
+        let columns = table.primary.key.iter().filter_map(|part| table.columns.get(part.column));
+        Ok(columns.map(|column| column.spec.ty).collect())
+    }
+
+    fn key_params(&mut self, of: &ast::TableOrIndex, values: &[ast::Expr]) -> Result<()> {
+        // Surplus values count as text, so that the error is about their number.
+        let types = self.key_types(of)?.into_iter().chain(std::iter::repeat(SqlType::Text));
+        values.iter().zip(types).try_for_each(|(value, ty)| self.value_params([value], ty))
+    }
+
+    /// Analyzes values that are assigned to a type.
+    fn value_params<'e>(
+        &mut self,
+        values: impl IntoIterator<Item = &'e ast::Expr>,
+        ty: SqlType,
+    ) -> Result<()> {
+        for value in values {
+            let typed = self.expr(&mut Scope::default(), value, Place::Plain("constants"))?;
+            self.coerce(typed, TypeSpec::plain(ty), CastContext::Assignment)
+                .map_err(|error| error.with_position(value.pos().0))?;
+        }
+        Ok(())
+    }
+
+    /// Analyzes a query whose columns are assigned to `types`.
+    fn query_params(&mut self, query: &ast::Query, types: &[SqlType]) -> Result<()> {
+        self.column_params(&query.body, types);
+        self.top_query(query).map(drop)
+    }
+
+    /// Gives a parameter that is a whole column the type of that column instead of text.
+    fn column_params(&mut self, body: &QueryBody, types: &[SqlType]) {
+        match body {
+            QueryBody::Values(values) => {
+                for (value, ty) in values.rows.iter().flat_map(|row| row.iter().zip(types)) {
+                    self.default_type(value, *ty);
+                }
+            }
+            QueryBody::Select(select) => {
+                for (item, ty) in select.items.iter().zip(types) {
+                    // The position of the columns after a `*` is not known yet.
+                    let ast::SelectItem::Expr { expr, .. } = item else { break };
+                    self.default_type(expr, *ty);
+                }
+            }
+            QueryBody::SetOp { left, right, .. } => {
+                self.column_params(left, types);
+                self.column_params(right, types);
+            }
+            QueryBody::Query(query) => self.column_params(&query.body, types),
+        }
+    }
+
+    fn default_type(&mut self, value: &ast::Expr, ty: SqlType) {
+        if let ast::Expr::Placeholder(number, _) = value
+            && let Some(slot) = self.params.get_mut(usize::from(*number).wrapping_sub(1))
+        {
+            slot.get_or_insert(ty);
+        }
+    }
+}
