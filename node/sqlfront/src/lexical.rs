@@ -10,7 +10,7 @@
 //! | `x OPERATOR(pg_catalog.=) ANY (a)` | `x = ANY (a)` |
 //! | `trim(LEADING FROM x)` | `ltrim(x)` |
 //! | `(x).*` | the field `*` of `x` |
-//! | `top`, and `interval` without a value | a name |
+//! | `top`, `sort` and other keywords of other dialects; `interval` without a value | a name |
 //! | `INTERVAL(0) '1.6'` | `INTERVAL '1.6' SECOND(0)` |
 //! | `1 select` | `1 AS select` |
 
@@ -24,6 +24,17 @@ use crate::ast::{ALL_FIELDS, Pos};
 use crate::error::{ParseError, ParseErrorKind};
 use crate::front::count::pieces;
 use crate::source::{DIALECT, is_word};
+
+/// Words that the library reserves although PostgreSQL takes them as names, also without AS.
+const UNRESERVED: [Keyword; 7] = [
+    Keyword::CLUSTER,
+    Keyword::DISTRIBUTE,
+    Keyword::EXPLAIN,
+    Keyword::MINUS,
+    Keyword::SORT,
+    Keyword::TOP,
+    Keyword::VIEW,
+];
 
 /// The text of each `E'...'` that has a backslash, by its position.
 pub(crate) type Escaped = HashMap<u32, String>;
@@ -121,14 +132,16 @@ fn code_point(rest: &mut &str) -> Option<char> {
 }
 
 /// Appends a token to those of its statement, in the spelling that the library parses rightly.
-pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan) {
+/// `after_newline` is set if a line ended since the previous token: the library's line numbers do
+/// not count a lone carriage return.
+pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, after_newline: bool) {
     let span = next.span;
     let made = |token| TokenWithSpan { token, span };
     interval_as_name(tokens, &next.token);
     match &mut next.token {
         Token::SingleQuotedString(text) => {
             if let Some(last) = tokens.last_mut()
-                && last.span.end.line < span.start.line
+                && (after_newline || last.span.end.line < span.start.line)
                 && let Token::SingleQuotedString(before) = &mut last.token
             {
                 before.push_str(text);
@@ -160,7 +173,9 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan) {
             quantified_operator(tokens)
         }
         Token::Comma | Token::RParen => bare_label(tokens),
-        Token::Word(word) if word.keyword == Keyword::TOP => word.keyword = Keyword::NoKeyword,
+        Token::Word(word) if UNRESERVED.contains(&word.keyword) => {
+            word.keyword = Keyword::NoKeyword
+        }
         Token::Word(word) if word.keyword == Keyword::FROM => {
             if plain_trim(tokens) {
                 return;

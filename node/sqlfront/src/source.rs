@@ -1,7 +1,7 @@
 //! The submitted text as tokens with positions, split into statements.
 
 use sqlparser::dialect::PostgreSqlDialect;
-use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer};
+use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace};
 
 use crate::ast::Pos;
 use crate::error::{ParseError, ParseErrorKind};
@@ -96,21 +96,28 @@ impl<'a> Source<'a> {
 
     /// Tokenises the text and splits it at semicolons; empty statements vanish.
     pub(crate) fn statements(&self) -> Result<Vec<StatementTokens>, ParseError> {
-        let (text, mut escaped) = lexical::take_escaped(self.text)?;
+        let (mut text, mut escaped) = lexical::take_escaped(self.text)?;
+        // Tools send files with their byte order mark. A blank in its place keeps all positions.
+        if let Some(rest) = text.strip_prefix('\u{feff}') {
+            text = format!(" {rest}").into();
+        }
         let tokens = Tokenizer::new(&DIALECT, &text)
             .tokenize_with_location()
             .map_err(|error| self.lexical_error(&error.message, error.location))?;
         let mut statements = Vec::new();
         let mut current = Vec::new();
+        let mut after_newline = false;
         for token in tokens {
             match token.token {
+                Token::Whitespace(Whitespace::Newline) => after_newline = true,
                 Token::SemiColon => self.finish(&mut current, &mut statements),
                 Token::Whitespace(_) | Token::EOF => {}
                 Token::EscapedStringLiteral(text) => {
                     let text = escaped.remove(&self.span_pos(token.span).0).unwrap_or(text);
                     current.push(TokenWithSpan { token: Token::SingleQuotedString(text), ..token });
+                    after_newline = false;
                 }
-                _ => lexical::push(&mut current, token),
+                _ => lexical::push(&mut current, token, std::mem::take(&mut after_newline)),
             }
         }
         // Something else was blanked out as if it were a string: the tokens are not the text's.

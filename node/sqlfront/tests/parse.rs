@@ -310,3 +310,17 @@ fn a_text_of_too_many_tokens_is_refused_and_a_long_literal_is_not() {
     let literal = "(,)".repeat(crdb_sqlfront::MAX_TOKENS);
     assert!(crdb_sqlfront::parse(&format!("INSERT INTO t VALUES ('{literal}')")).is_ok());
 }
+
+#[test]
+fn line_ends_and_a_byte_order_mark_do_not_change_a_script() {
+    let script = "-- it's first\nSELECT E'\\xc3\\xa9', 'a' -- and\n'b';\n/* x\n*/ SELECT 2 -- last";
+    let printed = |text: &str| -> Vec<String> {
+        parse(text).expect(text).iter().map(|parsed| parsed.statement.to_string()).collect()
+    };
+    for mark in ["", "\u{feff}"] {
+        for end in ["\n", "\r\n", "\r"] {
+            let text = format!("{mark}{}", script.replace('\n', end));
+            assert_eq!(printed(&text), ["SELECT 'é', 'ab'", "SELECT 2"], "{text:?}");
+        }
+    }
+}

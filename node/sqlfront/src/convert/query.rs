@@ -203,7 +203,9 @@ impl Converter<'_> {
         };
         let items = self.select_items(projection)?;
         let from = self.from(from)?;
-        let filter = self.opt_expr(selection)?;
+        // A condition without a position is the marker of `front::select_list`.
+        let is_marker = |e: &sp::Expr| matches!(e, sp::Expr::Value(it) if it.span.start.line == 0);
+        let filter = self.opt_expr(selection.filter(|e| !is_marker(e)))?;
         let group_by = match group_by {
             sp::GroupByExpr::Expressions(keys, modifiers) => {
                 self.absent(!modifiers.is_empty(), "WITH")?;

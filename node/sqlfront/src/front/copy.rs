@@ -32,14 +32,8 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let end = if from { "STDIN" } else { "STDOUT" };
     if !cursor.eat_word(end) {
         return match cursor.ahead(0) {
-            Token::SingleQuotedString(_) => Err(ParseError::unsupported(
-                "COPY from or to files and programs of the server",
-                cursor.pos(),
-            )),
-            _ if cursor.peek_word().as_deref() == Some("PROGRAM") => Err(ParseError::unsupported(
-                "COPY from or to files and programs of the server",
-                cursor.pos(),
-            )),
+            Token::SingleQuotedString(_) => Err(server_file(cursor)),
+            _ if cursor.peek_word().as_deref() == Some("PROGRAM") => Err(server_file(cursor)),
             _ => cursor.syntax_here(),
         };
     }
@@ -61,6 +55,14 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
         return Err(ParseError::unsupported("COPY ... WHERE", cursor.pos()));
     }
     Ok(Statement::Copy(Box::new(Copy { what, from, options, pos })))
+}
+
+/// The error for a file or program on the server's machine.
+fn server_file(cursor: &Cursor<'_>) -> ParseError {
+    let feature = "COPY from or to files and programs of the server";
+    let hint =
+        Some("Use \\copy in crdb sql or psql for a file on the client's machine.".to_owned());
+    ParseError { hint, ..ParseError::unsupported(feature, cursor.pos()) }
 }
 
 /// The query between the parentheses.

@@ -21,7 +21,7 @@ pub(crate) fn pieces(text: &str) -> impl Iterator<Item = Range<usize>> {
             quote @ (b'\'' | b'"') => quoted(rest, quote, false),
             b'E' | b'e' if rest.get(1) == Some(&b'\'') => 1 + quoted(rest.get(1..)?, b'\'', true),
             b'$' => dollar_quoted(rest).unwrap_or_else(|| word(rest)),
-            b'-' if rest.starts_with(b"--") => until(rest, b"\n"),
+            b'-' if rest.starts_with(b"--") => line(rest),
             b'/' if rest.starts_with(b"/*") => comment(rest),
             _ => word(rest),
         };
@@ -35,6 +35,11 @@ pub(crate) fn pieces(text: &str) -> impl Iterator<Item = Range<usize>> {
 fn word(rest: &[u8]) -> usize {
     let inside = |byte: &&u8| byte.is_ascii_alphanumeric() || **byte == b'_' || **byte >= 0x80;
     rest.iter().take_while(inside).count().max(1)
+}
+
+/// Length up to and including the first LF or CR.
+fn line(rest: &[u8]) -> usize {
+    rest.iter().position(|byte| matches!(byte, b'\n' | b'\r')).map_or(rest.len(), |at| at + 1)
 }
 
 /// Length of what is quoted at the start.
@@ -118,6 +123,7 @@ mod tests {
             ("$x$ a $$ b $x$ c", 2),
             ("$1 + $2", 5),
             ("-- a, b\nc", 2),
+            ("-- a, b\rc", 2),
             ("/* a /* b */ c */ d", 2),
             ("'open, (", 1),
             ("/* open", 1),

@@ -8,6 +8,7 @@ mod cursor;
 mod library_error;
 mod partition;
 mod prepass;
+mod select_list;
 mod session;
 mod show;
 mod unavailable;

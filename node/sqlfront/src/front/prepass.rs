@@ -87,7 +87,8 @@ pub(crate) fn delegate(cursor: &mut Cursor<'_>) -> Result<Statement> {
             Some(expr)
         }
     };
-    cursor.replace(rewrite.tokens);
+    cursor.replace(super::select_list::terminate(rewrite.tokens));
+    cursor.converter.placeholders = cursor.converter.placeholders.max(rewrite.placeholders);
     cursor.converter.index_hints = rewrite.index_hints;
     cursor.converter.locking = rewrite.locking;
     cursor.converter.shows = rewrite.shows;
@@ -148,6 +149,8 @@ struct Rewrite {
     index_hints: HashMap<Location, Ident>,
     locking: Vec<Locking>,
     shows: HashMap<Location, Show>,
+    /// The highest placeholder in `shows`.
+    placeholders: u16,
     as_of: Option<Vec<TokenWithSpan>>,
 }
 
@@ -159,6 +162,7 @@ impl Rewrite {
             index_hints: HashMap::new(),
             locking: Vec::new(),
             shows: HashMap::new(),
+            placeholders: 0,
             as_of: None,
         };
         let mut at = 0;
@@ -187,7 +191,7 @@ impl Rewrite {
             self.push_word("INSERT", token.span);
             return Ok(1);
         }
-        if words(&["TABLE"]) && self.query_may_start() && !followed_by_paren(rest) {
+        if words(&["TABLE"]) && self.query_may_start(rest) && !followed_by_paren(rest) {
             self.push_word("SELECT", token.span);
             self.tokens.push(TokenWithSpan { token: Token::Mul, span: token.span });
             self.push_word("FROM", token.span);
@@ -231,10 +235,16 @@ impl Rewrite {
         self.tokens.push(TokenWithSpan { token: Token::make_keyword(word), span });
     }
 
-    /// Whether a query can start after what has been read.
-    fn query_may_start(&self) -> bool {
+    /// Whether the TABLE at the front of `rest` can start a query.
+    fn query_may_start(&self, rest: &[TokenWithSpan]) -> bool {
+        // After `INSERT INTO t` or a WITH clause, only the name that follows tells it from a label.
+        let name_follows = matches!(rest.get(1).map(|next| &next.token), Some(Token::Word(word))
+            if word.quote_style.is_some() || !crate::is_reserved(&word.value));
         self.tokens.last().is_none_or(|last| {
             last.token == Token::LParen
+                || name_follows
+                    && last.token != Token::Period
+                    && !["AS", "INTO"].iter().any(|word| is_word(&last.token, word))
                 || ["UNION", "EXCEPT", "INTERSECT", "ALL"]
                     .iter()
                     .any(|word| is_word(&last.token, word))
@@ -323,9 +333,7 @@ impl Rewrite {
         let mut cursor = Cursor::new(source, inner.to_vec());
         let statement = super::show::show(&mut cursor)?;
         cursor.expect_end()?;
-        if cursor.placeholders() > 0 {
-            return Err(ParseError::unsupported("parameters in statements as data sources", pos));
-        }
+        self.placeholders = self.placeholders.max(cursor.placeholders());
         if let Statement::Show(show) = statement {
             self.shows.insert(first.span.start, show);
         }

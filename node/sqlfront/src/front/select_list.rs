@@ -1,0 +1,79 @@
+//! Marks the end of a select list that has no FROM.
+//!
+//! The library takes ON, FOR and WINDOW for the alias of the last column, as in `INSERT INTO t
+//! SELECT 1 ON CONFLICT DO NOTHING`. A `WHERE TRUE` without a position ends the list first, and the
+//! conversion drops it again.
+
+use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
+
+use crate::source::is_word;
+
+/// Inserts the marker before each clause that the library would take for an alias.
+pub(super) fn terminate(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
+    let ends = ambiguous_ends(&tokens);
+    if ends.is_empty() {
+        return tokens;
+    }
+    let mut marked = Vec::with_capacity(tokens.len() + 2 * ends.len());
+    let mut ends = ends.into_iter().peekable();
+    for (at, token) in tokens.into_iter().enumerate() {
+        if ends.next_if_eq(&at).is_some() {
+            marked.extend(["WHERE", "TRUE"].map(Token::make_keyword).map(TokenWithSpan::wrap));
+        }
+        marked.push(token);
+    }
+    marked
+}
+
+/// The indexes of each ON CONFLICT, FOR UPDATE and WINDOW that directly follows a select list.
+fn ambiguous_ends(tokens: &[TokenWithSpan]) -> Vec<usize> {
+    let token = |at: usize| tokens.get(at).map_or(&Token::EOF, |it| &it.token);
+    let mut ends = Vec::new();
+    let mut in_list = false;
+    // The value of `in_list` outside each open parenthesis.
+    let mut outer = Vec::new();
+    for at in 0..tokens.len() {
+        let (before, after) = (token(at.wrapping_sub(1)), token(at + 1));
+        let keyword = match token(at) {
+            Token::LParen => {
+                outer.push(std::mem::take(&mut in_list));
+                continue;
+            }
+            Token::RParen => {
+                in_list = outer.pop().unwrap_or(false);
+                continue;
+            }
+            // Any word is a name after these two.
+            Token::Word(word) if *before != Token::Period && !is_word(before, "AS") => word.keyword,
+            _ => continue,
+        };
+        let is_ambiguous = match keyword {
+            Keyword::ON => is_word(after, "CONFLICT"),
+            // The pre-pass has turned every locking clause into FOR UPDATE.
+            Keyword::FOR => is_word(after, "UPDATE"),
+            Keyword::WINDOW => is_word(token(at + 2), "AS"),
+            _ => false,
+        };
+        if in_list && is_ambiguous {
+            ends.push(at);
+        }
+        in_list = match keyword {
+            Keyword::SELECT => true,
+            Keyword::FROM => in_list && is_word(before, "DISTINCT"),
+            Keyword::GROUP => in_list && is_word(before, "WITHIN"),
+            Keyword::WHERE
+            | Keyword::HAVING
+            | Keyword::ORDER
+            | Keyword::LIMIT
+            | Keyword::OFFSET
+            | Keyword::FETCH
+            | Keyword::UNION
+            | Keyword::INTERSECT
+            | Keyword::EXCEPT
+            | Keyword::RETURNING => false,
+            _ => in_list && !is_ambiguous,
+        };
+    }
+    ends
+}
