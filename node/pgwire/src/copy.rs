@@ -75,6 +75,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
         let result = self.guard.run(self.session.copy_done(rows, &flag)).await?;
         self.answer = Some(self.output.buffer.len());
+        self.aside(&result.notices, &[]);
         Ok(result.tag)
     }
 }

@@ -12,7 +12,7 @@ use crdb_sqlfront::{Parsed, ast};
 use crdb_value::copy::{Format, Reader, write_header, write_row};
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 
-use super::{Answer, CancelFlag, ExecResult, Session};
+use super::{Answer, CancelFlag, ExecResult, Notice, Session, Severity};
 use crate::activity::{Busy, Text};
 use crate::analyze::user_table;
 use crate::limits::Limits;
@@ -170,7 +170,14 @@ impl Session {
         copy.reader.end();
         self.take_rows(&mut copy, cancel).await?;
         self.write_rows(&mut copy, cancel).await?;
-        Ok(ExecResult { tag: format!("COPY {}", copy.count), ..ExecResult::default() })
+        // Not an error: as in PostgreSQL, HEADER only skips the line.
+        let notices = Vec::from_iter(copy.reader.header_hint().map(|hint| Notice {
+            severity: Severity::Warning,
+            code: SqlState("01000"),
+            hint: Some(hint.to_owned()),
+            message: "the header does not name the columns in the order of the COPY".to_owned(),
+        }));
+        Ok(ExecResult { tag: format!("COPY {}", copy.count), notices, ..ExecResult::default() })
     }
 
     async fn take_rows(&mut self, copy: &mut CopyIn, cancel: &CancelFlag) -> Result<()> {

@@ -46,7 +46,10 @@ pub(super) fn write(
     let Quoting { quote, escape } = quoting;
     let special =
         |byte: u8| byte == format.delimiter || byte == quote || byte == b'\n' || byte == b'\r';
-    if field != format.null && !field.bytes().any(special) && !(alone && field == "\\.") {
+    // Unquoted at the start of the data, U+FEFF would be read as a byte order mark.
+    let is_ambiguous =
+        field == format.null || field.starts_with('\u{feff}') || (alone && field == "\\.");
+    if !is_ambiguous && !field.bytes().any(special) {
         out.extend_from_slice(field.as_bytes());
         return;
     }

@@ -1,4 +1,9 @@
-//! Where records end in a stream that comes in pieces.
+//! Splits a stream into records.
+//!
+//! As in PostgreSQL, the first line end outside quotes decides how all lines end: with CR, or with
+//! LF and CRLF. In a stream of LF and CRLF, a lone CR is data.
+
+use crdb_text::{Decoder, EncodingError};
 
 use super::bad;
 use super::options::{Format, Quoting};
@@ -7,6 +12,7 @@ use crate::error::{Result, SqlError, SqlState};
 /// The part of a stream that was not read yet.
 #[derive(Debug)]
 pub(super) struct Lines {
+    decoder: Decoder,
     buffer: Vec<u8>,
     /// Where the next record starts.
     start: usize,
@@ -14,27 +20,46 @@ pub(super) struct Lines {
     seen: usize,
     state: State,
     csv: Option<Quoting>,
+    /// Unknown until the first record has ended.
+    line_end: Option<LineEnd>,
     /// Bytes that one record may have.
     record_bytes: usize,
     ended: bool,
 }
 
-/// What the bytes seen of a record say about the next one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LineEnd {
+    /// LF or CRLF.
+    Lf,
+    Cr,
+}
+
+/// The state of the search for the end of one record.
 #[derive(Clone, Copy, Debug, Default)]
 struct State {
     /// Behind a backslash (TEXT), or an escape within quotes (CSV).
     escaped: bool,
     quoted: bool,
+    has_bare_cr: bool,
+}
+
+/// One record without its line end.
+pub(super) struct Record<'a> {
+    pub(super) text: &'a str,
+    /// Whether it holds a CR that is neither quoted nor escaped.
+    pub(super) has_bare_cr: bool,
 }
 
 impl Lines {
     pub(super) fn new(format: &Format, record_bytes: usize) -> Self {
         Self {
+            decoder: Decoder::default(),
             buffer: Vec::new(),
             start: 0,
             seen: 0,
             state: State::default(),
             csv: format.csv,
+            line_end: None,
             record_bytes,
             ended: false,
         }
@@ -47,73 +72,112 @@ impl Lines {
         self.start = 0;
         let most = self.record_bytes;
         if self.buffer.len() > most {
-            return Err(SqlError::new(
-                SqlState::PROGRAM_LIMIT,
-                format!("a line of COPY data is longer than {most} bytes"),
-            ));
+            let message = format!("a line of COPY data is longer than {most} bytes");
+            let error = SqlError::new(SqlState::PROGRAM_LIMIT, message);
+            return Err(if self.state.quoted { error.with_hint(OPEN_QUOTE) } else { error });
         }
-        self.buffer.extend_from_slice(piece);
+        self.decoder.push(piece, &mut self.buffer);
         Ok(())
     }
 
     pub(super) fn end(&mut self) {
-        self.ended = true;
+        if !std::mem::replace(&mut self.ended, true) {
+            self.decoder.finish(&mut self.buffer);
+        }
     }
 
-    /// The next whole record, without its line end. The last one needs no line end.
-    pub(super) fn next(&mut self) -> Option<&[u8]> {
-        let unseen = self.buffer.get(self.seen..)?;
-        let mut found = None;
-        for (at, &byte) in unseen.iter().enumerate() {
-            if self.state.ends(byte, self.csv) {
-                found = Some(self.seen + at);
-                break;
-            }
-        }
-        let (end, next) = match found {
-            Some(end) => (end, end + 1),
-            None => {
-                self.seen = self.buffer.len();
-                if !self.ended || self.start == self.buffer.len() {
-                    return None;
-                }
-                (self.buffer.len(), self.buffer.len())
-            }
+    /// The next whole record. The last one needs no line end.
+    pub(super) fn next(&mut self) -> Result<Option<Record<'_>>> {
+        let end = match self.find_end()? {
+            Some(end) => end,
+            None if self.ended && self.start < self.buffer.len() => self.buffer.len(),
+            None => return Ok(None),
         };
-        let start = std::mem::replace(&mut self.start, next);
-        self.seen = next;
-        self.state = State::default();
-        let record = self.buffer.get(start..end)?;
-        Some(record.strip_suffix(b"\r").unwrap_or(record))
+        let start = std::mem::replace(&mut self.start, self.seen);
+        let State { has_bare_cr, .. } = std::mem::take(&mut self.state);
+        let text = self.decoder.validate(self.buffer.get(start..end).unwrap_or_default());
+        Ok(Some(Record { text: text.map_err(encoding)?, has_bare_cr }))
+    }
+
+    /// Advances `seen` past the next line end and returns the offset of that line end.
+    fn find_end(&mut self) -> Result<Option<usize>> {
+        while let Some(&byte) = self.buffer.get(self.seen) {
+            let at = self.seen;
+            self.seen += 1;
+            if !self.state.is_line_break(byte, self.csv) {
+                continue;
+            }
+            let line_end = match (byte, self.buffer.get(self.seen), self.line_end) {
+                (b'\n', _, Some(LineEnd::Cr)) => return Err(self.unexpected_lf(at)),
+                (b'\n', _, _) => LineEnd::Lf,
+                (_, _, Some(LineEnd::Cr)) => LineEnd::Cr,
+                (_, Some(b'\n'), _) => {
+                    self.seen += 1;
+                    LineEnd::Lf
+                }
+                // The next piece may begin with the LF of a CRLF.
+                (_, None, _) if !self.ended => {
+                    self.seen = at;
+                    return Ok(None);
+                }
+                (_, None, _) | (_, _, None) => LineEnd::Cr,
+                (_, Some(_), Some(LineEnd::Lf)) => {
+                    self.state.has_bare_cr = true;
+                    continue;
+                }
+            };
+            self.line_end = Some(line_end);
+            return Ok(Some(at));
+        }
+        Ok(None)
+    }
+
+    /// The error for an LF at offset `at` after the first line ended with CR.
+    fn unexpected_lf(&self, at: usize) -> SqlError {
+        match self.decoder.validate(self.buffer.get(self.start..at).unwrap_or_default()) {
+            Ok(_) => mixed_line_ends("newline"),
+            Err(error) => encoding(error),
+        }
     }
 }
 
 impl State {
-    /// Takes in a byte; true when it ends the record.
-    fn ends(&mut self, byte: u8, csv: Option<Quoting>) -> bool {
-        let Some(Quoting { quote, escape }) = csv else {
-            if self.escaped {
-                self.escaped = false;
-                return false;
-            }
-            self.escaped = byte == b'\\';
-            return byte == b'\n';
-        };
-        if self.escaped {
-            self.escaped = false;
-        } else if self.quoted && byte == escape && escape != quote {
-            self.escaped = true;
-        } else if byte == quote {
-            // A doubled quote leaves and enters again.
-            self.quoted = !self.quoted;
-        } else if byte == b'\n' && !self.quoted {
-            return true;
+    /// Takes in a byte; true for a CR or LF that is neither quoted nor escaped.
+    fn is_line_break(&mut self, byte: u8, csv: Option<Quoting>) -> bool {
+        if std::mem::take(&mut self.escaped) {
+            return false;
         }
-        false
+        match csv {
+            None => self.escaped = byte == b'\\',
+            Some(Quoting { quote, escape }) if self.quoted && byte == escape && escape != quote => {
+                self.escaped = true;
+            }
+            // A doubled quote leaves and enters again.
+            Some(Quoting { quote, .. }) => self.quoted ^= byte == quote,
+        }
+        matches!(byte, b'\n' | b'\r') && !self.quoted
     }
+}
+
+fn encoding(error: EncodingError) -> SqlError {
+    SqlError::new(SqlState::INVALID_BYTE_SEQUENCE, "invalid byte sequence for encoding \"UTF8\"")
+        .with_detail(error.to_string())
+        .with_hint(error.hint())
+}
+
+/// The hint for a stream with CR line ends and others.
+pub(super) const MIXED_LINE_ENDS: &str = "The data mixes CR with other line ends. End all lines \
+    the same way; quote a line break inside a value in CSV, and write it as \\r or \\n in text.";
+
+const OPEN_QUOTE: &str = "A quote on this line is not closed. Put a value that contains a quote in \
+    quotes, and double the quote inside it.";
+
+/// The error for a line end that differs from the first one.
+pub(super) fn mixed_line_ends(found: &str) -> SqlError {
+    bad(format!("literal {found} found in data")).with_hint(MIXED_LINE_ENDS)
 }
 
 /// The error of a quote that is not closed.
 pub(super) fn unterminated() -> SqlError {
-    bad("unterminated CSV quoted field")
+    bad("unterminated CSV quoted field").with_hint(OPEN_QUOTE)
 }

@@ -5,7 +5,7 @@
 //! INSERTs of the transaction) and speaks no protocol.
 //!
 //! ```text
-//! pieces -> Lines (where a record ends) -> fields (text or csv, unescaped) -> values by column type
+//! pieces -> UTF-8 (`crdb_text`) -> records (Lines) -> fields (text or csv) -> typed values
 //! ```
 //!
 //! Invariants:
@@ -13,6 +13,7 @@
 //! 2. What is held is bounded: a record by a number of bytes, rows by the caller that takes them.
 
 mod csv;
+mod hints;
 mod lines;
 mod options;
 #[cfg(test)]
@@ -45,6 +46,7 @@ pub struct Reader {
     line: u64,
     /// `\.` was read: the rest is ignored.
     ended: bool,
+    header_hint: Option<String>,
 }
 
 impl Reader {
@@ -56,7 +58,15 @@ impl Reader {
         record_bytes: usize,
     ) -> Self {
         let lines = Lines::new(&format, record_bytes);
-        Self { format, table: table.to_owned(), columns, lines, line: 0, ended: false }
+        Self {
+            format,
+            table: table.to_owned(),
+            columns,
+            lines,
+            line: 0,
+            ended: false,
+            header_hint: None,
+        }
     }
 
     /// Columns that each record must have.
@@ -67,6 +77,11 @@ impl Reader {
     /// Number of the record read last.
     pub fn line(&self) -> u64 {
         self.line
+    }
+
+    /// The fix for a header that names the columns in another order than the COPY does.
+    pub fn header_hint(&self) -> Option<&str> {
+        self.header_hint.as_deref()
     }
 
     /// Takes the next piece of the stream.
@@ -84,38 +99,49 @@ impl Reader {
 
     /// Appends the values of the next row; false when there is none yet.
     pub fn next(&mut self, out: &mut Vec<Datum>, settings: &FormatSettings) -> Result<bool> {
-        let Self { format, table, columns, lines, line, ended } = self;
+        let Self { format, table, columns, lines, line, ended, header_hint } = self;
         while !*ended {
-            let Some(record) = lines.next() else { return Ok(false) };
-            *line += 1;
-            let here = || format!("COPY {table}, line {line}");
-            let record = std::str::from_utf8(record).map_err(|_| {
-                SqlError::new(
-                    SqlState::INVALID_BYTE_SEQUENCE,
-                    "invalid byte sequence for encoding \"UTF8\"",
-                )
-                .with_context(here())
-            })?;
-            if record == "\\." {
+            let number = *line + 1;
+            let here = || format!("COPY {table}, line {number}");
+            let record = lines.next().map_err(|error| error.with_context(here()))?;
+            let Some(record) = record else { return Ok(false) };
+            *line = number;
+            if record.text == "\\." {
                 *ended = true;
                 return Ok(false);
             }
-            if *line == 1 && format.header {
-                continue;
+            // With more columns, the number of fields shows when a CR was meant to end the line.
+            if record.has_bare_cr && columns.len() == 1 {
+                return Err(lines::mixed_line_ends("carriage return").with_context(here()));
             }
+            let is_header = number == 1 && format.header;
+            // A CSV header is parsed too: a quote that it leaves open would swallow all rows.
             let fields = match format.csv {
-                None => text::fields(record, format),
-                Some(quoting) => csv::fields(record, format, quoting),
+                None if is_header => Ok(text::fields(record.text, format).unwrap_or_default()),
+                None => text::fields(record.text, format),
+                Some(quoting) => csv::fields(record.text, format, quoting),
             };
             let fields = fields.map_err(|error| error.with_context(here()))?;
-            values(fields, columns, &here, out, settings)?;
+            if is_header {
+                *header_hint = hints::for_header(&fields, columns);
+                continue;
+            }
+            values(fields, columns, &here, out, settings).map_err(
+                |error| match hints::for_record(&record, number, format, columns)
+                    .or(header_hint.take())
+                {
+                    Some(hint) => error.with_hint(hint),
+                    None => error,
+                },
+            )?;
             return Ok(true);
         }
         Ok(false)
     }
 
+    /// The context of an error in the record that is being read.
     fn here(&self) -> String {
-        format!("COPY {}, line {}", self.table, self.line)
+        format!("COPY {}, line {}", self.table, self.line + 1)
     }
 }
 
@@ -127,12 +153,14 @@ fn values(
     out: &mut Vec<Datum>,
     settings: &FormatSettings,
 ) -> Result<()> {
+    let counts = || format!("Fields in the line: {}. Columns: {}.", fields.len(), columns.len());
     if fields.len() > columns.len() {
-        return Err(bad("extra data after last expected column").with_context(here()));
+        let error = bad("extra data after last expected column");
+        return Err(error.with_detail(counts()).with_context(here()));
     }
     if let Some((missing, _)) = columns.get(fields.len()) {
         let error = bad(format!("missing data for column \"{missing}\""));
-        return Err(error.with_context(here()));
+        return Err(error.with_detail(counts()).with_context(here()));
     }
     for (field, (name, ty)) in fields.into_iter().zip(columns) {
         out.push(match field {

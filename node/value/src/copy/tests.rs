@@ -62,8 +62,9 @@ fn show(out: &mut String, options: &str, data: &str) {
     };
     let (rows, error) = read(format.clone(), data.as_bytes(), data.len());
     for cut in [1, 2, 3, 7] {
-        let (same, _) = read(format.clone(), data.as_bytes(), cut);
+        let (same, same_error) = read(format.clone(), data.as_bytes(), cut);
         assert_eq!(format!("{same:?}"), format!("{rows:?}"), "{data:?} cut into {cut}");
+        assert_eq!(format!("{same_error:?}"), format!("{error:?}"), "{data:?} cut into {cut}");
     }
     for row in rows {
         out.push_str(&format!("  {row:?}\n"));
@@ -71,6 +72,7 @@ fn show(out: &mut String, options: &str, data: &str) {
     if let Some(error) = error {
         let context = error.fields().context.unwrap_or_default();
         out.push_str(&format!("  {} {} [{context}]\n", error.code, error.message));
+        out.extend(error.fields().hint.map(|hint| format!("  HINT: {hint}\n")));
     }
 }
 
@@ -93,6 +95,7 @@ fn lines_become_rows() {
                 "1\t\\xff\tt\n",
                 "1\t\\0\tt\n",
                 "\\N\t\\\\N\tt\n",
+                "1,x,t\n",
             ],
         ),
         ("DELIMITER '|' NULL 'none' HEADER", &["a|b|c\n1|x\\|y|t\n2|none|none\n"]),
@@ -104,7 +107,20 @@ fn lines_become_rows() {
                 "1,x,t\n\\.\nrest",
                 "1,\"open,t\n",
                 "1,\" x \",t\n",
+                "1,\"a\rb\",t\n2,c\rd,f\r",
+                "1,\"a\nb\",t\r2,y,f\r",
+                "1,x,t\r2,y,f\n",
+                "1,x,t\n2,y,f\r3,z,f\r",
+                "1;x,y;t\n",
+                "a,B,\"c\"\n1,x,t\n",
+                "1,x,t\r\n\r\n",
+                "1,x,t\n\u{feff}2,y,f\n",
+                "1,x,t\r\n\x1a",
             ],
+        ),
+        (
+            "CSV HEADER",
+            &["a,b\",c\n1,x,t\n", "title\na,b,c\n1,x,t\n", "B,a,c\nx,1,t\n", "a,b\n1,x\n"],
         ),
         (
             "CSV HEADER DELIMITER ';' NULL '-' QUOTE '''' ESCAPE '\\'",
@@ -124,6 +140,68 @@ fn lines_become_rows() {
         }
     }
     expect_file!["lines.expected"].assert_eq(&out);
+}
+
+#[test]
+fn encodings_and_line_ends_do_not_change_the_rows() {
+    for (options, clean) in [
+        ("CSV HEADER", "a,b,c\n1,é😀,t\n2,\"x,y\",f\n"),
+        ("CSV", "1,é😀,t\n2,,\n"),
+        ("", "1\té😀\tt\n2\t\\N\tf\n\\.\n"),
+    ] {
+        let format = format(options).unwrap();
+        let expected = read(format.clone(), clean.as_bytes(), usize::MAX);
+        assert!(matches!(&expected, (rows, None) if rows.len() == 2), "{expected:?}");
+        let texts = [clean, clean.trim_end()]
+            .into_iter()
+            .flat_map(|text| ["\n", "\r\n", "\r"].map(|line_end| text.replace('\n', line_end)));
+        for text in texts.flat_map(|text| [format!("\u{feff}{text}"), text]) {
+            let utf16 = |order: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(order).collect();
+            for data in
+                [text.clone().into_bytes(), utf16(u16::to_le_bytes), utf16(u16::to_be_bytes)]
+            {
+                for cut in 1..=data.len() {
+                    let found = read(format.clone(), &data, cut);
+                    assert_eq!(format!("{found:?}"), format!("{expected:?}"), "{data:?}, {cut}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn another_encoding_is_refused_with_its_line() {
+    let (rows, error) = read(format("CSV").unwrap(), b"1,x,t\n2,caf\xe9,f\n", 4);
+    let error = error.unwrap();
+    assert_eq!((rows.len(), error.code), (1, SqlState::INVALID_BYTE_SEQUENCE));
+    assert_eq!(error.fields().context.unwrap(), "COPY t, line 2");
+    assert!(error.fields().hint.unwrap().starts_with("Save the file as UTF-8"));
+}
+
+/// The values of a table with one text column.
+fn read_one_column(format: Format, data: &[u8]) -> Result<Vec<Datum>> {
+    let mut reader = Reader::new(format, "t", vec![("a".to_owned(), SqlType::Text)], 100);
+    reader.push(data)?;
+    reader.end();
+    let mut values = Vec::new();
+    while reader.next(&mut values, &FormatSettings::default())? {}
+    Ok(values)
+}
+
+#[test]
+fn cr_lines_after_an_lf_header_do_not_become_one_value() {
+    let error = read_one_column(format("CSV HEADER").unwrap(), b"a\nx\ry\r").unwrap_err();
+    assert_eq!(error.message, "literal carriage return found in data");
+}
+
+#[test]
+fn a_value_that_begins_like_a_byte_order_mark_reads_back() {
+    for options in ["", "CSV"] {
+        let (format, row) = (format(options).unwrap(), [Datum::text("\u{feff}x")]);
+        let mut data = Vec::new();
+        write_row(&mut data, &format, &row, &[SqlType::Text], &FormatSettings::default());
+        assert_eq!(read_one_column(format, &data).unwrap(), row);
+    }
 }
 
 proptest! {

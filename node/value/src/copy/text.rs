@@ -87,6 +87,10 @@ fn number(bytes: &mut std::iter::Peekable<std::str::Bytes<'_>>, first: u32, radi
 
 /// Appends a field.
 pub(super) fn write(out: &mut Vec<u8>, field: &str, format: &Format) {
+    // Unescaped at the start of the data, U+FEFF would be read as a byte order mark.
+    if field.starts_with('\u{feff}') {
+        out.push(b'\\');
+    }
     for byte in field.bytes() {
         match byte {
             b'\\' => out.extend_from_slice(b"\\\\"),
