@@ -19,6 +19,13 @@ Statement being entered
   \i FILE           run a file
   \ir FILE          run a file, its path relative to the file that includes it
 
+Import and export (\h COPY lists the options)
+  \copy TABLE [(COLUMN, ...)] FROM FILE [OPTIONS]
+                    load a file of this machine; stdin for the next lines up to \.,
+                    pstdin for standard input
+  \copy {TABLE [(COLUMN, ...)] | (QUERY)} TO FILE [OPTIONS]
+                    write a file of this machine; stdout for standard output
+
 Informational
   \l                list the databases
   \dt               list the tables
@@ -40,6 +47,10 @@ Options
 
 /// Statements and their syntax, sorted.
 const STATEMENTS: &[(&str, &str)] = &[
+    (
+        "COPY",
+        "COPY table [(column, ...)] FROM STDIN [option ...]\nCOPY {table [(column, ...)] | (query)} TO STDOUT [option ...]\n\\copy table [(column, ...)] FROM {'file' | stdin | pstdin} [option ...]\n\\copy {table [(column, ...)] | (query)} TO {'file' | stdout} [option ...]\n    option: CSV | HEADER | DELIMITER 'c' | NULL 'text' | QUOTE 'c' | ESCAPE 'c'\n    or all as WITH (FORMAT csv, HEADER, DELIMITER 'c', ...)",
+    ),
     ("CREATE DATABASE", "CREATE DATABASE [IF NOT EXISTS] name"),
     (
         "CREATE TABLE",

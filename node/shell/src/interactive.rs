@@ -66,8 +66,10 @@ pub(crate) async fn interact(shell: &mut Shell, history: Option<PathBuf>) -> Res
 
 /// Takes what the editor gives: one line, or several when they were pasted.
 async fn lines(shell: &mut Shell, text: &str) -> Result<Flow, Stop> {
-    for line in text.split('\n') {
-        let flow = shell.line(line).await?;
+    // The lines go through the script, from which a COPY takes the rows that were pasted with it.
+    shell.stdin.enter(text);
+    while let Some(line) = shell.stdin.buffered_line()?.map(ToOwned::to_owned) {
+        let flow = shell.line(&line).await?;
         if flow != Flow::Continue {
             return Ok(flow);
         }

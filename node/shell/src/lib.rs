@@ -5,14 +5,15 @@
 //!
 //! ```text
 //! flags, environment, URL -> Target            (target)
-//! -e, -f, stdin, prompt   -> lines -> Shell    (shell; interactive, complete)
+//! -e, -f, stdin, prompt   -> lines -> Shell    (input, shell; interactive, complete)
 //! lines                   -> statements        (split)  or commands (meta, help)
 //! statement               -> Session -> wire   (session, wire)
+//! \copy, data of a COPY   -> Session           (copy)
 //! statement of a program  -> Client -> wire    (query)
 //! events                  -> text              (render, settings)
 //! ```
 //!
-//! Everything but `wire`, `session` and `interactive` is pure.
+//! Everything but `wire`, `session`, `input`, `copy` and `interactive` is pure.
 //!
 //! Invariants:
 //! 1. A statement is sent at most once, whatever happens to the connection.
@@ -20,7 +21,9 @@
 //! 3. Outside a terminal the first error ends the shell with a failure.
 
 mod complete;
+mod copy;
 mod help;
+mod input;
 mod interactive;
 mod meta;
 mod query;

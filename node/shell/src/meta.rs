@@ -1,5 +1,7 @@
 //! Commands to the shell itself: lines that start with a backslash, and `quit`, `exit`, `help`.
 
+use crate::copy::CopyCommand;
+
 /// A parsed command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Meta {
@@ -26,6 +28,8 @@ pub(crate) enum Meta {
         /// Whether the path starts at the including file.
         relative: bool,
     },
+    /// `\copy ...`: copies between a table and a file of the client.
+    Copy(CopyCommand),
     /// `\! [command]`: runs a command of the operating system.
     Run(String),
     /// `\| command`: runs the SQL that a command prints.
@@ -53,7 +57,7 @@ pub(crate) fn parse(line: &str) -> Option<Result<Meta, String>> {
     let command = line.strip_prefix('\\')?;
     let name_len = match command.chars().next() {
         Some('!' | '|' | '?') => 1,
-        _ => command.find(char::is_whitespace).unwrap_or(command.len()),
+        _ => command.find(|c: char| c.is_whitespace() || c == '(').unwrap_or(command.len()),
     };
     let (name, arguments) = command.split_at_checked(name_len)?;
     Some(parse_command(name, arguments.trim()))
@@ -93,6 +97,7 @@ fn parse_command(name: &str, arguments: &str) -> Result<Meta, String> {
             path: required("a file")?.trim_matches(['\'', '"']).to_owned(),
             relative: name == "ir",
         }),
+        copy if copy.eq_ignore_ascii_case("copy") => CopyCommand::parse(arguments).map(Meta::Copy),
         "!" => Ok(Meta::Run(arguments.to_owned())),
         "|" if arguments.is_empty() => Err("\\| needs a command".to_owned()),
         "|" => Ok(Meta::RunOutput(arguments.to_owned())),

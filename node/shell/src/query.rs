@@ -6,7 +6,7 @@ use crate::render::Cell;
 use crate::run::connect_patiently;
 use crate::session::{Interrupt, connect_failure};
 use crate::target::Target;
-use crate::wire::{Connection, Event};
+use crate::wire::{Connection, Event, NO_COPY_DATA};
 
 /// What came of a statement.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -77,6 +77,7 @@ impl Client {
                 }
                 // Without a stderr there is nobody to tell.
                 Event::Notice(notice) => writeln!(io::stderr(), "{notice}").unwrap_or_default(),
+                Event::CopyIn => self.0.copy_fail(NO_COPY_DATA).map_err(lost)?,
                 Event::Columns(_) | Event::Empty | Event::CopyData(_) => {}
                 Event::Ready => return failed.map_or(Ok(answer), Err),
             }

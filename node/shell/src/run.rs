@@ -1,11 +1,10 @@
 //! Flags of the shell, and the shell from its first connection to its exit.
 
-use std::io::{self, BufRead, BufWriter, IsTerminal, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
-
+use crate::input::Script;
 use crate::interactive::interact;
 use crate::meta;
 use crate::render::Format;
@@ -20,9 +19,6 @@ const NOT_READY_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Pause between two such attempts.
 const NOT_READY_PAUSE: Duration = Duration::from_millis(500);
-
-/// Lines read ahead from standard input; a full channel stops the reading.
-const INPUT_LINES_MAX: usize = 64;
 
 /// Flags that say what the shell runs and how it prints.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -79,25 +75,14 @@ pub async fn run(args: &ShellArgs, target: Target) -> ShellExit {
     let streams =
         Streams { out: Box::new(BufWriter::new(io::stdout())), err: Box::new(io::stderr()) };
     let settings = Settings::new(interactive, terminal_output);
-    let input = if interactive {
-        Input::Person
-    } else {
-        Input::Reader(Box::new(io::BufReader::new(io::stdin())))
-    };
+    let input =
+        if interactive { Script::terminal() } else { Script::stream("the input", io::stdin()) };
     match run_with(args, target, settings, streams, Interrupt::Signal, input).await {
         Ok(exit) => exit,
         Err(Stop::Interrupted) => ShellExit::Interrupted,
         // The process that read the output has left: there is nobody to tell.
         Err(Stop::Output(_)) => ShellExit::Failure,
     }
-}
-
-/// What the shell reads when neither `-e` nor `-f` is given.
-pub(crate) enum Input {
-    /// A person at the terminal of the process.
-    Person,
-    /// Lines of a stream.
-    Reader(Box<dyn BufRead + Send>),
 }
 
 /// Runs the shell on streams of the caller's choice.
@@ -107,7 +92,7 @@ pub(crate) async fn run_with(
     mut settings: Settings,
     mut streams: Streams,
     interrupt: Interrupt,
-    input: Input,
+    input: Script,
 ) -> Result<ShellExit, Stop> {
     if let Err(error) = apply(args, &mut settings) {
         writeln!(streams.err, "ERROR: {error}")?;
@@ -120,8 +105,9 @@ pub(crate) async fn run_with(
             return Ok(ShellExit::Failure);
         }
     };
-    let mut shell = Shell::new(Session::new(target, connection, settings, streams, interrupt));
-    let result = read_input(&mut shell, args, input).await;
+    let mut shell =
+        Shell::new(Session::new(target, connection, settings, streams, interrupt), input);
+    let result = read_input(&mut shell, args).await;
     // What was printed before an interruption is not to be lost with it.
     let flushed = shell.session.streams.out.flush();
     if !shell.session.connection.is_broken() {
@@ -132,7 +118,7 @@ pub(crate) async fn run_with(
     Ok(if shell.failed { ShellExit::Failure } else { ShellExit::Success })
 }
 
-async fn read_input(shell: &mut Shell, args: &ShellArgs, input: Input) -> Result<(), Stop> {
+async fn read_input(shell: &mut Shell, args: &ShellArgs) -> Result<(), Stop> {
     if !args.execute.is_empty() {
         return execute(shell, args).await;
     }
@@ -140,15 +126,14 @@ async fn read_input(shell: &mut Shell, args: &ShellArgs, input: Input) -> Result
         shell.file(path).await?;
         return Ok(());
     }
-    match input {
-        Input::Person => {
-            interact(shell, history_path()).await?;
-            // A person has seen the errors; they are no result of the session.
-            shell.failed &= shell.session.settings.errexit;
-            Ok(())
-        }
-        Input::Reader(reader) => read_lines(shell, reader).await,
+    if shell.stdin.is_terminal() {
+        interact(shell, history_path()).await?;
+        // A person has seen the errors; they are no result of the session.
+        shell.failed &= shell.session.settings.errexit;
+    } else {
+        shell.run_script().await?;
     }
+    Ok(())
 }
 
 fn apply(args: &ShellArgs, settings: &mut Settings) -> Result<(), String> {
@@ -213,50 +198,6 @@ async fn execute(shell: &mut Shell, args: &ShellArgs) -> Result<(), Stop> {
         tokio::select! {
             () = tokio::time::sleep(interval) => {}
             () = interrupt.wait() => return Err(Stop::Interrupted),
-        }
-    }
-}
-
-/// Runs the statements of a stream as they arrive.
-async fn read_lines(shell: &mut Shell, mut reader: Box<dyn BufRead + Send>) -> Result<(), Stop> {
-    let interrupt = shell.session.interrupt();
-    let (sender, mut receiver) = mpsc::channel::<io::Result<String>>(INPUT_LINES_MAX);
-    // A thread of its own, not joined: it may sit in a read that never ends, which must not keep
-    // an interrupted process alive. It ends with its input or with the receiver.
-    let thread = std::thread::Builder::new().name("shell-input".to_owned()).spawn(move || {
-        loop {
-            let mut line = String::new();
-            let item = match reader.read_line(&mut line) {
-                Ok(0) => return,
-                Ok(_) => Ok(line),
-                Err(error) => Err(error),
-            };
-            let failed = item.is_err();
-            if sender.blocking_send(item).is_err() || failed {
-                return;
-            }
-        }
-    });
-    thread?;
-    loop {
-        let line = tokio::select! {
-            line = receiver.recv() => line,
-            () = interrupt.wait() => return Err(Stop::Interrupted),
-        };
-        let flow = match line {
-            None => {
-                shell.end_of_input().await?;
-                return Ok(());
-            }
-            Some(Ok(line)) => shell.line(line.trim_end_matches('\n')).await?,
-            Some(Err(error)) => {
-                shell.session.complain(&format!("ERROR: cannot read the input: {error}"))?;
-                shell.failed = true;
-                return Ok(());
-            }
-        };
-        if flow != Flow::Continue {
-            return Ok(());
         }
     }
 }

@@ -16,10 +16,11 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
+use crate::copy::CopyIo;
 use crate::render::{self, Cell, ResultText};
 use crate::settings::Settings;
 use crate::target::Target;
-use crate::wire::{ConnectError, Connection, Event, ServerMessage};
+use crate::wire::{ConnectError, Connection, Event, NO_COPY_DATA, ServerMessage};
 
 /// Longest time the delivery of a cancel request may take.
 const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -129,7 +130,11 @@ impl Session {
     }
 
     /// Runs one statement and prints its results.
-    pub(crate) async fn execute(&mut self, statement: &str) -> Result<Outcome, Stop> {
+    pub(crate) async fn execute(
+        &mut self,
+        statement: &str,
+        mut copy: CopyIo<'_, '_>,
+    ) -> Result<Outcome, Stop> {
         if self.settings.echo {
             self.complain(&format!("> {statement}"))?;
         }
@@ -138,7 +143,7 @@ impl Session {
         }
         let start = now();
         let outcome = match self.connection.send(statement).await {
-            Ok(()) => self.print_answers().await?,
+            Ok(()) => self.print_answers(&mut copy).await?,
             Err(error) => {
                 self.report_lost(&error)?;
                 Outcome::Failed
@@ -153,16 +158,16 @@ impl Session {
         Ok(outcome)
     }
 
-    async fn print_answers(&mut self) -> Result<Outcome, Stop> {
+    async fn print_answers(&mut self, copy: &mut CopyIo<'_, '_>) -> Result<Outcome, Stop> {
         let interrupt = self.interrupt.clone();
         let mut interrupted = pin!(interrupt.wait());
         let mut interrupts = 0;
-        let mut outcome = Outcome::Ok;
-        let mut result: Option<ResultText> = None;
+        let mut progress =
+            Progress { outcome: Outcome::Ok, result: None, wants_data: false, prompted: false };
         loop {
+            // The interrupt comes before the events, which never pause during a large COPY.
             let event = tokio::select! {
                 biased;
-                event = self.connection.next() => event,
                 () = &mut interrupted => {
                     interrupts += 1;
                     // The first interrupt only cancels: the server's answer says what took effect.
@@ -172,52 +177,106 @@ impl Session {
                         return Err(Stop::Interrupted);
                     }
                     interrupted.set(interrupt.wait());
+                    progress.wants_data = false;
+                    self.connection.copy_fail("canceled by the user")?;
                     self.cancel().await?;
+                    continue;
+                }
+                event = self.connection.next() => event,
+                data = next_data(copy), if progress.wants_data => {
+                    progress.wants_data = false;
+                    self.send_data(data)?;
                     continue;
                 }
             };
             match event {
-                Ok(Event::Columns(columns)) => {
-                    let (text, head) = ResultText::begin(
-                        self.settings.display_format,
-                        self.settings.border,
-                        columns,
-                    );
-                    self.print(&head)?;
-                    result = Some(text);
-                }
-                Ok(Event::Row(cells)) => {
-                    if let Some(text) = result.as_mut().map(|result| result.row(cells)) {
-                        self.print(&text)?;
-                    }
-                }
-                Ok(Event::Complete(tag)) => match result.take() {
-                    Some(result) => self.print(&result.end())?,
-                    None => self.print_tag(&tag)?,
-                },
-                Ok(Event::CopyData(bytes)) => self.streams.out.write_all(&bytes)?,
-                Ok(Event::Notice(notice)) => self.complain(&notice.to_string())?,
-                Ok(Event::Error(error)) => {
-                    if let Some(result) = result.take() {
-                        self.print(&result.end_early())?;
-                    }
-                    self.complain(&error.to_string())?;
-                    outcome = Outcome::Failed;
-                }
-                Ok(Event::Empty) => {}
-                Ok(Event::Ready) if interrupts > 0 && outcome == Outcome::Failed => {
-                    return if self.settings.errexit {
-                        Err(Stop::Interrupted)
-                    } else {
-                        Ok(outcome)
-                    };
-                }
-                Ok(Event::Ready) => return Ok(outcome),
+                Ok(Event::Ready) => break,
+                Ok(event) => self.handle(event, &mut progress, copy).await?,
                 Err(error) => {
                     self.report_lost(&error)?;
                     return Ok(Outcome::Failed);
                 }
             }
+        }
+        if interrupts > 0 && progress.outcome == Outcome::Failed && self.settings.errexit {
+            return Err(Stop::Interrupted);
+        }
+        Ok(progress.outcome)
+    }
+
+    async fn handle(
+        &mut self,
+        event: Event,
+        progress: &mut Progress,
+        copy: &mut CopyIo<'_, '_>,
+    ) -> Result<(), Stop> {
+        match (event, copy) {
+            (Event::Columns(columns), _) => {
+                let (text, head) =
+                    ResultText::begin(self.settings.display_format, self.settings.border, columns);
+                self.print(&head)?;
+                progress.result = Some(text);
+            }
+            (Event::Row(cells), _) => {
+                if let Some(text) = progress.result.as_mut().map(|result| result.row(cells)) {
+                    self.print(&text)?;
+                }
+            }
+            (Event::CopyIn, CopyIo::From(source)) if source.is_terminal() => {
+                if !std::mem::replace(&mut progress.prompted, true) {
+                    self.complain(
+                        "Enter the rows, and end with \\. on a line by itself or Ctrl-D.",
+                    )?;
+                }
+                let data = source.next().await;
+                self.send_data(data)?;
+            }
+            (Event::CopyIn, _) => progress.wants_data = true,
+            // The rest of the rows is discarded after the file has failed.
+            (Event::CopyData(_) | Event::Complete(_), CopyIo::ToFile(_))
+                if progress.outcome == Outcome::Failed => {}
+            (Event::CopyData(bytes), CopyIo::ToFile(file)) => {
+                if let Err(error) = file.write(&bytes) {
+                    self.complain(&format!("ERROR: {error}"))?;
+                    progress.outcome = Outcome::Failed;
+                    self.cancel().await?;
+                }
+            }
+            (Event::CopyData(bytes), _) => self.streams.out.write_all(&bytes)?,
+            (Event::Complete(tag), CopyIo::ToFile(file)) => match file.finish() {
+                Ok(()) => self.print_tag(&tag)?,
+                Err(error) => {
+                    self.complain(&format!("ERROR: {error}"))?;
+                    progress.outcome = Outcome::Failed;
+                }
+            },
+            (Event::Complete(_), CopyIo::ToStdout) | (Event::Empty | Event::Ready, _) => {}
+            (Event::Complete(tag), _) => match progress.result.take() {
+                Some(result) => self.print(&result.end())?,
+                None => self.print_tag(&tag)?,
+            },
+            (Event::Notice(notice), _) => self.complain(&notice.to_string())?,
+            (Event::Error(error), _) => {
+                if let Some(result) = progress.result.take() {
+                    self.print(&result.end_early())?;
+                }
+                self.complain(&error.to_string())?;
+                progress.outcome = Outcome::Failed;
+                progress.wants_data = false;
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes the next piece of a COPY's source, its end, or its failure on to the server.
+    fn send_data(&mut self, data: Result<Option<Vec<u8>>, String>) -> io::Result<()> {
+        match data {
+            Ok(Some(data)) => self.connection.copy_data(&data),
+            Ok(None) => {
+                self.connection.copy_done();
+                Ok(())
+            }
+            Err(reason) => self.connection.copy_fail(&reason),
         }
     }
 
@@ -299,6 +358,7 @@ impl Session {
                 | Event::Empty
                 | Event::Error(_)
                 | Event::Notice(_)
+                | Event::CopyIn
                 | Event::CopyData(_) => {}
             }
         }
@@ -317,6 +377,24 @@ impl Session {
 
     pub(crate) fn interrupt(&self) -> Interrupt {
         self.interrupt.clone()
+    }
+}
+
+/// The state of a statement while its answers arrive.
+struct Progress {
+    outcome: Outcome,
+    /// The result set that is being printed.
+    result: Option<ResultText>,
+    /// Whether the server waits for the next piece of COPY data.
+    wants_data: bool,
+    /// Whether the user has been told how to enter rows.
+    prompted: bool,
+}
+
+async fn next_data(copy: &mut CopyIo<'_, '_>) -> Result<Option<Vec<u8>>, String> {
+    match copy {
+        CopyIo::From(source) => source.next().await,
+        _ => Err(NO_COPY_DATA.to_owned()),
     }
 }
 

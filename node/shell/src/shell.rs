@@ -6,7 +6,9 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use crate::copy::{CopyCommand, CopyIo, Endpoint, OutputFile, Source, is_copy_from_stdin};
 use crate::help;
+use crate::input::{Script, check_encoding};
 use crate::meta::{self, Meta};
 use crate::render::{self, Column};
 use crate::session::{Outcome, Session, Stop};
@@ -34,13 +36,15 @@ pub(crate) struct Shell {
     pub(crate) buffer: Splitter,
     /// Whether anything failed so far.
     pub(crate) failed: bool,
-    /// Files being read, the innermost last.
-    files: Vec<PathBuf>,
+    /// Standard input, or the terminal.
+    pub(crate) stdin: Script,
+    /// Files and outputs of commands that are being run, the innermost last.
+    scripts: Vec<Script>,
 }
 
 impl Shell {
-    pub(crate) fn new(session: Session) -> Self {
-        Self { session, buffer: Splitter::default(), failed: false, files: Vec::new() }
+    pub(crate) fn new(session: Session, stdin: Script) -> Self {
+        Self { session, buffer: Splitter::default(), failed: false, stdin, scripts: Vec::new() }
     }
 
     /// Whether the next line continues a statement.
@@ -48,7 +52,7 @@ impl Shell {
         !self.buffer.text().is_empty()
     }
 
-    /// Takes a line; runs the statements it completes, or the command it is.
+    /// Takes a line with its line end; runs the statements it completes, or the command it is.
     pub(crate) async fn line(&mut self, line: &str) -> Result<Flow, Stop> {
         // Files may begin with a byte order mark, and may have been joined.
         let is_idle = self.buffer.open().is_none() && !self.buffer.is_statement();
@@ -56,7 +60,7 @@ impl Shell {
         // A backslash within a quote is text, and a word within a statement is SQL.
         let may_be_command = self.buffer.open().is_none()
             && (!self.buffer.is_statement() || line.trim_start().starts_with('\\'));
-        if may_be_command && let Some(parsed) = meta::parse(line.trim_end_matches('\r')) {
+        if may_be_command && let Some(parsed) = meta::parse(line) {
             return match parsed {
                 Ok(meta) => Box::pin(self.command(meta)).await,
                 Err(error) => {
@@ -65,12 +69,12 @@ impl Shell {
                 }
             };
         }
-        let statements = self.buffer.push(&format!("{line}\n"));
+        let statements = self.buffer.push(line);
         if !self.buffer.is_statement() && self.buffer.open().is_none() {
             self.buffer.clear();
         }
         for statement in statements {
-            if self.session.execute(&statement).await? == Outcome::Failed {
+            if self.execute(&statement).await? == Outcome::Failed {
                 // What was entered together with a failed statement may rely on it.
                 return Ok(self.after(Outcome::Failed));
             }
@@ -88,14 +92,13 @@ impl Shell {
         if !buffer.is_statement() {
             return Ok(Flow::Continue);
         }
-        let outcome = self.session.execute(buffer.text().trim()).await?;
+        let outcome = self.execute(buffer.text().trim()).await?;
         Ok(self.after(outcome))
     }
 
-    /// Runs a whole text, such as that of `-e` or a file.
+    /// Runs the text of an `-e`.
     pub(crate) async fn text(&mut self, text: &str) -> Result<Flow, Stop> {
-        // Not `lines`: a carriage return inside a string is data.
-        for line in text.split_terminator('\n') {
+        for line in crdb_text::split_lines(text) {
             let flow = self.line(line).await?;
             if flow != Flow::Continue {
                 return Ok(flow);
@@ -106,31 +109,99 @@ impl Shell {
 
     /// Runs a file, which may include others.
     pub(crate) async fn file(&mut self, path: &Path) -> Result<Flow, Stop> {
-        if self.files.len() >= INCLUDE_DEPTH_MAX {
-            let text = format!("ERROR: files include each other {INCLUDE_DEPTH_MAX} deep");
-            self.session.complain(&text)?;
-            return Ok(self.after(Outcome::Failed));
+        self.nested(Script::file(path)).await
+    }
+
+    /// Runs a script of its own, which neither continues nor leaves the statement being entered.
+    async fn nested(&mut self, script: Script) -> Result<Flow, Stop> {
+        if self.scripts.len() >= INCLUDE_DEPTH_MAX {
+            return self.fail(&format!("files include each other {INCLUDE_DEPTH_MAX} deep"));
         }
-        let text = match std::fs::read_to_string(path) {
-            Ok(text) => text,
-            Err(error) => {
-                self.session
-                    .complain(&format!("ERROR: cannot read {}: {error}", path.display()))?;
-                return Ok(self.after(Outcome::Failed));
-            }
-        };
-        self.files.push(path.to_owned());
-        let flow = self.nested_text(&text).await;
-        self.files.pop();
+        let outer = std::mem::take(&mut self.buffer);
+        self.scripts.push(script);
+        let flow = self.run_script().await;
+        self.scripts.pop();
+        self.buffer = outer;
         flow
     }
 
-    /// Runs a text of its own, which neither continues nor leaves the statement being entered.
-    async fn nested_text(&mut self, text: &str) -> Result<Flow, Stop> {
-        let outer = std::mem::take(&mut self.buffer);
-        let flow = self.text(text).await;
-        self.buffer = outer;
-        flow
+    /// Runs the innermost script, or else standard input, line by line as it arrives.
+    pub(crate) async fn run_script(&mut self) -> Result<Flow, Stop> {
+        let interrupt = self.session.interrupt();
+        loop {
+            let script = self.scripts.last_mut().unwrap_or(&mut self.stdin);
+            let line = tokio::select! {
+                biased;
+                line = script.next_line() => line,
+                () = interrupt.wait() => return Err(Stop::Interrupted),
+            };
+            let flow = match line {
+                Ok(Some(line)) => self.line(&line).await?,
+                Ok(None) => return self.end_of_input().await,
+                Err(error) => {
+                    let message = format!("cannot read {}: {error}", script.name);
+                    return self.fail(&message);
+                }
+            };
+            if flow != Flow::Continue {
+                return Ok(flow);
+            }
+        }
+    }
+
+    /// Runs a statement. The rows of a `COPY ... FROM STDIN` follow it in its script.
+    async fn execute(&mut self, statement: &str) -> Result<Outcome, Stop> {
+        if !is_copy_from_stdin(statement) {
+            return self.session.execute(statement, CopyIo::None).await;
+        }
+        let copy = CopyCommand { statement: statement.to_owned(), endpoint: Endpoint::FromScript };
+        self.copy(&copy).await
+    }
+
+    async fn copy(&mut self, copy: &CopyCommand) -> Result<Outcome, Stop> {
+        let Self { session, scripts, stdin, .. } = self;
+        let mut source = match &copy.endpoint {
+            Endpoint::ToStdout => return session.execute(&copy.statement, CopyIo::ToStdout).await,
+            Endpoint::ToFile(path) => return self.copy_to_file(&copy.statement, path).await,
+            Endpoint::FromFile(path) => Source::file(path),
+            Endpoint::FromScript => Source::inline(scripts.last_mut().unwrap_or(stdin)),
+            Endpoint::FromStdin => Source::inline(stdin),
+        };
+        let outcome = session.execute(&copy.statement, CopyIo::From(&mut source)).await?;
+        if outcome == Outcome::Failed && !session.settings.errexit {
+            let interrupt = session.interrupt();
+            tokio::select! {
+                biased;
+                skipped = source.skip_rest() => if let Err(error) = skipped {
+                    session.complain(&format!("ERROR: {error}"))?;
+                },
+                () = interrupt.wait() => return Err(Stop::Interrupted),
+            }
+        }
+        Ok(outcome)
+    }
+
+    async fn copy_to_file(&mut self, statement: &str, path: &Path) -> Result<Outcome, Stop> {
+        let mut file = match OutputFile::open(path) {
+            Ok(file) => file,
+            Err(error) => {
+                self.session.complain(&format!("ERROR: {error}"))?;
+                return Ok(Outcome::Failed);
+            }
+        };
+        let outcome = self.session.execute(statement, CopyIo::ToFile(&mut file)).await;
+        if !matches!(outcome, Ok(Outcome::Ok))
+            && let Some(warning) = file.incomplete()
+        {
+            self.session.complain(&warning)?;
+        }
+        outcome
+    }
+
+    /// Prints an error of the shell itself.
+    fn fail(&mut self, message: &str) -> Result<Flow, Stop> {
+        self.session.complain(&format!("ERROR: {message}"))?;
+        Ok(self.after(Outcome::Failed))
     }
 
     fn after(&mut self, outcome: Outcome) -> Flow {
@@ -143,7 +214,7 @@ impl Shell {
         let result = match command {
             Meta::Quit => return Ok(Flow::Quit),
             Meta::Statement(sql) => {
-                let outcome = self.session.execute(&sql).await?;
+                let outcome = self.execute(&sql).await?;
                 return Ok(self.after(outcome));
             }
             Meta::Include { path, relative } => {
@@ -153,6 +224,10 @@ impl Shell {
             Meta::RunOutput(command) => return self.run_output(&command).await,
             Meta::Connect(arguments) => {
                 let outcome = self.connect(&arguments).await?;
+                return Ok(self.after(outcome));
+            }
+            Meta::Copy(copy) => {
+                let outcome = self.copy(&copy).await?;
                 return Ok(self.after(outcome));
             }
             Meta::Run(command) => self.run(command).await?,
@@ -201,7 +276,7 @@ impl Shell {
 
     fn resolve(&self, path: &str, relative: bool) -> PathBuf {
         let path = Path::new(path);
-        match self.files.last().and_then(|file| file.parent()) {
+        match self.scripts.iter().rev().find_map(|script| script.path.as_deref()?.parent()) {
             Some(folder) if relative && path.is_relative() => folder.join(path),
             _ => path.to_owned(),
         }
@@ -255,9 +330,13 @@ impl Shell {
         })
         .await;
         let error = match output {
-            Ok(output) if output.status.success() => match String::from_utf8(output.stdout) {
-                Ok(text) => return self.nested_text(&text).await,
-                Err(_) => "the command printed something other than text".to_owned(),
+            Ok(output) if output.status.success() => match check_encoding(output.stdout.as_slice())
+            {
+                Ok(()) => {
+                    let text = std::io::Cursor::new(output.stdout);
+                    return self.nested(Script::stream("the command's output", text)).await;
+                }
+                Err(error) => format!("the command printed something other than text: {error}"),
             },
             // A command that fails half-way has printed half of its statements.
             Ok(output) => format!("the command ended with {}; nothing was run", output.status),

@@ -11,7 +11,7 @@
 //! | `b'` `B'`   | `'`                                 | yes           | yes               |
 //! | `"`         | `"`                                 | yes           | no                |
 //! | `$tag$`     | `$tag$`                             | no            | no                |
-//! | `--`        | end of line                         | no            | no                |
+//! | `--`        | LF or CR                            | no            | no                |
 //! | `/*`        | `*/`, nesting                       | no            | no                |
 //!
 //! Invariants: the pieces and the rest joined together are the input, and a statement handed out
@@ -128,6 +128,25 @@ impl Splitter {
     }
 }
 
+/// The words, quoted texts and signs of a text with their offsets, without blanks and comments.
+pub(crate) fn words(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    let mut end = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let (start, tail) = (end, text.get(end..)?);
+            let first = tail.chars().next()?;
+            let Token { kind, mut len, .. } = token(tail, first, false);
+            if is_word(first) && len == first.len_utf8() {
+                len = tail.find(|c| !is_word(c)).unwrap_or(tail.len());
+            }
+            end += len;
+            if kind != Kind::Blank {
+                return Some((start, tail.get(..len)?));
+            }
+        }
+    })
+}
+
 #[derive(PartialEq, Eq)]
 enum Kind {
     Semicolon,
@@ -172,7 +191,7 @@ fn token(tail: &str, first: char, previous_is_word: bool) -> Token {
             None => content(1, None),
         },
         '-' if tail.starts_with("--") => {
-            let len = tail.find('\n').map_or(tail.len(), |at| at + 1);
+            let len = tail.find(['\n', '\r']).map_or(tail.len(), |at| at + 1);
             Token { kind: Kind::Blank, len, open: None }
         }
         '/' if tail.starts_with("/*") => {
@@ -277,6 +296,11 @@ mod tests {
             statements("select 1 -- it's; \n + 2; /* ; /* ' */ ; */ select 3;"),
             ["select 1 -- it's; \n + 2", "/* ; /* ' */ ; */ select 3"]
         );
+    }
+
+    #[test]
+    fn a_carriage_return_ends_a_comment() {
+        assert_eq!(statements("-- first\rselect 1;"), ["-- first\rselect 1"]);
     }
 
     #[test]

@@ -3,6 +3,8 @@
 //! The server speaks the wire protocol on a free port of loopback; what it answers to a statement
 //! is written in the test.
 
+mod files;
+
 use std::io::{Cursor, Read as _, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
@@ -11,8 +13,9 @@ use std::thread::JoinHandle;
 use expect_test::{Expect, expect};
 use tokio::sync::Notify;
 
+use crate::input::Script;
 use crate::render::Format;
-use crate::run::{Input, ShellArgs, ShellExit, run_with};
+use crate::run::{ShellArgs, ShellExit, run_with};
 use crate::session::{Interrupt, Stop, Streams};
 use crate::settings::Settings;
 use crate::target::Target;
@@ -102,7 +105,20 @@ fn answer(statement: &str) -> Answer {
             ready(b'I'),
         ]
         .concat(),
-        "copy in" => message(b'G', &[0, 0, 0]),
+        "copy in" | "COPY t FROM STDIN" => message(b'G', &[0, 0, 0]),
+        "COPY missing FROM STDIN" | "COPY missing TO STDOUT" => return answer("fail"),
+        "COPY strict FROM STDIN" => {
+            let failed = message(b'E', b"SERROR\0C22P04\0Mbad row\0WCOPY strict, line 1\0\0");
+            [message(b'G', &[0, 0, 0]), failed, ready(b'I')].concat()
+        }
+        "COPY t TO STDOUT" | "COPY broken TO STDOUT" => {
+            let rows = [message(b'H', &[0, 0, 0]), message(b'd', b"1\n"), message(b'd', b"2\n")];
+            let end = match statement.contains("broken") {
+                true => problem(b'E', "ERROR", "22012", "division by zero", "-"),
+                false => [message(b'c', b""), complete("COPY 2")].concat(),
+            };
+            [rows.concat(), end, ready(b'I')].concat()
+        }
         "garbage" => vec![b'T', 0, 0, 0, 1],
         "huge" => vec![b'D', 0x7f, 255, 255, 255],
         "close" => return Answer::Close,
@@ -145,6 +161,8 @@ fn read_startup(stream: &mut TcpStream) -> Vec<u8> {
 }
 
 fn serve(stream: &mut TcpStream, listener: &TcpListener, seen: &mut Vec<String>) {
+    // The data of the COPY that is open.
+    let mut copied: Option<Vec<u8>> = None;
     loop {
         let mut tag = [0];
         // A shell that was refused leaves without a word.
@@ -153,6 +171,20 @@ fn serve(stream: &mut TcpStream, listener: &TcpListener, seen: &mut Vec<String>)
         }
         let body = read_startup(stream);
         let text = String::from_utf8_lossy(&body).trim_end_matches('\0').to_owned();
+        match (&tag, &mut copied) {
+            (b"d" | b"c" | b"f", None) => continue,
+            (b"d", Some(data)) => {
+                data.extend(body);
+                continue;
+            }
+            (b"c", Some(data)) => {
+                seen.push(format!("data {:?}", String::from_utf8_lossy(data)));
+                stream.write_all(&[complete("COPY"), ready(b'I')].concat()).unwrap();
+                copied = None;
+                continue;
+            }
+            _ => copied = matches!(text.as_str(), "copy in" | "COPY t FROM STDIN").then(Vec::new),
+        }
         if tag == *b"f" {
             seen.push(format!("copy refused: {text}"));
             let failed = problem(b'E', "ERROR", "57014", "COPY failed", "no");
@@ -207,10 +239,15 @@ fn target(port: u16) -> Target {
     }
 }
 
-async fn shell(args: ShellArgs, stdin: &str, port: u16, interrupt: Interrupt) -> String {
+async fn shell(
+    args: ShellArgs,
+    stdin: impl AsRef<[u8]>,
+    port: u16,
+    interrupt: Interrupt,
+) -> String {
     let (out, err) = (Captured::default(), Captured::default());
     let streams = Streams { out: Box::new(out.clone()), err: Box::new(err.clone()) };
-    let input = Input::Reader(Box::new(Cursor::new(stdin.to_owned())));
+    let input = Script::stream("the input", Cursor::new(stdin.as_ref().to_vec()));
     let settings = Settings::new(false, false);
     let exit = run_with(&args, target(port), settings, streams, interrupt, input).await;
     let exit = match exit {
@@ -223,7 +260,7 @@ async fn shell(args: ShellArgs, stdin: &str, port: u16, interrupt: Interrupt) ->
 }
 
 /// Runs a shell against a server of this greeting; gives what it printed and the server saw.
-async fn run(args: ShellArgs, stdin: &str, greetings: Vec<Vec<u8>>) -> String {
+async fn run(args: ShellArgs, stdin: impl AsRef<[u8]>, greetings: Vec<Vec<u8>>) -> String {
     let server = Server::start(greetings);
     let interrupt = Interrupt::Notify(Arc::new(Notify::new()));
     let printed = shell(args, stdin, server.port, interrupt).await;
@@ -395,7 +432,7 @@ async fn a_server_that_breaks_the_protocol_is_left() {
 }
 
 #[tokio::test]
-async fn copy_from_the_client_is_refused() {
+async fn a_copy_that_the_shell_did_not_expect_is_refused() {
     check(
         execute(&["copy in"]),
         "",
@@ -405,7 +442,7 @@ async fn copy_from_the_client_is_refused() {
         SQLSTATE: 57014
         HINT: no
         -- Failure
-        -- saw [copy in | copy refused: this shell does not support COPY FROM STDIN]
+        -- saw [copy in | copy refused: the shell has no data for this statement]
     "#]],
     )
     .await;

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 
-use bytes::BytesMut;
+use bytes::{Buf as _, BytesMut};
 use postgres_protocol::message::backend::{self, DataRowBody, ErrorFields, Message};
 use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -30,6 +30,9 @@ const MESSAGE_BYTES_MAX: i32 = 1 << 30;
 /// SQLSTATE `cannot_connect_now`: the server runs but serves no SQL yet.
 const CANNOT_CONNECT_NOW: &str = "57P03";
 
+/// The reason for failing a COPY for which the caller has no rows.
+pub(crate) const NO_COPY_DATA: &str = "the shell has no data for this statement";
+
 /// An error or notice as the server sent it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ServerMessage {
@@ -43,6 +46,8 @@ pub(crate) struct ServerMessage {
     pub detail: Option<String>,
     /// What to do about it.
     pub hint: Option<String>,
+    /// The place of the error, such as the line of a COPY.
+    pub context: Option<String>,
 }
 
 impl ServerMessage {
@@ -58,6 +63,7 @@ impl ServerMessage {
                 b'M' => result.message = text,
                 b'D' => result.detail = Some(text),
                 b'H' => result.hint = Some(text),
+                b'W' => result.context = Some(text),
                 _ => {}
             }
         }
@@ -77,6 +83,9 @@ impl std::fmt::Display for ServerMessage {
         }
         if let Some(hint) = &self.hint {
             write!(f, "\nHINT: {hint}")?;
+        }
+        if let Some(context) = &self.context {
+            write!(f, "\nCONTEXT: {context}")?;
         }
         Ok(())
     }
@@ -163,6 +172,8 @@ pub(crate) enum Event {
     Error(ServerMessage),
     /// A notice, at any time.
     Notice(ServerMessage),
+    /// The server waits for data of `COPY ... FROM STDIN`, and all earlier data has been sent.
+    CopyIn,
     /// Data of `COPY ... TO STDOUT`.
     CopyData(bytes::Bytes),
     /// The server waits for the next statement.
@@ -200,6 +211,10 @@ impl CancelKey {
 pub(crate) struct Connection {
     stream: TcpStream,
     received: BytesMut,
+    /// Messages that wait to be sent, the first possibly in part.
+    outgoing: BytesMut,
+    /// Whether a `COPY ... FROM STDIN` takes more data.
+    copying: bool,
     parameters: BTreeMap<String, String>,
     cancel_key: Option<CancelKey>,
     transaction: TransactionState,
@@ -222,6 +237,8 @@ impl Connection {
         let mut connection = Self {
             stream,
             received: BytesMut::with_capacity(16 * 1024),
+            outgoing: BytesMut::new(),
+            copying: false,
             parameters: BTreeMap::new(),
             cancel_key: None,
             transaction: TransactionState::Idle,
@@ -304,9 +321,47 @@ impl Connection {
         self.check()?;
         let mut message = BytesMut::new();
         frontend::query(statement, &mut message)?;
-        let sent = self.stream.write_all(&message).await;
+        // A COPY that failed may have left half a message.
+        let mut messages = self.outgoing.split().chain(message);
+        let sent = self.stream.write_all_buf(&mut messages).await;
         self.broken |= sent.is_err();
         sent
+    }
+
+    /// Queues data of a COPY; [`Self::next`] sends it and then returns [`Event::CopyIn`] again.
+    pub(crate) fn copy_data(&mut self, data: &[u8]) -> io::Result<()> {
+        frontend::CopyData::new(data)?.write(&mut self.outgoing);
+        Ok(())
+    }
+
+    /// Queues the end of a COPY's data.
+    pub(crate) fn copy_done(&mut self) {
+        self.copying = false;
+        frontend::copy_done(&mut self.outgoing);
+    }
+
+    /// Makes a COPY fail, if it still takes data. The server's error repeats the reason.
+    pub(crate) fn copy_fail(&mut self, reason: &str) -> io::Result<()> {
+        if std::mem::take(&mut self.copying) {
+            frontend::copy_fail(&reason.replace('\0', " "), &mut self.outgoing)?;
+        }
+        Ok(())
+    }
+
+    /// Sends queued messages until all are sent (true) or the server has said something (false).
+    async fn flush(&mut self) -> io::Result<bool> {
+        let (mut reader, mut writer) = self.stream.split();
+        while self.received.is_empty() {
+            if self.outgoing.is_empty() {
+                return Ok(true);
+            }
+            tokio::select! {
+                biased;
+                read = reader.read_buf(&mut self.received) => if read? == 0 { break },
+                written = writer.write_buf(&mut self.outgoing) => { written?; },
+            }
+        }
+        Ok(false)
     }
 
     /// Waits for what the server says next.
@@ -323,17 +378,23 @@ impl Connection {
 
     async fn next_event(&mut self) -> io::Result<Event> {
         loop {
+            if !self.outgoing.is_empty() && self.flush().await? && self.copying {
+                return Ok(Event::CopyIn);
+            }
             return Ok(match self.receive().await? {
                 Message::RowDescription(body) => Event::Columns(read_columns(&body)?),
                 Message::DataRow(body) => Event::Row(read_cells(&body)?),
                 Message::CommandComplete(body) => Event::Complete(body.tag()?.to_owned()),
                 Message::EmptyQueryResponse => Event::Empty,
-                Message::ErrorResponse(body) => Event::Error(ServerMessage::read(body.fields())?),
+                Message::ErrorResponse(body) => {
+                    self.copying = false;
+                    Event::Error(ServerMessage::read(body.fields())?)
+                }
                 Message::NoticeResponse(body) => Event::Notice(ServerMessage::read(body.fields())?),
                 Message::CopyData(body) => Event::CopyData(body.into_bytes()),
                 Message::CopyInResponse(_) => {
-                    self.refuse_copy().await?;
-                    continue;
+                    self.copying = true;
+                    Event::CopyIn
                 }
                 Message::ParameterStatus(body) => {
                     self.set_parameter(&body)?;
@@ -382,19 +443,11 @@ impl Connection {
 
     /// Says goodbye to the server.
     pub(crate) async fn close(mut self) {
-        let mut message = BytesMut::new();
-        frontend::terminate(&mut message);
+        frontend::terminate(&mut self.outgoing);
         // The server may be gone already, which is as good as having said goodbye.
-        if self.stream.write_all(&message).await.is_ok() {
+        if self.stream.write_all(&self.outgoing).await.is_ok() {
             self.stream.shutdown().await.unwrap_or_default();
         }
-    }
-
-    /// Answers `COPY ... FROM STDIN`, which the shell cannot feed.
-    async fn refuse_copy(&mut self) -> io::Result<()> {
-        let mut message = BytesMut::new();
-        frontend::copy_fail("this shell does not support COPY FROM STDIN", &mut message)?;
-        self.stream.write_all(&message).await
     }
 
     fn check(&self) -> io::Result<()> {

@@ -1,0 +1,151 @@
+//! The client's side of COPY: the source of the rows that are sent, and the file for rows received.
+//!
+//! Invariants:
+//! 1. A COPY is completed only if its source was read to the end; otherwise it is failed, and the
+//!    server keeps none of its rows.
+//! 2. The rows that follow a COPY in a script never run as SQL, even if the COPY fails.
+//! 3. An existing file is overwritten only once the server has accepted the COPY.
+
+mod command;
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufWriter, Write as _};
+use std::path::Path;
+
+pub(crate) use command::{CopyCommand, Endpoint, is_copy_from_stdin};
+
+use crate::input::{Chunks, Script};
+
+/// The client's end of a statement's COPY data.
+pub(crate) enum CopyIo<'a, 's> {
+    /// Nothing to send. Rows received go to standard output, followed by the command tag.
+    None,
+    /// Rows to send.
+    From(&'a mut Source<'s>),
+    /// Rows received go to standard output without a tag, so that it can be redirected.
+    ToStdout,
+    /// Rows received go to a file.
+    ToFile(&'a mut OutputFile),
+}
+
+/// The rows of a `COPY ... FROM STDIN`.
+pub(crate) enum Source<'a> {
+    /// A file, sent as it is: the server decodes it.
+    File { name: String, chunks: Chunks },
+    /// The lines of a script up to `\.`, or to its end.
+    Inline { script: &'a mut Script, ended: bool },
+}
+
+fn is_end_marker(line: &str) -> bool {
+    line.trim_end_matches(['\n', '\r']) == "\\."
+}
+
+fn unreadable(name: &str, error: &io::Error) -> String {
+    format!("cannot read {name}: {error}")
+}
+
+impl<'a> Source<'a> {
+    pub(crate) fn file(path: &Path) -> Self {
+        Self::File { name: path.display().to_string(), chunks: Chunks::file(path.to_owned()) }
+    }
+
+    pub(crate) fn inline(script: &'a mut Script) -> Self {
+        Self::Inline { script, ended: false }
+    }
+
+    /// Whether a person types the rows. [`Self::next`] must not be dropped then.
+    pub(crate) fn is_terminal(&self) -> bool {
+        matches!(self, Self::Inline { script, .. } if script.is_terminal())
+    }
+
+    /// The next piece of data; `None` at the end. Dropping the future loses nothing.
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<u8>>, String> {
+        match self {
+            Self::File { name, chunks } => chunks.next().await.map_err(|e| unreadable(name, &e)),
+            Self::Inline { ended: true, .. } => Ok(None),
+            Self::Inline { script, ended } => {
+                let rows = inline_rows(script, ended).await;
+                *ended |= !matches!(rows, Ok(Some(_)));
+                rows.map_err(|error| unreadable(&script.name, &error))
+            }
+        }
+    }
+
+    /// Skips the rows that a failed COPY left in its script.
+    pub(crate) async fn skip_rest(&mut self) -> Result<(), String> {
+        match self {
+            Self::File { .. } | Self::Inline { ended: true, .. } => {}
+            // Only pasted rows are skipped: a person sees the error and stops typing.
+            Self::Inline { script, .. } if script.is_terminal() => {
+                while script.buffered_line().is_ok_and(|it| it.is_some_and(|it| !is_end_marker(it)))
+                {
+                }
+            }
+            Self::Inline { .. } => while self.next().await?.is_some() {},
+        }
+        Ok(())
+    }
+}
+
+/// Waits for one row and adds those that have been read with it. Sets `ended` at `\.`.
+async fn inline_rows(script: &mut Script, ended: &mut bool) -> io::Result<Option<Vec<u8>>> {
+    let Some(mut rows) = script.next_line().await?.filter(|line| !is_end_marker(line)) else {
+        return Ok(None);
+    };
+    while let Some(line) = script.buffered_line()? {
+        if is_end_marker(line) {
+            *ended = true;
+            break;
+        }
+        rows.push_str(line);
+    }
+    Ok(Some(rows.into_bytes()))
+}
+
+/// The file of a `\copy ... TO`.
+pub(crate) struct OutputFile {
+    name: String,
+    writer: BufWriter<File>,
+    /// Whether the previous content is gone.
+    started: bool,
+}
+
+impl OutputFile {
+    /// Opens the file before the statement runs, since that may delete the rows that it returns.
+    pub(crate) fn open(path: &Path) -> Result<Self, String> {
+        let name = path.display().to_string();
+        match OpenOptions::new().write(true).create(true).truncate(false).open(path) {
+            Ok(file) => Ok(Self { name, writer: BufWriter::new(file), started: false }),
+            Err(error) => Err(format!("cannot write {name}: {error}")),
+        }
+    }
+
+    /// Appends data; the first call empties the file.
+    pub(crate) fn write(&mut self, data: &[u8]) -> Result<(), String> {
+        let written = self.start().and_then(|()| self.writer.write_all(data));
+        written.map_err(|error| self.unwritable(&error))
+    }
+
+    /// Completes the file, which may have no rows.
+    pub(crate) fn finish(&mut self) -> Result<(), String> {
+        self.start().and_then(|()| self.writer.flush()).map_err(|error| self.unwritable(&error))
+    }
+
+    /// The warning after a failure, if the file was changed.
+    pub(crate) fn incomplete(&self) -> Option<String> {
+        self.started.then(|| format!("warning: {} is incomplete", self.name))
+    }
+
+    fn start(&mut self) -> io::Result<()> {
+        let file = self.writer.get_ref();
+        // Pipes and devices have no length.
+        if !std::mem::replace(&mut self.started, true) && file.metadata()?.is_file() {
+            file.set_len(0)?;
+        }
+        Ok(())
+    }
+
+    fn unwritable(&self, error: &io::Error) -> String {
+        format!("cannot write {}: {error}", self.name)
+    }
+}

@@ -1,0 +1,200 @@
+//! Files, standard input and the terminal as streams of chunks or lines.
+//!
+//! Invariants:
+//! 1. Except on the terminal, a read may be dropped at any await point without losing input.
+//! 2. Memory holds a few chunks and one line, however long the input is.
+
+use std::fs::File;
+use std::io::{self, Read, Seek as _, Write as _};
+use std::path::{Path, PathBuf};
+
+use crdb_text::Lines;
+use crdb_text::limits::{CHUNK_BYTES, LINE_BYTES_MAX};
+use tokio::sync::mpsc;
+
+use crate::session::Interrupt;
+
+/// Chunks that are read ahead; a full channel stops the reading.
+const READ_AHEAD_CHUNKS: usize = 4;
+
+/// Linux cuts off a typed line at this length.
+const TERMINAL_LINE_BYTES_MAX: usize = 4095;
+
+/// The prompt for the rows of a COPY.
+const COPY_PROMPT: &str = ">> ";
+
+type Open = Box<dyn FnOnce() -> io::Result<Box<dyn Read>> + Send>;
+
+/// The bytes of a file or pipe, read by a thread that starts with the first call of `next`.
+pub(crate) struct Chunks {
+    unstarted: Option<(Open, mpsc::Sender<io::Result<Vec<u8>>>)>,
+    receiver: mpsc::Receiver<io::Result<Vec<u8>>>,
+}
+
+impl Chunks {
+    pub(crate) fn new(reader: impl Read + Send + 'static) -> Self {
+        Self::opened_by(Box::new(|| Ok(Box::new(reader))))
+    }
+
+    /// Reads a file. The thread opens it, because opening a named pipe can block.
+    pub(crate) fn file(path: PathBuf) -> Self {
+        Self::opened_by(Box::new(|| Ok(Box::new(File::open(path)?))))
+    }
+
+    fn opened_by(open: Open) -> Self {
+        let (sender, receiver) = mpsc::channel(READ_AHEAD_CHUNKS);
+        Self { unstarted: Some((open, sender)), receiver }
+    }
+
+    /// The next chunk; `None` at the end.
+    pub(crate) async fn next(&mut self) -> io::Result<Option<Vec<u8>>> {
+        if let Some((open, sender)) = self.unstarted.take() {
+            // The thread is not joined: it may sit in a read that never ends, which must not keep
+            // an interrupted process alive. It ends with its input or with the receiver.
+            std::thread::Builder::new().name("shell-input".to_owned()).spawn(move || {
+                let send = |chunk: &[u8]| {
+                    let sent = sender.blocking_send(Ok(chunk.to_vec()));
+                    sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
+                };
+                if let Err(error) = open().and_then(|reader| for_each_chunk(reader, send)) {
+                    drop(sender.blocking_send(Err(error)));
+                }
+            })?;
+        }
+        self.receiver.recv().await.transpose()
+    }
+}
+
+fn for_each_chunk(
+    mut reader: impl Read,
+    mut take: impl FnMut(&[u8]) -> io::Result<()>,
+) -> io::Result<()> {
+    let mut buffer = vec![0; CHUNK_BYTES];
+    loop {
+        match reader.read(&mut buffer) {
+            Ok(0) => return Ok(()),
+            Ok(length) => take(buffer.get(..length).unwrap_or_default())?,
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Checks that a script is text throughout, so that a bad line does not stop it half way.
+pub(crate) fn check_encoding(reader: impl Read) -> io::Result<()> {
+    let mut lines = Lines::new(LINE_BYTES_MAX);
+    let skip = |lines: &mut Lines| {
+        while lines.next_line()?.is_some() {}
+        Ok(())
+    };
+    for_each_chunk(reader, |chunk| {
+        lines.push(chunk);
+        skip(&mut lines)
+    })?;
+    lines.finish();
+    skip(&mut lines)
+}
+
+/// A source of lines: statements, commands, and the rows that follow a `COPY ... FROM STDIN`.
+pub(crate) struct Script {
+    /// Its name in messages.
+    pub(crate) name: String,
+    /// The file, for `\ir`.
+    pub(crate) path: Option<PathBuf>,
+    lines: Lines,
+    /// `None` for the terminal.
+    chunks: Option<Chunks>,
+    /// Whether the end, or an error, has been reached and reported.
+    exhausted: bool,
+}
+
+impl Script {
+    fn new(name: String, path: Option<PathBuf>, chunks: Option<Chunks>) -> Self {
+        Self { name, path, lines: Lines::new(LINE_BYTES_MAX), chunks, exhausted: false }
+    }
+
+    pub(crate) fn stream(name: &str, reader: impl Read + Send + 'static) -> Self {
+        Self::new(name.to_owned(), None, Some(Chunks::new(reader)))
+    }
+
+    pub(crate) fn file(path: &Path) -> Self {
+        let owned = path.to_owned();
+        let chunks = Chunks::opened_by(Box::new(|| {
+            let mut file = File::open(owned)?;
+            if file.metadata()?.is_file() {
+                let start = file.stream_position()?;
+                check_encoding(&file)?;
+                file.seek(io::SeekFrom::Start(start))?;
+            }
+            Ok(Box::new(file))
+        }));
+        Self::new(path.display().to_string(), Some(path.to_owned()), Some(chunks))
+    }
+
+    /// The terminal. The interactive shell enters what it reads; only a COPY prompts by itself.
+    pub(crate) fn terminal() -> Self {
+        Self::new("the terminal".to_owned(), None, None)
+    }
+
+    pub(crate) fn is_terminal(&self) -> bool {
+        self.chunks.is_none()
+    }
+
+    /// Replaces the pending lines of the terminal with typed or pasted text.
+    pub(crate) fn enter(&mut self, text: &str) {
+        *self = Self::terminal();
+        self.lines.push(format!("{text}\n").as_bytes());
+        self.lines.finish();
+    }
+
+    /// The next line with its line end, if it has been read already.
+    pub(crate) fn buffered_line(&mut self) -> io::Result<Option<&str>> {
+        if self.exhausted {
+            return Ok(None);
+        }
+        self.lines.next_line().inspect_err(|_| self.exhausted = true).map_err(io::Error::from)
+    }
+
+    /// The next line with its line end; `None` at the end, and after an error.
+    ///
+    /// On the terminal this must not be dropped, because its prompt would stay active.
+    pub(crate) async fn next_line(&mut self) -> io::Result<Option<String>> {
+        loop {
+            if let Some(line) = self.buffered_line()? {
+                return Ok(Some(line.to_owned()));
+            }
+            match &mut self.chunks {
+                None => match prompt().await? {
+                    Some(text) => self.enter(&text),
+                    None => return Ok(None),
+                },
+                Some(_) if self.exhausted || self.lines.is_finished() => return Ok(None),
+                Some(chunks) => match chunks.next().await.inspect_err(|_| self.exhausted = true)? {
+                    Some(chunk) => self.lines.push(&chunk),
+                    None => self.lines.finish(),
+                },
+            }
+        }
+    }
+}
+
+/// Prompts for a row of a COPY; `None` for Ctrl-D.
+///
+/// The line editor is not used, because it swallows tabs and lines that are typed ahead.
+async fn prompt() -> io::Result<Option<String>> {
+    write!(io::stderr(), "{COPY_PROMPT}")?;
+    let mut reading = tokio::task::spawn_blocking(|| io::stdin().lines().next().transpose());
+    let line = tokio::select! {
+        line = &mut reading => line??,
+        () = Interrupt::Signal.wait() => {
+            // The read cannot be cancelled, and would take the next statement.
+            write!(io::stderr(), "\nPress Enter to continue.")?;
+            drop(reading.await);
+            return Err(io::Error::other("canceled by the user"));
+        }
+    };
+    if line.as_ref().is_some_and(|line| line.len() >= TERMINAL_LINE_BYTES_MAX) {
+        return Err(io::Error::other("the row is longer than a terminal allows; use a file"));
+    }
+    Ok(line)
+}
