@@ -10,6 +10,7 @@ mod busy;
 mod cli;
 mod cluster;
 mod durability;
+mod files;
 mod large;
 mod membership;
 mod open_files;

@@ -194,8 +194,8 @@ fn locality(args: &NodeArgs) -> Result<Vec<(String, String)>, Failure> {
     let bad = |reason: String| {
         Failure::bad_flag(format!("invalid --locality-file {}: {reason}", path.display()))
     };
-    let text = std::fs::read_to_string(path).map_err(|error| bad(error.to_string()))?;
-    parse_locality(text.trim()).map_err(bad)
+    let text = std::fs::File::open(path).and_then(crdb_text::read_to_string);
+    super::values::parse_locality_file(&text.map_err(|error| bad(error.to_string()))?).map_err(bad)
 }
 
 /// The first label of a host name, if it looks like a region: `us-east-1`.

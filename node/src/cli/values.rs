@@ -112,6 +112,12 @@ pub(crate) fn parse_locality(text: &str) -> Result<Vec<(String, String)>, String
     Ok(tiers)
 }
 
+/// Reads the tiers of a file, which commas or line ends separate.
+pub(crate) fn parse_locality_file(text: &str) -> Result<Vec<(String, String)>, String> {
+    let lines = crdb_text::split_lines(text).map(|line| line.trim().trim_matches(','));
+    parse_locality(&lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join(","))
+}
+
 /// Reads `PATH` or `path=PATH`.
 pub(crate) fn parse_store(text: &str) -> Result<PathBuf, String> {
     if text.is_empty() {
@@ -139,6 +145,13 @@ pub(crate) fn parse_store(text: &str) -> Result<PathBuf, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_line_end_in_a_locality_file_separates_tiers() {
+        for text in ["region=eu,zone=a\r\n\r\n", "region=eu\rzone=a", "region=eu,\n zone=a\n"] {
+            assert_eq!(parse_locality_file(text), parse_locality("region=eu,zone=a"), "{text:?}");
+        }
+    }
 
     #[test]
     fn sizes() {

@@ -1,7 +1,7 @@
 //! `crdb zone`: zone configurations by the names and documents of an older command, on top of
 //! CONFIGURE ZONE.
 
-use std::io::Read as _;
+use std::fs::File;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
@@ -227,12 +227,8 @@ fn document(args: &SetArgs) -> Result<String, Failure> {
     let unread = |error: std::io::Error| Failure::new(format!("unable to read the file: {error}"));
     match args.file.as_deref() {
         None | Some("") => Err(Failure::new("no filename specified with -f")),
-        Some("-") => {
-            let mut text = String::new();
-            std::io::stdin().read_to_string(&mut text).map_err(unread)?;
-            Ok(text)
-        }
-        Some(path) => std::fs::read_to_string(path).map_err(unread),
+        Some("-") => crdb_text::read_to_string(std::io::stdin()).map_err(unread),
+        Some(path) => File::open(path).and_then(crdb_text::read_to_string).map_err(unread),
     }
 }
 

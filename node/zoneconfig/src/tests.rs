@@ -145,7 +145,7 @@ fn what_breaks_a_rule_is_refused_by_name() {
     }
     expect![[r#"
         unsupported NULL value for "num_replicas"
-        unable to parse zoneConfig file: the value of gc.ttlseconds has the wrong type
+        unable to parse zoneConfig file: the value of gc.ttlseconds has the wrong type: write it without quotes or units
         unsupported zone config parameter: "gc.ttl"
         unable to parse zoneConfig file: it is no list of fields, such as num_replicas: 3
         unable to parse zoneConfig file: did not find expected node content at line 2 column 1, while parsing a flow node

@@ -12,13 +12,32 @@ fn unreadable(why: impl std::fmt::Display) -> ZoneError {
     ZoneError::Invalid(format!("unable to parse zoneConfig file: {why}"))
 }
 
+/// The character that an editor or a web page left in a document that does not parse.
+fn likely_cause(text: &str) -> Option<&'static str> {
+    text.split(['\n', '\r']).map(|line| line.trim_start_matches(' ')).find_map(|line| {
+        if line.starts_with('\t') {
+            Some("a line is indented with a tab: use spaces")
+        } else if line.starts_with("```") {
+            Some("the document has a Markdown fence: remove the lines with ```")
+        } else {
+            line.contains('\u{a0}').then_some("a line has a no-break space: use a plain space")
+        }
+    })
+}
+
 impl ZoneConfig {
     /// Sets the fields that a YAML document names.
     ///
     /// # Errors
     /// It does not parse, or names a field or value that there is not.
     pub(crate) fn set_from_yaml(&mut self, text: &str) -> Result<(), ZoneError> {
-        let document: Value = serde_yaml::from_str(text).map_err(unreadable)?;
+        // The library counts a byte order mark as indentation of the first line.
+        let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+        let document: Value =
+            serde_yaml::from_str(text).map_err(|error| match likely_cause(text) {
+                Some(cause) => unreadable(format!("{error}; {cause}")),
+                None => unreadable(error),
+            })?;
         let map = match document {
             Value::Null => return Ok(()),
             Value::Mapping(map) => map,
@@ -54,7 +73,9 @@ impl ZoneConfig {
             (field, Value::Bool(value)) => self.set(field, &FieldValue::Bool(*value))?,
             (field, value) => {
                 let number = value.as_i64().ok_or_else(|| {
-                    unreadable(format!("the value of {} has the wrong type", field.name()))
+                    let fix =
+                        if value.is_string() { ": write it without quotes or units" } else { "" };
+                    unreadable(format!("the value of {} has the wrong type{fix}", field.name()))
                 })?;
                 self.set(field, &FieldValue::Int(number))?;
             }
@@ -75,5 +96,36 @@ impl ZoneConfig {
             }
         }
         if yaml.is_empty() { "{}\n".to_owned() } else { yaml }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn errors_name_invisible_causes() {
+        for (text, cause) in [
+            ("gc:\n\tttlseconds: 600", "indented with a tab"),
+            ("num_replicas:\u{a0}3\ngc: {}", "no-break space"),
+            ("```yaml\nnum_replicas: 3\n```", "Markdown fence"),
+            ("num_replicas: '3'", "without quotes"),
+        ] {
+            let error = ZoneConfig::default().set_from_yaml(text).unwrap_err().to_string();
+            assert!(error.contains(cause), "{error}");
+        }
+    }
+
+    #[test]
+    fn line_ends_and_a_byte_order_mark_do_not_change_a_document() {
+        let clean = "gc:\n  ttlseconds: 600\nnum_replicas: 5\nconstraints: [+region=eu]\n";
+        for mark in ["", "\u{feff}", "\u{feff}# a comment\n"] {
+            for end in ["\n", "\r\n", "\r"] {
+                let text = format!("{mark}{}", clean.trim_end()).replace('\n', end);
+                let mut config = ZoneConfig::default();
+                config.set_from_yaml(&text).unwrap();
+                assert_eq!(config.to_yaml(), clean, "{text:?}");
+            }
+        }
     }
 }
