@@ -1,12 +1,14 @@
 //! The engine on disk: one RocksDB with a column family for each [`Family`].
 //!
-//! Every write goes through the write-ahead log, whose files are recycled so that a sync
-//! overwrites blocks the file system already knows and stays clear of its journal.
+//! Every write goes through the write-ahead log.
 //!
 //! Invariants:
 //! 1. The filter of the state family sees a key without its 12 bytes of version, so one look-up
 //!    answers for all versions of a user key. Scans over more than one user key never ask it.
 //! 2. After a failed write or sync the handle refuses writes until the process is gone.
+//! 3. Files of the write-ahead log are not recycled. Recovery takes the stale tail of a recycled
+//!    file for corruption, and replays the next file only if the sequence numbers have no gap. An
+//!    ingestion leaves such a gap, so synced writes would be dropped without an error.
 
 mod files;
 mod read;
@@ -201,9 +203,9 @@ fn db_options(options: &RocksOptions) -> Options {
     // Each shard of the table cache rounds its share up, so the default of 64 exceeds a low limit.
     db.set_table_cache_num_shard_bits(if options.open_files < 4_096 { 3 } else { 6 });
     db.set_max_background_jobs(options.background_jobs);
-    db.set_recycle_log_file_num(4);
-    // Low enough that the families which change little are flushed, and files come free to be
-    // recycled, before a store has written its first gigabyte.
+    // Invariant 3.
+    db.set_recycle_log_file_num(0);
+    // The families that change little would otherwise keep gigabytes of log from being deleted.
     db.set_max_total_wal_size(160 * MIB as u64);
     db.set_wal_bytes_per_sync(0);
     db.set_bytes_per_sync(MIB as u64);
@@ -426,6 +428,59 @@ mod tests {
         assert_eq!(engine.get(Family::State, b"a").unwrap().unwrap(), "1");
         assert!(engine.disk_bytes().unwrap() > 0);
         assert!(engine.memory().unwrap().write_buffer_bytes > 0);
+    }
+
+    /// The files in `directory` whose names contain `part`, oldest first.
+    fn files_named(directory: &Path, part: &str) -> Vec<PathBuf> {
+        let entries = fs::read_dir(directory).unwrap().map(Result::unwrap);
+        let named = entries.filter(|entry| entry.file_name().to_string_lossy().contains(part));
+        let mut files: Vec<PathBuf> = named.map(|entry| entry.path()).collect();
+        files.sort();
+        files
+    }
+
+    #[test]
+    fn log_files_are_not_recycled() {
+        let directory = tempfile::TempDir::new().unwrap();
+        let engine = open(directory.path()).unwrap();
+        let options = files_named(directory.path(), "OPTIONS").pop().unwrap();
+        assert!(fs::read_to_string(options).unwrap().contains(" recycle_log_file_num=0\n"));
+        for _ in 0..4 {
+            engine.write(&one("a", &"x".repeat(100_000)), Durability::Synced).unwrap();
+            engine.flush().unwrap();
+        }
+        let newest = files_named(directory.path(), ".log").pop().unwrap();
+        assert_eq!(fs::metadata(newest).unwrap().len(), 0);
+    }
+
+    #[test]
+    fn a_store_whose_log_files_were_recycled_opens_with_all_its_writes() {
+        let (directory, crashed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let path = directory.path();
+        let old = RocksEngine::open_with(path, &RocksOptions::default(), |db, families| {
+            let mut db = db.clone();
+            db.set_recycle_log_file_num(4);
+            DB::open_cf_descriptors(&db, path, families)
+        })
+        .unwrap();
+        for _ in 0..3 {
+            old.write(&one("a", &"x".repeat(100_000)), Durability::Synced).unwrap();
+            old.flush().unwrap();
+        }
+        old.write(&one("b", "in the log"), Durability::Synced).unwrap();
+        // A clean close would truncate the stale tail.
+        for file in files_named(path, "") {
+            fs::copy(&file, crashed.path().join(file.file_name().unwrap())).unwrap();
+        }
+        let newest = files_named(crashed.path(), ".log").pop().unwrap();
+        assert!(fs::metadata(newest).unwrap().len() > 100_000, "the log has no stale tail");
+
+        let engine = open(crashed.path()).unwrap();
+        engine.write(&one("c", "written later"), Durability::Synced).unwrap();
+        drop(engine);
+        let engine = open(crashed.path()).unwrap();
+        let length = |key: &[u8]| engine.get(Family::State, key).unwrap().unwrap().len();
+        assert_eq!([length(b"a"), length(b"b"), length(b"c")], [100_000, 10, 13]);
     }
 
     #[test]
