@@ -1,89 +1,157 @@
 //! Finds where a range is cut into two of about the same size.
 //!
-//! What it is: a walk over the versions of a span, page by page, that adds up bytes until it comes
-//! to the start of a row near the place asked for. What it is not: it reads no intents, so the
-//! caller that asks leaves them out of the bytes too; and it cuts nothing.
+//! What it is: a walk over the versions and intents of a span, page by page, that adds up bytes
+//! until it comes to the start of a row near the place asked for. It cuts nothing itself.
 //!
 //! Invariants:
 //! 1. The key found starts a row, so no row, and no key with its versions, is on both sides.
 //! 2. There is something on both sides.
 
+use std::collections::VecDeque;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use crdb_keys::{Key, Span, layout};
 
-use crate::{Error, Family, Reader, mvcc};
+use crate::lock::{self, LockKey};
+use crate::{Error, Family, MvccStats, Reader, mvcc};
 
 /// A search for the start of a row with so many bytes before it.
 #[derive(Debug)]
 pub struct SplitPoint {
     start: Key,
     wanted: u64,
-    /// The engine keys still to be read.
-    rest: (Bytes, Bytes),
-    /// Bytes read.
+    versions: KeySizes,
+    intents: KeySizes,
+    /// Bytes passed.
     passed: u64,
-    /// The key whose versions are being read, escaped, and the row that it belongs to.
-    at: Option<(Vec<u8>, Key)>,
+    /// The row whose bytes are being added up.
+    row: Option<Key>,
     /// The start of a row that was met last, and the bytes before it.
     before: Option<(Key, u64)>,
+}
+
+/// A cursor over the keys of one family with their sizes, as [`MvccStats`] counts them.
+#[derive(Debug)]
+struct KeySizes {
+    family: Family,
+    /// The engine keys still to be read, if any.
+    unread: Option<(Bytes, Bytes)>,
+    /// Keys read and not taken yet. A key whose versions span two pages is in both.
+    page: VecDeque<(Key, u64)>,
+    /// The key of the last version read, escaped and plain.
+    last: (Vec<u8>, Key),
+}
+
+impl KeySizes {
+    fn new(family: Family, span: &Span) -> Self {
+        let unread = Some(mvcc::engine_span(span));
+        Self { family, unread, page: VecDeque::new(), last: Default::default() }
+    }
+
+    /// Whether the next key is unknown until another page is read.
+    fn needs_page(&self) -> bool {
+        self.page.is_empty() && self.unread.is_some()
+    }
+
+    fn read_page(&mut self, reader: &impl Reader, entries: u64) -> Result<(), Error> {
+        let Some((start, end)) = self.unread.take() else { return Ok(()) };
+        let mut left = entries;
+        reader.scan(self.family, &start, &end, &mut |engine_key, value| {
+            if left == 0 {
+                self.unread = Some((Bytes::copy_from_slice(engine_key), end.clone()));
+                return Ok(ControlFlow::Break(()));
+            }
+            left -= 1;
+            match self.family {
+                Family::Lock => self.add_lock(engine_key, value)?,
+                _ => self.add_version(engine_key, value)?,
+            }
+            Ok(ControlFlow::Continue(()))
+        })
+    }
+
+    fn add_lock(&mut self, engine_key: &[u8], value: &[u8]) -> Result<(), Error> {
+        if let LockKey::Intent(key) = lock::decode_key(engine_key)? {
+            let stats = MvccStats::of_intent(key.len(), &lock::decode_intent(&key, value)?);
+            self.page.push_back((key, stats.total_bytes()));
+        }
+        Ok(())
+    }
+
+    fn add_version(&mut self, engine_key: &[u8], value: &[u8]) -> Result<(), Error> {
+        let (escaped, _) = mvcc::split_version(engine_key)?;
+        let mut bytes = (mvcc::VERSION_LEN + value.len()) as u64;
+        if self.last.0 != escaped {
+            self.last = (escaped.to_vec(), mvcc::unescape(escaped)?.into());
+            bytes += self.last.1.len() as u64;
+        } else if let Some((_, sum)) = self.page.back_mut() {
+            *sum += bytes;
+            return Ok(());
+        }
+        self.page.push_back((self.last.1.clone(), bytes));
+        Ok(())
+    }
 }
 
 impl SplitPoint {
     /// Begins to look for the row that has `wanted` bytes of `span` before it.
     #[must_use]
     pub fn new(span: &Span, wanted: u64) -> Self {
-        let (start, rest) = (span.start.clone(), mvcc::engine_span(span));
-        Self { start, wanted, rest, passed: 0, at: None, before: None }
+        Self {
+            start: span.start.clone(),
+            wanted,
+            versions: KeySizes::new(Family::State, span),
+            intents: KeySizes::new(Family::Lock, span),
+            passed: 0,
+            row: None,
+            before: None,
+        }
     }
 
-    /// Reads up to `entries` more versions. Ends with the start of the row that is nearest, or with
-    /// `None` if the span holds one row only. The state must be the same each time.
+    /// Reads up to `entries` more versions, and as many intents. Ends with the start of the row
+    /// that is nearest, or with `None` if the span holds one row only. The state must be the same
+    /// each time.
     pub fn advance(
         &mut self,
         reader: &impl Reader,
         entries: u64,
     ) -> Result<ControlFlow<Option<Key>>, Error> {
-        let (start, end) = self.rest.clone();
-        let mut left = entries;
-        let (mut resume, mut found) = (None, None);
-        reader.scan(Family::State, &start, &end, &mut |engine_key, value| {
-            if left == 0 {
-                resume = Some(Bytes::copy_from_slice(engine_key));
-                return Ok(ControlFlow::Break(()));
+        for sizes in [&mut self.versions, &mut self.intents] {
+            if sizes.needs_page() {
+                sizes.read_page(reader, entries)?;
             }
-            left -= 1;
-            found = self.read(engine_key, value)?;
-            Ok(if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-        })?;
-        if let Some(resume) = resume {
-            self.rest.0 = resume;
-            return Ok(ControlFlow::Continue(()));
         }
-        let last = self.before.take().map(|(row, _)| row);
-        Ok(ControlFlow::Break(found.or(last)))
+        while !self.versions.needs_page() && !self.intents.needs_page() {
+            let (versions, intents) = (&mut self.versions.page, &mut self.intents.page);
+            let next = match (versions.front(), intents.front()) {
+                (Some((version, _)), Some((intent, _))) if intent < version => intents.pop_front(),
+                _ => versions.pop_front().or_else(|| intents.pop_front()),
+            };
+            let Some((key, bytes)) = next else {
+                return Ok(ControlFlow::Break(self.before.take().map(|(row, _)| row)));
+            };
+            if let Some(found) = self.pass(&key, bytes) {
+                return Ok(ControlFlow::Break(Some(found)));
+            }
+        }
+        Ok(ControlFlow::Continue(()))
     }
 
-    /// Takes in a version; returns where to cut once that is behind.
-    fn read(&mut self, engine_key: &[u8], value: &[u8]) -> Result<Option<Key>, Error> {
-        let (escaped, _) = mvcc::split_version(engine_key)?;
-        let size = |bytes: usize| u64::try_from(bytes).unwrap_or(u64::MAX);
-        if self.at.as_ref().is_none_or(|(last, _)| last != escaped) {
-            let key = mvcc::unescape(escaped)?;
-            let row = Key::copy_from_slice(layout::row_start(&key).unwrap_or(&key));
-            let begins = self.at.as_ref().is_none_or(|(_, last)| *last != row);
-            if begins && self.passed > 0 && row > self.start {
+    /// Adds the `bytes` of a key; returns the split key once it is known.
+    fn pass(&mut self, key: &Key, bytes: u64) -> Option<Key> {
+        let row = key.slice(..layout::row_start(key).map_or(key.len(), <[u8]>::len));
+        if self.row.as_ref() != Some(&row) {
+            if self.passed > 0 && row > self.start {
                 if self.passed >= self.wanted {
-                    return Ok(Some(self.nearest(row)));
+                    return Some(self.nearest(row));
                 }
                 self.before = Some((row.clone(), self.passed));
             }
-            self.passed += size(key.len());
-            self.at = Some((escaped.to_vec(), row));
+            self.row = Some(row);
         }
-        self.passed += size(mvcc::VERSION_LEN + value.len());
-        Ok(None)
+        self.passed += bytes;
+        None
     }
 
     /// The start of `row`, or that of the row before if it is nearer to what was asked for.
@@ -99,6 +167,7 @@ impl SplitPoint {
 #[cfg(test)]
 mod tests {
     use crdb_keys::{Timestamp, encoding};
+    use crdb_proto::kv;
 
     use super::*;
     use crate::{Durability, Engine as _, MemoryEngine, WriteBatch};
@@ -110,9 +179,16 @@ mod tests {
     }
 
     /// Where a table is cut whose rows have so many versions of a hundred bytes each.
-    fn cut(versions: &[u64], wanted: u64, entries: u64) -> Option<usize> {
+    /// The rows in `intents` also have an intent of a thousand bytes, and a record.
+    fn cut(versions: &[u64], intents: &[i64], wanted: u64, entries: u64) -> Option<usize> {
         let engine = MemoryEngine::new();
         let mut batch = WriteBatch::new();
+        for id in intents {
+            let (txn, value) = (Some(kv::TxnMeta::default()), Some(vec![7; 1_000].into()));
+            let key = [&row(*id)[..], &[0]].concat();
+            lock::put_intent(&mut batch, &key, &kv::Intent { txn, value, history: Vec::new() });
+            lock::put_record(&mut batch, &key, &[1; 16], &kv::TxnRecord::default());
+        }
         for (id, versions) in (0..).zip(versions) {
             for version in 1..=*versions {
                 // Two column families, of which there will be several one day.
@@ -135,7 +211,7 @@ mod tests {
     #[test]
     fn a_range_is_cut_at_the_row_nearest_to_the_middle() {
         for entries in [1, 3, u64::MAX] {
-            let cut = |versions: &[u64], wanted| cut(versions, wanted, entries);
+            let cut = |versions: &[u64], wanted| cut(versions, &[], wanted, entries);
             assert_eq!(cut(&[1; 10], 5 * 137), Some(5));
             assert_eq!(cut(&[1; 10], 0), Some(1));
             assert_eq!(cut(&[1; 10], 1 << 20), Some(9));
@@ -145,6 +221,19 @@ mod tests {
             assert_eq!(cut(&[1, 50], 3_000), Some(1));
             assert_eq!(cut(&[50], 3_000), None);
             assert_eq!(cut(&[], 3_000), None);
+        }
+    }
+
+    #[test]
+    fn intents_count_like_versions() {
+        for entries in [1, 3, u64::MAX] {
+            assert_eq!(cut(&[], &[0, 1, 2, 3, 4, 5], 3_000, entries), Some(3));
+            // A load after the last committed row, and one before the first.
+            assert_eq!(cut(&[1, 1], &[2, 3, 4, 5], 2_200, entries), Some(4));
+            assert_eq!(cut(&[0, 0, 0, 0, 1, 1], &[0, 1, 2, 3], 2_200, entries), Some(2));
+            // An intent stays with the versions of its row.
+            assert_eq!(cut(&[1, 1, 1, 1], &[0, 1, 2, 3], 2_300, entries), Some(2));
+            assert_eq!(cut(&[9], &[0], 1_000, entries), None);
         }
     }
 }

@@ -95,11 +95,9 @@ fn due(range: &RangeStatus, configs: &SpanConfigs, limits: &Limits) -> Option<Cu
     if !keys.is_empty() {
         return Some(Cut::At(keys));
     }
-    // Without intents, which the search does not see: the middle of both together can be behind the
-    // last version, and a range would lose a few rows at its end, again and again. They become
-    // versions soon.
+    // Intents count, so that a large load spreads over the stores before it commits.
     let (bytes, most) =
-        (range.stats.version_bytes(), configs.at(&descriptor.start_key).range_max_bytes);
+        (range.stats.total_bytes(), configs.at(&descriptor.start_key).range_max_bytes);
     // What a range holds is only about right until it was counted after the last split. Of a range
     // that is far too large a piece is cut off, so that no search reads all of it.
     (bytes > most && !range.estimated).then(|| Cut::Behind((bytes / 2).min(most)))
@@ -134,7 +132,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                 continue;
             };
             let tries = tries.entry(range.descriptor.range_id).or_default();
-            if tries.may(range.descriptor.generation, range.stats.version_bytes(), elapsed()) {
+            if tries.may(range.descriptor.generation, range.stats.total_bytes(), elapsed()) {
                 wanted.push((range, cut));
             }
         }
@@ -281,10 +279,10 @@ mod tests {
         Arc::make_mut(&mut joint.descriptor).replicas[1].r#type =
             crdb_proto::kv::ReplicaType::Learner.into();
         let mut written = whole.clone();
-        (written.stats.val_bytes, written.stats.intent_bytes) = (90, 900);
+        (written.stats.val_bytes, written.stats.intent_bytes) = (10, 100);
+        assert_eq!(due(&written, &configs, &Limits::default()), Some(Cut::Behind(55)));
         for range in [
             joint,
-            written,
             RangeStatus { is_leaseholder: false, ..whole.clone() },
             RangeStatus { transferring: true, ..whole.clone() },
             RangeStatus { estimated: true, ..whole },
