@@ -43,7 +43,7 @@ pub use limits::Limits;
 pub use meta::{ask_range, update_meta};
 pub use planted::PlantedTxnBug;
 pub use range_cache::{CachedRange, RangeCache};
-pub use recovery::clean_up_after;
+pub use recovery::{clean_up_after, resolve_abandoned};
 pub use rest::Rest;
 pub use transport::{Life, Transport, TransportError};
 pub use txn::{

@@ -5,9 +5,9 @@
 //!            (and can it come any more: no)   └ one is missing, for ever ─────▶ ABORTED
 //! ```
 //!
-//! An abandoned record, which says COMMITTED or STAGING and which nobody cares for, is cleaned away
-//! in the same order as by a coordinator: its end is found out, then all its intents are resolved,
-//! then it goes.
+//! An abandoned record is cleaned up in the same order as by a coordinator: the transaction is
+//! ended, then all intents that the record lists are resolved, then the record goes. Intents that
+//! no record lists are found by a scan of their range, see [`resolve_abandoned`].
 //!
 //! Invariants:
 //! 1. A query that finds a write missing prevents it for good, so that two recoveries and a
@@ -19,7 +19,8 @@
 use crdb_keys::Timestamp;
 use crdb_proto::kv::{
     PushTxnRequest, PushTxnResponse, QueryIntentRequest, QueryTxnRequest, QueryTxnResponse,
-    RecoverTxnRequest, SequencedWrite, TxnMeta, TxnRecord, TxnStatus, request, response,
+    RecoverTxnRequest, SequencedWrite, Span, TxnMeta, TxnPriority, TxnRecord, TxnStatus, request,
+    response,
 };
 
 use crate::resolution::{Ended, Resolved, pieces, send};
@@ -118,21 +119,71 @@ pub async fn clean_up_after(
     record: &TxnRecord,
     limits: Limits,
 ) -> Result<bool, SendError> {
-    let recovered = match record.status() {
-        TxnStatus::Staging => recover(sender, record, &limits).await?,
+    let recovered = match (record.status(), &record.meta) {
+        (TxnStatus::Staging, _) => recover(sender, record, &limits).await?,
+        (TxnStatus::Pending, Some(meta)) => match end_if_expired(sender, meta, &limits).await? {
+            // Its coordinator is back, and may still ask the record.
+            Some(record) if record.status() != TxnStatus::Aborted => return Ok(false),
+            aborted => aborted,
+        },
         _ => Some(record.clone()),
     };
     let Some(record) = recovered else { return Ok(true) };
-    let commit = match (record.status(), commit_timestamp(&record)) {
-        (TxnStatus::Committed, Some(at)) => Some(at),
-        (TxnStatus::Aborted, _) => None,
-        _ => return Ok(false),
-    };
+    let Some(commit) = ending(&record) else { return Ok(false) };
     let meta = record.meta.clone().unwrap_or_default();
     let ended = Ended { id: &meta.id, anchor: &meta.anchor, commit, limits, planted: false };
     let resolved: Resolved = ended.resolve(sender, &record.intents).await?;
     ended.remove_record(sender, resolved).await?;
     Ok(true)
+}
+
+/// Resolves the intents of `txn` in `span` if it has sent no heartbeat since `silent_since`, and
+/// ends it first if need be. Returns whether it did. The record stays, since the transaction may
+/// have intents elsewhere.
+pub async fn resolve_abandoned(
+    sender: &dyn Sender,
+    txn: &TxnMeta,
+    span: Span,
+    silent_since: Timestamp,
+    limits: Limits,
+) -> Result<bool, SendError> {
+    // A push alone would abort a transaction whose heartbeats are a few seconds late, although no
+    // request waits for it.
+    let heartbeat = query(sender, txn).await?.record.and_then(|record| record.last_heartbeat);
+    let heard = [txn.min_timestamp, txn.known_since, heartbeat].into_iter().flatten();
+    if heard.map(Timestamp::from).any(|heard| heard >= silent_since) {
+        return Ok(false);
+    }
+    let record = end_if_expired(sender, txn, &limits).await?;
+    let Some(commit) = record.as_ref().and_then(ending) else { return Ok(false) };
+    let ended = Ended { id: &txn.id, anchor: &txn.anchor, commit, limits, planted: false };
+    ended.resolve(sender, &[span]).await.map(|_| true)
+}
+
+/// Aborts or recovers a transaction whose heartbeats have expired, and leaves any other alone.
+/// Returns its record; `None` if all of it is gone.
+async fn end_if_expired(
+    sender: &dyn Sender,
+    txn: &TxnMeta,
+    limits: &Limits,
+) -> Result<Option<TxnRecord>, SendError> {
+    let pusher = TxnMeta { priority: TxnPriority::PriorityLow.into(), ..TxnMeta::default() };
+    let request =
+        PushTxnRequest { pushee: Some(txn.clone()), pusher: Some(pusher), ..Default::default() };
+    let pushed = push(sender, request).await?;
+    match pushed.record {
+        Some(staging) if pushed.recover => recover(sender, &staging, limits).await,
+        record => Ok(record),
+    }
+}
+
+/// For a transaction that has ended: the timestamp of its commit, or `None` if it was aborted.
+fn ending(record: &TxnRecord) -> Option<Option<Timestamp>> {
+    match record.status() {
+        TxnStatus::Committed => commit_timestamp(record).map(Some),
+        TxnStatus::Aborted => Some(None),
+        TxnStatus::Pending | TxnStatus::Staging => None,
+    }
 }
 
 /// Timestamp of the versions of a transaction that has committed.

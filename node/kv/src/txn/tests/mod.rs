@@ -1,5 +1,6 @@
 //! Transactions over one real store.
 
+mod abandoned;
 mod aborted;
 mod ahead;
 mod bank;
