@@ -29,10 +29,14 @@ pub(crate) fn collects(batch: &BatchRequest) -> bool {
     of(batch).is_some()
 }
 
-/// The latch that keeps collections of one range apart, so that no version counts as removed twice.
-/// It is on a key that no range holds.
-pub(crate) fn turn() -> [(Span, Access); 1] {
-    [(Span::point(Key::new()), Access::Write)]
+/// The latches of a collection whose request names `spans`.
+///
+/// One keeps the collections of a range apart, so that no version counts as removed twice; it is on
+/// a key that no range holds. The read latch on the first key is left out: a collection resumes at
+/// a key with many versions, whose writes would wait for every command.
+pub(crate) fn latches(spans: &[(Span, Access)]) -> Vec<(Span, Access)> {
+    let removed = spans.iter().filter(|(_, access)| *access == Access::Write).cloned();
+    removed.chain([(Span::point(Key::new()), Access::Write)]).collect()
 }
 
 /// What is wrong with `batch` if it collects garbage.
@@ -64,5 +68,34 @@ pub(crate) fn command(batch: &BatchRequest, effect: Bytes) -> CommandKind {
     match of(batch).and_then(|gc| gc.threshold) {
         Some(threshold) => CommandKind::Gc(Gc { threshold, batch: effect }),
         None => CommandKind::Write(effect),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::task::Waker;
+
+    use crdb_concurrency::{Latches, Limits};
+    use crdb_storage::evaluate::latch_spans;
+
+    use super::*;
+
+    #[test]
+    fn a_collection_blocks_splits_and_writes_to_the_keys_it_removes_but_no_other_writes() {
+        let clear = vec![kv::Span { start: "c".into(), end: "f".into() }];
+        let gc = GcRequest { start: "a".into(), end: "z".into(), clear, ..GcRequest::default() };
+        let requests = vec![kv::Request { kind: Some(Kind::Gc(gc)) }];
+        let spans = latches(&latch_spans(&BatchRequest { header: None, requests }));
+        let table = Arc::new(Latches::new(&Limits::default()));
+        let _collection = table.acquire(&spans);
+        let may_write = |key: &'static str| {
+            table.acquire(&[(Span::point(key), Access::Write)]).is_granted(Waker::noop())
+        };
+        assert_eq!(["a", "c", "d", "f"].map(may_write), [true, false, false, true]);
+        assert!(!table.acquire(&latches(&[])).is_granted(Waker::noop()));
+        let table = Arc::new(Latches::new(&Limits::default()));
+        let _scan = table.acquire(&latches(&[]));
+        assert!(!table.acquire_all().is_granted(Waker::noop()));
     }
 }

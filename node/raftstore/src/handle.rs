@@ -447,6 +447,12 @@ impl<E: Engine> StoreHandle<E> {
         ranges.by_id.values().map(|replica| replica.status.lock().clone()).collect()
     }
 
+    /// The entry of one range in [`Self::ranges`].
+    #[must_use]
+    pub fn range(&self, range: RangeId) -> Option<RangeStatus> {
+        self.find(range).map(|replica| replica.status.lock().clone())
+    }
+
     /// The ids and keys of the ranges with data here at this moment, in the order of their keys.
     #[must_use]
     pub fn spans(&self) -> Vec<RangeDescriptor> {

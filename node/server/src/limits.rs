@@ -119,9 +119,17 @@ crdb_settings::limits! {
         pub residency_check: Duration = Duration::from_secs(10), min Duration::from_secs(1);
         /// Attempts to claim a node id before the caller that asks has to ask again.
         pub node_id_attempts: usize = 10, min 2;
-        /// Commands of one run of garbage collection on one range, each of which looks at a bounded
-        /// number of versions; the next run goes on there.
+        /// Commands of garbage collection on one range before other ranges have their turn.
         pub gc_commands: usize = 20, min 1;
+        /// Ranges whose garbage a node collects at a time.
+        pub gc_ranges_at_once: usize = 4, min 1;
+        /// Longest pause after a command of garbage collection, or a page of old intents. A command
+        /// that takes longer mostly waits for distant replicas.
+        pub gc_pace_max: Duration = Duration::from_millis(200), min Duration::ZERO;
+        /// Versions that one command removes from a range whose writers outrun the paced sweep.
+        pub gc_catch_up_versions: u64 = 32_000, min 1;
+        /// Timeout of one such command; its sweep continues later.
+        pub gc_command_timeout: Duration = Duration::from_secs(30), min Duration::from_secs(5);
         /// How long a transaction keeps what it may read from being collected, such as one whose
         /// client does not take its rows. After that versions are kept for `gc.ttlseconds` alone,
         /// and a read of what is gone fails.
@@ -130,8 +138,8 @@ crdb_settings::limits! {
         pub gc_garbage_min: u64 = 64 << 10, min 1;
         /// ... if they are such a part of what it holds: a sweep reads all of it.
         pub gc_garbage_part: u64 = 8, min 1;
-        /// Longest pause between two runs of garbage collection.
-        pub gc_pause_max: Duration = Duration::from_secs(60), min Duration::from_secs(1);
+        /// Longest pause between two checks for ranges whose garbage is due.
+        pub gc_pause_max: Duration = Duration::from_secs(10), min Duration::from_secs(1);
         /// Shortest such pause.
         pub gc_pause_min: Duration = Duration::from_millis(500), min Duration::from_millis(100);
         /// How often a node looks whether ranges are to be split.

@@ -23,14 +23,17 @@ crdb_settings::limits! {
         pub resolve_keys: u64 = 10_000, min 1;
         /// Bytes of keys that one request deletes, if it sets a bound itself.
         pub delete_range_bytes: usize = 1 << 20, min 1;
-        /// Versions, and records, that one collection removes unless it says otherwise.
+        /// Deletions of versions, and of records, in one collection that sets no limit itself. A
+        /// range deletion counts as one.
         pub gc_versions: u64 = 1_000, min 1;
-        /// Versions of one key from which on a collection removes them as a range.
+        /// Neighbouring versions from which on a collection removes them by a range deletion.
         pub gc_range_versions: usize = 64, min 2;
-        /// Bytes of the keys of the versions that one collection removes.
+        /// Bytes of the keys that one collection deletes or reports.
         pub gc_bytes: usize = 4 << 20, min 1;
-        /// Versions that one collection looks at, give or take those of one key.
+        /// Versions that one collection reads, and as many intents and records.
         pub gc_looked_at: u64 = 50_000, min 1;
+        /// Bytes of those versions, and as many of intents and records.
+        pub gc_read_bytes: usize = 16 << 20, min 1;
         /// Abandoned records that one collection tells: each may list many intents.
         pub gc_abandoned: usize = 16, min 1;
     }

@@ -118,7 +118,7 @@ pub(crate) fn decode_intent(key: &[u8], bytes: impl bytes::Buf) -> Result<Intent
     Ok(intent)
 }
 
-fn decode_record(anchor: &[u8], bytes: impl bytes::Buf) -> Result<TxnRecord, Error> {
+pub(crate) fn decode_record(anchor: &[u8], bytes: impl bytes::Buf) -> Result<TxnRecord, Error> {
     let detail = |error: &dyn std::fmt::Display| {
         Error::corrupt(WHAT, format!("a record anchored at {}: {error}", Pretty(anchor)))
     };

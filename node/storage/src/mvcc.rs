@@ -29,6 +29,9 @@ pub const VERSION_LEN: usize = 12;
 /// Versions of one key that a scan steps over before it seeks past them instead.
 const STEPS_BEFORE_SEEK: usize = 16;
 
+/// Bytes of a value that cost about as much to read as one more step.
+const BYTES_PER_STEP: usize = 1 << 10;
+
 /// Keys behind one with so many versions whose older versions a forward scan seeks past at once:
 /// hot rows are often neighbours. The key after them is stepped over again, to see if they still
 /// are.
@@ -166,18 +169,37 @@ pub fn scan_versions(
     span: &Span,
     visit: &mut AllVersionsVisitor<'_>,
 ) -> Result<(), Error> {
+    scan_old_versions(reader, span, Timestamp::MAX, visit)
+}
+
+/// Like [`scan_versions`], but seeks past the versions above `threshold`: of those it visits the
+/// newest of each key, and at most a few more.
+pub(crate) fn scan_old_versions(
+    reader: &impl Reader,
+    span: &Span,
+    threshold: Timestamp,
+    visit: &mut AllVersionsVisitor<'_>,
+) -> Result<(), Error> {
     let (start, end) = engine_span(span);
     // The escaped key of the last version, and what it stands for.
-    let mut current: Option<(Vec<u8>, Vec<u8>)> = None;
-    reader.scan(Family::State, &start, &end, &mut |engine_key, value| {
+    let (mut current, mut key) = (Vec::new(), Vec::new());
+    let mut steps = 0;
+    reader.scan_seeking(Family::State, &start, &end, &mut |engine_key, stored, target| {
         let (escaped, version) = split_version(engine_key)?;
-        let known = current.take().filter(|(last, _)| last == escaped);
-        let (_, key) = current.insert(match known {
-            Some(known) => known,
-            None => (escaped.to_vec(), unescape(escaped)?),
-        });
-        let value = if is_value(key, value)? { value.get(1..) } else { None };
-        Ok(visit(key, version, value))
+        if escaped != current {
+            escaped.clone_into(&mut current);
+            (key, steps) = (unescape(escaped)?, 0);
+        }
+        if visit(&key, version, stored_value(&key, stored)?).is_break() {
+            return Ok(Step::Stop);
+        }
+        steps += 1 + stored.len() / BYTES_PER_STEP;
+        if version <= threshold || steps < STEPS_BEFORE_SEEK {
+            return Ok(Step::Next);
+        }
+        escaped.clone_into(target);
+        push_version(target, threshold);
+        Ok(Step::Seek)
     })
 }
 

@@ -316,7 +316,7 @@ impl<E: Engine> Evaluation<E> {
         let latch = match admin::of(&self.request) {
             Some(request) => Some(admin::latch(request, &replica.latches)),
             None if gc::collects(&self.request) => {
-                replica.latches.try_acquire(&[&*self.spans, &gc::turn()].concat())
+                replica.latches.try_acquire(&gc::latches(&self.spans))
             }
             None if wants::skips_latches(&self.request) => Some(replica.latches.acquire(&[])),
             None => replica.latches.try_acquire(&self.spans),

@@ -69,8 +69,7 @@ pub fn gc(range: &RangeDescriptor, threshold: Timestamp) -> BatchRequest {
         start: range.start_key.clone(),
         end: range.end_key.clone(),
         threshold: Some(threshold.into()),
-        max_versions: 0,
-        bare: Vec::new(),
+        ..kv::GcRequest::default()
     })])
 }
 

@@ -70,6 +70,7 @@ pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
             Kind::Gc(gc) => {
                 spans.push((Span::point(gc.start.clone()), Access::Read));
                 spans.extend(gc.bare.iter().map(|key| (Span::point(key.clone()), Access::Write)));
+                spans.extend(gc.clear.iter().map(|span| (span.clone().into(), Access::Write)));
             }
             Kind::Split(split) => spans.push((Span::point(split.key.clone()), Access::Write)),
             Kind::Unsplit(unsplit) => spans.push((Span::point(unsplit.key.clone()), Access::Write)),

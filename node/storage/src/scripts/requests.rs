@@ -203,7 +203,9 @@ fn parse_txn(words: &mut Words<'_>, txns: &Txns, max: u64) -> Parsed<Option<Kind
             let (start, end) = (bytes(start), bytes(end));
             let bare = words.option("bare").unwrap_or_default();
             let bare = bare.split_terminator(',').map(bytes).collect();
-            Kind::Gc(kv::GcRequest { start, end, threshold, max_versions: max, bare })
+            let clear = words.option("clear").unwrap_or_default();
+            let clear = clear.split_terminator(',').map(span).collect();
+            Kind::Gc(kv::GcRequest { start, end, threshold, max_versions: max, bare, clear })
         }
         ["split", key] => {
             Kind::Split(kv::SplitRequest { key: bytes(key), ..kv::SplitRequest::default() })

@@ -136,6 +136,9 @@ pub(super) fn response(txns: &Txns, answer: &Answer) -> String {
                 let keys: Vec<String> = done.bare.iter().map(|key| bytes(key)).collect();
                 out += &format!(", only deleted {}", keys.join(" "));
             }
+            if !done.dead.is_empty() {
+                out += &format!(", dead {}", spans(&done.dead));
+            }
             if done.records_left {
                 out += ", records left";
             }

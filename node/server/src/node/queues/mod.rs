@@ -4,6 +4,5 @@
 //! needs no state of its own and a new leaseholder simply goes on. The replicate queue is not here:
 //! it needs raft's view of the followers, and runs inside the store.
 
-mod garbage;
 pub(super) mod gc;
 pub(super) mod split;

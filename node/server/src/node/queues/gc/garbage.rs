@@ -18,6 +18,9 @@ const LOOKS: u32 = 32;
 pub(crate) struct Garbage {
     /// When it was looked at, and bytes there were that have not gone since; oldest first.
     looks: VecDeque<(Timestamp, u64)>,
+    /// The same for the last look at which there was more than before. It gives the age of a
+    /// dropped table exactly, however long versions are kept.
+    grown: (Timestamp, u64),
 }
 
 impl Garbage {
@@ -27,6 +30,10 @@ impl Garbage {
         if self.looks.back().is_none_or(|(last, _)| last.add_nanos(step) <= now) {
             self.looks.push_back((now, bytes));
         }
+        if bytes > self.grown.1 {
+            self.grown.0 = now;
+        }
+        self.grown.1 = bytes;
         // Of a threshold that lags behind, the oldest look still says something.
         while self.looks.len() > 2 * LOOKS as usize {
             self.looks.pop_front();
@@ -35,6 +42,9 @@ impl Garbage {
 
     /// Bytes that a collection with this threshold removes, at least.
     pub(crate) fn below(&self, threshold: Timestamp) -> u64 {
+        if self.grown.0 <= threshold {
+            return self.grown.1;
+        }
         let known = self.looks.partition_point(|(at, _)| *at <= threshold);
         let last = known.checked_sub(1).and_then(|last| self.looks.get(last));
         last.map_or(0, |(_, bytes)| *bytes)
@@ -42,7 +52,7 @@ impl Garbage {
 
     /// Notes that `bytes`, the oldest there were, are gone.
     pub(crate) fn collected(&mut self, bytes: u64) {
-        for (_, left) in &mut self.looks {
+        for (_, left) in self.looks.iter_mut().chain([&mut self.grown]) {
             *left = left.saturating_sub(bytes);
         }
     }
@@ -71,6 +81,17 @@ mod tests {
         garbage.collected(5_000);
         assert_eq!(garbage.below(at(1_500)), 0);
         assert_eq!(garbage.below(at(1_600)), 1_000);
-        assert_eq!(garbage.below(at(9_999)), 4_900);
+        assert_eq!(garbage.below(at(1_990)), 4_900);
+        assert_eq!(garbage.below(at(9_999)), 4_950);
+    }
+
+    #[test]
+    fn the_age_of_the_newest_garbage_is_known_to_the_look() {
+        let ttl = Duration::from_secs(14_400);
+        let mut garbage = Garbage::default();
+        for second in (0..15_000).step_by(10) {
+            garbage.note(at(second), if second < 20 { 0 } else { 1 << 30 }, ttl);
+        }
+        assert_eq!((garbage.below(at(19)), garbage.below(at(20))), (0, 1 << 30));
     }
 }

@@ -1,0 +1,311 @@
+//! The state of one range's garbage collection: when a sweep is due, and where it continues.
+//!
+//! A range that was swept is left alone until enough of what it holds is garbage that may go, or
+//! the threshold has moved on by a tenth of the time versions are kept; and for good while nothing
+//! is written to it and no record is left in it.
+
+use std::time::Duration;
+
+use crdb_keys::Timestamp;
+use crdb_keys::encoding::next_key;
+use crdb_proto::kv;
+use crdb_raftstore::RangeStatus;
+
+use super::garbage::Garbage;
+use crate::limits::Limits;
+
+/// The sweep under way in a range, or the last one.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sweep {
+    threshold: Timestamp,
+    /// The next command; `None` when the sweep is done.
+    rest: Option<Piece>,
+    /// The age of the range's garbage.
+    garbage: Garbage,
+    /// Bytes of garbage when the sweep began, and bytes that it has removed.
+    garbage_at_start: u64,
+    removed_bytes: u64,
+    /// The last index applied when the range was looked at, and since when it is that.
+    index: u64,
+    unchanged_since: Timestamp,
+    /// The sweep left records of transactions that were not old enough to go.
+    records_left: bool,
+    /// The newest write was below the threshold of the last sweep, and it is done.
+    clean: bool,
+}
+
+/// A few commands of a sweep, and their progress.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct Turn {
+    pub(super) threshold: Timestamp,
+    /// Whether the writers of the range outrun a paced sweep.
+    pub(super) is_behind: bool,
+    /// The next command; `None` when the sweep is done.
+    pub(super) rest: Option<Piece>,
+    pub(super) removed_bytes: u64,
+    pub(super) records_left: bool,
+}
+
+impl Sweep {
+    /// The next turn, if there is work to do. `threshold` is the highest that is allowed `now`.
+    pub(super) fn due(
+        &mut self,
+        range: &RangeStatus,
+        threshold: Timestamp,
+        (now, ttl): (Timestamp, Duration),
+        limits: &Limits,
+    ) -> Option<Turn> {
+        let garbage = range.stats.garbage_bytes();
+        self.garbage.note(now, garbage, ttl);
+        if range.applied_index != self.index {
+            self.index = range.applied_index;
+            self.unchanged_since = now;
+            self.clean = false;
+        }
+        // Also a sweep under way waits if its threshold is no longer allowed.
+        if threshold < self.threshold {
+            return None;
+        }
+        let may_go = self.garbage.below(threshold);
+        let much = may_go >= limits.gc_garbage_min
+            && may_go >= range.stats.total_bytes() / limits.gc_garbage_part;
+        let (start, end) = (&range.descriptor.start_key, &range.descriptor.end_key);
+        self.rest = self.rest.take().and_then(|rest| rest.before(end));
+        if self.rest.is_none() {
+            let due = self.threshold.add_nanos(crdb_keys::nanos(ttl / 10)) <= threshold;
+            if self.threshold == threshold || self.clean || !(much || due) {
+                return None;
+            }
+            self.rest = Some(Piece { start: start.clone(), end: end.clone(), bare: Vec::new() });
+            (self.threshold, self.records_left) = (threshold, false);
+            (self.garbage_at_start, self.removed_bytes) = (garbage, 0);
+        }
+        // At twice the rate of the writers, each sweep takes at most half as long as the last.
+        let written = (garbage + self.removed_bytes).saturating_sub(self.garbage_at_start);
+        let is_behind = much && written > self.removed_bytes / 2;
+        let rest = self.rest.clone();
+        Some(Turn { threshold: self.threshold, is_behind, rest, ..Turn::default() })
+    }
+
+    /// Records the progress of the turn that [`Self::due`] gave last.
+    pub(super) fn finish(&mut self, turn: Turn) {
+        self.garbage.collected(turn.removed_bytes);
+        self.removed_bytes += turn.removed_bytes;
+        self.records_left |= turn.records_left;
+        self.rest = turn.rest;
+        self.clean =
+            self.rest.is_none() && !self.records_left && self.unchanged_since < self.threshold;
+    }
+}
+
+/// The keys that one command scans.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Piece {
+    pub(super) start: bytes::Bytes,
+    pub(super) end: bytes::Bytes,
+    /// Keys that the command before left as mere deletions.
+    pub(super) bare: Vec<bytes::Bytes>,
+}
+
+impl Piece {
+    /// The part before `end`, where the range ends now; it may have been split.
+    fn before(mut self, end: &bytes::Bytes) -> Option<Self> {
+        self.bare.retain(|key| key < end);
+        self.end = self.end.min(end.clone());
+        (self.start < self.end).then_some(self)
+    }
+
+    /// What follows, once `gone` of the records that the command told are gone; `None` at the end.
+    pub(super) fn next(self, collected: kv::GcResponse, gone: usize) -> Option<Self> {
+        let kv::GcResponse { resume, bare, .. } = collected;
+        if gone > 0 {
+            // It told no more than so many.
+            return Some(Self { bare, ..self });
+        }
+        match (resume, bare.last()) {
+            (Some(resume), _) => Some(Self { start: resume.start, end: resume.end, bare }),
+            (None, Some(last)) => {
+                let (start, end) = (last.clone(), next_key(last).into());
+                Some(Self { start, end, bare })
+            }
+            (None, None) => None,
+        }
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use std::sync::Arc;
+
+    use crdb_proto::kv::RangeDescriptor;
+    use crdb_storage::MvccStats;
+
+    use super::*;
+
+    const TTL: Duration = Duration::from_secs(100);
+
+    pub(crate) fn range(applied_index: u64) -> RangeStatus {
+        let descriptor = RangeDescriptor {
+            range_id: 5,
+            start_key: "b".into(),
+            end_key: "d".into(),
+            ..RangeDescriptor::default()
+        };
+        RangeStatus { descriptor: Arc::new(descriptor), applied_index, ..RangeStatus::default() }
+    }
+
+    pub(crate) fn at(seconds: u64) -> Timestamp {
+        Timestamp::new(seconds * 1_000_000_000, 0)
+    }
+
+    fn piece(start: &'static str, end: &'static str, bare: &[&'static str]) -> Piece {
+        let bare = bare.iter().map(|key| bytes::Bytes::from(*key)).collect();
+        Piece { start: start.into(), end: end.into(), bare }
+    }
+
+    fn holding(garbage: u64) -> RangeStatus {
+        let stats = MvccStats { val_bytes: garbage.cast_signed(), ..MvccStats::default() };
+        RangeStatus { stats, ..range(7) }
+    }
+
+    fn turn(sweep: &mut Sweep, range: &RangeStatus, threshold: u64, now: u64) -> Option<Turn> {
+        sweep.due(range, at(threshold), (at(now), TTL), &Limits::default())
+    }
+
+    /// The first key and the threshold of the turn that is due at a range that applied `index`.
+    fn due(
+        sweep: &mut Sweep,
+        index: u64,
+        threshold: u64,
+        now: u64,
+    ) -> Option<(bytes::Bytes, Timestamp)> {
+        let turn = turn(sweep, &range(index), threshold, now)?;
+        Some((turn.rest.unwrap().start, turn.threshold))
+    }
+
+    fn swept(sweep: &mut Sweep, resume: Option<&'static str>, records_left: bool) {
+        let rest = resume.map(|start| piece(start, "d", &[]));
+        sweep.finish(Turn { rest, records_left, ..Turn::default() });
+    }
+
+    #[test]
+    fn a_range_is_swept_early_when_much_of_it_may_go() {
+        let mut sweep = Sweep::default();
+        let mut index = 0;
+        let mut due = |sweep: &mut Sweep, garbage: u64, threshold: u64, now: u64| {
+            index += 1;
+            let range = RangeStatus { applied_index: index, ..holding(garbage) };
+            turn(sweep, &range, threshold, now).map(|_| swept(sweep, None, false)).is_some()
+        };
+        assert!(due(&mut sweep, 0, 100, 200));
+        assert!(!due(&mut sweep, 1 << 20, 101, 209));
+        // Time for the next, whatever there is.
+        assert!(due(&mut sweep, 1 << 20, 205, 305));
+        // For all that is known the garbage is of 209.
+        assert!(!due(&mut sweep, 1 << 20, 208, 308));
+        assert!(due(&mut sweep, 1 << 20, 209, 309));
+        sweep.garbage.collected(1 << 20);
+        assert!(!due(&mut sweep, 0, 212, 312));
+    }
+
+    #[test]
+    fn a_range_is_swept_piece_by_piece_and_left_alone_when_clean() {
+        let mut sweep = Sweep::default();
+        let start = |due: Option<(bytes::Bytes, Timestamp)>| due.map(|(start, _)| start);
+        assert_eq!(start(due(&mut sweep, 7, 50, 150)), Some("b".into()));
+        swept(&mut sweep, Some("c"), false);
+        // The rest, with the threshold of the sweep, unless versions are now kept for longer.
+        assert_eq!(due(&mut sweep, 7, 49, 155), None);
+        assert_eq!(due(&mut sweep, 9, 60, 160), Some(("c".into(), at(50))));
+        swept(&mut sweep, None, false);
+        assert_eq!(due(&mut sweep, 9, 59, 159), None);
+        assert_eq!(due(&mut sweep, 9, 61, 161), Some(("b".into(), at(61))));
+        swept(&mut sweep, None, false);
+        // What was written since 160 is above the threshold.
+        assert_eq!(start(due(&mut sweep, 9, 170, 270)), Some("b".into()));
+        swept(&mut sweep, None, false);
+        assert_eq!(due(&mut sweep, 9, 900, 1000), None);
+        assert_eq!(start(due(&mut sweep, 10, 901, 1001)), Some("b".into()));
+    }
+
+    #[test]
+    fn a_sweep_ends_where_its_range_was_split() {
+        let rest = || piece("b5", "d", &["b1", "b4"]);
+        assert_eq!(rest().before(&"c".into()), Some(piece("b5", "c", &["b1", "b4"])));
+        assert_eq!(rest().before(&"b3".into()), None);
+    }
+
+    /// Simulates an hour of writers that make `rate` bytes of garbage a second, and a collector
+    /// that removes 1 MiB a second when it is paced and 20 MiB when it is not. Returns the most
+    /// garbage there was, in seconds of writing, and the seconds without pacing.
+    fn simulate(rate: u64) -> (u64, u64) {
+        let (mut sweep, mut removed) = (Sweep::default(), 0);
+        let (mut most, mut unpaced) = (0, 0);
+        for now in 1..3_600_u64 {
+            let garbage = now * rate - removed;
+            most = most.max(garbage / rate);
+            let range = RangeStatus { applied_index: now, ..holding(garbage) };
+            let Some(mut turn) = turn(&mut sweep, &range, now.saturating_sub(100), now) else {
+                continue;
+            };
+            unpaced += u64::from(turn.is_behind);
+            let may_go = turn.threshold.wall_nanos / 1_000_000_000 * rate - removed;
+            turn.removed_bytes = may_go.min(if turn.is_behind { 20 << 20 } else { 1 << 20 });
+            turn.rest.take_if(|_| turn.removed_bytes == may_go);
+            removed += turn.removed_bytes;
+            sweep.finish(turn);
+        }
+        (most, unpaced)
+    }
+
+    #[test]
+    fn garbage_levels_off_at_any_write_rate_and_slow_writers_leave_the_sweep_paced() {
+        for rate in [100 << 10, 900 << 10, 1_100 << 10, 3 << 20, 15 << 20] {
+            let (most, unpaced) = simulate(rate);
+            assert!(most <= 150, "{most} s of garbage at {rate} bytes a second");
+            assert!(rate > 100 << 10 || unpaced == 0, "{unpaced} s without pacing");
+        }
+    }
+
+    #[test]
+    fn the_sweep_of_a_dropped_table_stays_paced() {
+        let mut sweep = Sweep::default();
+        assert_eq!(turn(&mut sweep, &holding(1 << 30), 0, 100), None);
+        for done in 0..8 {
+            let turn = turn(&mut sweep, &holding((8 - done) << 27), 100, 200).unwrap();
+            assert!(!turn.is_behind);
+            sweep.finish(Turn { removed_bytes: 1 << 27, ..turn });
+        }
+    }
+
+    #[test]
+    fn more_abandoned_records_are_looked_for_where_some_were_cleaned_away() {
+        let (first, last) = (piece("b", "d", &[]), piece("c", "d", &[]));
+        let span = kv::Span { start: "c".into(), end: "d".into() };
+        let part = kv::GcResponse { resume: Some(span), ..kv::GcResponse::default() };
+        let end = kv::GcResponse::default();
+        assert_eq!(first.clone().next(part.clone(), 16), Some(first.clone()));
+        assert_eq!(first.clone().next(part, 0), Some(last.clone()));
+        assert_eq!(last.clone().next(end.clone(), 1), Some(last.clone()));
+        // Those that nobody can clean away do not hold up the rest.
+        assert_eq!(last.clone().next(end.clone(), 0), None);
+        // Keys of which only a deletion is left go with the next command, if need be one for them.
+        let deleted = kv::GcResponse { bare: vec!["c1".into(), "c2".into()], ..end };
+        assert_eq!(last.next(deleted, 0), Some(piece("c2", "c2\0", &["c1", "c2"])));
+    }
+
+    #[test]
+    fn a_range_with_records_left_is_looked_at_again() {
+        let mut sweep = Sweep::default();
+        assert!(due(&mut sweep, 7, 0, 100).is_none());
+        assert!(due(&mut sweep, 7, 150, 250).is_some());
+        // Its first half has some, its second half none.
+        swept(&mut sweep, Some("c"), true);
+        assert!(due(&mut sweep, 7, 151, 251).is_some());
+        swept(&mut sweep, None, false);
+        assert!(due(&mut sweep, 7, 155, 255).is_none());
+        assert!(due(&mut sweep, 7, 161, 261).is_some());
+        swept(&mut sweep, None, false);
+        assert!(due(&mut sweep, 7, 900, 1000).is_none());
+    }
+}

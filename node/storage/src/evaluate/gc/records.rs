@@ -1,0 +1,96 @@
+//! Garbage collection of transaction records.
+//!
+//! A collection holds no latch on a record, so it removes only those that cannot change and whose
+//! absence means the same: ABORTED ones that list no intents and are too old to be created again.
+//! It reports other old records to the caller, which ends the transaction, resolves the intents
+//! that the record lists, and then removes it.
+
+use std::ops::ControlFlow;
+use std::time::Duration;
+
+use crdb_keys::{Key, Span, Timestamp};
+use crdb_proto::kv::{self, TxnStatus};
+
+use super::ReadBudget;
+use crate::evaluate::Evaluation;
+use crate::evaluate::record::{EXPIRES_AFTER, RECORD_WINDOW, after};
+use crate::lock::{self, LockKey};
+use crate::{Error, Family, Reader, mvcc};
+
+/// Silence after which nobody will clean up after a transaction. A record is made within
+/// [`RECORD_WINDOW`] after the begin, and says when its coordinator was heard of last, with the
+/// commit at the latest; so another window has passed since then, in which a coordinator that got
+/// no answer asked the record, or gave up asking.
+pub const ABANDONED_AFTER: Duration = Duration::from_secs(2 * RECORD_WINDOW.as_secs());
+
+/// The result of a scan for records.
+#[derive(Default)]
+pub(super) struct Records {
+    /// Records for the caller to clean up.
+    pub(super) abandoned: Vec<kv::TxnRecord>,
+    /// Whether any record stays, the abandoned ones included.
+    pub(super) left: bool,
+    /// The key at which a limit stopped the scan.
+    pub(super) resume: Option<Key>,
+}
+
+impl<R: Reader> Evaluation<'_, R> {
+    /// Removes or reports the old records that are anchored from `start` up to `end`.
+    pub(super) fn gc_records(
+        &mut self,
+        start: &Key,
+        end: &Key,
+        threshold: Timestamp,
+    ) -> Result<Records, Error> {
+        let mut found = Records::default();
+        if start >= end {
+            return Ok(found);
+        }
+        let (now, limits) = (self.args.now, self.args.limits);
+        let (from, to) = mvcc::engine_span(&Span::new(start.clone(), end.clone()));
+        let (mut budget, mut removed) = (ReadBudget::new(&limits), 0);
+        let batch = &mut self.out.batch;
+        self.reader.scan(Family::Lock, &from, &to, &mut |engine_key, value| {
+            let lock = lock::decode_key(engine_key)?;
+            let (LockKey::Intent(key) | LockKey::Record { anchor: key, .. }) = &lock;
+            if removed >= limits.gc_versions || (budget.is_spent() && key > start) {
+                found.resume = Some(key.clone());
+                return Ok(ControlFlow::Break(()));
+            }
+            budget.spend(engine_key.len() + value.len());
+            let LockKey::Record { anchor, txn_id } = &lock else {
+                return Ok(ControlFlow::Continue(()));
+            };
+            let record = lock::decode_record(anchor, value)?;
+            let is_old = is_old(&record, threshold, now);
+            if is_old && record.status() == TxnStatus::Aborted && record.intents.is_empty() {
+                lock::delete_record(batch, anchor, txn_id);
+                removed += 1;
+            } else {
+                found.left = true;
+                if is_old && found.abandoned.len() < limits.gc_abandoned {
+                    found.abandoned.push(record);
+                }
+            }
+            Ok(ControlFlow::Continue(()))
+        })?;
+        Ok(found)
+    }
+}
+
+/// Whether the coordinator of a transaction no longer needs its record, and cannot create another.
+fn is_old(record: &kv::TxnRecord, threshold: Timestamp, now: Timestamp) -> bool {
+    let or_zero = |at: Option<kv::Timestamp>| at.map_or(Timestamp::ZERO, Timestamp::from);
+    let meta = record.meta.as_ref();
+    let began = or_zero(meta.and_then(|meta| meta.min_timestamp));
+    let heard = began.max(or_zero(record.last_heartbeat));
+    let too_old = began < threshold && after(began, RECORD_WINDOW) < now;
+    match record.status() {
+        TxnStatus::Aborted => too_old,
+        TxnStatus::Pending => too_old && heard < threshold && after(heard, EXPIRES_AFTER) < now,
+        TxnStatus::Staging | TxnStatus::Committed => {
+            let written = or_zero(meta.and_then(|meta| meta.write_timestamp));
+            after(heard.max(written), ABANDONED_AFTER) < now
+        }
+    }
+}
