@@ -142,6 +142,16 @@ crdb_settings::limits! {
         pub gc_pause_max: Duration = Duration::from_secs(10), min Duration::from_secs(1);
         /// Shortest such pause.
         pub gc_pause_min: Duration = Duration::from_millis(500), min Duration::from_millis(100);
+        /// Pause between two rounds of the scan for abandoned intents.
+        pub intent_scan_interval: Duration = Duration::from_secs(10),
+            min Duration::from_millis(100);
+        /// Time without a heartbeat after which that scan ends a transaction. A request that waits
+        /// for the transaction does so after five seconds.
+        pub intent_abandoned_after: Duration = Duration::from_secs(30), min Duration::from_secs(5);
+        /// Intents and records in one page of that scan.
+        pub intent_page_keys: usize = 10_000, min 1;
+        /// Bytes of the intents in such a page; one is taken whatever its size.
+        pub intent_page_bytes: usize = 4 << 20, min 1;
         /// How often a node looks whether ranges are to be split.
         pub split_look: Duration = Duration::from_secs(1), min Duration::from_millis(50);
         /// Pause before it looks again after it split some: the store has to hear of it first.

@@ -5,4 +5,5 @@
 //! it needs raft's view of the followers, and runs inside the store.
 
 pub(super) mod gc;
+pub(super) mod intents;
 pub(super) mod split;
