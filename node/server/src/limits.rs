@@ -152,6 +152,21 @@ crdb_settings::limits! {
         pub intent_page_keys: usize = 10_000, min 1;
         /// Bytes of the intents in such a page; one is taken whatever its size.
         pub intent_page_bytes: usize = 4 << 20, min 1;
+        /// Pause between two measurements of the deleted data in the files of the store.
+        pub compaction_scan_interval: Duration = Duration::from_secs(5),
+            min Duration::from_millis(200);
+        /// Deleted bytes from which on a span is compacted, ...
+        pub compaction_dead_min: u64 = 8 << 20, min 64 << 10;
+        /// ... if they are such a part of it: a compaction rewrites the rest.
+        pub compaction_dead_part: u64 = 4, min 2;
+        /// Bytes of adjacent ranges that are compacted together; one is taken whatever its size.
+        pub compaction_bytes_max: u64 = 512 << 20, min 1;
+        /// Longest wait for the deletions in a span to end before it is compacted.
+        pub compaction_delay_max: Duration = Duration::from_secs(60), min Duration::from_secs(1);
+        /// Pause before a compaction that freed too little is repeated; it doubles, ...
+        pub compaction_retry_min: Duration = Duration::from_secs(20), min Duration::from_secs(1);
+        /// ... up to this.
+        pub compaction_retry_max: Duration = Duration::from_secs(600), min Duration::from_secs(10);
         /// How often a node looks whether ranges are to be split.
         pub split_look: Duration = Duration::from_secs(1), min Duration::from_millis(50);
         /// Pause before it looks again after it split some: the store has to hear of it first.

@@ -10,6 +10,7 @@
 //!    file for corruption, and replays the next file only if the sequence numbers have no gap. An
 //!    ingestion leaves such a gap, so synced writes would be dropped without an error.
 
+mod compact;
 mod files;
 mod read;
 mod snapshot;
@@ -40,6 +41,10 @@ const LARGE_INTENT: u64 = 1 << 10;
 
 /// A quarter of so many neighbours that are removals is worth a compaction of locks.
 const REMOVALS_WINDOW: usize = 512;
+
+/// Range deletions at which a write buffer is flushed. After each new one, the next read sorts all
+/// of them again.
+const RANGE_DELETIONS_MAX: u32 = 2_000;
 
 /// Files in the first level of a family at which RocksDB slows all writes, the raft log and with it
 /// the leases of all ranges; at twice as many it stops them. Every snapshot adds such a file, so
@@ -173,13 +178,14 @@ impl RocksEngine {
 
     /// The sum of some properties over all families.
     fn sum(&self, properties: &[&str]) -> Result<u64, Error> {
+        Family::ALL.into_iter().map(|family| self.sum_of(family, properties)).sum()
+    }
+
+    fn sum_of(&self, family: Family, properties: &[&str]) -> Result<u64, Error> {
         let mut total = 0;
-        for family in Family::ALL {
-            let family = self.inner.family(family);
-            for property in properties {
-                let value = self.inner.db.property_int_value_cf(family, *property);
-                total += value.map_err(read_error)?.unwrap_or(0);
-            }
+        for property in properties {
+            let value = self.inner.db.property_int_value_cf(self.inner.family(family), *property);
+            total += value.map_err(read_error)?.unwrap_or(0);
         }
         Ok(total)
     }
@@ -227,7 +233,10 @@ fn family_options(family: Family, cache: &Cache) -> Options {
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     table.set_format_version(6);
 
-    let mut cf = Options::default();
+    // The library has no setter for this option.
+    let mut cf = Options::default()
+        .get_options_from_string(format!("memtable_max_range_deletions={RANGE_DELETIONS_MAX}"))
+        .expect("RocksDB has this option");
     // The last level as well: a tighter one there cost a third of all processor time of a large
     // load, as files had to be written again which could have been moved down as they were.
     cf.set_compression_type(DBCompressionType::Lz4);

@@ -345,6 +345,7 @@ fn start_loops(shared: &Arc<Shared>) {
     shared.spawn_vital("the upkeep of the catalog", jobs::catalog::run(own()));
     shared.spawn_vital("the collection of garbage", queues::gc::run(own()));
     shared.spawn_vital("the resolution of old intents", queues::intents::run(own()));
+    shared.spawn_vital("the compaction of deleted data", queues::compaction::run(own()));
     shared.spawn_vital("the splits of ranges", queues::split::run(own()));
     shared.spawn_vital("the residency history", jobs::residency::run(own()));
     shared.spawn_vital("the descriptor", publish_descriptor(own()));

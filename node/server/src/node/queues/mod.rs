@@ -4,6 +4,7 @@
 //! needs no state of its own and a new leaseholder simply goes on. The replicate queue is not here:
 //! it needs raft's view of the followers, and runs inside the store.
 
+pub(super) mod compaction;
 pub(super) mod gc;
 pub(super) mod intents;
 pub(super) mod split;

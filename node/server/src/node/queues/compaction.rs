@@ -1,0 +1,168 @@
+//! Compacts the parts of the store whose files are mostly deleted data, to return the disk space.
+//!
+//! Unlike the other queues it works on every replica here, and sends no requests. It does not hear
+//! of deletions. It compares what the replicas hold with the size of the files, so it covers every
+//! cause alike, also after a restart:
+//!
+//! | family | measured for | deleted by |
+//! |---|---|---|
+//! | state | each replica, and each gap between two | garbage collection, removal of a replica |
+//! | lock | the whole store, blob files included | resolution of intents |
+//! | raft | the whole store | truncation of logs |
+//!
+//! One compaction runs at a time, and a pause as long as it took follows it.
+
+mod dead_space;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use crdb_keys::{Span, layout};
+use crdb_raftstore::RangeStatus;
+use crdb_storage::{Engine as _, Error, Family, FamilySpan, RocksEngine, mvcc};
+use tracing::{info, warn};
+
+use self::dead_space::{DeadSpace, Usage};
+use crate::clock::elapsed;
+use crate::node::shared::{DiskStore, Shared};
+
+/// An engine key above all others.
+const END: Bytes = Bytes::from_static(&[0xff; 8]);
+
+/// Compacts until the node stops.
+pub(crate) async fn run(shared: Arc<Shared>) {
+    let Some(running) = shared.running.get() else { return };
+    let (mut sizes, mut dead) = (SizeCache::default(), DeadSpace::default());
+    while shared.pause(shared.limits().compaction_scan_interval).await {
+        let (store, mut cache) = (running.store.clone(), std::mem::take(&mut sizes));
+        let measured = shared.tasks.spawn_blocking(move || (cache.measure(&store), cache)).await;
+        let usages = match measured {
+            Ok((Ok(usages), cache)) => {
+                sizes = cache;
+                usages
+            }
+            Ok((Err(error), _)) => {
+                warn!(%error, "cannot measure the files of the store");
+                continue;
+            }
+            Err(_) => continue,
+        };
+        for span in dead.plan(&usages, elapsed(), shared.limits()) {
+            let began = elapsed();
+            if let Err(error) = compact(&shared, running.store.engine(), span).await {
+                warn!(error, "cannot compact the files of the store");
+            }
+            if !shared.pause(elapsed().saturating_sub(began)).await {
+                return;
+            }
+        }
+    }
+}
+
+async fn compact(shared: &Shared, engine: &RocksEngine, span: FamilySpan) -> Result<(), String> {
+    let own = engine.clone();
+    let compaction = shared.tasks.spawn_blocking(move || -> Result<(), Error> {
+        let (began, family, before) = (elapsed(), span.family, own.file_bytes(span.family)?);
+        own.compact(&span)?;
+        let freed_bytes = before.saturating_sub(own.file_bytes(family)?);
+        info!(%family, freed_bytes, took = ?elapsed().saturating_sub(began), "compacted files");
+        Ok(())
+    });
+    let Some(done) = shared.stop.run_until_cancelled(compaction).await else {
+        engine.cancel_compactions();
+        return Ok(());
+    };
+    done.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
+}
+
+/// The sizes of spans in the files of the state family. Each costs reads of index blocks, so they
+/// are kept until the files change.
+#[derive(Default)]
+struct SizeCache {
+    file_bytes: u64,
+    spans: BTreeMap<(Bytes, Bytes), u64>,
+}
+
+impl SizeCache {
+    /// Measures the whole store, in the order of families and keys.
+    fn measure(&mut self, store: &DiskStore) -> Result<Vec<Usage>, Error> {
+        let (engine, ranges) = (store.engine(), store.ranges());
+        let mut known = std::mem::take(&mut self.spans);
+        let file_bytes = engine.file_bytes(Family::State)?;
+        if std::mem::replace(&mut self.file_bytes, file_bytes) != file_bytes {
+            known.clear();
+        }
+        let mut usages = Vec::new();
+        for (span, live) in state_spans(&ranges) {
+            let (start, end) = mvcc::engine_span(&span);
+            let bounds = (start.clone(), end.clone());
+            let disk = match known.get(&bounds) {
+                Some(disk) => *disk,
+                None => engine.approximate_size(Family::State, &start, &end)?,
+            };
+            self.spans.insert(bounds, disk);
+            usages.push(Usage {
+                span: FamilySpan { family: Family::State, start, end },
+                live,
+                disk,
+            });
+        }
+        let intents = ranges.iter().map(|range| range.stats.intent_bytes.max(0).cast_unsigned());
+        let logs = ranges.iter().map(|range| range.log_bytes);
+        for (family, live) in [(Family::Lock, intents.sum()), (Family::Raft, logs.sum())] {
+            let span = FamilySpan { family, start: Bytes::new(), end: END };
+            usages.push(Usage { span, live, disk: engine.file_bytes(family)? });
+        }
+        Ok(usages)
+    }
+}
+
+/// The replicas and the gaps between them in the order of keys, each with the bytes of its
+/// versions. A replica whose statistics are not exact is left out.
+fn state_spans(ranges: &[RangeStatus]) -> Vec<(Span, u64)> {
+    let mut ranges: Vec<&RangeStatus> = ranges.iter().collect();
+    ranges.sort_by(|a, b| a.descriptor.start_key.cmp(&b.descriptor.start_key));
+    let (mut spans, mut covered) = (Vec::new(), layout::KEY_MIN);
+    for range in ranges {
+        let (start, end) = (&range.descriptor.start_key, &range.descriptor.end_key);
+        if covered < *start {
+            spans.push((Span::new(covered.clone(), start.clone()), 0));
+        }
+        if start < end && !range.estimated {
+            spans.push((Span::new(start.clone(), end.clone()), range.stats.version_bytes()));
+        }
+        covered = covered.max(end.clone());
+    }
+    if covered < layout::KEY_MAX {
+        spans.push((Span::new(covered, layout::KEY_MAX), 0));
+    }
+    spans
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_proto::kv::RangeDescriptor;
+    use crdb_storage::MvccStats;
+
+    use super::*;
+
+    #[test]
+    fn the_keys_of_replicas_that_have_left_count_as_holding_nothing() {
+        let range = |start: &'static str, end: &'static str, estimated| {
+            let (start_key, end_key) = (start.into(), end.into());
+            let descriptor = Arc::new(RangeDescriptor { start_key, end_key, ..Default::default() });
+            let stats = MvccStats { val_bytes: 7, intent_bytes: 100, ..MvccStats::default() };
+            RangeStatus { descriptor, stats, estimated, ..RangeStatus::default() }
+        };
+        let ranges = [range("m", "n", false), range("c", "d", true), range("b", "c", false)];
+        let expected = [
+            (Span::new(layout::KEY_MIN, "b"), 0),
+            (Span::new("b", "c"), 7),
+            (Span::new("d", "m"), 0),
+            (Span::new("m", "n"), 7),
+            (Span::new("n", layout::KEY_MAX), 0),
+        ];
+        assert_eq!(state_spans(&ranges), expected);
+    }
+}

@@ -1,0 +1,207 @@
+//! Estimates the deleted data in each span of the store, and chooses the spans to compact.
+//!
+//! The *size* of a span is the larger of its bytes in files and of the most bytes it has held since
+//! its last compaction. The first is known after a restart; the second also shows the deletion of
+//! data that compresses well, or is still in the write-ahead log. Its *dead* bytes are its size
+//! less what it holds now.
+//!
+//! Invariants:
+//! 1. A compaction rewrites at most a few live bytes for each dead one in its span.
+//! 2. A span that is still shrinking is compacted once it has stopped, or after a time limit.
+//! 3. A span whose compaction frees nothing, as a snapshot keeps the data, is retried with backoff.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use crdb_storage::{Family, FamilySpan};
+
+use crate::limits::Limits;
+
+/// Dead bytes have settled if they changed by no more than this part since the last measurement.
+const SETTLED_PART: u64 = 16;
+
+/// A measurement of one span.
+#[derive(Clone, Debug)]
+pub(super) struct Usage {
+    pub(super) span: FamilySpan,
+    /// Bytes that it holds, before compression.
+    pub(super) live: u64,
+    /// Bytes that it takes in files.
+    pub(super) disk: u64,
+}
+
+/// The history of one span.
+#[derive(Clone, Copy, Debug, Default)]
+struct History {
+    /// The most live bytes since the last compaction.
+    peak: u64,
+    /// The size and the dead bytes at the last measurement.
+    size: u64,
+    dead: u64,
+    /// Since when enough of it has been dead.
+    due_since: Option<Duration>,
+    /// Compactions in a row after which it was still due, and the end of the backoff.
+    attempts: u32,
+    not_before: Duration,
+}
+
+impl History {
+    /// Adds a measurement; returns whether the span may be part of a compaction now. An empty one
+    /// may, so that it does not separate its neighbours.
+    fn measure(&mut self, usage: &Usage, now: Duration, limits: &Limits) -> bool {
+        self.peak = self.peak.max(usage.live);
+        self.size = self.peak.max(usage.disk);
+        let before = std::mem::replace(&mut self.dead, self.size - usage.live);
+        let is_due = self.dead >= self.size / limits.compaction_dead_part;
+        if !is_due || self.dead < limits.compaction_dead_min {
+            (self.attempts, self.not_before) = (0, Duration::ZERO);
+        }
+        if !is_due || self.dead == 0 {
+            self.due_since = None;
+            return is_due;
+        }
+        let waited = now.saturating_sub(*self.due_since.get_or_insert(now));
+        let settled = before.abs_diff(self.dead) <= self.dead / SETTLED_PART;
+        self.not_before <= now && (settled || waited >= limits.compaction_delay_max)
+    }
+
+    fn compacted(&mut self, now: Duration, limits: &Limits) {
+        let backoff = limits.compaction_retry_min.saturating_mul(1 << self.attempts.min(16));
+        let not_before = now + backoff.min(limits.compaction_retry_max);
+        *self = Self { attempts: self.attempts + 1, not_before, ..Self::default() };
+    }
+}
+
+/// The dead space of a store.
+#[derive(Debug, Default)]
+pub(super) struct DeadSpace {
+    spans: BTreeMap<(Family, Bytes, Bytes), History>,
+}
+
+impl DeadSpace {
+    /// Takes a measurement of all spans, in the order of families and keys, and returns the spans
+    /// that the caller is to compact. Small neighbours are compacted together.
+    pub(super) fn plan(
+        &mut self,
+        usages: &[Usage],
+        now: Duration,
+        limits: &Limits,
+    ) -> Vec<FamilySpan> {
+        let name = |span: &FamilySpan| (span.family, span.start.clone(), span.end.clone());
+        let mut known = std::mem::take(&mut self.spans);
+        let mut runs: Vec<Run> = Vec::new();
+        for usage in usages {
+            let span = &usage.span;
+            let mut history = known.remove(&name(span)).unwrap_or_default();
+            if history.measure(usage, now, limits) {
+                match runs.last_mut().filter(|run| run.takes(span, history.size, limits)) {
+                    Some(run) => run.push(span, &history),
+                    None => runs.push(Run::new(span, &history)),
+                }
+            }
+            self.spans.insert(name(span), history);
+        }
+        runs.retain(|run| run.dead >= limits.compaction_dead_min);
+        for part in runs.iter().flat_map(|run| &run.parts) {
+            self.spans.entry(name(part)).or_default().compacted(now, limits);
+        }
+        runs.into_iter().map(|run| run.whole).collect()
+    }
+}
+
+/// Adjacent spans that are compacted together.
+struct Run {
+    whole: FamilySpan,
+    parts: Vec<FamilySpan>,
+    size: u64,
+    dead: u64,
+}
+
+impl Run {
+    fn new(span: &FamilySpan, history: &History) -> Self {
+        let History { size, dead, .. } = *history;
+        Self { whole: span.clone(), parts: vec![span.clone()], size, dead }
+    }
+
+    fn takes(&self, span: &FamilySpan, size: u64, limits: &Limits) -> bool {
+        let is_adjacent = self.whole.family == span.family && self.whole.end == span.start;
+        let is_small = self.dead < limits.compaction_dead_min;
+        is_adjacent && (is_small || self.size + size <= limits.compaction_bytes_max)
+    }
+
+    fn push(&mut self, span: &FamilySpan, history: &History) {
+        self.whole.end = span.end.clone();
+        self.parts.push(span.clone());
+        self.size += history.size;
+        self.dead += history.dead;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Measures adjacent spans, each as MiB that it holds and MiB in files. Returns the numbers of
+    /// the first span of each compaction and of the span after its last.
+    fn plan(space: &mut DeadSpace, second: u64, spans: &[(u64, u64)]) -> Vec<(u8, u8)> {
+        let usages = (0..).zip(spans).map(|(at, (live, disk)): (u8, _)| {
+            let (start, end) = (vec![at].into(), vec![at + 1].into());
+            let span = FamilySpan { family: Family::State, start, end };
+            Usage { span, live: live << 20, disk: disk << 20 }
+        });
+        let usages: Vec<Usage> = usages.collect();
+        let planned = space.plan(&usages, Duration::from_secs(second), &Limits::default());
+        planned.iter().map(|span| (span.start[0], span.end[0])).collect()
+    }
+
+    /// The compactions of a store that has just started and does not change.
+    fn settled(spans: &[(u64, u64)]) -> Vec<(u8, u8)> {
+        let mut space = DeadSpace::default();
+        assert_eq!(plan(&mut space, 0, spans), []);
+        plan(&mut space, 5, spans)
+    }
+
+    #[test]
+    fn a_span_is_compacted_if_enough_of_its_files_is_dead() {
+        assert_eq!(settled(&[(100, 100), (0, 100), (80, 100), (70, 100)]), [(1, 2), (3, 4)]);
+        assert_eq!(settled(&[(500, 50), (0, 0), (100, 100), (0, 4)]), []);
+    }
+
+    #[test]
+    fn small_neighbours_are_compacted_together_and_large_ones_apart() {
+        assert_eq!(settled(&[(0, 3), (0, 0), (0, 3), (0, 3), (9, 9), (0, 3)]), [(0, 4)]);
+        assert_eq!(settled(&[(0, 200), (0, 200), (0, 200), (0, 900)]), [(0, 2), (2, 3), (3, 4)]);
+    }
+
+    #[test]
+    fn a_deletion_is_noticed_although_the_files_are_smaller_than_the_rest() {
+        let mut space = DeadSpace::default();
+        assert_eq!(plan(&mut space, 0, &[(500, 50)]), []);
+        assert_eq!(plan(&mut space, 5, &[(100, 50)]), []);
+        assert_eq!(plan(&mut space, 10, &[(100, 50)]), [(0, 1)]);
+        assert!((15..900).all(|second| plan(&mut space, second, &[(100, 10)]).is_empty()));
+    }
+
+    #[test]
+    fn a_span_that_keeps_changing_is_compacted_after_a_delay() {
+        let mut space = DeadSpace::default();
+        let mut seconds = (0..100).step_by(5);
+        let first =
+            seconds.find(|at| !plan(&mut space, *at, &[(0, 100 + at % 10 * 20)]).is_empty());
+        assert_eq!(first, Some(Limits::default().compaction_delay_max.as_secs()));
+    }
+
+    #[test]
+    fn a_compaction_that_frees_nothing_is_repeated_with_backoff() {
+        let mut space = DeadSpace::default();
+        let seconds = (0..2_000).step_by(5);
+        let tried: Vec<u64> =
+            seconds.filter(|at| !plan(&mut space, *at, &[(0, 100)]).is_empty()).collect();
+        assert_eq!(tried, [5, 25, 65, 145, 305, 625, 1_225, 1_825]);
+        // One that succeeds ends the backoff.
+        assert_eq!(plan(&mut space, 2_000, &[(0, 0)]), []);
+        assert_eq!(plan(&mut space, 2_005, &[(0, 100)]), []);
+        assert_eq!(plan(&mut space, 2_010, &[(0, 100)]), [(0, 1)]);
+    }
+}
