@@ -11,6 +11,7 @@ mod cli;
 mod cluster;
 mod durability;
 mod files;
+mod garbage;
 mod large;
 mod membership;
 mod open_files;

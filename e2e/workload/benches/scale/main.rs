@@ -7,6 +7,7 @@
 
 mod availability;
 mod data;
+mod garbage;
 mod idle;
 mod large;
 mod membership;
@@ -29,6 +30,8 @@ struct Args {
     /// Passed by cargo
     #[arg(long = "bench", hide = true)]
     _bench: bool,
+    #[command(flatten)]
+    garbage: garbage::Options,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -45,6 +48,8 @@ enum Suite {
     Idle,
     /// Three nodes: a short statement beside long ones, and a large answer at another gateway
     Neighbours,
+    /// Three nodes: garbage collection under a hot row, and disk space after a table is removed
+    Garbage,
 }
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -58,5 +63,6 @@ async fn main() -> Result<()> {
         Suite::Availability => availability::run().await,
         Suite::Idle => idle::run().await,
         Suite::Neighbours => neighbours::run().await,
+        Suite::Garbage => garbage::run(rows, &args.garbage).await,
     }
 }
