@@ -127,7 +127,7 @@ pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &Sp
     let takes_two = || range.replicas.len() > 1 || members(range, stores, |_| true) > nodes;
     match voter_target(nodes, config) {
         1 if nodes.min(config.voters()) == 2 && takes_two() => 2,
-        target => target,
+        target => crate::survival::voter_count(target, range, stores, config),
     }
 }
 

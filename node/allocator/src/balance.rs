@@ -156,6 +156,12 @@ impl<'a> Settled<'a> {
         self.move_replica(pays).or_else(|| self.move_lease()).unwrap_or(Action::None)
     }
 
+    /// Whether [`Self::start`] has a move to make for diversity, now or once all voters are live.
+    pub(crate) fn lacks_diversity(&self) -> bool {
+        let now = self.worth(&self.voters);
+        self.move_replica(|worth, _, _| worth > now).is_some()
+    }
+
     /// Begins the best move that `pays`, given the worth after it, the old store and the new one.
     fn move_replica(&self, pays: impl Fn(Worth, &StoreInfo, &StoreInfo) -> bool) -> Option<Action> {
         let taken = |store: &StoreInfo| self.voters.iter().any(|it| it.node_id == store.node_id);

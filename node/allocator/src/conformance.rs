@@ -7,6 +7,7 @@ use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
 use crate::action::members;
+use crate::balance::Settled;
 use crate::store::holders;
 use crate::{
     Action, Conjunction, Obstacle, Progress, SpanConfig, StoreInfo, StoreStatus, lacks_below,
@@ -26,7 +27,8 @@ pub struct Conformance {
     pub voter_constraints: Vec<Conjunction>,
     /// The first lease preference, if the leaseholder meets none.
     pub lease_preference: Option<Conjunction>,
-    /// The allocator has a step to take, now or once a store is back.
+    /// The allocator has a step to take, now or once a store is back. A move for diversity counts,
+    /// one that only balances the stores does not.
     pub pending: bool,
 }
 
@@ -57,7 +59,7 @@ impl Conformance {
             voter_constraints: violated(&config.voter_constraints, &voters),
             lease_preference: config.lease_preferences.first().filter(|_| unpreferred).cloned(),
             pending: match next_action(range, &progress, stores, config) {
-                Action::None => false,
+                Action::None => Settled::of(range, &progress, stores, config).lacks_diversity(),
                 Action::Wait(Obstacle::NoStore) => {
                     members(range, stores, |it| config.allows_voter(it)) > 0
                 }

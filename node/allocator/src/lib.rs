@@ -12,7 +12,8 @@
 //! 1. The leaseholder's own replica is never demoted or removed; the lease moves first.
 //! 2. A voter is demoted only when enough healthy voters stay.
 //! 3. Constraints come before lease preferences, these before diversity (distinct locality tiers),
-//!    and that before balance (replicas, bytes, leases and load).
+//!    and that before balance (replicas, bytes, leases and load). For a system range, surviving
+//!    the loss of a locality comes before diversity and before a fourth and fifth voter.
 //! 4. Same input, same output: ties break by lowest store id.
 //! 5. No replica is added on a store that the constraints exclude, not even to repair a range.
 
@@ -24,6 +25,7 @@ mod non_voters;
 mod relocate;
 mod span_config;
 mod store;
+mod survival;
 mod weight;
 
 pub use action::{
@@ -34,4 +36,5 @@ pub use conformance::{Conformance, unsatisfiable};
 pub use relocate::{Priority, Relocation, priority};
 pub use span_config::{Conjunction, Constraint, SpanConfig, SpanConfigs};
 pub use store::{StoreInfo, StoreStatus};
+pub use survival::critical_localities;
 pub use weight::Weight;

@@ -12,6 +12,7 @@ use std::time::Duration;
 use crdb_keys::{Key, Span};
 
 use crate::StoreInfo;
+use crate::survival::Crowding;
 
 /// A condition on the stores that hold a replica, such as `+region=eu`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -93,6 +94,7 @@ pub(crate) struct Misfit {
     voter_constraints: usize,
     constraints: usize,
     lease_rank: usize,
+    crowding: Crowding,
 }
 
 /// What a range should be like.
@@ -105,6 +107,9 @@ pub struct SpanConfig {
     /// With fewer live voters than this it counts as under-replicated. Less than `replicas` for
     /// ranges that get more voters than anybody asked for.
     pub lacks_below: u32,
+    /// Whether the whole cluster depends on it, so that its voters must survive the loss of a
+    /// locality where they can.
+    pub is_system: bool,
     /// Where its replicas may be.
     pub constraints: Vec<Conjunction>,
     /// Where its voters may be, in addition.
@@ -125,6 +130,7 @@ impl Default for SpanConfig {
             replicas: 3,
             non_voters: 0,
             lacks_below: 3,
+            is_system: false,
             constraints: Vec::new(),
             voter_constraints: Vec::new(),
             lease_preferences: Vec::new(),
@@ -177,6 +183,7 @@ impl SpanConfig {
             constraints: shortfall(&self.constraints, voters)
                 .saturating_sub(self.non_voters as usize),
             lease_rank: ranks.min().unwrap_or(self.lease_preferences.len()),
+            crowding: if self.is_system { Crowding::of(voters) } else { Crowding::default() },
         }
     }
 }

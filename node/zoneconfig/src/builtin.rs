@@ -105,6 +105,10 @@ pub(crate) fn built_in(id: u64) -> Option<ZoneConfig> {
 
 /// When ranges of the object `id` lack replicas, if that is not for their number to say.
 pub(crate) fn lacks_below(id: u64) -> Option<u32> {
-    let of_system = built_in(id).is_some() && id != NamedZone::Default.id();
-    of_system.then_some(SYSTEM_LACKS_BELOW)
+    is_system(id).then_some(SYSTEM_LACKS_BELOW)
+}
+
+/// Whether the whole cluster depends on the ranges of the object `id`.
+pub(crate) fn is_system(id: u64) -> bool {
+    built_in(id).is_some() && id != NamedZone::Default.id()
 }

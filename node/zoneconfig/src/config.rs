@@ -265,6 +265,7 @@ impl ZoneConfig {
             replicas,
             non_voters: count(self.num_voters).map_or(0, |voters| replicas.saturating_sub(voters)),
             lacks_below: lacks_below.unwrap_or(replicas).min(replicas),
+            is_system: false,
             constraints: self.constraints.clone().unwrap_or_default(),
             voter_constraints: self.voter_constraints.clone().unwrap_or_default(),
             lease_preferences: self.lease_preferences.clone().unwrap_or_default(),

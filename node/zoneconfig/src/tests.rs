@@ -278,6 +278,7 @@ fn stores_get_the_configuration_of_each_key() {
     change(&mut zones, &system, &set(&[("num_replicas", "5")]).unwrap());
     change(&mut zones, &ZonePath::database(DATABASE), &set(&[("gc.ttlseconds", "7")]).unwrap());
     assert_eq!(compiled(&zones), [meta, liveness, (5, 5, 14_400), rest, (5, 5, 9), rest]);
+    assert!(zones.compiled(&system).is_system && !zones.compiled(&table()).is_system);
     let configs = zones.span_configs([of_table(TABLE + 1)]);
     assert_eq!(configs.at(&layout::table_prefix(TABLE + 1)).gc_ttl, Duration::from_secs(7));
 }

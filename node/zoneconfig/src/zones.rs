@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crdb_allocator::{SpanConfig, SpanConfigs};
 use crdb_keys::Span;
 
-use crate::builtin::{built_in, lacks_below};
+use crate::builtin::{built_in, is_system, lacks_below};
 use crate::{Field, FieldValue, NamedZone, Rules, ZoneConfig, ZoneError};
 
 /// The number of the primary index among the subzones of a table; partitions have the higher ones.
@@ -256,6 +256,7 @@ impl ZoneConfigs {
         // in.
         let source = path.0.iter().copied().find(|id| asked_for(*id) || built_in(*id).is_some());
         let unasked = source.filter(|id| !asked_for(*id));
-        self.whole(path).span_config(unasked.and_then(lacks_below))
+        let config = self.whole(path).span_config(unasked.and_then(lacks_below));
+        SpanConfig { is_system: path.0.iter().copied().any(is_system), ..config }
     }
 }

@@ -165,7 +165,8 @@ fn parse_config(
         config.replicas = replicas.parse()?;
     }
     config.non_voters = args.take_key("non_voters").map_or(Ok(0), str::parse)?;
-    config.lacks_below = config.replicas;
+    config.is_system = args.take_key("system").map_or(Ok(false), str::parse)?;
+    config.lacks_below = args.take_key("lacks_below").map_or(Ok(config.replicas), str::parse)?;
     while let Some(set) = args.next_pos() {
         let (sets, set) = match set.split_once(' ') {
             Some(("voters", set)) => (&mut config.voter_constraints, set),
@@ -257,6 +258,9 @@ impl goldenscript::Runner for World {
                 out.push_str(&self.relocate(&mut args)?);
             }
             "conformance" => out = self.conformance(),
+            "critical" => {
+                writeln!(out, "{:?}", crate::critical_localities(&self.range, &self.stores))?;
+            }
             "priority" => {
                 let priority = crate::priority(&self.range, &self.stores, &self.config);
                 writeln!(out, "{priority:?}")?;
@@ -342,5 +346,57 @@ fn every_configuration_is_reached_from_others_without_a_replica_outside() {
         }
         assert_eq!(world.conformance(), "[]\n", "{} for {config:?}", world.describe());
         assert_eq!(world.range.replicas.len(), config.replicas as usize);
+    }
+}
+
+/// The number of tiers of the broadest failure domains of which `voters` can lose any one.
+fn survived_depth(voters: &[&StoreInfo]) -> Option<usize> {
+    (1..=2).find(|depth| {
+        voters.iter().all(|lost| {
+            let with_it = voters.iter().filter(|it| it.locality[..*depth] == lost.locality[..*depth]);
+            2 * with_it.count() < voters.len()
+        })
+    })
+}
+
+#[test]
+fn system_ranges_reach_the_best_voters_in_every_small_topology() {
+    let zones = [("a", "1"), ("a", "2"), ("a", "3"), ("b", "1"), ("b", "2"), ("c", "1")];
+    let config =
+        SpanConfig { replicas: 5, lacks_below: 3, is_system: true, ..SpanConfig::default() };
+    // Each digit of `topology` in base 4 is the number of nodes in one zone.
+    for topology in 0..4usize.pow(6) {
+        let nodes = (0..).zip(zones).flat_map(|(at, it)| vec![it; topology >> (2 * at) & 3]);
+        let store = |(id, (region, zone)): (u32, (&str, &str))| StoreInfo {
+            locality: vec![("region".into(), region.into()), ("zone".into(), zone.into())],
+            ..StoreInfo::empty(NodeId(id))
+        };
+        let stores: Vec<_> = (1..).zip(nodes).map(store).collect();
+        if !(3..=7).contains(&stores.len()) {
+            continue;
+        }
+        let rank = |voters: &[&StoreInfo]| (survived_depth(voters).map(Reverse), voters.len());
+        let subsets = (0..1u32 << stores.len()).filter(|set| matches!(set.count_ones(), 3 | 5));
+        let best = subsets.map(|set| {
+            rank(&Vec::from_iter(stores.iter().filter(|it| set >> (it.node_id.get() - 1) & 1 == 1)))
+        });
+        let best = best.max();
+        for placed in [1, 3, 5] {
+            let mut world = World { stores: stores.clone(), ..World::default() };
+            world.progress.leaseholder = StoreId(1);
+            for store in stores.iter().take(placed) {
+                world.apply(&Action::AddLearner(store.store_id));
+                world.set_type(store.store_id, ReplicaType::Voter);
+            }
+            for steps in 0.. {
+                assert!(steps < 60, "topology {topology} does not settle: {}", world.describe());
+                match next_action(&world.range, &world.progress, &stores, &config) {
+                    Action::None => break,
+                    action => world.apply(&action),
+                }
+            }
+            let voters = crate::store::holders(&world.range, &stores, |_| true);
+            assert_eq!(Some(rank(&voters)), best, "topology {topology}: {}", world.describe());
+        }
     }
 }

@@ -1,0 +1,98 @@
+//! Failure domains: whether a range keeps its quorum when all nodes of one locality fail.
+//!
+//! A failure domain is a prefix of a locality, such as `region=eu` or `region=eu,zone=a`. A node
+//! without some tier shares no domain of that tier with another node.
+//!
+//! The whole cluster stops with its system ranges, so they take voters that survive the loss of any
+//! one domain of the broadest tier that allows it: [`Crowding`] spreads the voters evenly, and
+//! [`voter_count`] gives up voters that could only crowd one domain. For every range,
+//! [`critical_localities`] names the domains that it cannot lose.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
+
+use crate::store::holders;
+use crate::{SpanConfig, StoreInfo, StoreStatus};
+
+/// The number of tiers, from the broadest, that the placement of system ranges considers.
+const TIERS: usize = 4;
+
+type Domain<'a> = &'a [(String, String)];
+
+/// The number of pairs of voters that share a failure domain, for each tier from the broadest.
+/// The most even distribution has the fewest, and single swaps that lower it lead there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Crowding([usize; TIERS]);
+
+impl Crowding {
+    pub(crate) fn of(voters: &[&StoreInfo]) -> Self {
+        let pairs = |tier| domain_sizes(voters, tier + 1).map(|n| n * (n - 1) / 2).sum();
+        Self(std::array::from_fn(pairs))
+    }
+}
+
+/// The number of `stores` in each failure domain of `depth` tiers.
+fn domain_sizes(stores: &[&StoreInfo], depth: usize) -> impl Iterator<Item = usize> {
+    let mut sizes: BTreeMap<Domain<'_>, usize> = BTreeMap::new();
+    for domain in stores.iter().filter_map(|store| store.locality.get(..depth)) {
+        *sizes.entry(domain).or_default() += 1;
+    }
+    sizes.into_values()
+}
+
+/// The number of voters for `range`, which has nodes for `most`. A system range takes fewer, but
+/// never so few that it is under-replicated, if it then survives the loss of a broader domain.
+///
+/// Dead nodes count, as they do for `most`, so an outage does not change the number.
+pub(crate) fn voter_count(
+    most: usize,
+    range: &RangeDescriptor,
+    stores: &[StoreInfo],
+    config: &SpanConfig,
+) -> usize {
+    if !config.is_system {
+        return most;
+    }
+    let stays = |store: &&StoreInfo| !store.decommissioning && config.allows_voter(store);
+    let members: Vec<_> = stores.iter().filter(stays).collect();
+    // A node that has not been heard of yet may be in a domain of its own.
+    let unknown = range.replicas.len().saturating_sub(holders(range, stores, |_| true).len());
+    let survives = |voters: usize, depth: usize| {
+        let may_fail = (voters - 1) / 2;
+        let unusable = domain_sizes(&members, depth).map(|n| n.saturating_sub(may_fail));
+        members.len() + unknown - unusable.sum::<usize>() >= voters
+    };
+    let counts = || (config.lacks_below.max(1) as usize..=most).rev().step_by(2);
+    (1..=TIERS).find_map(|depth| counts().find(|voters| survives(*voters, depth))).unwrap_or(most)
+}
+
+/// The localities, such as `region=eu,zone=a`, whose loss would take the quorum of `range` given
+/// the nodes that are down already. Empty if the range has no quorum to lose.
+#[must_use]
+pub fn critical_localities(range: &RangeDescriptor, stores: &[StoreInfo]) -> Vec<String> {
+    let voters = holders(range, stores, ReplicaDescriptor::votes);
+    let has_quorum = |lost: Option<Domain<'_>>| {
+        let fails = |store: &&StoreInfo| {
+            store.status != StoreStatus::Live
+                || lost.is_some_and(|domain| store.locality.starts_with(domain))
+        };
+        // A joint configuration needs a majority of the old voters and one of the new.
+        [ReplicaType::VoterIncoming, ReplicaType::VoterOutgoing].into_iter().all(|other_half| {
+            let votes = |it: &ReplicaDescriptor| it.votes() && it.r#type() != other_half;
+            let failed = holders(range, stores, votes).into_iter().filter(fails).count();
+            2 * failed < range.replicas.iter().filter(|it| votes(it)).count()
+        })
+    };
+    if !has_quorum(None) {
+        return Vec::new();
+    }
+    let domains: BTreeSet<Domain<'_>> = voters
+        .iter()
+        .flat_map(|it| (1..=it.locality.len()).filter_map(|depth| it.locality.get(..depth)))
+        .collect();
+    let name = |domain: Domain<'_>| {
+        domain.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
+    };
+    domains.into_iter().filter(|domain| !has_quorum(Some(domain))).map(name).collect()
+}
