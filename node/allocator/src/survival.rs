@@ -10,7 +10,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
+use crdb_proto::kv::{CriticalLocality, RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
 use crate::store::holders;
 use crate::{SpanConfig, StoreInfo, StoreStatus};
@@ -67,10 +67,25 @@ pub(crate) fn voter_count(
     (1..=TIERS).find_map(|depth| counts().find(|voters| survives(*voters, depth))).unwrap_or(most)
 }
 
-/// The localities, such as `region=eu,zone=a`, whose loss would take the quorum of `range` given
-/// the nodes that are down already. Empty if the range has no quorum to lose.
+/// The localities whose loss would take the quorum of some of `ranges`, by name, given the nodes
+/// that are down already. A range that has no quorum to lose does not count.
 #[must_use]
-pub fn critical_localities(range: &RangeDescriptor, stores: &[StoreInfo]) -> Vec<String> {
+pub fn critical_localities<'a>(
+    ranges: impl IntoIterator<Item = &'a RangeDescriptor>,
+    stores: &[StoreInfo],
+) -> Vec<CriticalLocality> {
+    let mut counts: BTreeMap<Domain<'_>, u64> = BTreeMap::new();
+    for domain in ranges.into_iter().flat_map(|range| critical_domains(range, stores)) {
+        *counts.entry(domain).or_default() += 1;
+    }
+    let named = |(domain, ranges): (Domain<'_>, u64)| {
+        let tiers: Vec<_> = domain.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        CriticalLocality { locality: tiers.join(","), ranges }
+    };
+    counts.into_iter().map(named).collect()
+}
+
+fn critical_domains<'a>(range: &RangeDescriptor, stores: &'a [StoreInfo]) -> Vec<Domain<'a>> {
     let voters = holders(range, stores, ReplicaDescriptor::votes);
     let has_quorum = |lost: Option<Domain<'_>>| {
         let fails = |store: &&StoreInfo| {
@@ -91,8 +106,5 @@ pub fn critical_localities(range: &RangeDescriptor, stores: &[StoreInfo]) -> Vec
         .iter()
         .flat_map(|it| (1..=it.locality.len()).filter_map(|depth| it.locality.get(..depth)))
         .collect();
-    let name = |domain: Domain<'_>| {
-        domain.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",")
-    };
-    domains.into_iter().filter(|domain| !has_quorum(Some(domain))).map(name).collect()
+    domains.into_iter().filter(|domain| !has_quorum(Some(domain))).collect()
 }

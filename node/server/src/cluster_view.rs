@@ -24,6 +24,7 @@ use parking_lot::RwLock;
 use tracing::warn;
 
 use crate::clock::elapsed;
+use crate::critical_localities;
 use crate::peer::{PeerAddress, PeerBook};
 
 /// A node heard of this lately counts as alive although its record could not be read again.
@@ -89,7 +90,8 @@ impl ClusterView {
     pub fn learn_stats(&self, stats: StoreStats) {
         let mut nodes = self.nodes.write();
         let node = nodes.entry(NodeId(stats.node_id)).or_default();
-        if node.stats.is_none_or(|known| known.reported_at_nanos < stats.reported_at_nanos) {
+        if node.stats.as_ref().is_none_or(|known| known.reported_at_nanos < stats.reported_at_nanos)
+        {
             node.stats = Some(stats);
         }
     }
@@ -119,14 +121,14 @@ impl ClusterView {
 
     /// The load of all stores known.
     pub fn stats(&self) -> Vec<StoreStats> {
-        self.nodes.read().values().filter_map(|node| node.stats).collect()
+        self.nodes.read().values().filter_map(|node| node.stats.clone()).collect()
     }
 
     /// The reports of the nodes that are alive.
     pub fn live_stats(&self, now: Timestamp, mono: Duration) -> Vec<StoreStats> {
         let nodes = self.nodes.read();
         let live = nodes.values().filter(|node| node.is_live(now, mono));
-        live.map(|node| node.stats.unwrap_or_default()).collect()
+        live.map(|node| node.stats.clone().unwrap_or_default()).collect()
     }
 
     /// The liveness record of a node, as last read.
@@ -193,7 +195,7 @@ impl ClusterView {
             let descriptor = node.descriptor.as_ref()?;
             let tier = |tier: &crdb_proto::kv::Tier| (tier.key.clone(), tier.value.clone());
             let record = node.record.as_ref();
-            let stats = node.stats.unwrap_or_default();
+            let stats = node.stats.clone().unwrap_or_default();
             let bytes = stats.sums.map_or(0, |sums| sums.key_bytes.saturating_add(sums.val_bytes));
             Some(StoreInfo {
                 store_id: StoreId(id.get()),
@@ -223,11 +225,11 @@ impl ClusterView {
     pub fn status(&self, now: Timestamp, mono: Duration, total: u64) -> ClusterStatusResponse {
         let dead_after = self.settings.get(TIME_UNTIL_STORE_DEAD);
         let nodes = self.nodes.read();
-        let rows: Vec<NodeStatus> =
+        let mut rows: Vec<NodeStatus> =
             nodes.values().filter_map(|node| node.status(now, mono, dead_after)).collect();
         let sum = |count: fn(&NodeStatus) -> u64| rows.iter().map(count).sum::<u64>();
         // The ranges that a silent node led have other leaders by now.
-        let fresh = nodes.values().filter(|it| it.is_live(now, mono)).filter_map(|it| it.stats);
+        let fresh = nodes.values().filter(|it| it.is_live(now, mono)).flat_map(|it| &it.stats);
         let by_sum = if self.sparse.load(Ordering::Relaxed) { 0 } else { lacking(&rows, total) };
         let ranges = RangeCounts {
             total,
@@ -237,6 +239,8 @@ impl ClusterView {
             over_replicated: fresh.clone().map(|stats| stats.ranges_overreplicated).sum(),
             constraint_violations: fresh.map(|stats| stats.ranges_violating).sum(),
         };
+        let live = nodes.values().filter(|it| it.is_live(now, mono));
+        critical_localities::assign(&mut rows, live.flat_map(|it| &it.stats));
         let version = rows.iter().filter_map(|row| row.descriptor.as_ref());
         let active_version = version.map(|d| d.build_tag.clone()).min().unwrap_or_default();
         ClusterStatusResponse {
@@ -302,7 +306,7 @@ impl KnownNode {
     fn status(&self, now: Timestamp, mono: Duration, dead_after: Duration) -> Option<NodeStatus> {
         let descriptor = self.descriptor.clone()?;
         let record = self.record.as_ref();
-        let stats = self.stats.unwrap_or_default();
+        let stats = self.stats.clone().unwrap_or_default();
         let validity = u64::try_from(crdb_liveness::RECORD_VALIDITY.as_nanos()).unwrap_or(0);
         let expires = record.map_or(0, |r| r.expiration.wall_nanos);
         Some(NodeStatus {
@@ -328,6 +332,7 @@ impl KnownNode {
             sums: stats.sums,
             log_bytes: stats.log_bytes,
             epoch: record.map_or(0, |r| r.epoch),
+            critical_localities: Vec::new(),
         })
     }
 }

@@ -23,6 +23,7 @@ pub mod address;
 mod admin;
 mod clock;
 pub mod cluster_view;
+mod critical_localities;
 mod departure;
 pub mod formation;
 mod http;

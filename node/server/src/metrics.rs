@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64};
 
 use crdb_kv::TxnCounts;
 use crdb_kv::contention::{ContentionCounts, PushOutcome, WAIT_BUCKETS_MS};
+use crdb_proto::kv::CriticalLocality;
 use crdb_storage::RocksMemory;
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
@@ -109,6 +110,7 @@ pub struct Metrics {
     clock_mean: SignedLevel,
     clock_deviation: SignedLevel,
     lock_waits: LockWaits,
+    critical_localities: CriticalLocalities,
     pub(crate) batches_sent: BatchesSent,
     pub(crate) sql_connections_refused: Counter,
 }
@@ -133,6 +135,25 @@ impl EncodeMetric for LockWaits {
     }
 }
 
+/// A gauge for each locality that is critical at the moment.
+#[derive(Debug, Clone, Default)]
+struct CriticalLocalities(Arc<Mutex<Vec<CriticalLocality>>>);
+
+impl EncodeMetric for CriticalLocalities {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> Result<(), std::fmt::Error> {
+        self.0.lock().iter().try_for_each(|critical| {
+            // The encoder writes label values as they are.
+            let name =
+                critical.locality.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+            encoder.encode_family(&[("locality", name)])?.encode_gauge(&critical.ranges)
+        })
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Gauge
+    }
+}
+
 impl Default for Metrics {
     fn default() -> Self {
         let mut metrics = Self {
@@ -141,6 +162,7 @@ impl Default for Metrics {
             clock_mean: SignedLevel::default(),
             clock_deviation: SignedLevel::default(),
             lock_waits: LockWaits::default(),
+            critical_localities: CriticalLocalities::default(),
             batches_sent: BatchesSent::default(),
             sql_connections_refused: Counter::default(),
         };
@@ -192,6 +214,11 @@ impl Metrics {
             "ranges_violating_constraints",
             "Number of ranges led from here that violate a constraint of their zone",
             |r| r.ranges_violating,
+        );
+        self.registry.register(
+            "critical_locality_ranges",
+            "Number of ranges led from here that would lose their quorum with this locality",
+            self.critical_localities.clone(),
         );
         self.add("queue_replicate_process", "Number of looks at a range", |r| r.queue_looks);
         self.add("queue_replicate_addreplica", "Number of replicas added", |r| r.replicas_added);
@@ -309,6 +336,11 @@ impl Metrics {
         self.gauges.push((gauge, read));
     }
 
+    /// Replaces the critical localities that [`Self::encode`] shows.
+    pub(crate) fn set_critical_localities(&self, localities: Vec<CriticalLocality>) {
+        *self.critical_localities.0.lock() = localities;
+    }
+
     /// The metrics in the Prometheus text format, with the values of `reading`.
     #[must_use]
     pub fn encode(&self, reading: &Reading) -> String {
@@ -329,6 +361,20 @@ impl Metrics {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_locality_has_a_gauge_while_it_is_critical() {
+        let metrics = Metrics::default();
+        let locality = "region=a,zone=\"1".to_owned();
+        metrics.set_critical_localities(vec![CriticalLocality { locality, ranges: 4 }]);
+        let text = metrics.encode(&Reading::default());
+        assert!(
+            text.contains(r#"critical_locality_ranges{locality="region=a,zone=\"1"} 4"#),
+            "{text}"
+        );
+        metrics.set_critical_localities(Vec::new());
+        assert!(!metrics.encode(&Reading::default()).contains("critical_locality_ranges{"));
+    }
 
     #[test]
     fn names_are_those_tools_expect() {

@@ -191,6 +191,10 @@ fn table(
         columns.push(Column::number("gossiped_replicas"));
         columns.extend(["is_decommissioning", "membership", "is_draining"].map(Column::text));
     }
+    if shown.ranges {
+        // Last of all, so that the other columns keep their positions.
+        columns.push(Column::text("critical_localities"));
+    }
     let rows = nodes.into_iter().map(|node| row(node, shown, now)).collect();
     Ok(render(format, columns, rows))
 }
@@ -233,6 +237,11 @@ fn row(node: &NodeStatus, shown: &Shown, now: SystemTime) -> Vec<Cell> {
         cells.push(Some(name_of(node.membership()).to_owned()));
         cells.push(Some(node.draining.to_string()));
     }
+    if shown.ranges {
+        let names: Vec<_> =
+            node.critical_localities.iter().map(|it| it.locality.as_str()).collect();
+        cells.push(Some(names.join(";")));
+    }
     cells
 }
 
@@ -274,7 +283,7 @@ fn time(nanos: u64) -> Cell {
 
 #[cfg(test)]
 mod tests {
-    use crdb_proto::kv::{NodeDescriptor, Tier};
+    use crdb_proto::kv::{CriticalLocality, NodeDescriptor, Tier};
     use expect_test::expect;
 
     use super::*;
@@ -297,6 +306,10 @@ mod tests {
             log_bytes: 77,
             leases: 4,
             leaders: 5,
+            critical_localities: vec![CriticalLocality {
+                locality: "region=us-east".into(),
+                ranges: 3,
+            }],
             expires_at_nanos: if liveness == Liveness::Live { NOW + 1 } else { NOW },
             updated_at_nanos: if id == 4 { 0 } else { 1_767_225_601_500_000_000 },
             ..NodeStatus::default()
@@ -366,6 +379,7 @@ mod tests {
             is_decommissioning     | true
             membership             | decommissioning
             is_draining            | false
+            critical_localities    | region=us-east
         "#]]
         .assert_eq(&table(Format::Records, &cluster(), &shown, now()).unwrap());
     }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use crdb_allocator::{Conformance, SpanConfig, SpanConfigs, StoreInfo, unsatisfiable};
+use crdb_allocator::{
+    Conformance, SpanConfig, SpanConfigs, StoreInfo, critical_localities, unsatisfiable,
+};
 use crdb_keys::{NodeId, Span, StoreId};
 use crdb_proto::admin::{RangeCounts, ZoneConformance, ZoneViolation};
 use crdb_proto::kv::{RangeDescriptor, RangeStatusResponse};
@@ -83,6 +85,8 @@ impl Zone {
     ) -> ZoneConformance {
         let mut ranges = self.overlaps(&seen.ranges, |range| &range.descriptor);
         ranges.dedup_by_key(|(range, _)| range.descriptor.range_id);
+        let descriptors = ranges.iter().map(|(range, _)| &range.descriptor);
+        let critical_localities = critical_localities(descriptors, &seen.stores);
         let (mut counts, mut ranges_to_go) = (RangeCounts::default(), 0);
         let mut violations: BTreeMap<(&str, String), Vec<u64>> = BTreeMap::new();
         for (ObservedRange { descriptor, status }, _) in ranges {
@@ -129,6 +133,7 @@ impl Zone {
             ranges_to_go,
             unsatisfiable: unsatisfiable(&seen.stores, &self.config).unwrap_or_default(),
             violations: violations.collect(),
+            critical_localities,
             ..ZoneConformance::default()
         }
     }

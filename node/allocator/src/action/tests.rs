@@ -259,7 +259,9 @@ impl goldenscript::Runner for World {
             }
             "conformance" => out = self.conformance(),
             "critical" => {
-                writeln!(out, "{:?}", crate::critical_localities(&self.range, &self.stores))?;
+                let found = crate::critical_localities([&self.range], &self.stores);
+                let names: Vec<_> = found.into_iter().map(|it| it.locality).collect();
+                writeln!(out, "critical: [{}]", names.join("; "))?;
             }
             "priority" => {
                 let priority = crate::priority(&self.range, &self.stores, &self.config);
@@ -335,6 +337,12 @@ fn every_configuration_is_reached_from_others_without_a_replica_outside() {
             let action = next_action(&world.range, &world.progress, &world.stores, config);
             assert!(steps < 60, "{action} without end at {} for {config:?}", world.describe());
             match &action {
+                // All that is left is diversity, which waits for the range's turn to rebalance.
+                Action::None
+                    if !world.progress.may_balance && world.conformance() == "[pending]\n" =>
+                {
+                    world.progress.may_balance = true;
+                }
                 Action::None => break,
                 Action::AddLearner(id) => assert!(config.allows(&store(id.get()))),
                 Action::Promote { demote, .. } => {
@@ -353,7 +361,8 @@ fn every_configuration_is_reached_from_others_without_a_replica_outside() {
 fn survived_depth(voters: &[&StoreInfo]) -> Option<usize> {
     (1..=2).find(|depth| {
         voters.iter().all(|lost| {
-            let with_it = voters.iter().filter(|it| it.locality[..*depth] == lost.locality[..*depth]);
+            let with_it =
+                voters.iter().filter(|it| it.locality[..*depth] == lost.locality[..*depth]);
             2 * with_it.count() < voters.len()
         })
     })

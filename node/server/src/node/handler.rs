@@ -414,6 +414,7 @@ impl HttpSource for Shared {
         let counts = self.running.get().map(|running| running.store.counts()).unwrap_or_default();
         let activity = self.running.get().map(|running| running.sql.activity_counts());
         let (sql_statements, sql_transactions) = activity.unwrap_or_default();
+        self.metrics.set_critical_localities(stats.critical_localities);
         self.metrics.encode(&Reading {
             live_nodes: u64::try_from(live).unwrap_or(0),
             ranges: self.range_total(),

@@ -180,6 +180,9 @@ impl Shared {
         let running = self.running.get()?;
         let counts = running.store.counts();
         let used = running.store.engine().disk_bytes().unwrap_or(0);
+        let (ranges, stores) =
+            (running.store.ranges(), self.view.stores(self.clock.now(), elapsed()));
+        let led = ranges.iter().filter(|range| range.is_leader).map(|range| &*range.descriptor);
         Some(StoreStats {
             node_id: self.node_id().get(),
             replicas: counts.replicas,
@@ -193,6 +196,7 @@ impl Shared {
             ranges_underreplicated: counts.under_replicated,
             ranges_overreplicated: counts.over_replicated,
             ranges_violating: counts.violating,
+            critical_localities: crdb_allocator::critical_localities(led, &stores),
             leaders: counts.leaders,
             reported_at_nanos: self.clock.wall_nanos(),
             // Asked for before the transactions are looked at: what begins later is above.

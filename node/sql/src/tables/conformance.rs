@@ -45,6 +45,19 @@ pub(super) const OF_SYSTEM: &[VirtualTable] = &[
         ],
         rows: Rows::Fetched(|info| rows(info, constraint_stats).boxed()),
     },
+    VirtualTable {
+        schema: SYSTEM,
+        name: "replication_critical_localities",
+        oid: 14_104,
+        columns: &[
+            ("zone_id", S::Int8),
+            ("subzone_id", S::Int8),
+            ("target", S::Text),
+            ("locality", S::Text),
+            ("at_risk_ranges", S::Int8),
+        ],
+        rows: Rows::Fetched(|info| rows(info, critical_localities).boxed()),
+    },
 ];
 
 pub(super) const OF_CRDB_INTERNAL: &[VirtualTable] = &[
@@ -115,6 +128,10 @@ fn constraint_stats(zone: ZoneConformance) -> Vec<Row> {
     violations
         .map(|it| vec![text(it.kind), text(it.constraint), int(it.ranges), ids(it.range_ids)])
         .collect()
+}
+
+fn critical_localities(zone: ZoneConformance) -> Vec<Row> {
+    zone.critical_localities.into_iter().map(|it| vec![text(it.locality), int(it.ranges)]).collect()
 }
 
 fn residency(zone: ZoneConformance) -> Vec<Row> {
