@@ -238,6 +238,25 @@ fn the_innermost_partition_with_a_configuration_governs_a_key() {
     assert_eq!([0, 2, 255, 256].map(|a| ttl(&[a, 255, 5])), [4, 4, 2, 4]);
 }
 
+#[test]
+fn a_subpartition_keeps_the_constraints_of_the_partitions_around_it() {
+    let cluster = Cluster::new(1);
+    let create = "CREATE TABLE t (a INT, b INT, c INT, PRIMARY KEY (a, b, c))
+        PARTITION BY LIST (a) (PARTITION top VALUES IN (1)
+            PARTITION BY LIST (b) (PARTITION mid VALUES IN (2)
+                PARTITION BY LIST (c) (PARTITION low VALUES IN (3))))";
+    let mut admin = session(&cluster, create);
+    let pin = "ALTER PARTITION top OF TABLE t CONFIGURE ZONE USING constraints = '[+region=eu]'";
+    rows(&mut admin, pin);
+    set_ttl(&mut admin, "low", 7);
+    let catalog = catalog(&cluster);
+    let table = catalog.table(catalog.database("defaultdb").unwrap().id, "t").unwrap();
+    let mut key = layout::index_prefix(table.id, table.primary.id);
+    [1, 2, 3].into_iter().for_each(|value| encoding::encode_int_asc(&mut key, value));
+    let configs = catalog.span_configs();
+    assert_eq!((configs.at(&key).gc_ttl.as_secs(), configs.at(&key).confines()), (7, true));
+}
+
 /// `partitions` list partitions of ten values each; no two values of one are adjacent.
 fn many_partitions(partitions: u64) -> String {
     let partition = |p: u64| {

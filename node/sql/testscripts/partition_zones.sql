@@ -22,7 +22,7 @@ ALTER PARTITION q OF INDEX t@t_pkey CONFIGURE ZONE USING num_replicas = COPY FRO
 
 ALTER PARTITION missing OF TABLE t CONFIGURE ZONE DISCARD
 
--- A subpartition is part of its partition until it has a configuration, which inherits from the index.
+-- A subpartition inherits from its partition, field by field.
 
 SHOW ZONE CONFIGURATION FROM PARTITION sub OF TABLE t
 

@@ -14,7 +14,7 @@
 //! ```
 //!
 //! Each field of an object's configuration comes from the nearest object on its [`ZonePath`] that
-//! sets it: the partition, its index, the table, its database, `RANGE default`.
+//! sets it: the partition, those around it, its index, the table, its database, `RANGE default`.
 //!
 //! Invariants:
 //! 1. `RANGE default` sets every field that has a default, so an inherited configuration is whole.

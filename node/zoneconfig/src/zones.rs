@@ -45,14 +45,13 @@ impl ZonePath {
         Self(vec![id, database, NamedZone::Default.id()])
     }
 
-    /// Of a subzone of a table: its primary index, or a partition of that index.
+    /// Of a subzone of a table: a partition and those around it, by their numbers from the
+    /// innermost. Without any it is the primary index.
     #[must_use]
-    pub fn subzone(database: u64, table: u64, number: u32) -> Self {
+    pub fn subzone(database: u64, table: u64, partitions: impl IntoIterator<Item = u32>) -> Self {
         let id = |number: u32| u64::from(number) << TABLE_BITS | table;
-        let mut ids = vec![id(number), id(PRIMARY_INDEX_SUBZONE)];
-        ids.dedup();
-        ids.extend(Self::table(database, table).0);
-        Self(ids)
+        let subzones = partitions.into_iter().chain([PRIMARY_INDEX_SUBZONE]).map(id);
+        Self(subzones.chain(Self::table(database, table).0).collect())
     }
 
     /// Of the object that this one inherits from; `RANGE default` is its own parent.

@@ -2,11 +2,8 @@
 //! keys that each of them governs.
 //!
 //! ```text
-//! RANGE default ◀─ DATABASE ◀─ TABLE ◀─ INDEX ◀─ PARTITION
+//! RANGE default ◀─ DATABASE ◀─ TABLE ◀─ INDEX ◀─ PARTITION ◀─ its subpartitions
 //! ```
-//!
-//! The configuration of a subpartition inherits from the index, not from the enclosing partition. A
-//! subpartition without a configuration is simply part of the enclosing partition.
 
 use std::sync::Arc;
 
@@ -14,7 +11,7 @@ use crdb_keys::{Span, layout};
 use crdb_value::names::quote_ident;
 use crdb_value::system_names::PUBLIC;
 use crdb_value::{Result, SqlError, SqlState};
-use crdb_zoneconfig::{NamedZone, PRIMARY_INDEX_SUBZONE, ZoneError, ZonePath};
+use crdb_zoneconfig::{NamedZone, ZoneError, ZonePath};
 
 use super::partition::Partition;
 use super::{CatalogData, DatabaseDesc, DescState, TableDesc};
@@ -151,8 +148,11 @@ impl ZoneObject {
             Self::Named(zone) => ZonePath::named(*zone),
             Self::Database(database) => ZonePath::database(database.id),
             Self::Table(it) => ZonePath::table(it.database, it.id),
-            Self::Index(it) => ZonePath::subzone(it.database, it.id, PRIMARY_INDEX_SUBZONE),
-            Self::Partition(it, id) => ZonePath::subzone(it.database, it.id, *id),
+            Self::Index(it) => ZonePath::subzone(it.database, it.id, []),
+            Self::Partition(it, id) => {
+                let outer = |id: &u32| it.primary.partitioning.get(*id)?.parent;
+                ZonePath::subzone(it.database, it.id, std::iter::successors(Some(*id), outer))
+            }
         }
     }
 
