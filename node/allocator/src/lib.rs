@@ -21,6 +21,7 @@ mod action;
 mod balance;
 mod conformance;
 mod diversity;
+mod mixed_range;
 mod non_voters;
 mod relocate;
 mod span_config;

@@ -167,6 +167,7 @@ impl<E: Engine> Replica<E> {
         let relocation =
             relocation.filter(|(it, until)| ctx.now < *until && !it.is_done(descriptor));
         let (action, turn) = self.next_action(ctx, descriptor, relocation.map(|(it, _)| it), level);
+        let action = action.confined(descriptor, ctx.stores, ctx.span_configs);
         self.upkeep.relocation = relocation;
         self.upkeep.turn = turn;
         let passes = self.passes_quorum_check(ctx, &action);

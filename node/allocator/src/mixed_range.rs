@@ -1,0 +1,67 @@
+//! Ranges that hold keys of several configurations, until they are split.
+//!
+//! Such a range is repaired by the configuration of its first key, but a new replica receives all
+//! of its keys. So it may only go to a store that every one of the configurations allows.
+
+use crdb_keys::{Span, StoreId};
+use crdb_proto::kv::{RangeDescriptor, ReplicaType};
+
+use crate::{Action, Obstacle, SpanConfigs, StoreInfo};
+
+impl Action {
+    /// This step, unless it would copy keys of `range` to a store that their constraints exclude.
+    /// Then the range waits for its split, and first gives up the learners that would block it.
+    #[must_use]
+    pub fn confined(
+        self,
+        range: &RangeDescriptor,
+        stores: &[StoreInfo],
+        configs: &SpanConfigs,
+    ) -> Self {
+        let Self::AddLearner(target) = self else { return self };
+        let span = Span::new(range.start_key.clone(), range.end_key.clone());
+        let target = stores.iter().find(|store| store.store_id == target);
+        if target.is_none_or(|store| configs.within(&span).all(|config| config.allows(store))) {
+            return self;
+        }
+        match range.replicas.iter().find(|it| it.r#type() == ReplicaType::Learner) {
+            Some(learner) => Self::RemoveLearner(StoreId(learner.store_id)),
+            None => Self::Wait(Obstacle::Split),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_keys::NodeId;
+    use crdb_proto::kv::ReplicaDescriptor;
+
+    use super::*;
+    use crate::{Conjunction, Constraint, SpanConfig};
+
+    #[test]
+    fn a_repair_takes_no_key_out_of_its_region() {
+        let stores = [(1, "eu"), (2, "eu"), (3, "us")].map(|(id, region)| StoreInfo {
+            locality: vec![("region".into(), region.into())],
+            ..StoreInfo::empty(NodeId(id))
+        });
+        let eu = Constraint { prohibited: false, key: "region".into(), value: "eu".into() };
+        let constraints = vec![Conjunction { replicas: None, constraints: vec![eu] }];
+        let pinned = SpanConfig { constraints, ..SpanConfig::default() };
+        let configs = SpanConfigs::new(SpanConfig::default(), [(Span::new("m", "n"), pinned)]);
+        let add = |store, end: &'static str, kind: ReplicaType| {
+            let replica = ReplicaDescriptor { store_id: 1, r#type: kind.into(), ..<_>::default() };
+            let range = RangeDescriptor {
+                start_key: "a".into(),
+                end_key: end.into(),
+                replicas: vec![replica],
+                ..RangeDescriptor::default()
+            };
+            Action::AddLearner(StoreId(store)).confined(&range, &stores, &configs)
+        };
+        assert_eq!(add(2, "z", ReplicaType::Voter), Action::AddLearner(StoreId(2)));
+        assert_eq!(add(3, "z", ReplicaType::Voter), Action::Wait(Obstacle::Split));
+        assert_eq!(add(3, "z", ReplicaType::Learner), Action::RemoveLearner(StoreId(1)));
+        assert_eq!(add(3, "m", ReplicaType::Voter), Action::AddLearner(StoreId(3)));
+    }
+}
