@@ -116,6 +116,8 @@ const CATALOG_VERSION: &[u8] = b"catalog/version";
 const NAMESPACE: &[u8] = b"catalog/name/";
 const DESCRIPTORS: &[u8] = b"catalog/descriptor/";
 const DROPPED_SPANS: &[u8] = b"catalog/dropped/";
+/// Written from `Version::CLEANUP` on.
+const RETAINED: &[u8] = b"catalog/retained/";
 const ZONE_CONFIGS: &[u8] = b"catalog/zone/";
 const CLUSTER: &[u8] = b"cluster/";
 const ZONE_CHANGES: &[u8] = b"catalog/zone-change/";
@@ -246,6 +248,18 @@ pub fn dropped_span_key(id: u64) -> Key {
 #[must_use]
 pub fn dropped_span_span() -> Span {
     system_prefix_span(DROPPED_SPANS)
+}
+
+/// The record `id` of keys that keep their zone configuration until their rows are collected.
+#[must_use]
+pub fn retained_key(id: u64) -> Key {
+    system(&[RETAINED, &id.to_be_bytes()])
+}
+
+/// All records of retained keys, oldest first.
+#[must_use]
+pub fn retained_span() -> Span {
+    system_prefix_span(RETAINED)
 }
 
 /// The zone configuration of the object `id`: a database, a table or a built-in zone.

@@ -210,7 +210,13 @@ pub(crate) fn status<E: Engine>(
     let stats = request.with_stats.then(|| applied(snapshot, replica.range_id)).transpose()?;
     let (waits, live_voters) = replica.upkeep();
     let waiting = waits.map(|(_, since)| now.since(since));
+    let probe_end = (&request.probe_end).min(&descriptor.end_key);
+    // A count of no entries comes to its end only where there are none.
+    let probe =
+        || SpanCount::new(&Span::new(request.key.clone(), probe_end.clone())).advance(snapshot, 0);
+    let probe_empty = request.key < *probe_end && probe()?.is_some();
     Ok(kv::RangeStatusResponse {
+        probe_empty,
         descriptor: Some(descriptor.clone()),
         leaseholder: descriptor.replicas.iter().find(|replica| replica.store_id == own).copied(),
         approximate_bytes: admin::approximate_bytes(store.engine(), descriptor)?,

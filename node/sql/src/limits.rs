@@ -121,6 +121,12 @@ crdb_settings::limits! {
         pub take_over: Duration = Duration::from_secs(20), min Duration::from_secs(10);
         /// Keys of dropped tables that are deleted by one batch.
         pub delete_keys: u64 = 1000, min 1;
+        /// Records of retained keys whose ranges one round of the upkeep asks whether they are
+        /// empty; the others are asked by later rounds.
+        pub retained_probes: usize = 16, min 1;
+        /// How long a rewrite of a table waits for the next of its new partitions to reach the
+        /// allowed nodes before it fails with 55P03.
+        pub placement_wait: Duration = Duration::from_secs(60), min Duration::from_secs(30);
         /// How long a schema change waits for the nodes to adopt a catalog version, or for another
         /// one of the same object, before it fails with 55P03.
         pub schema_change_wait: Duration = Duration::from_secs(60), min Duration::from_secs(15);

@@ -1,5 +1,5 @@
-//! Zone configurations beside schema changes, interleaved by seeds: none outlives its table, and
-//! none that was acknowledged is lost.
+//! Zone configurations beside schema changes, interleaved by seeds: none outlives the rows of its
+//! table, and none that was acknowledged is lost.
 
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 
@@ -97,6 +97,8 @@ fn a_zone_configuration_goes_with_its_table_and_no_other_change_takes_it() {
                 statement(&cluster, 0, "TRUNCATE kept"),
             ],
         );
+        // The table never had a row, so the first upkeep finds it collected.
+        block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
         assert_eq!(stored(&cluster), 1, "seed {seed}");
         // No peer service tells gateway 0 of a last change by gateway 1. A schema change reads it.
         block_on(run(&mut session, "DROP TABLE IF EXISTS gone")).unwrap();

@@ -60,7 +60,11 @@ pub fn transfer(name: &str, to_node: u32) -> BatchRequest {
 
 pub fn range_status(name: &str) -> BatchRequest {
     let key = key(name);
-    batch(vec![request::Kind::RangeStatus(kv::RangeStatusRequest { key, with_stats: true })])
+    batch(vec![request::Kind::RangeStatus(kv::RangeStatusRequest {
+        key,
+        with_stats: true,
+        ..<_>::default()
+    })])
 }
 
 /// Collects the garbage of a whole range.

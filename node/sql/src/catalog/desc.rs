@@ -287,18 +287,18 @@ struct WireDropped {
     dropped_nanos: u64,
 }
 
-fn encode(message: &impl Message) -> Bytes {
+pub(super) fn encode(message: &impl Message) -> Bytes {
     let mut bytes = Vec::with_capacity(1 + message.encoded_len());
     bytes.push(FORMAT);
     bytes.extend(message.encode_to_vec());
     bytes.into()
 }
 
-fn damaged(what: &str, why: impl std::fmt::Display) -> SqlError {
+pub(super) fn damaged(what: &str, why: impl std::fmt::Display) -> SqlError {
     SqlError::new(SqlState::DATA_CORRUPTED, format!("stored {what} is damaged: {why}"))
 }
 
-fn decode<M: Message + Default>(bytes: &[u8], what: &str) -> Result<M> {
+pub(super) fn decode<M: Message + Default>(bytes: &[u8], what: &str) -> Result<M> {
     match bytes.split_first() {
         None => Err(damaged(what, "it is empty")),
         Some((&FORMAT, rest)) => M::decode(rest).map_err(|error| damaged(what, error)),

@@ -24,6 +24,7 @@ mod lease;
 pub(crate) mod partition;
 mod past;
 mod relation;
+mod retained;
 mod zone_object;
 
 use std::collections::{BTreeMap, HashMap};
@@ -48,6 +49,7 @@ pub use partition::Partitioning;
 pub(crate) use relation::{
     NewTable, TableName, VirtualDesc, index_definition, index_oid, key_list, undefined_table,
 };
+pub(crate) use retained::Retained;
 pub use zone_object::ZoneName;
 pub(crate) use zone_object::{ZoneObject, zone_error};
 
@@ -67,6 +69,10 @@ pub struct CatalogData {
     names: BTreeMap<(u64, String), u64>,
     /// The zone configurations of databases, tables and built-in zones.
     pub(crate) zones: ZoneConfigs,
+    /// The keys that keep their zone configuration until they are collected, oldest first.
+    pub(crate) retained: Vec<Retained>,
+    /// The dropped databases that these keys belonged to, by id.
+    dropped_databases: BTreeMap<u64, Arc<DatabaseDesc>>,
 }
 
 /// The catalog at one version, as statements use it. As long as it is held the node reports its
@@ -145,9 +151,12 @@ impl CatalogData {
     fn batch() -> Batch {
         let mut batch = Batch::new();
         batch.get(layout::catalog_version_key());
-        for span in
-            [layout::descriptor_span(), layout::namespace_span(), layout::zone_config_span()]
-        {
+        for span in [
+            layout::descriptor_span(),
+            layout::namespace_span(),
+            layout::zone_config_span(),
+            layout::retained_span(),
+        ] {
             batch.scan(&span, 0, 0, false);
         }
         batch
@@ -163,6 +172,8 @@ impl CatalogData {
             tables: HashMap::new(),
             names: BTreeMap::new(),
             zones: ZoneConfigs::default(),
+            retained: Vec::new(),
+            dropped_databases: BTreeMap::new(),
         };
         for row in reply.page(1)?.whole()? {
             match Descriptor::decode(&row.value)? {
@@ -192,7 +203,25 @@ impl CatalogData {
             Ok((id?, config?))
         };
         data.zones = reply.page(3)?.whole()?.into_iter().map(zone).collect::<Result<_>>()?;
+        for row in reply.page(4)?.whole()? {
+            data.add_retained(Retained::decode(&row.value)?);
+        }
         Ok(Some(Arc::new(data)))
+    }
+
+    fn add_retained(&mut self, record: Retained) {
+        let id = record.table.database;
+        if !self.has_database(id) {
+            let (name, state) = (record.database_name.clone(), DescState::Dropping);
+            let database = DatabaseDesc { id, name, state, modified: 0, modified_nanos: 0 };
+            self.dropped_databases.insert(id, Arc::new(database));
+        }
+        self.retained.push(record);
+    }
+
+    /// Whether the database `id` has a descriptor, whatever its state.
+    pub(crate) fn has_database(&self, id: u64) -> bool {
+        self.databases.values().any(|database| database.id == id)
     }
 
     /// What ranges should be like, by their keys, as the stores go by it.

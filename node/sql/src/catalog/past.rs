@@ -112,6 +112,8 @@ fn as_read_later(data: &Arc<CatalogData>) -> Arc<CatalogData> {
         tables: tables.collect(),
         names: data.names.clone(),
         zones: data.zones.clone(),
+        retained: data.retained.clone(),
+        dropped_databases: data.dropped_databases.clone(),
     })
 }
 
@@ -185,6 +187,8 @@ mod tests {
             tables: tables.collect::<HashMap<_, _>>(),
             names: BTreeMap::new(),
             zones: crdb_zoneconfig::ZoneConfigs::default(),
+            retained: Vec::new(),
+            dropped_databases: BTreeMap::new(),
         })
     }
 

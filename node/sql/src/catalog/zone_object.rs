@@ -265,9 +265,10 @@ impl CatalogData {
         Ok(layout::table_span(table.id))
     }
 
-    /// The database of a table, whatever its state.
+    /// The database of a live or retained table, whatever its state.
     pub(crate) fn database_of(&self, table: &TableDesc) -> Option<&Arc<DatabaseDesc>> {
-        self.databases.values().find(|database| database.id == table.database)
+        let found = self.databases.values().find(|database| database.id == table.database);
+        found.or_else(|| self.dropped_databases.get(&table.database))
     }
 
     /// The keys that `RANGE default` does not govern, as sorted and disjoint spans, each with the
@@ -276,16 +277,8 @@ impl CatalogData {
     pub fn zone_spans(&self) -> Vec<(Span, ZonePath)> {
         let named = |zone: NamedZone| Some((zone.span()?, ZonePath::named(zone)));
         let mut spans: Vec<_> = NamedZone::ALL.into_iter().filter_map(named).collect();
-        for table in self.tables.values() {
-            for (span, partition) in table.partition_spans() {
-                let object = match partition {
-                    Some(partition) => ZoneObject::Partition(Arc::clone(table), partition.id),
-                    // This includes the keys that the primary index had before it was rewritten.
-                    None => ZoneObject::Index(Arc::clone(table)),
-                };
-                spans.push((span, object.governing(self).path()));
-            }
-        }
+        let owners = self.key_owners().into_iter();
+        spans.extend(owners.map(|(span, owner)| (span, owner.object.governing(self).path())));
         spans.retain(|(_, path)| path.id() != NamedZone::Default.id());
         spans.sort_by(|(a, _), (b, _)| a.cmp(b));
         spans

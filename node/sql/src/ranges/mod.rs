@@ -134,9 +134,31 @@ pub(crate) async fn status(
     key: Key,
     with_stats: bool,
 ) -> std::result::Result<RangeInfo, SendError> {
+    ask_status(node, kv::RangeStatusRequest { key, with_stats, probe_end: Bytes::new() }).await
+}
+
+/// Whether the leaseholders of a span store nothing in it: no version of any age, and no intent.
+pub(crate) async fn is_empty(node: &SqlNode, span: &Span) -> std::result::Result<bool, SendError> {
+    let mut key = span.start.clone();
+    while key < span.end {
+        let request =
+            kv::RangeStatusRequest { key, with_stats: false, probe_end: span.end.clone() };
+        let range = ask_status(node, request).await?;
+        if !range.status.is_some_and(|status| status.probe_empty) {
+            return Ok(false);
+        }
+        key = range.descriptor.end_key;
+    }
+    Ok(true)
+}
+
+async fn ask_status(
+    node: &SqlNode,
+    request: kv::RangeStatusRequest,
+) -> std::result::Result<RangeInfo, SendError> {
     let invalid = |message: &str| SendError::Invalid { message: message.to_owned() };
     let mut batch = Batch::new();
-    batch.push(request::Kind::RangeStatus(kv::RangeStatusRequest { key, with_stats }));
+    batch.push(request::Kind::RangeStatus(request));
     let reply = node.kv.send(batch, None, None).await?;
     match reply.responses.into_iter().next().and_then(|response| response.kind) {
         Some(response::Kind::RangeStatus(status)) => match status.descriptor.clone() {

@@ -36,7 +36,7 @@ use crate::node::SqlNode;
 pub struct ConformanceReport {
     /// When, in nanoseconds since the Unix epoch.
     pub checked_at: u64,
-    /// The zones, without a name if they were removed.
+    /// The zones, without a name if they were removed or govern only retained keys.
     pub zones: Vec<(Option<ZoneName>, ZoneConformance)>,
 }
 
@@ -116,7 +116,7 @@ impl SqlNode {
                 residency: Some(ledger.residency()),
                 ..zone.map(|(_, it)| it.report(&seen, &configs, check.named)).unwrap_or_default()
             };
-            (zone.map(|(name, _)| name.clone()), report)
+            (zone.and_then(|(name, _)| name.clone()), report)
         });
         Ok(Some(ConformanceReport { checked_at: check.now, zones: reports.collect() }))
     }
@@ -203,7 +203,11 @@ impl SqlNode {
     }
 }
 
-fn advance(ledgers: &mut Ledgers, zones: &BTreeMap<u64, (ZoneName, Zone)>, check: &Check<'_>) {
+fn advance(
+    ledgers: &mut Ledgers,
+    zones: &BTreeMap<u64, (Option<ZoneName>, Zone)>,
+    check: &Check<'_>,
+) {
     for id in zones.keys().chain(check.changes.iter().map(|change| &change.zone)) {
         ledgers.entry(*id).or_default();
     }

@@ -16,7 +16,7 @@ use futures::future::{BoxFuture, ready, select};
 use super::rekey::implicit_notice;
 use crate::catalog::{
     Catalog, DatabaseDesc, DescState, DroppedSpan, NewTable, ROOT, Snapshot, TableDesc, TableName,
-    ZoneObject, undefined_table,
+    undefined_table,
 };
 use crate::kv::{Batch, retry_error, sql, to_sql_error};
 use crate::node::SqlNode;
@@ -212,13 +212,13 @@ impl Catalog {
             .with_hint("Change fewer tables at once, or shorten their defaults."))
     }
 
-    fn since(&self, started: u64) -> Duration {
+    pub(super) fn since(&self, started: u64) -> Duration {
         Duration::from_nanos(self.clock.wall_nanos().saturating_sub(started))
     }
 
     /// Pauses between two looks at what is waited for since `started`, longer the longer that is:
     /// who has waited for half a minute need not look fifty times a second.
-    async fn pause(&self, started: u64) {
+    pub(super) async fn pause(&self, started: u64) {
         let pause = self.limits.schema_change_pause.max(self.since(started) / 16);
         self.timer.sleep(pause).await;
     }
@@ -478,6 +478,7 @@ impl SqlNode {
         };
         let Some(started) = started else { return Ok(()) };
         self.wait(started).await?;
+        let retains = self.may_retain().await?;
         self.catalog()
             .change(self.env.random_u64(), |snapshot, now| {
                 let mut change = Change::new(snapshot);
@@ -494,15 +495,21 @@ impl SqlNode {
                             change.drop_rows(table.id, Some(table.primary.id), now);
                             let mut next = mark_table(table, DescState::Public, snapshot, now);
                             next.primary.id = next.take_index_id();
+                            if retains {
+                                change.retain_partitions(
+                                    snapshot,
+                                    (table, &snapshot.zones),
+                                    &mut next,
+                                    0,
+                                );
+                            }
                             change.put_table(&next);
                         }
                         DescState::Dropping => {
                             change.drop_rows(table.id, None, now);
                             change.name(table.database, &table.name, None);
                             change.writes.push((layout::descriptor_key(table.id), None));
-                            for object in ZoneObject::within(table) {
-                                change.drop_zone(snapshot, object.path().id());
-                            }
+                            change.drop_table_zones(snapshot, table, retains);
                         }
                     }
                 }
@@ -534,7 +541,9 @@ impl SqlNode {
                 let mut change = Change::new(snapshot);
                 change.name(ROOT, &database.name, None);
                 change.writes.push((layout::descriptor_key(id), None));
-                change.drop_zone(snapshot, id);
+                if !snapshot.retained.iter().any(|record| record.table.database == id) {
+                    change.drop_zone(snapshot, id);
+                }
                 Ok(Decision::Publish(change, ()))
             })
             .await?;

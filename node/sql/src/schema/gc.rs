@@ -10,8 +10,9 @@ use crate::node::SqlNode;
 use crate::ranges::status;
 
 impl SqlNode {
-    /// Finishes schema changes whose gateway seems gone, and deletes rows of dropped indexes. The
-    /// server calls it every few seconds on every node; it does nothing when there is nothing.
+    /// Finishes schema changes whose gateway seems gone, deletes rows of dropped indexes, and
+    /// releases the keys of those that were collected. The server calls it every few seconds on
+    /// every node; it does nothing when there is nothing.
     pub async fn maintain_catalog(&self) -> Result<()> {
         let now = self.clock.wall_nanos();
         let take_over = crdb_keys::nanos(self.limits.take_over);
@@ -41,7 +42,8 @@ impl SqlNode {
         for database in databases {
             self.finish_database(database).await?;
         }
-        self.delete_dropped_rows(|entry| stale(entry.dropped_nanos)).await
+        let deleted = self.delete_dropped_rows(|entry| stale(entry.dropped_nanos)).await;
+        self.release_collected().await.and(deleted)
     }
 
     /// Deletes the rows of dropped tables and indexes that `chosen` picks.

@@ -11,6 +11,8 @@
 //! ADD PRIMARY KEY, PARTITION BY  see `rekey`
 //! ```
 //!
+//! Rows on the garbage list keep their zone configuration, see `retention`.
+//!
 //! The invariants are those of `catalog`.
 
 mod auto_zones;
@@ -19,6 +21,7 @@ mod ddl;
 mod gc;
 mod migration;
 mod rekey;
+mod retention;
 mod topology;
 mod zone_history;
 mod zones;

@@ -7,6 +7,7 @@
 //!
 //! ```text
 //! v+1 offline, rewriting = new index; wait
+//! wait until the ranges of the new partitions are on the allowed nodes
 //! copy: rows of the old index, as the new key has them, by conditional puts
 //! v+n public under the new index, the old rows on the garbage list
 //! ```
@@ -14,21 +15,23 @@
 //! While it copies, the gateway renews the descriptor's time. When it stops doing so, or a row does
 //! not fit the key, the table goes back to its old index as if nothing had been asked, and the rows
 //! copied become garbage. The number of an index that was written to once is never given again, so
-//! a gateway that wakes late writes where nobody reads.
+//! a gateway that wakes late writes where nobody reads; and its writes have a deadline, so none
+//! arrives after the garbage was deleted.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_keys::{Key, Span, layout};
+use crdb_keys::{Key, Span, Timestamp, layout};
 use crdb_kv::SendError;
 use crdb_proto::kv::KeyValue;
 use crdb_value::{Datum, FormatSettings, Result, Row, SqlError, SqlState};
+use crdb_zoneconfig::ZoneConfigs;
 
 use super::auto_zones::Placement;
 use super::ddl::{Change, Decision, mark_table};
 use crate::activity::CancelFlag;
-use crate::catalog::{DescState, Snapshot, TableDesc, TableName, undefined_table};
+use crate::catalog::{DescState, Retained, Snapshot, TableDesc, TableName, undefined_table};
 use crate::encoding::{
     RowDecoder, checked_row_key, checked_row_value, shown_implicit_key, shown_key,
 };
@@ -46,6 +49,26 @@ enum Begun {
     Offline(Arc<TableDesc>),
 }
 
+/// The handling of zone configurations in one change.
+#[derive(Clone, Copy)]
+struct Zoning<'a> {
+    /// Given when the partitions change.
+    placement: Option<&'a Placement>,
+    /// Whether the cluster can retain keys.
+    retains: bool,
+}
+
+impl Zoning<'_> {
+    /// The zone configurations that there will be once `new` is the table.
+    fn zones_for(self, snapshot: &Snapshot, new: &mut TableDesc) -> Result<ZoneConfigs> {
+        let mut draft = Change::new(snapshot);
+        if let Some(placement) = self.placement {
+            placement.apply(snapshot, new, &mut draft);
+        }
+        draft.zones_after(snapshot)
+    }
+}
+
 impl SqlNode {
     /// Changes the key or the partitions of a table. `new_key` yields the table as it is to be;
     /// `placement` is given when the partitions change. Returns the notices.
@@ -57,6 +80,7 @@ impl SqlNode {
         cancel: &CancelFlag,
     ) -> Result<Vec<String>> {
         let started = self.clock.wall_nanos();
+        let zoning = Zoning { placement, retains: self.may_retain().await? };
         let (begun, version) = self
             .catalog()
             .change(self.env.random_u64(), |snapshot, now| {
@@ -69,12 +93,22 @@ impl SqlNode {
                 if same_rows(table, &new)
                     && table.primary.partitioning.prefixes == new.primary.partitioning.prefixes
                 {
-                    let (change, notices) = switch(snapshot, table, &new, placement, now);
+                    let (change, notices) = switch(snapshot, table, &new, zoning, now);
                     return Ok(Decision::Publish(change, Begun::Done(notices)));
                 }
                 let mut change = Change::new(snapshot);
                 let mut offline = mark_table(table, DescState::Offline, snapshot, now);
                 offline.rewriting = Some(offline.take_index_id());
+                if zoning.retains && !same_rows(table, &new) {
+                    let mut target = rewritten(&offline, new_key)?;
+                    let zones = zoning.zones_for(snapshot, &mut target)?;
+                    change.retain_partitions(
+                        snapshot,
+                        (&target, &zones),
+                        &mut offline,
+                        Retained::COPYING,
+                    );
+                }
                 change.put_table(&offline);
                 Ok(Decision::Publish(change, Begun::Offline(Arc::new(offline))))
             })
@@ -93,7 +127,7 @@ impl SqlNode {
             } else {
                 self.copy_rows(&old, &new, cancel).await?;
             }
-            self.switch_index(&old, &new, placement).await
+            self.switch_index(&old, &new, zoning).await
         };
         let outcome = Box::pin(outcome).await;
         // The upkeep of some node repeats either clean-up if it fails here.
@@ -130,7 +164,8 @@ impl SqlNode {
     async fn copy_rows(&self, old: &TableDesc, new: &TableDesc, cancel: &CancelFlag) -> Result<()> {
         let wanted = vec![true; old.columns.len()];
         let decoder = RowDecoder::new(old, &wanted);
-        let mut renewed = self.clock.wall_nanos();
+        let mut renewed = old.modified_nanos;
+        self.wait_for_placement(old, &mut renewed, cancel).await?;
         let mut left = vec![layout::index_span(old.id, old.primary.id)];
         let mut found = self.read_chunk(&mut left).await?;
         while let Some(pairs) = found {
@@ -139,12 +174,14 @@ impl SqlNode {
             for pair in pairs {
                 rows.push(moved(old, new, decoder.decode(&pair.key, &pair.value)?)?);
             }
+            self.renew_rewriting(old, &mut renewed).await?;
+            let deadline =
+                Timestamp::new(renewed, 0).add_nanos(crdb_keys::nanos(self.limits.take_over));
             // The table is offline: what comes next is the same whenever it is read.
             let (written, next) =
-                futures::join!(self.write_rows(new, rows), self.read_chunk(&mut left));
+                futures::join!(self.write_rows(new, rows, deadline), self.read_chunk(&mut left));
             written?;
             found = next?;
-            self.renew_rewriting(old, &mut renewed).await?;
         }
         Ok(())
     }
@@ -159,7 +196,7 @@ impl SqlNode {
     }
 
     /// Writes rows under the new index, in as many batches as they need.
-    async fn write_rows(&self, new: &TableDesc, rows: Vec<Row>) -> Result<()> {
+    async fn write_rows(&self, new: &TableDesc, rows: Vec<Row>, deadline: Timestamp) -> Result<()> {
         let mut seen: HashSet<Key> = HashSet::with_capacity(rows.len());
         let mut pairs: Vec<(Key, Bytes)> = Vec::with_capacity(rows.len());
         let format = FormatSettings::default();
@@ -181,7 +218,7 @@ impl SqlNode {
             if batch.is_empty() {
                 continue;
             }
-            match self.kv.send(batch, None, None).await {
+            match self.kv.send(batch, None, Some(deadline)).await {
                 Ok(_) => {}
                 Err(SendError::CrossRange { .. }) if part.len() > 1 => {
                     let (left, right) = part.split_at(part.len() / 2);
@@ -202,6 +239,7 @@ impl SqlNode {
                     )
                     .with_hint("The table is as it was; repeat the statement."));
                 }
+                Err(SendError::DeadlineExceeded { .. }) => return Err(given_up()),
                 Err(error) => return Err(to_sql_error(error)),
             }
         }
@@ -209,20 +247,20 @@ impl SqlNode {
     }
 
     /// Says from time to time that the work goes on; fails when it was given up meanwhile.
-    async fn renew_rewriting(&self, old: &TableDesc, renewed: &mut u64) -> Result<()> {
+    pub(super) async fn renew_rewriting(&self, old: &TableDesc, renewed: &mut u64) -> Result<()> {
         let renew = crdb_keys::nanos(self.limits.rekey_renew);
         if self.clock.wall_nanos().saturating_sub(*renewed) <= renew {
             return Ok(());
         }
-        self.catalog()
+        (*renewed, _) = self
+            .catalog()
             .change(self.env.random_u64(), |snapshot, now| {
                 let table = under_rewriting(snapshot.table_by_id(old.id), old.rewriting)?;
                 let mut change = Change::new(snapshot);
                 change.put_table(&mark_table(table, DescState::Offline, snapshot, now));
-                Ok(Decision::Publish(change, ()))
+                Ok(Decision::Publish(change, now))
             })
             .await?;
-        *renewed = self.clock.wall_nanos();
         Ok(())
     }
 
@@ -231,13 +269,13 @@ impl SqlNode {
         &self,
         old: &TableDesc,
         new: &TableDesc,
-        placement: Option<&Placement>,
+        zoning: Zoning<'_>,
     ) -> Result<Vec<String>> {
         let (notices, _) = self
             .catalog()
             .change(self.env.random_u64(), |snapshot, now| {
                 under_rewriting(snapshot.table_by_id(old.id), old.rewriting)?;
-                let (change, notices) = switch(snapshot, old, new, placement, now);
+                let (change, notices) = switch(snapshot, old, new, zoning, now);
                 Ok(Decision::Publish(change, notices))
             })
             .await?;
@@ -260,6 +298,14 @@ impl SqlNode {
                 };
                 let mut change = Change::new(snapshot);
                 change.drop_rows(found.id, rewriting, now);
+                if let Some(target) = snapshot.copy_target(table) {
+                    // Beyond the deadline of every write that may be on its way.
+                    let grace = crdb_keys::nanos(self.limits.take_over + self.clock.max_offset());
+                    change.put_retained(&Retained {
+                        writable_until: now.saturating_add(grace),
+                        ..target.clone()
+                    });
+                }
                 let mut back = mark_table(found, DescState::Public, snapshot, now);
                 back.rewriting = None;
                 change.put_table(&back);
@@ -280,7 +326,7 @@ fn switch(
     snapshot: &Snapshot,
     old: &TableDesc,
     new: &TableDesc,
-    placement: Option<&Placement>,
+    zoning: Zoning<'_>,
     now: u64,
 ) -> (Change, Vec<String>) {
     let (mut change, mut notices) = (Change::new(snapshot), Vec::new());
@@ -289,12 +335,21 @@ fn switch(
     if copied {
         change.drop_rows(old.id, Some(old.primary.id), now);
     }
-    if let Some(placement) = placement {
+    if let Some(target) = snapshot.copy_target(old.id) {
+        change.release(snapshot, &[target.id]);
+    }
+    if zoning.retains
+        && let Some(left) = left_behind(old, &new)
+    {
+        change.retain_partitions(snapshot, (&left, &snapshot.zones), &mut new, 0);
+    }
+    if let Some(placement) = zoning.placement {
         if copied {
             notices.extend(implicit_notice(&new));
+            let kept = if zoning.retains { "keep their" } else { "follow the table's" };
             notices.push(format!(
                 "table \"{}\" was offline while its rows were rewritten under the key ({}); their old \
-                 versions follow the table's zone configuration until gc.ttlseconds has passed",
+                 versions {kept} zone configuration until gc.ttlseconds has passed",
                 new.name,
                 new.column_names(&new.primary.key)
 ));
@@ -303,6 +358,17 @@ fn switch(
     }
     change.put_table(&new);
     (change, notices)
+}
+
+/// `old`, reduced to the keys that cannot hold a row of `new`; `None` if there are none.
+fn left_behind(old: &TableDesc, new: &TableDesc) -> Option<TableDesc> {
+    let mut left = old.clone();
+    if new.primary.id != old.primary.id {
+        return Some(left);
+    }
+    let prefixes = &mut left.primary.partitioning.prefixes;
+    prefixes.retain(|prefix| new.primary.partitioning.prefixes.binary_search(prefix).is_err());
+    (!prefixes.is_empty()).then_some(left)
 }
 
 /// The notice for a table that has just received implicit columns.
@@ -340,13 +406,15 @@ fn under_rewriting(
     let found = table.filter(|table| {
         table.state == DescState::Offline && table.rewriting == rewriting && rewriting.is_some()
     });
-    found.ok_or_else(|| {
-        SqlError::new(
-            SqlState::OBJECT_NOT_IN_STATE,
-            "the new primary key was given up by another node, which did not hear of this one",
-        )
-        .with_hint("The table is as it was; repeat the statement.")
-    })
+    found.ok_or_else(given_up)
+}
+
+fn given_up() -> SqlError {
+    SqlError::new(
+        SqlState::OBJECT_NOT_IN_STATE,
+        "the new primary key was given up by another node, which did not hear of this one",
+    )
+    .with_hint("The table is as it was; repeat the statement.")
 }
 
 /// The table with its new key, under the index that the rows are copied to.

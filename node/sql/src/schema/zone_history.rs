@@ -10,7 +10,7 @@ use crdb_zoneconfig::{Changed, NamedZone, Zone, ZoneConfig};
 use prost::Message as _;
 
 use super::ddl::Change;
-use crate::catalog::{CatalogData, ZoneName, ZoneObject};
+use crate::catalog::{CatalogData, Retained, ZoneName, ZoneObject};
 
 /// Who changes a zone configuration.
 #[derive(Clone, Copy, Debug)]
@@ -94,21 +94,36 @@ impl CatalogData {
         Ok(name.find(self)?.governing(self).path().id())
     }
 
-    /// Every object with a configuration of its own. Their spans divide all keys among them.
-    pub(crate) fn zones_in_force(&self) -> Vec<(ZoneName, Zone)> {
+    /// Every object with a configuration of its own; without a name if only retained keys are left
+    /// of it. Their spans divide all keys among them, except those of an unfinished copy.
+    pub(crate) fn zones_in_force(&self) -> Vec<(Option<ZoneName>, Zone)> {
         let mut spans = self.spans_by_zone();
-        let zone = |object: ZoneObject| {
+        let zone = |object: &ZoneObject, name, spans| {
             let path = object.path();
-            let zone = Zone {
-                id: path.id(),
-                parents: path.parents().to_vec(),
-                name: object.shown(self),
-                config: self.zones.compiled(&path),
-                spans: spans.remove(&path.id()).unwrap_or_default(),
-            };
-            (object.name(self), zone)
+            let (parents, config) = (path.parents().to_vec(), self.zones.compiled(&path));
+            Zone { id: path.id(), parents, name, config, spans }
         };
-        ZoneObject::configured(self).into_iter().map(zone).collect()
+        let mut zones = Vec::new();
+        for object in ZoneObject::configured(self) {
+            let spans = spans.remove(&object.path().id()).unwrap_or_default();
+            zones.push((Some(object.name(self)), zone(&object, object.shown(self), spans)));
+        }
+        for (_, owner) in self.key_owners() {
+            let object = owner.object.governing(self);
+            let state = match owner.retained.filter(|_| object.partition().is_some()) {
+                // Its ranges start out empty, and are outside until they have moved.
+                Some(record) if record.writable_until == Retained::COPYING => continue,
+                Some(record) if !record.whole_table => "old rows",
+                _ => "dropped",
+            };
+            if let Some(spans) = spans.remove(&object.path().id()) {
+                zones.push((
+                    None,
+                    zone(&object, format!("{} ({state})", object.shown(self)), spans),
+                ));
+            }
+        }
+        zones
     }
 
     fn spans_by_zone(&self) -> BTreeMap<u64, Vec<Span>> {

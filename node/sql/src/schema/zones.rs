@@ -116,16 +116,21 @@ impl SqlNode {
         Ok(known)
     }
 
-    /// Fails while a node may not know of `what` came with the version `needed`.
-    pub(crate) async fn require_version(&self, needed: Version, what: &str) -> Result<()> {
+    /// Whether the cluster is at the version `needed`, or beyond.
+    pub(super) async fn has_version(&self, needed: Version) -> Result<bool> {
         if self.settings.get(CLUSTER_VERSION) < needed {
             // This node may only not have read it yet.
             self.refresh_settings().await?;
         }
-        let active = self.settings.get(CLUSTER_VERSION);
-        if active >= needed {
+        Ok(self.settings.get(CLUSTER_VERSION) >= needed)
+    }
+
+    /// Fails while a node may not know of `what` came with the version `needed`.
+    pub(crate) async fn require_version(&self, needed: Version, what: &str) -> Result<()> {
+        if self.has_version(needed).await? {
             return Ok(());
         }
+        let active = self.settings.get(CLUSTER_VERSION);
         let message = format!("{what} need version {needed} of the cluster, which is at {active}");
         Err(SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message)
             .with_hint("Start every node with the newer binary; the version follows by itself."))

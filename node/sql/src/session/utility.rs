@@ -199,8 +199,7 @@ impl Session {
             .flat_map(ZoneObject::partitions)
             .any(|partition| catalog.zones.is_stored(partition.path().id()));
         if placed {
-            // A new index would start out in a range that no partition constrains, and would free
-            // the old versions of the rows to move anywhere.
+            // A new index would start out in a range that no partition constrains.
             self.open(self.defaults, false);
             let result = self.truncate_rows(truncate, cancel).await?;
             let committed = self.has_written();

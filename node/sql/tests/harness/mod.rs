@@ -48,6 +48,8 @@ pub struct Cluster {
     /// A gateway that is down neither heartbeats nor adopts versions.
     pub down: Vec<AtomicBool>,
     pub local: Arc<LocalSender>,
+    /// The stores that the gateways believe in; none unless a test says so. They share one engine.
+    pub stores: OnceLock<Vec<crdb_allocator::StoreInfo>>,
     wall: Arc<ManualClock>,
     clock: Clock,
 }
@@ -183,9 +185,8 @@ impl SqlPeers for Peers {
         ids.map(node_status).collect()
     }
 
-    // The gateways share one engine, which is no store of any of them.
     fn stores(&self) -> Vec<crdb_allocator::StoreInfo> {
-        Vec::new()
+        self.cluster.upgrade().and_then(|cluster| cluster.stores.get().cloned()).unwrap_or_default()
     }
 
     fn replicas(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<kv::RangeDescriptor>, String>> {
@@ -281,7 +282,8 @@ impl Cluster {
             })
             .collect();
         let down = (0..gateways).map(|_| AtomicBool::new(false)).collect();
-        let cluster = Arc::new(Self { nodes, txns, down, local, wall, clock });
+        let cluster =
+            Arc::new(Self { nodes, txns, down, local, stores: OnceLock::new(), wall, clock });
         timer.0.set(Arc::downgrade(&cluster)).expect("the timer is set once");
         for node in 1..=gateways {
             let peers = Peers { own: NodeId(node), cluster: Arc::downgrade(&cluster) };

@@ -37,12 +37,13 @@ pub(super) async fn run(
     Ok(if report.zones.iter().all(conforms) { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
-/// Whether all is known to be well now. Of a removed zone only the history is left.
+/// Whether all is known to be well now. A removed zone counts until its rows are collected.
 fn conforms(zone: &ZoneConformance) -> bool {
     use ResidencyVerdict::{AlwaysInside, Inside, Unconstrained};
     let verdict = zone.residency.as_ref().map(|residency| residency.verdict());
     let inside = matches!(verdict, Some(Unconstrained | AlwaysInside | Inside));
-    zone.target.is_none() || (inside && zone.violations.is_empty())
+    let removed = zone.target.is_none() && zone.ranges.is_none();
+    removed || (inside && zone.violations.is_empty())
 }
 
 /// The time, in whole seconds; none for 0.

@@ -1,0 +1,267 @@
+//! Keeps rows under their zone configuration from before they are written until they are collected.
+//!
+//! ```text
+//! DROP TABLE, DROP DATABASE ─▶ retain the whole table ──────┐
+//! an index is replaced      ─▶ retain its partitions ───────┼─▶ no version is left ─▶ release
+//! a copy begins             ─▶ retain the new partitions    │
+//!     wait until their ranges are in place, copy ── fails ──┘
+//!                                                └─ succeeds ─▶ release: the keys are live
+//! ```
+//!
+//! Keys that would have the same configuration without a [`Retained`] record get none.
+//!
+//! Invariants:
+//! 1. Keys are retained in the catalog version that takes them from their table.
+//! 2. They are released only after their ranges said that they hold no version and no intent there.
+//!    The time that has passed proves nothing: garbage collection may be late.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crdb_allocator::{SpanConfigs, StoreInfo};
+use crdb_keys::{Span, layout};
+use crdb_settings::Version;
+use crdb_value::{Result, SqlError, SqlState};
+use crdb_zoneconfig::{NamedZone, PRIMARY_INDEX_SUBZONE, ZoneConfig, ZoneConfigs};
+use futures::future::join_all;
+
+use super::ddl::{Change, Decision};
+use crate::activity::CancelFlag;
+use crate::catalog::{CatalogData, Retained, Snapshot, TableDesc, ZoneObject};
+use crate::node::SqlNode;
+use crate::ranges::{self, RangeInfo};
+
+impl Change {
+    /// Retains the keys of a table that this change drops. Its zone configurations go at once if
+    /// the cluster is too old for that, as `retains` says.
+    pub(super) fn drop_table_zones(
+        &mut self,
+        snapshot: &Snapshot,
+        table: &Arc<TableDesc>,
+        retains: bool,
+    ) {
+        let mut paths = ZoneObject::within(table).map(|object| object.path());
+        if !retains {
+            paths.for_each(|path| self.drop_zone(snapshot, path.id()));
+        } else if paths.any(|path| snapshot.zones.source(&path) != NamedZone::Default.id()) {
+            let record = Retained { whole_table: true, ..self.new_record(snapshot, table) };
+            self.put_retained(&record);
+        }
+    }
+
+    /// Retains the keys of the partitions of `rows` under copies of their configurations in
+    /// `zones`. The copies take their numbers from `owner`, the table as this change stores it.
+    pub(super) fn retain_partitions(
+        &mut self,
+        catalog: &CatalogData,
+        (rows, zones): (&TableDesc, &ZoneConfigs),
+        owner: &mut TableDesc,
+        writable_until: u64,
+    ) {
+        let original = Arc::new(rows.clone());
+        let inherited = zones.source(&ZoneObject::Index(Arc::clone(&original)).path());
+        if original.partition_zones().iter().all(|(_, it)| zones.source(&it.path()) == inherited) {
+            return;
+        }
+        let last_id = &mut owner.primary.partitioning.last_id;
+        let (mut copy, mut numbers) = (rows.clone(), BTreeMap::new());
+        for partition in &mut copy.primary.partitioning.partitions {
+            *last_id = (*last_id).max(PRIMARY_INDEX_SUBZONE) + 1;
+            numbers.insert(partition.id, *last_id);
+            partition.id = *last_id;
+            partition.parent = partition.parent.and_then(|parent| numbers.get(&parent).copied());
+        }
+        let record = Retained { writable_until, ..self.new_record(catalog, &copy) };
+        for (from, to) in
+            ZoneObject::partitions(&original).zip(ZoneObject::partitions(&record.table))
+        {
+            if let Some(config) = zones.own(from.path().id()) {
+                self.put_zone(to.path().id(), &ZoneConfig { owner: None, ..config });
+            }
+        }
+        self.put_retained(&record);
+    }
+
+    fn new_record(&mut self, catalog: &CatalogData, table: &TableDesc) -> Retained {
+        let database_name =
+            catalog.database_of(table).map(|it| it.name.clone()).unwrap_or_default();
+        let mut table = TableDesc { columns: Vec::new(), ..table.clone() };
+        table.primary.key.clear();
+        let (id, table) = (self.take_id(), Arc::new(table));
+        Retained { id, table, database_name, whole_table: false, writable_until: 0 }
+    }
+
+    pub(super) fn put_retained(&mut self, record: &Retained) {
+        self.writes.push((layout::retained_key(record.id), Some(record.encode())));
+    }
+
+    /// Removes the records `ids`, and the zone configurations that only they needed.
+    pub(super) fn release(&mut self, snapshot: &Snapshot, ids: &[u64]) {
+        let (released, kept): (Vec<_>, Vec<_>) =
+            snapshot.retained.iter().partition(|record| ids.contains(&record.id));
+        let mut unused = BTreeSet::new();
+        for Retained { id, table, .. } in released {
+            self.writes.push((layout::retained_key(*id), None));
+            let table_is_needed = snapshot.table_by_id(table.id).is_some()
+                || kept.iter().any(|it| it.table.id == table.id);
+            let objects = ZoneObject::within(table);
+            let objects = objects.filter(|it| it.partition().is_some() || !table_is_needed);
+            unused.extend(objects.map(|object| object.path().id()));
+            if !snapshot.has_database(table.database)
+                && !kept.iter().any(|it| it.table.database == table.database)
+            {
+                unused.insert(table.database);
+            }
+        }
+        unused.into_iter().for_each(|id| self.drop_zone(snapshot, id));
+    }
+
+    /// The zone configurations as they are after this change.
+    pub(super) fn zones_after(&self, catalog: &CatalogData) -> Result<ZoneConfigs> {
+        let mut zones: BTreeMap<_, _> =
+            catalog.zones.stored().map(|(id, it)| (id, it.clone())).collect();
+        for (key, value) in &self.writes {
+            let Some(id) = layout::parse_zone_config_key(key) else { continue };
+            let config = value.as_deref().map(ZoneConfig::decode).transpose();
+            match config.map_err(|error| SqlError::internal(error.to_string()))? {
+                Some(config) => zones.insert(id, config),
+                None => zones.remove(&id),
+            };
+        }
+        Ok(zones.into_iter().collect())
+    }
+}
+
+impl CatalogData {
+    /// The record for the index that the rows of `table` are being copied to.
+    pub(super) fn copy_target(&self, table: u64) -> Option<&Retained> {
+        self.retained
+            .iter()
+            .find(|it| it.table.id == table && it.writable_until == Retained::COPYING)
+    }
+
+    /// The spans whose configuration depends on a record, by the id of the record.
+    fn retained_spans(&self) -> BTreeMap<u64, Vec<Span>> {
+        let dropped = self.retained.iter().filter(|record| record.whole_table);
+        let mut spans: BTreeMap<_, _> =
+            dropped.map(|it| (it.id, vec![layout::table_span(it.table.id)])).collect();
+        for (span, owner) in self.key_owners() {
+            if let Some(record) = owner.retained.filter(|record| !record.whole_table)
+                && owner.object.governing(self).partition().is_some()
+            {
+                spans.entry(record.id).or_default().push(span);
+            }
+        }
+        spans
+    }
+}
+
+impl SqlNode {
+    /// Whether every node obeys records of retained keys.
+    pub(super) async fn may_retain(&self) -> Result<bool> {
+        self.has_version(Version::CLEANUP).await
+    }
+
+    /// Releases some of the retained keys whose rows were collected.
+    pub(super) async fn release_collected(&self) -> Result<()> {
+        let catalog = self.catalog().pin().await?.data();
+        let now = self.clock.wall_nanos();
+        let mut due: Vec<_> =
+            catalog.retained.iter().filter(|it| it.writable_until < now).collect();
+        if due.is_empty() {
+            return Ok(());
+        }
+        // A random start, so that records with a long gc.ttlseconds keep no others waiting.
+        let start = usize::try_from(self.env.random_u64() % due.len() as u64).unwrap_or(0);
+        due.rotate_left(start);
+        let spans = catalog.retained_spans();
+        let probe = async |id: u64| {
+            for span in spans.get(&id).into_iter().flatten() {
+                // A range that does not answer is asked again by a later call.
+                ranges::is_empty(self, span).await.ok().filter(|empty| *empty)?;
+            }
+            Some(id)
+        };
+        let ids: Vec<u64> = due.iter().take(self.limits.retained_probes).map(|it| it.id).collect();
+        let collected: Vec<u64> =
+            join_all(ids.into_iter().map(probe)).await.into_iter().flatten().collect();
+        if collected.is_empty() {
+            return Ok(());
+        }
+        let release = |snapshot: &Snapshot, _| {
+            let mut change = Change::new(snapshot);
+            change.release(snapshot, &collected);
+            Ok(if change.writes.is_empty() {
+                Decision::Done(())
+            } else {
+                Decision::Publish(change, ())
+            })
+        };
+        self.catalog().change(self.env.random_u64(), release).await.map(drop)
+    }
+
+    /// Waits until the index that the rows of `old` are about to be copied to has no replica on a
+    /// node that its partitions exclude. Its ranges are still empty, so they move quickly.
+    pub(super) async fn wait_for_placement(
+        &self,
+        old: &TableDesc,
+        renewed: &mut u64,
+        cancel: &CancelFlag,
+    ) -> Result<()> {
+        let catalog = self.catalog().pin().await?.data();
+        let (Some(target), Some(peers)) = (catalog.copy_target(old.id), self.peers()) else {
+            return Ok(());
+        };
+        let configs = catalog.span_configs();
+        let mut left = catalog.retained_spans().remove(&target.id).unwrap_or_default();
+        let index = layout::index_span(old.id, target.table.primary.id);
+        let mut progressed = self.clock.wall_nanos();
+        loop {
+            let (ranges, stores) = (ranges::load(self, &index, false).await?, peers.stores());
+            let before = left.len();
+            left.retain(|span| !is_placed(span, &ranges, &stores, &configs));
+            let Some(span) = left.first() else { return Ok(()) };
+            if left.len() < before {
+                progressed = self.clock.wall_nanos();
+            } else if self.catalog().since(progressed) > self.limits.placement_wait {
+                return Err(not_placed(target, span));
+            }
+            cancel.check()?;
+            self.renew_rewriting(old, renewed).await?;
+            self.catalog().pause(progressed).await;
+        }
+    }
+}
+
+/// Whether rows that are written to `span` reach only allowed stores. If no store is allowed, the
+/// replicas stay where they are, and there is nothing to wait for.
+fn is_placed(
+    span: &Span,
+    ranges: &[RangeInfo],
+    stores: &[StoreInfo],
+    configs: &SpanConfigs,
+) -> bool {
+    let config = configs.at(&span.start);
+    if !config.confines() || !stores.iter().any(|it| !it.decommissioning && config.allows_voter(it))
+    {
+        return true;
+    }
+    let allowed = |id: u32| stores.iter().any(|it| it.store_id.get() == id && config.allows(it));
+    let first = ranges.partition_point(|range| *range.end() <= span.start);
+    ranges.iter().skip(first).take_while(|range| range.overlaps(span)).all(|range| {
+        range.status.is_some() && range.descriptor.replicas.iter().all(|it| allowed(it.store_id))
+    })
+}
+
+fn not_placed(target: &Retained, span: &Span) -> SqlError {
+    let spans = target.table.partition_spans();
+    let partition = spans.iter().find(|(it, _)| it.contains_key(&span.start)).and_then(|it| it.1);
+    let (partition, table) = (partition.map_or("", |it| &it.name), &target.table.name);
+    let message = format!(
+        "the ranges for partition \"{partition}\" of table \"{table}\" have not reached the nodes \
+         that its constraints allow"
+    );
+    SqlError::new(SqlState::LOCK_NOT_AVAILABLE, message)
+        .with_detail("No row was copied, because it would have left these nodes.")
+        .with_hint("The table is as it was; repeat the statement when these nodes are live.")
+}
