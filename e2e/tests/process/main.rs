@@ -13,6 +13,7 @@ mod durability;
 mod files;
 mod garbage;
 mod large;
+mod leftovers;
 mod membership;
 mod open_files;
 mod pgbench;

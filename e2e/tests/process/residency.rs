@@ -13,12 +13,13 @@ use crdb_proto::kv::ZoneConfig;
 use tokio_postgres::Client;
 use tonic::Code;
 
+use crate::cli::run;
 use crate::cluster::{Node, TestCluster, rows, until};
 
 const OF_T: &str = "WHERE target = 'TABLE defaultdb.public.t'";
 
 /// One node in each of the regions eu, east and west, with a table `t` on all of them.
-async fn three_regions(dir: &Path) -> Result<([Node; 3], Client)> {
+pub(crate) async fn three_regions(dir: &Path) -> Result<([Node; 3], Client)> {
     let node = |region| Node::new(dir, region, "start", &[&format!("--locality=region={region}")]);
     let mut nodes = [node("eu")?, node("east")?, node("west")?];
     let join = nodes.each_ref().map(Node::address).join(",");
@@ -35,7 +36,7 @@ async fn three_regions(dir: &Path) -> Result<([Node; 3], Client)> {
     Ok((nodes, client))
 }
 
-async fn becomes(client: &Client, sql: &str, wanted: &str) -> Result<()> {
+pub(crate) async fn becomes(client: &Client, sql: &str, wanted: &str) -> Result<()> {
     let mut last = Ok(Vec::new());
     let done = until(wanted, async || {
         last = rows(client, sql).await;
@@ -121,6 +122,51 @@ async fn replicas_leases_and_preflight_follow_the_regions() -> Result<()> {
     .await?;
     rows(&client, "INSERT INTO t VALUES (2)").await?;
     becomes(&client, "SELECT count(*) FROM t", "2").await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_cluster_survives_the_region_that_has_most_of_its_nodes() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut nodes = Vec::new();
+    for name in ["a1", "a2", "a3", "b1", "c1"] {
+        let locality = format!("--locality=region={}", name.trim_end_matches(char::is_numeric));
+        nodes.push(Node::new(dir.path(), name, "start", &[&locality])?);
+    }
+    let join = nodes.iter().map(Node::address).collect::<Vec<_>>().join(",");
+    for node in &mut nodes {
+        node.push_arg(format!("--join={join}"));
+        node.start()?;
+    }
+    let [a1, a2, a3, b, _c] = nodes.as_mut_slice() else { unreachable!("there are five") };
+    let client = b.connect().await?;
+    rows(&client, "CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE u (id INT PRIMARY KEY)")
+        .await?;
+    becomes(&client, "SELECT count(*) FROM crdb_internal.gossip_nodes WHERE is_live", "5").await?;
+    configure(&client, "constraints = '[+region=a]'").await?;
+    let critical =
+        "SELECT target, locality, at_risk_ranges FROM system.replication_critical_localities";
+    becomes(&client, critical, "TABLE defaultdb.public.t region=a 1").await?;
+    becomes(&client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await?;
+    let host = format!("--host={}", b.address());
+    until("the critical region in status and metrics", async || {
+        let status =
+            run(Path::new("."), &["node", "status", "--ranges", "--insecure", &host]).await?;
+        let shown = status.stdout.lines().filter(|line| line.ends_with("\tregion=a")).count();
+        let mut counted = 0;
+        for node in [&*a1, &*a2, &*a3] {
+            let (_, metrics) = node.http_get("/_status/vars").await?;
+            counted +=
+                metrics.matches("critical_locality_ranges{locality=\"region=a\"} 1\n").count();
+        }
+        Ok(((shown, counted) == (3, 1)).then_some(()))
+    })
+    .await?;
+
+    for node in [a1, a2, a3] {
+        node.kill();
+    }
+    b.execute_retrying("UPSERT INTO u VALUES (1)").await?;
+    b.execute_retrying("CREATE TABLE IF NOT EXISTS v (id INT PRIMARY KEY)").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
