@@ -7,10 +7,17 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use crdb_keys::{Timestamp, layout};
+use crdb_proto::admin::{ClusterStatusResponse, NodeStatus};
+use crdb_proto::kv::NodeDescriptor;
 use crdb_server::address::{Address, JoinList};
+use crdb_server::store_file::StoreIdent;
 use crdb_server::{
     AllLimits, HttpAddress, Node, NodeConfig, NodeError, StartMode, StartStatus, StoreDir,
 };
+use crdb_settings::Version;
+use crdb_storage::{Durability, Engine as _, RocksEngine, RocksOptions, WriteBatch, mvcc};
+use prost::Message as _;
 use tokio_util::task::TaskTracker;
 
 /// How long anything may take.
@@ -52,8 +59,8 @@ fn limits() -> AllLimits {
     limits
 }
 
-fn start(store: &Path, mode: StartMode) -> Node {
-    let config = NodeConfig {
+fn config(store: &Path, mode: StartMode) -> NodeConfig {
+    NodeConfig {
         store: store.to_owned(),
         listen: any_port(),
         advertise: None,
@@ -70,9 +77,11 @@ fn start(store: &Path, mode: StartMode) -> Node {
         max_offset: Duration::from_millis(500),
         build_tag: "v0.1.0".to_owned(),
         limits: limits(),
-    };
-    let dir = StoreDir::open(store).unwrap();
-    Node::start(config, dir).unwrap()
+    }
+}
+
+fn start(store: &Path, mode: StartMode) -> Node {
+    Node::start(config(store, mode), StoreDir::open(store).unwrap()).unwrap()
 }
 
 async fn in_time<T>(what: impl Future<Output = T>) -> T {
@@ -157,6 +166,68 @@ async fn a_node_that_waits_for_its_cluster_drains_at_once() {
     let node = start(dir.path(), join(&[&nobody]));
     assert!(!node.is_member());
     tokio::time::timeout(Duration::from_secs(10), node.drain()).await.unwrap();
+}
+
+/// Gives a stopped store the traits of version 0.1: no version, and a TTL in a cluster setting.
+fn turn_into_version_0_1(store: &Path) {
+    let dir = StoreDir::open(store).unwrap();
+    let ident = StoreIdent { version: Version::FIRST, ..dir.load().unwrap().unwrap() };
+    dir.save(&ident, || true).unwrap();
+    let now = Timestamp::new(crdb_keys::nanos(std::time::UNIX_EPOCH.elapsed().unwrap()), 0);
+    let mut batch = WriteBatch::new();
+    mvcc::put(&mut batch, &layout::setting_key("version"), now, None);
+    mvcc::put(&mut batch, &layout::setting_key("kv.gc.ttl"), now, Some(b"48h0m0s"));
+    let engine = RocksEngine::open(&dir.db(), &RocksOptions::default()).unwrap();
+    engine.write(&batch, Durability::Synced).unwrap();
+}
+
+/// Answers `ClusterStatus` as node 2 of version 0.1 does, whose descriptor names no versions.
+async fn serve_old_peer(listener: tokio::net::TcpListener, cluster_id: String) {
+    let descriptor = Some(NodeDescriptor { node_id: 2, ..Default::default() });
+    let nodes = vec![NodeStatus { descriptor, ..Default::default() }];
+    let status = ClusterStatusResponse { cluster_id, answered_by: 2, nodes, ..Default::default() };
+    let length = u32::try_from(status.encoded_len()).unwrap().to_be_bytes();
+    let body = [&[0][..], &length, &status.encode_to_vec()].concat();
+    let headers = [("content-type", "application/grpc"), ("grpc-status", "0")];
+    let router = axum::Router::new().fallback(move || std::future::ready((headers, body.clone())));
+    let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);
+    let server = tonic::transport::Server::builder().add_routes(router.into());
+    server.serve_with_incoming(incoming).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_store_of_version_0_1_is_upgraded_only_after_a_full_stop_and_keeps_its_ttl() {
+    let dir = tempfile::tempdir().unwrap();
+    let [first, second, third] = ["first", "second", "third"].map(|name| dir.path().join(name));
+    let node = start(&first, StartMode::SingleNode);
+    let cluster_id = in_time(node.serving()).await.unwrap().cluster_id;
+    node.stop_now().await;
+    copy(&first, &second);
+    turn_into_version_0_1(&second);
+    copy(&second, &third);
+
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let old_peer = Address { port: listener.local_addr().unwrap().port(), ..any_port() };
+    let mut config = config(&second, join(&[&old_peer]));
+    config.limits.server = crdb_server::Limits { twin_look: PATIENCE, ..Default::default() };
+    let node = Node::start(config, StoreDir::open(&second).unwrap()).unwrap();
+    let error = tokio::select! {
+        error = in_time(node.failed()) => error,
+        () = serve_old_peer(listener, cluster_id) => unreachable!("it serves until dropped"),
+    };
+    assert!(matches!(*error, NodeError::NeedsFullStop { .. }), "{error}");
+    node.stop_now().await;
+    let ident = |store: &Path| fs::read_to_string(store.join("STORE")).unwrap();
+    assert_eq!(ident(&second), ident(&third));
+
+    let node = start(&third, StartMode::SingleNode);
+    in_time(node.serving()).await.unwrap();
+    assert!(ident(&third).contains(r#""format_version": 2"#), "{}", ident(&third));
+    let (client, _connection) = client(&node).await;
+    let zone = "SELECT raw_config_sql FROM [SHOW ZONE CONFIGURATION FOR RANGE default]";
+    let has_ttl = |rows: Vec<String>| rows.concat().contains("gc.ttlseconds = 172800,");
+    in_time(async { while !has_ttl(column(&client, zone).await) {} }).await;
+    node.stop_now().await;
 }
 
 /// Connects as a SQL client.
