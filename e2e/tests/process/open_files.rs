@@ -3,12 +3,13 @@
 use std::convert::Infallible;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_workload::cluster::LOGIN;
 use futures::future::try_join_all;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, NoTls};
+use tokio_postgres::{Client, Config, NoTls};
 
 use crate::cluster::{Node, PATIENCE, TestCluster, rows, until, within};
 
@@ -63,6 +64,17 @@ async fn the_soft_limit_is_raised_and_a_hard_limit_that_is_too_low_refused() -> 
 
     node.limit_open_files(128, LIMIT);
     node.start()?;
+    drop(node.connect().await?);
+    // The clients of a burst connect first and speak later. None is cut off while there is room.
+    let mut burst = Vec::new();
+    for _ in 0..400 {
+        burst.push(TcpStream::connect(node.address()).await?);
+    }
+    let config: Config = LOGIN.parse()?;
+    drop(try_join_all(burst.into_iter().map(|it| within(config.connect_raw(it, NoTls)))).await?);
+    let ended = async || Ok((node.metric("sql_conns ").await? == 0).then_some(()));
+    until("the end of the burst", ended).await?;
+
     let sessions = fill_with_sessions(&node).await?;
     assert_eq!(sessions.len() as u64, node.metric("sql_conns_max").await?);
     assert!(sessions.len() > 400, "{} sessions", sessions.len());

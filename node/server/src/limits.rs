@@ -206,8 +206,8 @@ crdb_settings::limits! {
         pub retirement_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// How long a client may take to say what it speaks.
         pub stranger_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(1);
-        /// Connections of a listener that have not named their protocol. This limit and the next
-        /// three are lower where the limit of open files requires it.
+        /// Connections that have not named their protocol, beyond the unused SQL connections. This
+        /// limit and the next three are lower under a low limit of open files.
         pub strangers_max: usize = 512, min 8;
         /// Incoming gRPC connections.
         pub grpc_connections_max: usize = 1_024, min 64;

@@ -10,7 +10,7 @@
 //! | its log, compactions, files that readers pin, snapshots | 1/16 | |
 //! | connections to peers, and their streams to this node | 1/8 | |
 //! | calls to peers for SQL statements | 1/64 | they wait |
-//! | connections that have not named their protocol | 1/32 a listener | the oldest is closed |
+//! | connections of unknown protocol | 1/16, and what SQL leaves | the oldest is closed |
 //! | gRPC connections | 1/16 | the longest idle is closed |
 //! | HTTP connections | 1/32 | the oldest is closed |
 //! | SQL connections | the rest | 53300 |
@@ -54,7 +54,7 @@ pub(crate) struct FileBudget {
     pub(crate) table_files: usize,
     /// Concurrent calls to peers on behalf of SQL clients.
     pub(crate) sql_peer_calls: usize,
-    /// Connections of each of the RPC and SQL listeners that have not named their protocol.
+    /// Connections that have not named their protocol, when all SQL connections are in use.
     pub(crate) handshakes: usize,
     /// Incoming gRPC connections, of peers and admin clients.
     pub(crate) grpc: usize,
@@ -70,10 +70,10 @@ impl FileBudget {
         let all = usize::try_from(open_files.min(OPEN_FILES_MAX)).unwrap_or(usize::MAX);
         let (storage, peers) = (all / 4, all / 8);
         let sql_peer_calls = (all / 64).min(limits.sql_peer_calls_max);
-        let handshakes = (all / 32).min(limits.strangers_max);
+        let handshakes = (all / 16).min(limits.strangers_max);
         let grpc = (all / 16).min(limits.grpc_connections_max);
         let http = (all / 32).min(limits.http_connections_max);
-        let reserved = FIXED + storage + peers + sql_peer_calls + 2 * handshakes + grpc + http;
+        let reserved = FIXED + storage + peers + sql_peer_calls + handshakes + grpc + http;
         let (table_files, sql) = (storage / 4 * 3, all - reserved);
         Ok(Self { table_files, sql_peer_calls, handshakes, grpc, http, sql })
     }
@@ -90,14 +90,14 @@ mod tests {
     #[test]
     fn the_documented_limits_leave_this_many_sql_connections() {
         let sql = [256, 1_024, 65_536].map(|limit| budget(limit).unwrap().sql);
-        assert_eq!(sql, [68, 416, 38_096]);
+        assert_eq!(sql, [68, 416, 38_608]);
     }
 
     #[test]
     fn clients_never_get_the_shares_of_storage_and_peers() {
         for limit in (OPEN_FILES_MIN..5_000).chain([OPEN_FILES_MAX, u64::MAX]) {
             let it = budget(limit).unwrap();
-            let clients = it.sql + it.sql_peer_calls + 2 * it.handshakes + it.grpc + it.http;
+            let clients = it.sql + it.sql_peer_calls + it.handshakes + it.grpc + it.http;
             let all = usize::try_from(limit.min(OPEN_FILES_MAX)).unwrap();
             assert!(clients + it.table_files + FIXED + all / 6 <= all, "{limit}: {it:?}");
             assert!(it.sql >= all / 4, "{limit}: {it:?}");

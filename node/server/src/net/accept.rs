@@ -8,9 +8,10 @@
 //! A trusted proxy may put one PROXY header in front, which is consumed; the same rules then apply
 //! to the bytes behind it. With a header of its own, the proxy retires the sessions that it relays.
 //!
-//! A connection has [`Bounds::deadline`] to name its protocol, and holds one of the listener's
-//! [`Bounds::handshakes`] until then. It gives that slot back when it has one of its protocol, or,
-//! for a peer's stream, when its offer is answered. So no kind of client keeps another kind out.
+//! A connection has [`Bounds::deadline`] to name its protocol, and holds one of [`Bounds::slots`]
+//! meanwhile. A SQL session keeps that slot, a gRPC connection exchanges it for one of its own, and
+//! a peer's stream returns it once its offer is answered. There are more slots than sessions, so no
+//! kind of client keeps another kind out.
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
@@ -27,7 +28,7 @@ use tracing::{debug, warn};
 
 use super::evictable::Evictable;
 use super::proxy_protocol::{self, Header, SIGNATURE, SIGNATURE_V1};
-use super::reject::reject;
+use super::reject::{reject, reject_now};
 use super::slots::{Slot, Slots};
 use crate::limits::Limits;
 use crate::peer::framing::PREFACE;
@@ -43,18 +44,19 @@ const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Pause after the kernel refused a connection, for want of file descriptors most likely.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
-/// The limits of one listener.
-#[derive(Debug)]
+/// The limits that the RPC and SQL listeners share.
+#[derive(Clone, Debug)]
 pub(crate) struct Bounds {
     /// Timeout for a client to name its protocol.
     pub deadline: Duration,
-    /// Slots for connections that have not done so yet.
-    pub handshakes: Arc<Slots>,
+    /// Slots for SQL sessions and for connections that have not named their protocol. Sharing them
+    /// lets a burst of clients connect first and speak later, as long as sessions are free.
+    pub slots: Arc<Slots>,
 }
 
 impl Bounds {
-    pub(crate) fn new(handshakes: usize, limits: &Limits) -> Self {
-        Self { deadline: limits.stranger_timeout, handshakes: Slots::new(handshakes, limits) }
+    pub(crate) fn new(slots: usize, limits: &Limits) -> Self {
+        Self { deadline: limits.stranger_timeout, slots: Slots::new(slots, limits) }
     }
 }
 
@@ -108,12 +110,12 @@ pub(crate) trait SqlHandler: Send + Sync {
     /// Ends the sessions that a proxy has opened so far, each between transactions.
     fn retire_proxy(&self, address: IpAddr);
 
-    /// Serves one connection until it ends; drops `handshake` once it is admitted.
+    /// Serves one connection until it ends.
     fn serve(
         self: Arc<Self>,
         stream: TcpStream,
         peer: Peer,
-        handshake: Slot,
+        slot: Slot,
     ) -> futures::future::BoxFuture<'static, ()>;
 }
 
@@ -127,24 +129,30 @@ pub(crate) async fn accept_loop(
     stop: CancellationToken,
 ) {
     let deadline = bounds.deadline;
-    while let Some((mut stream, peer, handshake)) =
-        stop.run_until_cancelled(accept(&listener, &bounds.handshakes)).await
+    while let Some((mut stream, peer, slot)) =
+        stop.run_until_cancelled(accept(&listener, &bounds.slots)).await
     {
         let destinations = destinations.clone();
         let stop = stop.clone();
         tasks.spawn(async move {
             let sql = destinations.sql.as_ref();
-            let identify = handshake.until_evicted(identify(&mut stream, peer, sql, deadline));
+            let identify = slot.until_evicted(identify(&mut stream, peer, sql, deadline));
             let Some(identified) = stop.run_until_cancelled(identify).await else { return };
             match identified {
                 Some(Ok((opening, peer))) => {
-                    let connection = Connection { stream, peer, handshake };
+                    let connection = Connection { stream, peer, slot };
                     dispatch(connection, opening, accepts, destinations, deadline).await;
                 }
                 Some(Err(error)) => {
                     debug!(%peer, %error, "connection closed before it said anything");
                 }
-                None => debug!(%peer, "silent connection closed to make room"),
+                None => {
+                    debug!(%peer, "silent connection closed to make room");
+                    if accepts != Accepts::Rpc {
+                        // It is most likely a SQL client in a burst.
+                        reject_now(&stream, "53300", "sorry, too many clients already");
+                    }
+                }
             }
         });
     }
@@ -184,7 +192,7 @@ enum Opening {
 struct Connection {
     stream: TcpStream,
     peer: Peer,
-    handshake: Slot,
+    slot: Slot,
 }
 
 /// Finds out what a connection speaks and whose it is, all within one deadline.
@@ -257,30 +265,30 @@ async fn dispatch(
     destinations: Destinations,
     deadline: Duration,
 ) {
-    let Connection { mut stream, peer, handshake } = connection;
+    let Connection { mut stream, peer, slot } = connection;
     match (opening, accepts) {
         (Opening::Http2, Accepts::Both | Accepts::Rpc) => {
             // From here on the client waits for the node, so it does not count as idle.
-            let _busy = handshake.activity().busy();
-            let slot = tokio::time::timeout(deadline, destinations.rpc_slots.acquire());
-            let Ok(slot) = slot.await else {
+            let _busy = slot.activity().busy();
+            let own = tokio::time::timeout(deadline, destinations.rpc_slots.acquire());
+            let Ok(own) = own.await else {
                 return warn!(%peer, "RPC connection refused: every slot has a call in progress");
             };
-            if destinations.rpc.send(Ok(Evictable::new(stream, slot))).await.is_err() {
+            if destinations.rpc.send(Ok(Evictable::new(stream, own))).await.is_err() {
                 debug!(%peer, "RPC connection refused: the node is stopping");
             }
         }
         (Opening::Stream, Accepts::Both | Accepts::Rpc) => {
-            if destinations.streams.send((stream, handshake)).await.is_err() {
+            if destinations.streams.send((stream, slot)).await.is_err() {
                 debug!(%peer, "stream refused: the node is stopping");
             }
         }
         (Opening::Postgres, Accepts::Both | Accepts::Sql) => {
-            destinations.sql.serve(stream, peer, handshake).await;
+            destinations.sql.serve(stream, peer, slot).await;
         }
         (Opening::Postgres, Accepts::Rpc) => {
             let text = "this address serves RPC between nodes, not SQL; use the SQL address";
-            let rejected = handshake.until_evicted(reject(&mut stream, "08004", text)).await;
+            let rejected = slot.until_evicted(reject(&mut stream, "08004", text)).await;
             if let Some(Err(error)) = rejected {
                 debug!(%peer, %error, "SQL client on the RPC address left");
             }
@@ -308,7 +316,7 @@ async fn dispatch(
         (Opening::Unknown(byte), Accepts::Both | Accepts::Sql) => {
             warn!(%peer, "first byte {byte:#04x} belongs to no known protocol");
             // Most likely a startup packet with an impossible length: the SQL side says so.
-            destinations.sql.serve(stream, peer, handshake).await;
+            destinations.sql.serve(stream, peer, slot).await;
         }
         (Opening::Unknown(byte), Accepts::Rpc) => {
             warn!(%peer, "connection refused: first byte {byte:#04x} belongs to no known protocol");
@@ -343,13 +351,13 @@ mod tests {
             self: Arc<Self>,
             _stream: TcpStream,
             peer: Peer,
-            handshake: Slot,
+            slot: Slot,
         ) -> futures::future::BoxFuture<'static, ()> {
             Box::pin(async move {
                 self.came.lock().push(peer.client);
                 self.news.notify_one();
                 self.let_go.notified().await;
-                drop(handshake);
+                drop(slot);
             })
         }
     }
@@ -450,7 +458,9 @@ mod tests {
         }
         let _client = world.say(&[0]).await;
         in_time(world.keeper.news.notified()).await;
-        assert_eq!(in_time(silent[0].read(&mut [0])).await.unwrap(), 0);
+        let mut farewell = Vec::new();
+        in_time(silent[0].read_to_end(&mut farewell)).await.unwrap();
+        assert!(String::from_utf8_lossy(&farewell).contains("C53300"), "{farewell:?}");
         world.end().await;
     }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
+use socket2::SockRef;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -53,8 +54,15 @@ pub(crate) async fn reject(
     tokio::time::timeout(DEADLINE, exchange).await?
 }
 
+/// Sends a fatal error without waiting for anything, to a client that is about to be cut off.
+/// Clients accept an error in place of any answer.
+pub(crate) fn reject_now(stream: &TcpStream, sqlstate: &str, message: &str) {
+    // Not through tokio, which may not have seen yet that a new socket is writable.
+    drop(SockRef::from(stream).send(&error_response(sqlstate, message)));
+}
+
 /// An ErrorResponse of severity FATAL.
-pub(crate) fn error_response(sqlstate: &str, message: &str) -> Vec<u8> {
+fn error_response(sqlstate: &str, message: &str) -> Vec<u8> {
     let mut fields = Vec::new();
     for (field, text) in [(b'S', "FATAL"), (b'V', "FATAL"), (b'C', sqlstate), (b'M', message)] {
         fields.push(field);

@@ -9,7 +9,7 @@
 //! 1. A slot is free again only when its holder has dropped it, so the limit counts descriptors.
 //! 2. Nothing is evicted while a slot is free, and never a connection that is busy.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,8 @@ use crate::limits::Limits;
 #[derive(Debug)]
 pub(crate) struct Slots {
     free: Arc<Semaphore>,
-    grace: Duration,
+    backlog_wait: Duration,
+    grace_min: Duration,
     holders: Mutex<Holders>,
 }
 
@@ -36,6 +37,23 @@ struct Holders {
     next_id: u64,
     /// Those that have not been evicted.
     by_id: HashMap<u64, Holder>,
+    /// Those of them that are not busy, longest idle first.
+    idle: BTreeSet<(Instant, u64)>,
+}
+
+impl Holders {
+    fn insert(&mut self, id: u64, holder: Holder) {
+        if holder.busy == 0 {
+            self.idle.insert((holder.idle_since, id));
+        }
+        self.by_id.insert(id, holder);
+    }
+
+    fn remove(&mut self, id: u64) -> Option<Holder> {
+        let holder = self.by_id.remove(&id)?;
+        self.idle.remove(&(holder.idle_since, id));
+        Some(holder)
+    }
 }
 
 #[derive(Debug)]
@@ -48,12 +66,10 @@ struct Holder {
 
 impl Slots {
     pub(crate) fn new(count: usize, limits: &Limits) -> Arc<Self> {
-        // At most `count` connections are evicted per grace period, which sets how fast the
-        // kernel's queue moves when it is full of idle ones.
-        let grace = limits.backlog_wait.mul_f64(count as f64 / f64::from(BACKLOG));
         Arc::new(Self {
             free: Arc::new(Semaphore::new(count)),
-            grace: grace.max(limits.eviction_grace_min),
+            backlog_wait: limits.backlog_wait,
+            grace_min: limits.eviction_grace_min,
             holders: Mutex::default(),
         })
     }
@@ -75,26 +91,26 @@ impl Slots {
         let id = holders.next_id;
         holders.next_id += 1;
         let holder = Holder { idle_since: Instant::now(), busy: 0, evicted: evicted.clone() };
-        holders.by_id.insert(id, holder);
+        holders.insert(id, holder);
         let activity = Activity { slots: Arc::clone(self), id };
         Slot { activity, evicted, _permit: permit.expect("the semaphore is never closed") }
     }
 
     /// Evicts the longest idle connection if it is due. Returns the time until the next attempt.
     fn evict_one(&self) -> Duration {
-        let holders = &mut self.holders.lock().by_id;
-        let idle = holders.iter().filter(|(_, holder)| holder.busy == 0);
-        let Some((since, id)) = idle.map(|(id, holder)| (holder.idle_since, *id)).min() else {
-            return self.grace;
-        };
-        let left = self.grace.saturating_sub(since.elapsed());
+        let mut holders = self.holders.lock();
+        // The kernel's queue advances by the number of idle connections per grace period.
+        let share = (holders.idle.len() as f64 / f64::from(BACKLOG)).min(1.0);
+        let grace = self.backlog_wait.mul_f64(share).max(self.grace_min);
+        let Some(&(since, id)) = holders.idle.first() else { return grace };
+        let left = grace.saturating_sub(since.elapsed());
         if !left.is_zero() {
             return left;
         }
-        if let Some(holder) = holders.remove(&id) {
+        if let Some(holder) = holders.remove(id) {
             holder.evicted.cancel();
         }
-        self.grace
+        grace
     }
 }
 
@@ -128,7 +144,7 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.activity.slots.holders.lock().by_id.remove(&self.activity.id);
+        self.activity.slots.holders.lock().remove(self.activity.id);
     }
 }
 
@@ -146,8 +162,10 @@ impl Activity {
     }
 
     fn update(&self, change: impl FnOnce(&mut Holder)) {
-        if let Some(holder) = self.slots.holders.lock().by_id.get_mut(&self.id) {
-            change(holder);
+        let mut holders = self.slots.holders.lock();
+        if let Some(mut holder) = holders.remove(self.id) {
+            change(&mut holder);
+            holders.insert(self.id, holder);
         }
     }
 }

@@ -568,6 +568,7 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
     let sql: Arc<pg::SqlGate> = Arc::new(pg::SqlGate::new(Arc::clone(shared)));
     let (streams, offered) = mpsc::channel(64);
     let (tasks, stop, limits) = (&shared.tasks, &shared.stop, shared.limits());
+    let bounds = Bounds::new(shared.files.sql + shared.files.handshakes, limits);
     let rpc_slots = Slots::new(shared.files.grpc, limits);
     let destinations = Destinations { rpc, rpc_slots, streams, sql };
     let rpc_accepts = if listeners.sql.is_some() { Accepts::Rpc } else { Accepts::Both };
@@ -575,7 +576,7 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
     tasks.spawn(accept_loop(
         listeners.rpc.listener,
         rpc_accepts,
-        Bounds::new(shared.files.handshakes, limits),
+        bounds.clone(),
         destinations.clone(),
         tasks.clone(),
         stop.clone(),
@@ -585,7 +586,7 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
         tasks.spawn(accept_loop(
             sql.listener,
             Accepts::Sql,
-            Bounds::new(shared.files.handshakes, limits),
+            bounds,
             destinations,
             tasks.clone(),
             stop.clone(),

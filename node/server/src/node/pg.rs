@@ -20,7 +20,7 @@ use tracing::{debug, info, warn};
 use super::shared::{Phase, Shared};
 use crate::clock::elapsed;
 use crate::net::accept::{Peer, SqlHandler};
-use crate::net::reject::{CancelRequest, error_response, reject};
+use crate::net::reject::{CancelRequest, reject, reject_now};
 use crate::net::slots::Slot;
 
 /// For sessions to end once their statements were abandoned.
@@ -40,17 +40,16 @@ impl SqlGate {
         Self { connections: Arc::new(Semaphore::new(shared.files.sql)), shared }
     }
 
-    /// Refuses a client for which there is no permit. It stays within its handshake slot.
-    async fn refuse_surplus(&self, mut stream: TcpStream, peer: Peer, handshake: Slot) {
+    /// Refuses a client for which there is no permit. Its slot can be evicted meanwhile.
+    async fn refuse_surplus(&self, mut stream: TcpStream, peer: Peer, slot: Slot) {
         self.shared.metrics.sql_connections_refused.inc();
         let text = format!(
             "sorry, too many clients already: this node's limit of {} open files leaves room for \
              {} SQL connections",
             self.shared.config.open_files, self.shared.files.sql
         );
-        if handshake.until_evicted(self.refuse(&mut stream, peer, "53300", &text)).await.is_none() {
-            // Clients accept an error in place of any answer, also before their startup packet.
-            drop(stream.try_write(&error_response("53300", &text)));
+        if slot.until_evicted(self.refuse(&mut stream, peer, "53300", &text)).await.is_none() {
+            reject_now(&stream, "53300", &text);
         }
     }
 
@@ -101,19 +100,18 @@ impl SqlHandler for SqlGate {
         }
     }
 
-    fn serve(
-        self: Arc<Self>,
-        stream: TcpStream,
-        peer: Peer,
-        handshake: Slot,
-    ) -> BoxFuture<'static, ()> {
+    fn serve(self: Arc<Self>, stream: TcpStream, peer: Peer, slot: Slot) -> BoxFuture<'static, ()> {
         let Ok(permit) = Arc::clone(&self.connections).try_acquire_owned() else {
-            return Box::pin(async move { self.refuse_surplus(stream, peer, handshake).await });
+            return Box::pin(async move { self.refuse_surplus(stream, peer, slot).await });
         };
         let (tasks, main) = (self.shared.tasks.clone(), self.shared.main.clone());
         let session = self.admit(stream, peer, permit);
         // Statements are not for the threads that carry bytes.
-        Box::pin(async move { drop(tasks.spawn_on(session, &main).await) })
+        Box::pin(async move {
+            let _busy = slot.activity().busy();
+            drop(tasks.spawn_on(session, &main).await);
+            drop(slot);
+        })
     }
 }
 
