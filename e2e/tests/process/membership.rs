@@ -4,7 +4,10 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_proto::admin::admin_client::AdminClient;
-use crdb_proto::admin::{DecommissionRequest, DrainRequest, Membership};
+use crdb_proto::admin::{
+    DecommissionPreflightRequest, DecommissionRequest, DecommissionVerdict, DrainRequest,
+    Membership,
+};
 use tokio_postgres::Client;
 
 use crate::cli::{Ended, run};
@@ -16,7 +19,7 @@ const TWO_OF_THREE: &str = "ranges will run with 2 of 3 replicas";
 const REFUSED: &str = "\nERROR: Cannot decommission nodes.\nFailed running \"node decommission\"\n";
 
 /// Runs a command of `crdb node` on node `at`.
-async fn node(cluster: &mut TestCluster, at: usize, command: &[&str]) -> Result<Ended> {
+pub(crate) async fn node(cluster: &mut TestCluster, at: usize, command: &[&str]) -> Result<Ended> {
     let host = format!("--host={}", cluster.node(at)?.address());
     let all: Vec<&str> =
         ["node"].iter().chain(command).copied().chain(["--insecure", &host]).collect();
@@ -24,7 +27,7 @@ async fn node(cluster: &mut TestCluster, at: usize, command: &[&str]) -> Result<
 }
 
 /// The same, which must succeed.
-async fn done(cluster: &mut TestCluster, at: usize, command: &[&str]) -> Result<Ended> {
+pub(crate) async fn done(cluster: &mut TestCluster, at: usize, command: &[&str]) -> Result<Ended> {
     let ended = node(cluster, at, command).await?;
     ensure!(ended.code == Some(0), "{command:?}: {ended:?}");
     Ok(ended)
@@ -175,4 +178,35 @@ async fn of_two_nodes_that_leave_at_once_one_stays_and_the_other_never_returns()
     );
     ensure!(back.code == Some(1) && back.stderr.contains(&expected), "{back:?}");
     all_there(&client).await
+}
+
+/// The liveness record of the killed node is still valid during both calls.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
+    const DOWN: &str = "its replicas on n3 stay, and do not answer";
+    let mut cluster = TestCluster::start(3).await?;
+    let client = company(&mut cluster).await?;
+    let mut admin = AdminClient::connect(format!("http://{}", cluster.node(1)?.address())).await?;
+    let generation = until("a preflight that allows it", async || {
+        let request = DecommissionPreflightRequest { nodes: vec![2], strict: false };
+        let found = admin.decommission_preflight(request).await?.into_inner();
+        let allows =
+            found.verdict() == DecommissionVerdict::Degraded && found.ranges_in_repair == 0;
+        Ok(allows.then_some(found.generation))
+    });
+    let generation = Some(generation.await?);
+
+    cluster.node(3)?.kill();
+    // The operator's call, which rests on a preflight from before the crash.
+    let target = Membership::Decommissioning.into();
+    let call = admin.decommission(DecommissionRequest { nodes: vec![2], target, generation });
+    let (call, command) = tokio::join!(call, node(&mut cluster, 1, &["decommission", "2"]));
+    let (call, command) = (call.err().context("the call went through")?, command?);
+    ensure!(call.message().ends_with(DOWN), "{call:?}");
+    ensure!(command.code == Some(1) && command.stderr.ends_with(REFUSED), "{command:?}");
+    ensure!(command.stderr.contains(DOWN), "{command:?}");
+
+    ensure!(membership(&mut cluster, 1, 2).await? == Membership::Active);
+    all_there(&client).await?;
+    cluster.node(2)?.execute_retrying("UPSERT INTO company.employees VALUES (1)").await
 }

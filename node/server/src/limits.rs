@@ -108,6 +108,9 @@ crdb_settings::limits! {
         /// Attempts to change the membership of nodes, each of which loses against a heartbeat at
         /// worst, before the caller that asks has to ask again.
         pub membership_attempts: usize = 20, min 5;
+        /// Timeout of the probe that a decommission sends to each live node; one that misses it
+        /// counts as down.
+        pub probe_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(2);
         /// Ranges that are named for each reason, and replicas for each node, in answers about
         /// nodes that leave; the others are counted.
         pub departure_named: usize = 100, min 5;

@@ -34,6 +34,8 @@ pub const ZONE_NOT_OWNED: &str = "ZoneNotOwned";
 pub const NOT_DECOMMISSIONING: &str = "NotDecommissioning";
 /// Nodes left or came back since the caller looked.
 pub const GENERATION_CHANGED: &str = "GenerationChanged";
+/// Nodes that a decommission counts on went down since its preflight; the blockers name them.
+pub const DECOMMISSION_REFUSED: &str = "DecommissionRefused";
 /// The node still holds what would be lost with it; the blockers name it.
 pub const REPLICAS_LEFT: &str = "ReplicasLeft";
 /// A value of the request is not valid.

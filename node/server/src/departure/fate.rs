@@ -154,14 +154,15 @@ impl<'a> Picture<'a> {
         if stay.len() + free < wanted {
             return cannot_grow();
         }
-        let silent = stay.iter().filter(|store| store.status != StoreStatus::Live);
-        let joining = wanted.saturating_sub(stay.len());
-        // Where voters only go, all that stay must have the log; new ones bring a majority.
-        let silent_max = if joining == 0 { 0 } else { (wanted - 1) / 2 };
-        if silent.clone().count() > silent_max {
-            let names: Vec<String> = silent.map(|store| store.node_id.to_string()).collect();
-            let text = format!("its replicas on {} stay, and do not answer", names.join(", "));
-            return Fate::Blocked(text);
+        // The allocator keeps live voters first, and new ones are live.
+        let unsure: Vec<_> = stay.iter().copied().filter(|it| !is_dependable(it)).collect();
+        let sure = stay.len().max(wanted) - unsure.len();
+        if sure * 2 <= wanted {
+            let state = match unsure.iter().any(|store| store.status != StoreStatus::Live) {
+                true => "do not answer",
+                false => "their nodes are draining",
+            };
+            return Fate::Blocked(format!("its replicas on {} stay, and {state}", names(&unsure)));
         }
         if wanted >= VOTERS_MIN || wanted >= replica_target(&range, self.stores, config) {
             return self.whole(&range, config, terms);
@@ -214,6 +215,15 @@ impl<'a> Picture<'a> {
         }
         text
     }
+}
+
+/// Whether a quorum can count on a store. One that drains is about to stop.
+pub(crate) fn is_dependable(store: &StoreInfo) -> bool {
+    store.status == StoreStatus::Live && !store.draining
+}
+
+fn names(stores: &[&StoreInfo]) -> String {
+    stores.iter().map(|store| store.node_id.to_string()).collect::<Vec<_>>().join(", ")
 }
 
 fn shown(conjunction: &Conjunction) -> String {

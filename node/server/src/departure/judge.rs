@@ -123,13 +123,13 @@ mod tests {
 
     use super::*;
 
-    /// Stores by their node: `3` lives, `3?` is silent, `3!` is dead, `3-` leaves already; `3eu` is
-    /// in that region.
+    /// Stores by their node: `3` lives, `3?` is silent, `3!` is dead, `3-` leaves already, `3~`
+    /// drains; `3eu` is in that region.
     fn stores(text: &str) -> Vec<StoreInfo> {
         let store = |word: &str| {
             let digits = word.trim_end_matches(|c: char| !c.is_ascii_digit());
             let mark = &word[digits.len()..];
-            let region = mark.trim_matches(['?', '!', '-']);
+            let region = mark.trim_matches(['?', '!', '-', '~']);
             let id = digits.parse().unwrap();
             StoreInfo {
                 locality: vec![("region".to_owned(), region.to_owned())],
@@ -139,6 +139,7 @@ mod tests {
                     _ => StoreStatus::Live,
                 },
                 decommissioning: mark == "-",
+                draining: mark == "~",
                 ..StoreInfo::empty(NodeId(id))
             }
         };
@@ -290,6 +291,25 @@ mod tests {
         assert!(alone.starts_with("Degraded; 1 range will run with 1 of 3"), "{alone}");
         let refused = format!("Refused; n2 [1]: {LAST}");
         assert_eq!(verdict("1 2 3?", "1,2*,3*", &[2], USUAL), refused);
+    }
+
+    #[test]
+    fn a_quorum_does_not_count_on_a_node_that_is_about_to_stop() {
+        assert_eq!(
+            verdict("1 2 3~", "1,2,3", &[2], USUAL),
+            "Refused; n2 [1]: its replicas on n3 stay, and their nodes are draining"
+        );
+        assert_eq!(verdict("1 2 3~ 4", "1,2,3", &[2], USUAL), "Ready");
+        assert!(verdict("1 2~ 3", "1,2,3", &[2], USUAL).starts_with("Degraded"));
+    }
+
+    #[test]
+    fn five_voters_become_three_while_a_majority_of_those_is_up() {
+        let configs = SpanConfigs::new(SpanConfig { replicas: 5, ..SpanConfig::default() }, []);
+        let of = |stores| verdict_of(&configs, stores, "1,2,3,4,5", &[4], USUAL);
+        assert_eq!(of("1 2? 3 4 5"), "Ready");
+        assert_eq!(of("1 2? 3? 4 5"), "Ready");
+        assert!(of("1 2? 3? 4 5~").starts_with("Refused"));
     }
 
     #[test]

@@ -8,6 +8,8 @@
 //! Invariants:
 //! 1. Of two changes that rest on the same generation one takes effect.
 //! 2. A node is marked as decommissioned only when no range, asked itself, has a replica there.
+//! 3. A preflight, and a decommission that rests on one, count only on nodes that answered a probe
+//!    sent after the call began.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,13 +32,13 @@ use tracing::info;
 
 use super::kv_client::OwnBatch;
 use super::shared::{Running, Shared};
-use super::{events, gossip};
+use super::{events, gossip, probe};
 use crate::clock::elapsed;
 use crate::cluster_view::shown_membership;
-use crate::departure::{Fate, Picture, Terms, judge};
+use crate::departure::{Fate, Picture, Terms, is_dependable, judge};
 use crate::status_detail::{
-    GENERATION_CHANGED, INVALID_ARGUMENT, NOT_DECOMMISSIONING, REPLICAS_LEFT, UNKNOWN_NODE,
-    blocked, status,
+    DECOMMISSION_REFUSED, GENERATION_CHANGED, INVALID_ARGUMENT, NOT_DECOMMISSIONING, REPLICAS_LEFT,
+    UNKNOWN_NODE, blocked, status,
 };
 
 /// What the liveness range says of all nodes, read at once.
@@ -197,15 +199,10 @@ impl Shared {
             }
         }
         let ranges = self.read_ranges().await?;
-        let stores = self.view.stores(self.clock.now(), elapsed());
+        let stores = probe::stores(self, self.limits().probe_timeout).await;
         let configs = self.known_span_configs()?;
         let picture = Picture::new(&configs, &stores, &targets);
-        let terms = Terms {
-            strict: request.strict,
-            allow_degraded: self.settings.get(DECOMMISSION_ALLOW_DEGRADED),
-            allow_single: false,
-        };
-        let judgement = judge(&picture, &ranges, &targets, terms);
+        let judgement = judge(&picture, &ranges, &targets, self.terms(request.strict));
         let named = self.limits().departure_named;
         let readiness = |node: &NodeId| NodeReadiness {
             decommissioned: !targets.contains(node),
@@ -220,6 +217,41 @@ impl Shared {
             warnings: judgement.warnings(),
             free_bytes: free.map(|s| s.capacity_bytes.saturating_sub(s.used_bytes)).sum(),
         })
+    }
+
+    fn terms(&self, strict: bool) -> Terms {
+        let allow_degraded = self.settings.get(DECOMMISSION_ALLOW_DEGRADED);
+        Terms { strict, allow_degraded, allow_single: false }
+    }
+
+    /// Repeats the preflight if a node that stays is down or draining: the generation covers
+    /// changes of membership since then, but not crashes.
+    async fn check_remaining(
+        &self,
+        members: &Members,
+        nodes: &BTreeSet<NodeId>,
+    ) -> Result<(), Status> {
+        let mut active = false;
+        for node in nodes {
+            active |= members.record(*node)?.membership == Membership::Active;
+        }
+        // A call that is repeated because its answer was lost changes nothing.
+        if !active {
+            return Ok(());
+        }
+        let stores = probe::stores(self, self.limits().probe_timeout).await;
+        let configs = self.known_span_configs()?;
+        let picture = Picture::new(&configs, &stores, nodes);
+        if picture.staying().all(is_dependable) {
+            return Ok(());
+        }
+        let judgement = judge(&picture, &self.read_ranges().await?, nodes, self.terms(false));
+        let blockers = nodes.iter().flat_map(|node| judgement.readiness(*node, 0).blockers);
+        let reasons: BTreeSet<String> = blockers.map(|blocker| blocker.reason).collect();
+        let Some(first) = reasons.first() else { return Ok(()) };
+        let text = format!("cannot decommission the nodes now, a range is blocked: {first}");
+        let reasons = reasons.into_iter().take(self.limits().departure_named).collect();
+        Err(blocked(DECOMMISSION_REFUSED, &text, reasons))
     }
 
     /// See `Decommission` of the admin service.
@@ -247,6 +279,10 @@ impl Shared {
                 };
                 self.end_drains(nodes.iter().filter(drained).copied()).await;
             }
+            Membership::Decommissioning if request.generation == Some(members.generation) => {
+                self.check_remaining(&members, &nodes).await?;
+            }
+            // Without a generation the caller skips the checks; an outdated one is refused below.
             Membership::Decommissioning => {}
             Membership::Decommissioned => self.check_empty(&members, &nodes).await?,
         }

@@ -36,6 +36,7 @@ mod node_ids;
 mod pg;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod probe;
 mod queues;
 mod running;
 mod sessions;
