@@ -21,6 +21,7 @@ use crdb_proto::admin::{
 };
 use crdb_shell::ConnectionArgs;
 use crdb_shell::render::{Align, Column, Format, render};
+use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -30,9 +31,9 @@ use super::{Failure, client, drain, print_error};
 /// First pause between two looks at the progress; it doubles while nothing moves.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// Longest such pause.
-const PAUSE_MAX: Duration = Duration::from_secs(20);
-/// After so many looks at the same the replicas that are left are named.
-const STALLED_AFTER: u32 = 15;
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// After so long without progress the replicas that are left are named.
+const STALLED_AFTER: Duration = Duration::from_secs(60);
 /// So many of them for each node.
 const REPLICAS_NAMED: usize = 5;
 /// So many reasons why ranges cannot leave are told.
@@ -269,7 +270,7 @@ pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Fa
         }
         let generation = checked.as_ref().map(|found| found.generation);
         match talk.change(Membership::Decommissioning, generation).await {
-            Ok(()) => return watch(&talk, args, checked).await,
+            Ok(()) => return watch(&talk, args.wait, checked.as_ref()).await,
             // Somebody else had nodes leave or come back: judged again.
             Err(status) if status.code() == Code::Aborted => {}
             Err(status) => return Err(talk.failure(&status)),
@@ -280,26 +281,24 @@ pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Fa
 /// Looks on until the nodes are empty, and ends their membership then.
 async fn watch(
     talk: &Talk,
-    args: &DecommissionArgs,
-    mut checked: Option<DecommissionPreflightResponse>,
+    wait: Wait,
+    checked: Option<&DecommissionPreflightResponse>,
 ) -> Result<ExitCode, Failure> {
-    let (mut shown, mut fewest) = (String::new(), u64::MAX);
-    let (mut same, mut pause) = (0, PAUSE_MIN);
+    let (mut shown, mut fewest) = (None, u64::MAX);
+    let (mut reported_at, mut pause) = (Instant::now(), PAUSE_MIN);
     loop {
         let rows = talk.progress().await?;
-        let text = table(talk.format, &rows, checked.as_ref());
-        if text != shown {
-            talk.print(&rows, checked.as_ref())?;
-            (shown, same) = (text, 0);
-        } else if same == STALLED_AFTER {
+        let reasons = blocked_replicas(&rows);
+        let report = Some((table(talk.format, &rows, checked), reasons.clone()));
+        if report != shown {
+            talk.print(&rows, checked)?;
+            print_error(&reasons);
+            (shown, reported_at) = (report, Instant::now());
+        } else if reported_at.elapsed() >= STALLED_AFTER {
             print_error(&remaining(&rows));
-            if checked.is_some() {
-                checked = Some(talk.preflight(args.checks == Checks::Strict).await?);
-            }
-            same = 0;
+            reported_at = Instant::now();
         } else {
             print_error(".");
-            same += 1;
         }
         let replicas: u64 = rows.iter().map(|row| row.replicas).sum();
         if replicas == 0 {
@@ -318,7 +317,7 @@ async fn watch(
                 Err(status) => return Err(talk.failure(&status)),
             }
         }
-        if args.wait == Wait::None {
+        if wait == Wait::None {
             return Ok(ExitCode::SUCCESS);
         }
         if replicas < fewest {
@@ -408,12 +407,14 @@ fn table(
         if let Some(checked) = checked {
             let found = checked.nodes.iter().find(|node| node.node_id == row.node_id);
             let found = found.cloned().unwrap_or_default();
-            let readiness = match (found.decommissioned, found.blocking_ranges) {
+            // The preflight may be old; the row is of this moment.
+            let blocking = found.blocking_ranges.max(row.blocking_ranges);
+            let readiness = match (found.decommissioned, blocking) {
                 (true, _) => "already decommissioned",
                 (false, 0) => "ready",
                 (false, _) => "allocation errors",
             };
-            cells.extend([readiness.to_owned(), found.blocking_ranges.to_string()]);
+            cells.extend([readiness.to_owned(), blocking.to_string()]);
         }
         cells.into_iter().map(Some).collect()
     };
@@ -439,7 +440,6 @@ fn blockers(checked: &DecommissionPreflightResponse) -> String {
 /// What is left on nodes that lose no replicas any more, and why as far as that is known.
 fn remaining(rows: &[NodeDeparture]) -> String {
     let mut text = "\npossible decommission stall detected\n".to_owned();
-    let mut reasons: BTreeMap<(u32, &str), u64> = BTreeMap::new();
     for row in rows {
         for replica in row.remaining.iter().take(REPLICAS_NAMED) {
             text.push_str(&format!(
@@ -447,6 +447,15 @@ fn remaining(rows: &[NodeDeparture]) -> String {
                 row.node_id, replica.replica_id, replica.range_id
             ));
         }
+    }
+    text + &blocked_replicas(rows)
+}
+
+/// The reasons why replicas do not leave, one on a line.
+fn blocked_replicas(rows: &[NodeDeparture]) -> String {
+    let mut text = String::new();
+    let mut reasons: BTreeMap<(u32, &str), u64> = BTreeMap::new();
+    for row in rows {
         for replica in row.remaining.iter().filter(|replica| !replica.blocker.is_empty()) {
             *reasons.entry((row.node_id, &replica.blocker)).or_default() += 1;
         }
@@ -511,6 +520,13 @@ mod tests {
         .assert_eq(&table(Format::Table, &[row(2, 0, Membership::Active)], None));
         let refused = table(Format::Tsv, &[row(3, 67, Membership::Active)], Some(&checked(&["x"])));
         assert!(refused.ends_with("3\ttrue\t67\tfalse\tactive\tfalse\tallocation errors\t67\n"));
+    }
+
+    #[test]
+    fn a_node_that_became_blocked_after_its_preflight_is_not_ready() {
+        let row = NodeDeparture { blocking_ranges: 2, ..row(3, 5, Membership::Decommissioning) };
+        let text = table(Format::Tsv, &[row], Some(&checked(&[])));
+        assert!(text.ends_with("\tallocation errors\t2\n"), "{text}");
     }
 
     #[test]

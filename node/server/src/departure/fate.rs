@@ -76,17 +76,33 @@ impl<'a> Picture<'a> {
 
     /// Whether the range is on its way to replicas that it should have and has not, as things are.
     pub(crate) fn is_in_repair(&self, range: &RangeInfo) -> bool {
-        let Some(status) = &range.status else { return false };
+        !matches!(self.next_action(range, self.stores), Action::None | Action::Wait(_))
+    }
+
+    /// The allocator's next step for a range once its replicas on live stores are caught up.
+    fn next_action(&self, range: &RangeInfo, stores: &[StoreInfo]) -> Action {
+        let Some(status) = &range.status else { return Action::None };
         let leaseholder = status.leaseholder.as_ref().map_or(0, |replica| replica.store_id);
-        let live = self.stores.iter().filter(|store| store.status == StoreStatus::Live);
+        let live = stores.iter().filter(|store| store.status == StoreStatus::Live);
         let progress = Progress {
             leaseholder: StoreId(leaseholder),
             caught_up: live.map(|store| store.store_id).collect(),
             ..Progress::default()
         };
         let config = self.configs.at(&range.descriptor.start_key);
-        let action = next_action(&range.descriptor, &progress, self.stores, config);
-        !matches!(action, Action::None | Action::Wait(_))
+        next_action(&range.descriptor, &progress, stores, config)
+    }
+
+    /// The blocker of a range whose next step needs a replica on a node that is down.
+    fn awaited_nodes(&self, range: &RangeInfo) -> Option<String> {
+        let waits = matches!(self.next_action(range, &self.after), Action::Wait(_));
+        let holds = |store: &StoreInfo| {
+            range.descriptor.replicas.iter().any(|it| it.store_id == store.store_id.get())
+        };
+        let down = self.staying().filter(|it| it.status == StoreStatus::Suspect && holds(it));
+        let down: Vec<_> = down.collect();
+        (waits && !down.is_empty())
+            .then(|| format!("it waits for {} to answer again, or to count as dead", names(&down)))
     }
 
     /// What becomes of a range that has replicas on nodes that leave.
@@ -100,11 +116,24 @@ impl<'a> Picture<'a> {
         if matches!(voters, Fate::Blocked(_)) {
             return voters;
         }
-        match self.fate_of_places(config, terms) {
-            blocked @ Fate::Blocked(_) => blocked,
-            places if voters == Fate::Whole => places,
-            _ => voters,
+        match (self.fate_of_places(config, terms), self.awaited_nodes(range)) {
+            (blocked @ Fate::Blocked(_), _) => blocked,
+            (_, Some(awaited)) => Fate::Blocked(awaited),
+            (places, None) if voters == Fate::Whole => places,
+            (_, None) => voters,
         }
+    }
+
+    /// The reason why a replica does not leave a decommissioning node. Once the node has `stalled`,
+    /// that includes waits which usually pass, such as for a snapshot.
+    pub(crate) fn blocker(&self, range: &RangeInfo, stalled: bool) -> Option<String> {
+        // The mildest terms: only what no flag could overcome is a blocker.
+        let terms = Terms { strict: false, allow_degraded: true, allow_single: true };
+        if let Fate::Blocked(reason) = self.fate(range, terms) {
+            return Some(reason);
+        }
+        let waits_for = &range.status.as_ref()?.waits_for;
+        (stalled && !waits_for.is_empty()).then(|| waits_for.clone())
     }
 
     /// What the departure does to per-replica constraints and to non-voters. A dead node fills no
@@ -212,6 +241,11 @@ impl<'a> Picture<'a> {
                 let all: Vec<String> = sets.iter().map(shown).collect();
                 text.push_str(&format!("; {rule} [{}]", all.join(" ")));
             }
+        }
+        let down = self.staying().filter(|it| it.status != StoreStatus::Live);
+        let down: Vec<_> = down.filter(|store| config.allows_voter(store)).collect();
+        if !down.is_empty() {
+            text.push_str(&format!("; start or decommission {} first (down)", names(&down)));
         }
         text
     }

@@ -289,8 +289,33 @@ mod tests {
         assert!(verdict("1 2 3!", "1,2,3", &[3], USUAL).starts_with("Degraded"));
         let alone = verdict("1 2 3?", "1,2*,3*", &[3], USUAL);
         assert!(alone.starts_with("Degraded; 1 range will run with 1 of 3"), "{alone}");
-        let refused = format!("Refused; n2 [1]: {LAST}");
+        let refused = format!("Refused; n2 [1]: {LAST}; start or decommission n3 first (down)");
         assert_eq!(verdict("1 2 3?", "1,2*,3*", &[2], USUAL), refused);
+    }
+
+    #[test]
+    fn a_range_that_waits_for_a_node_that_is_down_names_it() {
+        // The node went down after it was chosen for the new replica.
+        assert_eq!(
+            verdict("1 2 3- 4? 5", "1,2,3,4*", &[3], USUAL),
+            "Refused; n3 [1]: it waits for n4 to answer again, or to count as dead"
+        );
+        assert_eq!(verdict("1 2 3- 4! 5", "1,2,3,4*", &[3], USUAL), "Ready");
+        assert_eq!(verdict("1 2? 3- 4 5", "1,2,3,4*", &[3], USUAL), "Ready");
+        // The only node that could take the replica is down.
+        let full = verdict("1 2 3- 4?", "1,2,3", &[3], USUAL);
+        assert!(full.ends_with("start or decommission n4 first (down)"), "{full}");
+    }
+
+    #[test]
+    fn a_stalled_decommission_reports_what_the_leaseholder_waits_for() {
+        let (configs, stores) = (config(&[]), stores("1 2 3- 4"));
+        let picture = Picture::new(&configs, &stores, &[NodeId(3)].into());
+        let mut range = ranges("1,2,3,4*").remove(0);
+        assert_eq!(picture.blocker(&range, true), None);
+        range.status.as_mut().unwrap().waits_for = "a snapshot".to_owned();
+        assert_eq!(picture.blocker(&range, false), None);
+        assert_eq!(picture.blocker(&range, true).as_deref(), Some("a snapshot"));
     }
 
     #[test]

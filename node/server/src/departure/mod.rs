@@ -13,6 +13,6 @@ mod fate;
 mod judge;
 mod pace;
 
-pub(crate) use fate::{Fate, Picture, Terms, is_dependable};
+pub(crate) use fate::{Picture, Terms, is_dependable};
 pub(crate) use judge::judge;
 pub(crate) use pace::Pace;

@@ -35,7 +35,7 @@ use super::shared::{Running, Shared};
 use super::{events, gossip, probe};
 use crate::clock::elapsed;
 use crate::cluster_view::shown_membership;
-use crate::departure::{Fate, Picture, Terms, is_dependable, judge};
+use crate::departure::{Picture, Terms, is_dependable, judge};
 use crate::status_detail::{
     DECOMMISSION_REFUSED, GENERATION_CHANGED, INVALID_ARGUMENT, NOT_DECOMMISSIONING, REPLICAS_LEFT,
     UNKNOWN_NODE, blocked, status,
@@ -392,8 +392,6 @@ impl Shared {
         picture: &Picture<'_>,
     ) -> NodeDeparture {
         let (node, limits) = (record.node, self.limits());
-        // The mildest terms: only what no flag could overcome is shown as a blocker.
-        let terms = Terms { strict: false, allow_degraded: true, allow_single: true };
         let mut row = NodeDeparture {
             node_id: node.get(),
             draining: record.draining,
@@ -401,6 +399,7 @@ impl Shared {
             membership: shown_membership(record.membership).into(),
             ..NodeDeparture::default()
         };
+        let mut own_ranges = Vec::new();
         for range in ranges {
             let mut replicas = range.descriptor.replicas.iter();
             let Some(own) = replicas.find(|replica| replica.node_id == node.get()) else {
@@ -412,16 +411,7 @@ impl Shared {
                 let leads = |holder: &ReplicaDescriptor| holder.node_id == own.node_id;
                 row.leases += u64::from(status.leaseholder.as_ref().is_some_and(leads));
             }
-            if record.membership != Membership::Active
-                && row.remaining.len() < limits.departure_named
-            {
-                let blocker = match picture.fate(range, terms) {
-                    Fate::Blocked(reason) => reason,
-                    Fate::Whole | Fate::Misplaced(_) | Fate::Degraded { .. } => String::new(),
-                };
-                let (range_id, replica_id) = (range.descriptor.range_id, own.replica_id);
-                row.remaining.push(RemainingReplica { range_id, replica_id, blocker });
-            }
+            own_ranges.push((range, own.replica_id));
         }
         row.start_replicas = row.replicas;
         if record.membership == Membership::Active {
@@ -433,10 +423,19 @@ impl Shared {
         row.start_replicas = seen.start_replicas;
         row.bytes_per_second = seen.bytes_per_second;
         row.eta_seconds = seen.eta.map_or(0, |eta| eta.as_secs());
-        if seen.unchanged >= limits.departure_stall {
+        let stalled = seen.unchanged >= limits.departure_stall;
+        if stalled {
             let nanos = crdb_keys::nanos(seen.unchanged);
             row.stalled_since_nanos = self.clock.wall_nanos().saturating_sub(nanos);
         }
+        for (range, replica_id) in own_ranges {
+            let blocker = picture.blocker(range, stalled).unwrap_or_default();
+            row.blocking_ranges += u64::from(!blocker.is_empty());
+            let range_id = range.descriptor.range_id;
+            row.remaining.push(RemainingReplica { range_id, replica_id, blocker });
+        }
+        row.remaining.sort_by_key(|replica| replica.blocker.is_empty());
+        row.remaining.truncate(limits.departure_named);
         row
     }
 }
