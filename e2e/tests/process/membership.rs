@@ -210,3 +210,24 @@ async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
     all_there(&client).await?;
     cluster.node(2)?.execute_retrying("UPSERT INTO company.employees VALUES (1)").await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recommission_through_another_node_ends_the_command_that_waits() -> Result<()> {
+    let mut cluster = TestCluster::start(3).await?;
+    let client = company(&mut cluster).await?;
+    // Unchecked, all three may leave. Their replicas have nowhere to go, so the command waits.
+    let host = format!("--host={}", cluster.node(1)?.address());
+    let command = ["node", "decommission", "1", "2", "3", "--checks=skip", "--insecure", &host];
+    let recommission = async {
+        until("the start of the decommission", async || {
+            Ok((membership(&mut cluster, 1, 3).await? != Membership::Active).then_some(()))
+        })
+        .await?;
+        // Node 2 hears of the change only with its next heartbeat.
+        done(&mut cluster, 2, &["recommission", "1", "2", "3"]).await
+    };
+    let (waited, _) = tokio::try_join!(run(Path::new("."), &command), recommission)?;
+    let expected = "ERROR: n1 was recommissioned while this command waited for it\n";
+    ensure!(waited.code == Some(1) && waited.stderr.contains(expected), "{waited:?}");
+    all_there(&client).await
+}

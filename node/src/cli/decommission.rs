@@ -17,7 +17,7 @@ use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{
     ClusterStatusResponse, DecommissionPreflightRequest, DecommissionPreflightResponse,
     DecommissionProgressRequest, DecommissionRequest, DecommissionVerdict, Liveness, Membership,
-    NodeDeparture, NodeStatus,
+    NodeDeparture,
 };
 use crdb_shell::ConnectionArgs;
 use crdb_shell::render::{Align, Column, Format, render};
@@ -122,6 +122,9 @@ impl Targets {
     }
 }
 
+/// The id of a node, with its membership and liveness if the cluster knows it.
+type NodeState = (u32, Option<(Membership, Liveness)>);
+
 /// A conversation about some nodes.
 struct Talk {
     admin: client::Admin,
@@ -141,10 +144,20 @@ impl Talk {
         Ok(Self { admin, cluster, nodes, format: client::format_or_default(targets.format) })
     }
 
-    /// What the cluster said of each node.
-    fn known(&self) -> impl Iterator<Item = (u32, Option<&NodeStatus>)> {
-        let find = |wanted: u32| self.cluster.nodes.iter().find(move |node| id(node) == wanted);
-        self.nodes.iter().map(move |node| (*node, find(*node)))
+    /// The state of each node. The cluster status misses a change just made through another node,
+    /// so the stored records decide whenever it shows a membership other than `expected`.
+    async fn states(&self, expected: fn(Membership) -> bool) -> Result<Vec<NodeState>, Failure> {
+        let cached = |wanted: &u32| {
+            let node = self.cluster.nodes.iter().find(|node| id(node) == *wanted);
+            (*wanted, node.map(|node| (node.membership(), node.liveness())))
+        };
+        let states: Vec<_> = self.nodes.iter().map(cached).collect();
+        let memberships: Option<Vec<_>> = states.iter().map(|(_, it)| it.map(|it| it.0)).collect();
+        if memberships.is_none_or(|all| all.into_iter().all(expected)) {
+            return Ok(states);
+        }
+        let rows = self.progress().await?.into_iter();
+        Ok(rows.map(|row| (row.node_id, Some((row.membership(), row.liveness())))).collect())
     }
 
     /// Makes a call, again while nobody answers.
@@ -241,8 +254,8 @@ impl Talk {
 /// Runs `crdb node decommission`.
 pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Failure> {
     let talk = Talk::begin(&args.targets, "no node ID specified").await?;
-    for (node, known) in talk.known() {
-        match known.map(NodeStatus::membership) {
+    for (node, state) in talk.states(|it| it == Membership::Active).await? {
+        match state.map(|(membership, _)| membership) {
             None => print_error(&format!("warning: cannot find status of node {node}\n")),
             Some(Membership::Active) => {}
             Some(_) => print_error(&format!(
@@ -288,6 +301,12 @@ async fn watch(
     let (mut reported_at, mut pause) = (Instant::now(), PAUSE_MIN);
     loop {
         let rows = talk.progress().await?;
+        if let Some(row) = rows.iter().find(|row| row.membership() == Membership::Active) {
+            let node = row.node_id;
+            let text = format!("n{node} was recommissioned while this command waited for it");
+            let others = if rows.len() > 1 { "; other nodes go on leaving" } else { "" };
+            return Err(Failure::new(text).hint(format!("n{node} stays in the cluster{others}.")));
+        }
         let reasons = blocked_replicas(&rows);
         let report = Some((table(talk.format, &rows, checked), reasons.clone()));
         if report != shown {
@@ -358,8 +377,8 @@ pub(crate) async fn recommission(args: &RecommissionArgs) -> Result<ExitCode, Fa
     let missing = "no node ID specified; use --self to target the node specified with --host";
     let talk = Talk::begin(&args.targets, missing).await?;
     let mut active = None;
-    for (node, known) in talk.known() {
-        match known.map(|known| (known.membership(), known.liveness())) {
+    for (node, state) in talk.states(|it| it != Membership::Active).await? {
+        match state {
             None => print_error(&format!("warning: cannot find status of node {node}\n")),
             Some((Membership::Active, liveness)) => {
                 active = active.or(Some(node));

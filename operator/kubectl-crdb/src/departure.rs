@@ -158,6 +158,12 @@ fn left(cluster: &CrdbCluster, ids: &[u32], generation: Option<i64>) -> Seen {
     let (mut lines, mut refused, mut open) = (Vec::new(), Vec::new(), 0);
     for row in rows(cluster, ids) {
         let name = label(row);
+        let listed = cluster.spec.decommission.iter().any(|it| Some(it.node_id) == row.node_id);
+        let edited = cluster.metadata.generation > generation;
+        if edited && !listed && row.membership != Some(Membership::Decommissioned) {
+            let text = format!("{name} was recommissioned while this command waited for it");
+            return Seen { lines, end: Some(Err(Failure::new(text))) };
+        }
         match (&row.decommission, row.membership) {
             (None, Some(Membership::Decommissioned)) => lines.push(farewell(cluster, row)),
             (Some(found), _) => {
@@ -424,6 +430,17 @@ mod tests {
             gone.lines,
             ["n2 (prod-b-1)  Decommissioned  volume data-prod-b-1-0 kept (deletionPolicy Retain)"]
         );
+    }
+
+    #[test]
+    fn a_recommission_by_somebody_else_ends_the_wait() {
+        let end = |spec: &str| {
+            let mut cluster = with(spec, "");
+            cluster.metadata.generation = Some(3);
+            left(&cluster, &[2], Some(2)).end
+        };
+        assert!(end(ENTRY).is_none());
+        assert!(end("").unwrap().unwrap_err().to_string().contains("was recommissioned"));
     }
 
     #[test]
