@@ -172,15 +172,6 @@ impl ClusterView {
         self.nodes.read().get(&node).is_some_and(|node| node.is_gone(now, mono))
     }
 
-    /// Nodes other than `own` that are alive and stay: those that leases can be given to.
-    pub fn lease_targets(&self, own: NodeId, now: Timestamp, mono: Duration) -> usize {
-        let nodes = self.nodes.read();
-        let leaves = |record: &LivenessRecord| record.draining || record.removed().is_some();
-        let stays =
-            |node: &KnownNode| node.is_live(now, mono) && !node.record.as_ref().is_some_and(leaves);
-        nodes.iter().filter(|(id, node)| **id != own && stays(node)).count()
-    }
-
     /// How many nodes are alive.
     pub fn live_nodes(&self, now: Timestamp, mono: Duration) -> usize {
         let nodes = self.nodes.read();
@@ -403,33 +394,6 @@ mod tests {
         }
         let shared = [2, 3, 4, 5].map(|other| view.shared_tiers(NodeId(1), NodeId(other)));
         assert_eq!(shared, [1, 0, 2, 0]);
-    }
-
-    #[test]
-    fn leases_go_to_the_living_who_stay() {
-        let view = ClusterView::default();
-        let expiration = Timestamp::new(100 * SECOND, 0);
-        let record = |node: u32, draining: bool| LivenessRecord {
-            node: NodeId(node),
-            epoch: 1,
-            expiration,
-            draining,
-            revision: 1 + u64::from(draining),
-            ..Default::default()
-        };
-        let targets = |wall: u64| {
-            view.lease_targets(NodeId(1), Timestamp::new(wall * SECOND, 0), Duration::ZERO)
-        };
-        for node in 1..=3 {
-            view.learn_record(record(node, false));
-        }
-        assert_eq!(targets(99), 2);
-        view.learn_record(record(3, true));
-        assert_eq!(targets(99), 1);
-        assert_eq!(targets(101), 0);
-        let membership = Membership::Decommissioned;
-        view.learn_record(LivenessRecord { membership, revision: 2, ..record(2, false) });
-        assert_eq!(targets(99), 0);
     }
 
     #[test]

@@ -13,6 +13,7 @@
 //! | `net` | listeners, who owns an address, which protocol a connection speaks |
 //! | [`cluster_view`] | what is known of all nodes without asking |
 //! | `departure` | what becomes of ranges when nodes leave |
+//! | `quorum` | whether a range has a majority on the nodes that are up |
 //! | [`store_file`] | the data directory: lock and identity |
 //! | [`store_keys`] | the rows in a data directory, for `crdb debug keys` |
 //! | `open_files` | the limit of open files, shared among storage, peers and clients |
@@ -33,6 +34,7 @@ mod net;
 pub mod node;
 mod open_files;
 pub mod peer;
+mod quorum;
 pub mod status_detail;
 pub mod store_file;
 pub mod store_keys;

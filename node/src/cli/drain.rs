@@ -107,6 +107,9 @@ pub(super) async fn run(args: &DrainArgs) -> Result<ExitCode, Failure> {
         let left = answer.leases + answer.clients;
         let complete = if answer.complete { " (complete)" } else { "" };
         print_error(&format!("node is draining... remaining: {left}{complete}\n"));
+        for warning in &answer.warnings {
+            print_error(&format!("WARNING: {warning}\n"));
+        }
     };
     order.carry_out(&admin, args.drain_wait, tell).await?;
     if args.shutdown {

@@ -22,10 +22,12 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 use tracing::{info, warn};
 
-use super::drain;
-use super::shared::Shared;
+use super::shared::{Running, Shared};
+use super::{drain, probe};
 use crate::clock::elapsed;
+use crate::departure::is_dependable;
 use crate::peer::{PeerBook as _, admin_call};
+use crate::quorum::has_quorum;
 use crate::status_detail::{INVALID_ARGUMENT, UNKNOWN_NODE, status};
 
 /// What an administrator ordered.
@@ -139,14 +141,34 @@ impl Shared {
         }
         let clients = if keep_clients { 0 } else { running.pg.connections() };
         let leases = running.store.counts().leases;
-        let nobody = self.view.lease_targets(self.node_id(), self.clock.now(), elapsed()) == 0;
         let given = self.leaving.drained.load(Ordering::Acquire);
-        let complete = given && clients == 0 && (leases == 0 || nobody);
+        let complete = given && clients == 0 && drain::transferable_leases(self) == 0;
+        let warnings = if complete { self.quorum_warnings(running).await } else { Vec::new() };
         if complete && request.shutdown && self.leaving.stop_orders.send(true).is_err() {
             let text = "the process of this node cannot be stopped in this way";
             return Err(status(Code::FailedPrecondition, INVALID_ARGUMENT, text, ""));
         }
-        Ok(DrainResponse { leases, clients, complete })
+        Ok(DrainResponse { leases, clients, complete, warnings })
+    }
+
+    /// Warns of the ranges that lose their quorum when this node stops. It is no refusal, since
+    /// every node of a cluster that is shut down whole is drained in turn.
+    async fn quorum_warnings(&self, running: &Running) -> Vec<String> {
+        // A node that passed the call on waits for `call_timeout`.
+        let stores = probe::stores(self, self.limits().call_timeout / 2).await;
+        let own = self.node_id();
+        let stays_up = |node: NodeId| {
+            node != own && stores.iter().any(|it| it.node_id == node && is_dependable(it))
+        };
+        let mut ranges = running.store.ranges();
+        ranges.retain(|range| !has_quorum(&range.descriptor, stays_up));
+        let Some(first) = ranges.first() else { return Vec::new() };
+        let first = first.descriptor.range_id;
+        let which = match ranges.len() {
+            1 => format!("range r{first} is"),
+            count => format!("{count} ranges, such as r{first}, are"),
+        };
+        vec![format!("{which} unavailable while {own} is stopped: too few other voters are up")]
     }
 
     /// See `Undrain` of the admin service.

@@ -8,15 +8,19 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use crdb_allocator::StoreInfo;
+use crdb_keys::NodeId;
+use crdb_proto::kv::RangeDescriptor;
 use crdb_raftstore::Input;
 use crdb_settings::{
     SHUTDOWN_CONNECTIONS_TIMEOUT, SHUTDOWN_INITIAL_WAIT, SHUTDOWN_LEASE_TRANSFER_TIMEOUT,
     SHUTDOWN_TRANSACTIONS_TIMEOUT,
 };
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::shared::Shared;
 use crate::clock::elapsed;
+use crate::departure::is_dependable;
 
 /// How often progress is looked at.
 const POLL: Duration = Duration::from_millis(20);
@@ -48,20 +52,32 @@ pub(crate) async fn end_sessions(shared: &Shared) {
 /// Gives all leases away, and goes on to until the store is told otherwise.
 pub(crate) async fn give_leases_away(shared: &Shared) {
     let Some(running) = shared.running.get() else { return };
-    let own = shared.node_id();
-    let targets = || shared.view.lease_targets(own, shared.clock.now(), elapsed());
-    if targets() == 0 {
-        info!("no live node stays that could take a lease");
-        return;
-    }
     running.inbox.push(Input::Drain(true));
     let patience = shared.settings.get(SHUTDOWN_LEASE_TRANSFER_TIMEOUT);
-    let gone = wait(patience, || running.store.counts().leases == 0 || targets() == 0);
-    gone.await;
-    let left = running.store.counts().leases;
+    wait(patience, || transferable_leases(shared) == 0).await;
+    let left = transferable_leases(shared);
     if left > 0 {
         warn!(left, "leases were not given away in time");
     }
+}
+
+/// The number of leases here that another node could take. A drain does not wait for the others,
+/// such as that of a range whose only replica is here.
+pub(crate) fn transferable_leases(shared: &Shared) -> usize {
+    let Some(running) = shared.running.get() else { return 0 };
+    let stores = shared.view.stores(shared.clock.now(), elapsed());
+    let ranges = running.store.ranges().into_iter();
+    let held = ranges.filter(|range| range.is_leaseholder || range.transferring);
+    held.filter(|range| has_lease_target(&range.descriptor, shared.node_id(), &stores)).count()
+}
+
+/// Whether a voter other than `own` is on a node that is live and stays.
+fn has_lease_target(range: &RangeDescriptor, own: NodeId, stores: &[StoreInfo]) -> bool {
+    let mut targets =
+        stores.iter().filter(|it| it.node_id != own && is_dependable(it) && !it.decommissioning);
+    targets.any(|store| {
+        range.replicas.iter().any(|it| it.votes() && it.node_id == store.node_id.get())
+    })
 }
 
 /// Waits until `done` or the end of `patience`.
@@ -69,5 +85,28 @@ async fn wait(patience: Duration, done: impl Fn() -> bool) {
     let until = elapsed() + patience;
     while !done() && elapsed() < until {
         tokio::time::sleep(POLL).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crdb_allocator::StoreStatus;
+    use crdb_proto::kv::ReplicaType::{Learner, NonVoter, Voter};
+
+    use super::*;
+    use crate::quorum::tests::range;
+
+    #[test]
+    fn a_lease_can_only_go_to_another_voter_that_is_live_and_stays() {
+        let store = |node| StoreInfo::empty(NodeId(node));
+        let has = |types: &[_], second| {
+            has_lease_target(&range(types), NodeId(1), &[store(1), second, store(3), store(4)])
+        };
+        assert!(has(&[Voter, Voter], store(2)));
+        assert!(!has(&[Voter], store(2)));
+        assert!(!has(&[Voter, Learner, NonVoter], store(2)));
+        assert!(!has(&[Voter, Voter], StoreInfo { draining: true, ..store(2) }));
+        assert!(!has(&[Voter, Voter], StoreInfo { decommissioning: true, ..store(2) }));
+        assert!(!has(&[Voter, Voter], StoreInfo { status: StoreStatus::Suspect, ..store(2) }));
     }
 }
