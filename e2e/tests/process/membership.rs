@@ -231,3 +231,41 @@ async fn a_recommission_through_another_node_ends_the_command_that_waits() -> Re
     ensure!(waited.code == Some(1) && waited.stderr.contains(expected), "{waited:?}");
     all_there(&client).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_node_with_a_range_s_only_replica_drains_and_is_missed() -> Result<()> {
+    let mut cluster = TestCluster::start_with(3, Some("raftstore.balance_moves_max=0")).await?;
+    let client = company(&mut cluster).await?;
+    client
+        .batch_execute("ALTER TABLE company.employees CONFIGURE ZONE USING num_replicas = 1")
+        .await?;
+    let holder: usize = until("a single replica", async || {
+        let found =
+            rows(&client, "SELECT replicas FROM [SHOW RANGES FROM TABLE company.employees]");
+        Ok(found.await?.concat().trim_matches(['{', '}']).parse().ok())
+    })
+    .await?;
+    let other = holder % 3 + 1;
+    drop(client);
+
+    let drained = done(&mut cluster, other, &["drain", &holder.to_string()]).await?;
+    let warning = format!("unavailable while n{holder} is stopped");
+    ensure!(drained.stdout == "drain ok\n" && drained.stderr.contains(&warning), "{drained:?}");
+
+    cluster.node(holder)?.kill();
+    expect_unavailable(&mut cluster, other, 1).await?;
+    cluster.node(holder)?.start()?;
+    expect_unavailable(&mut cluster, other, 0).await
+}
+
+/// Waits until the command, the metric and the admin API of node `at` show that many ranges.
+async fn expect_unavailable(cluster: &mut TestCluster, at: usize, count: u64) -> Result<()> {
+    until(&format!("{count} unavailable ranges"), async || {
+        let shown = done(cluster, at, &["status", &at.to_string(), "--ranges"]).await?;
+        let shown: u64 = shown.stdout.rsplit('\t').nth(1).context("no such column")?.parse()?;
+        let metric = cluster.node(at)?.metric("ranges_unavailable ").await?;
+        let total = cluster.node(at)?.status().await?.ranges.unwrap_or_default().unavailable;
+        Ok(([shown, metric, total] == [count; 3]).then_some(()))
+    })
+    .await
+}

@@ -7,7 +7,7 @@
 //!   are never given to another store, and whose a number is says the liveness record;
 //! * a liveness record is replaced only by one of a later revision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -178,6 +178,13 @@ impl ClusterView {
         nodes.values().filter(|node| node.is_live(now, mono)).count()
     }
 
+    /// The nodes that are not live and may hold replicas, which a decommissioned one does not.
+    pub fn down_nodes(&self, now: Timestamp, mono: Duration) -> BTreeSet<NodeId> {
+        let nodes = self.nodes.read();
+        let down = nodes.iter().filter(|(_, it)| !it.is_live(now, mono) && !it.is_gone(now, mono));
+        down.map(|(id, _)| *id).collect()
+    }
+
     /// The stores, for placement.
     pub fn stores(&self, now: Timestamp, mono: Duration) -> Vec<StoreInfo> {
         let dead_after = self.settings.get(TIME_UNTIL_STORE_DEAD);
@@ -222,9 +229,13 @@ impl ClusterView {
         // The ranges that a silent node led have other leaders by now.
         let fresh = nodes.values().filter(|it| it.is_live(now, mono)).flat_map(|it| &it.stats);
         let by_sum = if self.sparse.load(Ordering::Relaxed) { 0 } else { lacking(&rows, total) };
+        // The last report of a node that is down counts only while no node is live.
+        let unavailable = fresh.clone().map(|stats| stats.ranges_unavailable).max();
+        let unavailable = unavailable.or_else(|| rows.iter().map(|it| it.ranges_unavailable).max());
+        let unavailable = unavailable.unwrap_or(0);
         let ranges = RangeCounts {
-            total,
-            unavailable: rows.iter().map(|row| row.ranges_unavailable).max().unwrap_or(0),
+            total: total.max(unavailable),
+            unavailable,
             // A leader that has not heard of a new node yet misses nothing; the sum does.
             under_replicated: sum(|row| row.ranges_underreplicated).max(by_sum),
             over_replicated: fresh.clone().map(|stats| stats.ranges_overreplicated).sum(),
@@ -485,6 +496,23 @@ mod tests {
         view.settings.load([("server.time_until_store_dead", "10m")]);
         assert_eq!(liveness(500, 53), admin::Liveness::Suspect);
         assert_eq!(liveness(800, 53), admin::Liveness::Dead);
+    }
+
+    #[test]
+    fn unavailable_ranges_are_counted_by_the_live_nodes() {
+        let view = ClusterView::default();
+        for (node_id, expires, ranges_unavailable) in [(1, 200, 1), (2, 100, 7)] {
+            view.learn_node(NodeDescriptor { node_id, ..descriptor("s", 1, "a:1") });
+            let (node, expiration) = (NodeId(node_id), Timestamp::new(expires * SECOND, 0));
+            view.learn_record(LivenessRecord { node, expiration, ..Default::default() });
+            view.learn_stats(StoreStats { node_id, ranges_unavailable, ..Default::default() });
+        }
+        let at = |wall: u64| {
+            let now = Timestamp::new(wall * SECOND, 0);
+            let ranges = view.status(now, Duration::ZERO, 9).ranges.unwrap();
+            (view.down_nodes(now, Duration::ZERO).len(), ranges.unavailable)
+        };
+        assert_eq!([at(50), at(150), at(250)], [(0, 7), (1, 1), (2, 7)]);
     }
 
     #[test]

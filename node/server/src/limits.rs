@@ -111,6 +111,9 @@ crdb_settings::limits! {
         /// Timeout of the probe that a decommission sends to each live node; one that misses it
         /// counts as down.
         pub probe_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(2);
+        /// Pause between two counts of the ranges without a quorum; each reads all meta entries,
+        /// but only while a node is down.
+        pub quorum_check_interval: Duration = Duration::from_secs(2), min Duration::from_millis(500);
         /// Ranges that are named for each reason, and replicas for each node, in answers about
         /// nodes that leave; the others are counted.
         pub departure_named: usize = 100, min 5;

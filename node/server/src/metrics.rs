@@ -197,7 +197,7 @@ impl Metrics {
         self.add("ranges", "Number of ranges known", |r| r.ranges);
         self.add(
             "ranges_unavailable",
-            "Number of ranges with a replica here that nobody serves",
+            "Number of ranges in the cluster that this node knows to be unavailable",
             |r| r.ranges_unavailable,
         );
         self.add(

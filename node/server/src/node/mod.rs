@@ -38,6 +38,7 @@ mod pg;
 mod planted;
 mod probe;
 mod queues;
+mod quorum_watch;
 mod running;
 mod sessions;
 mod shared;
@@ -309,6 +310,7 @@ impl Node {
             alive_until: AtomicU64::new(0),
             clock_offsets: Mutex::default(),
             departures: Mutex::default(),
+            ranges_without_quorum: 0.into(),
             peers_file: Mutex::default(),
             kv_streams: KvStreams::default(),
             metrics: Metrics::default(),

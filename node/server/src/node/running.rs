@@ -351,6 +351,7 @@ fn start_loops(shared: &Arc<Shared>) {
     shared.spawn_vital("the descriptor", publish_descriptor(own()));
     shared.spawn_prompt("the watch over the disk", disk_watch::report_stalls(own()));
     shared.spawn_vital("the watch over the files", disk_watch::guard_directory(own()));
+    shared.spawn_vital("the count of unavailable ranges", super::quorum_watch::run(own()));
     shared.spawn_vital("the drain", admin_drain::run(own()));
 }
 

@@ -79,6 +79,8 @@ pub(crate) struct Shared {
     pub(crate) clock_offsets: Mutex<ClockOffsets>,
     /// How fast nodes that leave get rid of their replicas, as seen from here.
     pub(crate) departures: Mutex<Pace>,
+    /// Ranges of the whole cluster without a quorum on live nodes, see [`super::quorum_watch`].
+    pub(crate) ranges_without_quorum: std::sync::atomic::AtomicU64,
     pub(crate) metrics: Metrics,
     /// Held while the list of known nodes is written.
     pub(crate) peers_file: Mutex<()>,
@@ -183,6 +185,7 @@ impl Shared {
         let (ranges, stores) =
             (running.store.ranges(), self.view.stores(self.clock.now(), elapsed()));
         let led = ranges.iter().filter(|range| range.is_leader).map(|range| &*range.descriptor);
+        let without_quorum = self.ranges_without_quorum.load(Ordering::Relaxed);
         Some(StoreStats {
             node_id: self.node_id().get(),
             replicas: counts.replicas,
@@ -192,7 +195,7 @@ impl Shared {
             // Where others fill the disk as well, less is left for the store.
             capacity_bytes: used.saturating_add(available(&self.dir)),
             reserved_bytes: super::snapshots::disk_space(self).map_or(0, |space| space.reserve),
-            ranges_unavailable: counts.unavailable,
+            ranges_unavailable: counts.unavailable.max(without_quorum),
             ranges_underreplicated: counts.under_replicated,
             ranges_overreplicated: counts.over_replicated,
             ranges_violating: counts.violating,

@@ -64,6 +64,11 @@ impl SqlNode {
     pub async fn ranges(&self) -> Result<Vec<RangeInfo>> {
         load(self, &Span::new(layout::KEY_MIN, layout::KEY_MAX), false).await
     }
+
+    /// The descriptors of all ranges by their meta entries; no range but meta has to answer.
+    pub async fn range_descriptors(&self) -> Result<Vec<RangeDescriptor>> {
+        read_meta(self, &Span::new(layout::KEY_MIN, layout::KEY_MAX)).await
+    }
 }
 
 /// The ranges that hold keys of the span, in order.
