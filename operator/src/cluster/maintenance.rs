@@ -5,7 +5,7 @@
 //! nobody renews it; each pass does, for those in `drained`.
 //!
 //! Invariants:
-//! 1. a node begins to drain only while every node is alive and every range has its replicas;
+//! 1. a node begins to drain only while every node answers and every range has its replicas;
 //! 2. a drain that somebody else ordered is neither renewed nor ended, nor is that of a node that
 //!    is down: it begins anew when the node is back.
 
@@ -13,7 +13,7 @@ use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership};
 
 use super::observed::Observed;
-use super::plan::{Plan, Step, at_rest};
+use super::plan::{Plan, Step, can_spare_a_node};
 use super::slots::Departure;
 use super::validate::Desired;
 
@@ -38,7 +38,7 @@ pub(super) fn plan_maintenance(
         });
         match (wanted, node.draining) {
             (true, true) if node.liveness == Liveness::Live => plan.drained.push(node_id),
-            (true, false) if !busy && at_rest(observed) => {
+            (true, false) if !busy && can_spare_a_node(observed) => {
                 steps.push(Step::Drain { slot, node_id })
             }
             (false, true) if ours(node_id) => steps.insert(0, Step::Undrain { slot, node_id }),

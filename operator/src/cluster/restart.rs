@@ -4,13 +4,13 @@
 //! is due.
 //!
 //! Invariants:
-//! 1. a pod is taken down only while every node is alive, every range has all its replicas, and
+//! 1. a pod is taken down only while every node answers, every range has all its replicas, and
 //!    every other pod has been Ready for a while: the loss of one more node then loses nothing;
 //! 2. repairs and departures go first;
 //! 3. a node that keeps its data in its pod is not restarted: its replicas would be lost.
 
 use super::observed::Observed;
-use super::plan::{Plan, Step, at_rest};
+use super::plan::{Plan, Step, can_spare_a_node};
 use super::slots::Departure;
 use super::validate::Desired;
 
@@ -40,7 +40,7 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     });
     let waits = if plan.step != Step::None || plan.departures.iter().any(Departure::is_under_way) {
         "it waits for another operation"
-    } else if !at_rest(observed) {
+    } else if !can_spare_a_node(observed) {
         "it waits until every node is alive and every range has its replicas"
     } else if !steady {
         "it waits until every pod has been ready for a while"
