@@ -278,3 +278,29 @@ async fn a_demo_of_three_nodes_leaves_nothing() -> Result<()> {
     ensure!(left == ["err"], "{left:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_commands_give_up_on_a_frozen_node() -> Result<()> {
+    let dir = tempfile::tempdir()?;
+    let mut node = Node::new(dir.path(), "node", "start-single-node", &[])?;
+    node.start()?;
+    node.connect().await?;
+    node.signal(Signal::STOP)?;
+    let host = format!("--host={}", node.address());
+    let expected = format!("ERROR: cannot connect to {}: no answer within 100ms", node.address());
+    for command in [
+        "sql -e SELECT",
+        "zone ls",
+        "node status",
+        "node decommission 1",
+        "node recommission 1",
+        "node drain 1",
+        "debug range",
+        "gen haproxy",
+    ] {
+        let flags = ["--insecure", "--connect-timeout=100ms", &host];
+        let ended = run(dir.path(), &command.split(' ').chain(flags).collect::<Vec<_>>()).await?;
+        ensure!(ended.code == Some(1) && ended.stderr.contains(&expected), "{command}: {ended:?}");
+    }
+    Ok(())
+}

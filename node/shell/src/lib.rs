@@ -42,6 +42,6 @@ pub use query::{Answer, Client, QueryError};
 pub use run::{ShellArgs, ShellExit, run};
 pub use session::{Interrupt, Streams};
 pub use target::{
-    ConnectionArgs, DEFAULT_PORT, Environment, Target, TargetError, parse_address,
-    process_environment,
+    ConnectionArgs, DEFAULT_CONNECT_TIMEOUT, DEFAULT_PORT, Environment, Target, TargetError,
+    parse_address, process_environment,
 };

@@ -222,7 +222,7 @@ fn check_setting(text: &str) -> Result<String, String> {
 }
 
 /// Reads `5s`, `500ms`, `1m`, `2h` or a plain number of seconds.
-fn parse_interval(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_interval(text: &str) -> Result<Duration, String> {
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at_checked(digits).unwrap_or((text, ""));
     let factor = match unit {

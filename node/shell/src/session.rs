@@ -408,6 +408,9 @@ pub(crate) fn connect_failure(error: &ConnectError) -> String {
         ConnectError::Unreachable { .. } => format!(
             "ERROR: {error}\nHINT: is a node running there? --host and --port (or --url) say where to connect."
         ),
+        ConnectError::Timeout { .. } => format!(
+            "ERROR: {error}\nHINT: the node may be frozen, overloaded or cut off from its cluster; try another one."
+        ),
         ConnectError::Authentication { .. } => format!("ERROR: {error}"),
         ConnectError::Protocol { .. } => format!(
             "ERROR: {error}\nHINT: check that --host and --port (or --url) name the SQL address of a node."

@@ -404,6 +404,7 @@ mod tests {
             database: "defaultdb".to_owned(),
             application_name: "x".to_owned(),
             options: None,
+            connect_timeout: crate::DEFAULT_CONNECT_TIMEOUT,
         };
         let ask = |words: &str| {
             let words: Vec<String> = words.split(' ').map(ToOwned::to_owned).collect();

@@ -4,11 +4,18 @@
 //! variables, defaults. The environment is an argument so that resolving stays pure.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use tokio_postgres::config::{Config, Host};
 
+use crate::run::parse_interval;
+
 /// Port of RPC and SQL when none is given.
 pub const DEFAULT_PORT: u16 = 26257;
+
+/// Timeout for connecting to a node, up to its first answer: the kernel also accepts connections
+/// for a process that is frozen.
+pub const DEFAULT_CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Flags that say which cluster to talk to and as whom.
 #[derive(Debug, Clone, Default, PartialEq, Eq, clap::Args)]
@@ -34,6 +41,9 @@ pub struct ConnectionArgs {
     /// Directory of the certificates [env: CRDB_CERTS_DIR, COCKROACH_CERTS_DIR].
     #[arg(long, value_name = "DIR")]
     pub certs_dir: Option<PathBuf>,
+    /// Longest wait for the first answer of the node [env: CRDB_CONNECT_TIMEOUT] [default: 15s].
+    #[arg(long, value_name = "DURATION", value_parser = parse_interval)]
+    pub connect_timeout: Option<Duration>,
 }
 
 /// A resolved server address and login.
@@ -51,6 +61,8 @@ pub struct Target {
     pub application_name: String,
     /// Command-line options for the server (`options` of the URL).
     pub options: Option<String>,
+    /// Timeout for connecting and logging in.
+    pub connect_timeout: Duration,
 }
 
 /// Why flags do not name a usable target.
@@ -138,11 +150,23 @@ impl ConnectionArgs {
             database: value(&self.database, "DATABASE").unwrap_or_else(|| "defaultdb".to_owned()),
             application_name: "$ crdb sql".to_owned(),
             options: None,
+            connect_timeout: self.connect_timeout(environment)?,
         };
         if let Some(url) = url {
             insecure = target.apply_url(&url)? || insecure;
         }
         if insecure { Ok(target) } else { Err(TargetError::SecureModeMissing) }
+    }
+
+    fn connect_timeout(&self, environment: Environment<'_>) -> Result<Duration, TargetError> {
+        // Not COCKROACH_CONNECT_TIMEOUT: its 0 for "none" would be an error here.
+        let name = "CRDB_CONNECT_TIMEOUT".to_owned();
+        match (self.connect_timeout, environment(&name).filter(|value| !value.is_empty())) {
+            (Some(timeout), _) => Ok(timeout),
+            (None, Some(value)) => parse_interval(&value)
+                .map_err(|reason| TargetError::Environment { name, value, reason }),
+            (None, None) => Ok(DEFAULT_CONNECT_TIMEOUT),
+        }
     }
 
     fn insecure_by_environment(&self, environment: Environment<'_>) -> Result<bool, TargetError> {
@@ -215,6 +239,9 @@ impl Target {
         }
         if let Some(name) = config.get_application_name() {
             name.clone_into(&mut self.application_name);
+        }
+        if let Some(timeout) = config.get_connect_timeout() {
+            self.connect_timeout = *timeout;
         }
         self.options = config.get_options().map(ToOwned::to_owned);
         Ok(insecure)
@@ -368,6 +395,21 @@ mod tests {
     }
 
     #[test]
+    fn the_connect_timeout_comes_from_url_flag_or_environment() {
+        let seconds = |args: &ConnectionArgs, variable: &str| {
+            let lookup = |name: &str| (name == "CRDB_CONNECT_TIMEOUT").then(|| variable.to_owned());
+            args.resolve(&lookup).map(|target| target.connect_timeout.as_secs()).ok()
+        };
+        let flag = ConnectionArgs { connect_timeout: Some(Duration::from_secs(2)), ..insecure() };
+        let url = Some("postgresql://db?connect_timeout=3".to_owned());
+        assert_eq!(seconds(&insecure(), ""), Some(15));
+        assert_eq!(seconds(&insecure(), "1"), Some(1));
+        assert_eq!(seconds(&insecure(), "soon"), None);
+        assert_eq!(seconds(&flag, "1"), Some(2));
+        assert_eq!(seconds(&ConnectionArgs { url, ..flag }, "1"), Some(3));
+    }
+
+    #[test]
     fn tls_is_refused_clearly() {
         for args in [
             ConnectionArgs::default(),
@@ -421,6 +463,7 @@ mod tests {
             database: "ü".to_owned(),
             application_name: String::new(),
             options: None,
+            connect_timeout: DEFAULT_CONNECT_TIMEOUT,
         };
         assert_eq!(target.url(), "postgresql://a%20b@[::1]:1/%C3%BC?sslmode=disable");
     }

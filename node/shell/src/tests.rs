@@ -236,6 +236,7 @@ fn target(port: u16) -> Target {
         database: "defaultdb".to_owned(),
         application_name: "test".to_owned(),
         options: None,
+        connect_timeout: crate::DEFAULT_CONNECT_TIMEOUT,
     }
 }
 

@@ -14,6 +14,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
+use std::time::Duration;
 
 use bytes::{Buf as _, BytesMut};
 use postgres_protocol::message::backend::{self, DataRowBody, ErrorFields, Message};
@@ -101,6 +102,14 @@ pub(crate) enum ConnectError {
         address: String,
         /// What the system said.
         error: io::Error,
+    },
+    /// The login did not end within the connect timeout.
+    #[error("cannot connect to {address}: no answer within {timeout:?}")]
+    Timeout {
+        /// Address tried.
+        address: String,
+        /// The connect timeout.
+        timeout: Duration,
     },
     /// The server refused the login.
     #[error("{0}")]
@@ -226,8 +235,14 @@ impl Connection {
     ///
     /// # Errors
     ///
-    /// When nothing answers, or the server refuses.
+    /// When nothing answers within the connect timeout, or the server refuses.
     pub(crate) async fn open(target: &Target) -> Result<(Self, Vec<ServerMessage>), ConnectError> {
+        let timeout = target.connect_timeout;
+        let opened = tokio::time::timeout(timeout, Self::connect(target)).await;
+        opened.unwrap_or_else(|_| Err(ConnectError::Timeout { address: target.address(), timeout }))
+    }
+
+    async fn connect(target: &Target) -> Result<(Self, Vec<ServerMessage>), ConnectError> {
         let address = target.address();
         let unreachable = |error| ConnectError::Unreachable { address: address.clone(), error };
         let stream =

@@ -8,6 +8,7 @@ use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{ClusterStatusRequest, ClusterStatusResponse};
 use crdb_shell::render::Format;
 use crdb_shell::{ConnectionArgs, Target, TargetError, process_environment};
+use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
@@ -21,9 +22,6 @@ const NOT_LISTENING_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Pause between two such attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-
-/// Longest time that connecting may take.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Longest time that one call may take when no flag says otherwise.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
@@ -68,31 +66,35 @@ impl Admin {
     /// Connects to the node that the flags name, and for a while waits for one that does not listen
     /// yet: `init` is typed right behind `start`.
     pub(crate) async fn connect_patiently(args: &ConnectionArgs) -> Result<Self, Failure> {
-        let mut left = NOT_LISTENING_PATIENCE;
+        let deadline = Instant::now() + NOT_LISTENING_PATIENCE;
+        let mut warned = false;
         loop {
             match Self::connect(args).await {
-                Err(failure) if left.is_zero() => return Err(failure),
                 // A flag that is wrong stays wrong.
-                Err(failure) if failure.is_bad_flag() => return Err(failure),
-                Err(_) => {}
-                connected => return connected,
+                Err(failure) if !failure.is_bad_flag() && Instant::now() < deadline => {}
+                outcome => return outcome,
             }
-            if left == NOT_LISTENING_PATIENCE {
+            if !std::mem::replace(&mut warned, true) {
                 super::print_error("warning: the node does not listen yet, waiting for it\n");
             }
             tokio::time::sleep(RETRY_PAUSE).await;
-            left = left.saturating_sub(RETRY_PAUSE);
         }
     }
 
-    /// Connects to the node that the flags name.
+    /// Connects to the node that the flags name, and has it answer within the connect timeout.
     pub(crate) async fn connect(args: &ConnectionArgs) -> Result<Self, Failure> {
         let target = target(args)?;
-        let address = target.address();
+        let (address, timeout) = (target.address(), target.connect_timeout);
+        let opened = tokio::time::timeout(timeout, Self::open(&address, timeout)).await;
+        opened.unwrap_or_else(|_| Err(no_answer(&address, timeout)))
+    }
+
+    async fn open(address: &str, connect_timeout: Duration) -> Result<Self, Failure> {
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| Failure::new(format!("invalid address {address:?}: {error}")))?
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(CALL_TIMEOUT);
+            // For the channel's own reconnects.
+            .connect_timeout(connect_timeout)
+            .timeout(CALL_TIMEOUT.max(connect_timeout));
         let channel = endpoint.connect().await.map_err(|error| {
             let text = format!("cannot connect to {address}: {}", innermost(&error));
             Failure::new(text).hint(
@@ -100,8 +102,14 @@ impl Admin {
             )
         })?;
         // The keys of thousands of ranges may be long.
-        let client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-        Ok(Self { client, address })
+        let mut client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
+        // A connection proves nothing about a frozen process, and this call is answered from
+        // memory. Any other error shows again in the command's own call.
+        let answer = client.cluster_status(ClusterStatusRequest {}).await;
+        if answer.is_err_and(|status| status.code() == Code::Cancelled) {
+            return Err(no_answer(address, connect_timeout));
+        }
+        Ok(Self { client, address: address.to_owned() })
     }
 
     /// Asks for the status of the cluster; waits for a node that is not initialized yet.
@@ -141,6 +149,11 @@ impl Admin {
             _ => Failure::new(status.message()),
         }
     }
+}
+
+fn no_answer(address: &str, timeout: Duration) -> Failure {
+    Failure::new(format!("cannot connect to {address}: no answer within {timeout:?}"))
+        .hint("the node may be frozen or overloaded; try another one.")
 }
 
 /// The first cause of an error; the layers above it only say that something failed.

@@ -165,7 +165,7 @@ impl Talk {
     where
         F: Future<Output = Result<tonic::Response<T>, Status>>,
     {
-        let mut left = SILENCE_PATIENCE;
+        let deadline = Instant::now() + SILENCE_PATIENCE;
         loop {
             let answer = call(self.admin.client.clone()).await.map(tonic::Response::into_inner);
             let silent = answer.as_ref().is_err_and(|status| {
@@ -174,11 +174,10 @@ impl Talk {
                     Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled
                 )
             });
-            if !silent || left.is_zero() {
+            if !silent || Instant::now() >= deadline {
                 return answer;
             }
             tokio::time::sleep(SILENCE_PAUSE).await;
-            left = left.saturating_sub(SILENCE_PAUSE);
         }
     }
 

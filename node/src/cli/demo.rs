@@ -101,6 +101,7 @@ async fn start_and_use(
         database: "defaultdb".to_owned(),
         application_name: "$ crdb demo".to_owned(),
         options: None,
+        connect_timeout: crdb_shell::DEFAULT_CONNECT_TIMEOUT,
     };
     // Ctrl-C belongs to the shell from here on.
     tokio::select! {

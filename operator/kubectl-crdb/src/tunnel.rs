@@ -1,12 +1,15 @@
 //! Forwards a local port to a pod through the API server, for SQL and for the admin API.
 
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_api::names::RPC_PORT;
 use crdb_api::v1alpha1::Membership;
+use crdb_proto::admin::ClusterStatusRequest;
 use crdb_proto::admin::admin_client::AdminClient;
+use crdb_shell::DEFAULT_CONNECT_TIMEOUT;
 use futures::FutureExt as _;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
@@ -30,7 +33,7 @@ pub(crate) struct Backend {
     pub(crate) port: u16,
 }
 
-/// Makes one call of the admin API, at a ready node if there is one.
+/// Makes one call of the admin API, at the first node that answers; ready nodes come first.
 pub(crate) async fn ask<T>(
     found: &Found,
     call: impl AsyncFnOnce(AdminClient<Channel>) -> Result<tonic::Response<T>, tonic::Status>,
@@ -38,28 +41,48 @@ pub(crate) async fn ask<T>(
     let rows = found.cluster.status.iter().flat_map(|status| &status.node_rows);
     let mut rows: Vec<_> = rows.filter(|row| row.membership == Some(Membership::Active)).collect();
     rows.sort_by_key(|row| !row.ready);
-    let backend = Backend {
-        pods: Api::namespaced(found.client.clone(), &found.namespace),
-        names: rows.iter().map(|row| row.pod.clone()).collect(),
-        port: RPC_PORT,
-    };
     let failed = |why: &str| {
         Failure::new(format!("cannot ask the database: {why}"))
             .hint("'kubectl crdb status' shows whether its nodes run")
     };
-    let (listener, address) = listen().await?;
-    let asked = async {
-        let client = AdminClient::connect(format!("http://{address}")).await;
-        let client = client.map_err(|error| failed(&causes(&error)))?;
-        let answer = call(client.max_decoding_message_size(ADMIN_ANSWER_BYTES)).await;
-        answer.map(tonic::Response::into_inner).map_err(|status| failed(status.message()))
-    };
-    tokio::select! {
-        answer = tokio::time::timeout(ADMIN_TIMEOUT, asked) => {
-            answer.unwrap_or_else(|_| Err(failed("no node answers in time")))
+    let pods: Api<Pod> = Api::namespaced(found.client.clone(), &found.namespace);
+    let mut problem = "it has no active node".to_owned();
+    for row in rows {
+        let backend = Backend { pods: pods.clone(), names: vec![row.pod.clone()], port: RPC_PORT };
+        let (listener, address) = listen().await?;
+        let mut forwarding = pin!(forward(listener, Arc::new(backend)));
+        let connected = tokio::select! {
+            connected = connect(address, DEFAULT_CONNECT_TIMEOUT) => connected,
+            error = &mut forwarding => return Err(error),
+        };
+        match connected {
+            Ok(client) => {
+                return tokio::select! {
+                    answer = tokio::time::timeout(ADMIN_TIMEOUT, call(client)) => match answer {
+                        Ok(Ok(answer)) => Ok(answer.into_inner()),
+                        Ok(Err(status)) => Err(failed(status.message())),
+                        Err(_) => Err(failed("no node answers in time")),
+                    },
+                    error = forwarding => Err(error),
+                };
+            }
+            Err(cause) => problem = format!("pod {}: {cause}", row.pod),
         }
-        error = forward(listener, Arc::new(backend)) => Err(error),
     }
+    Err(failed(&problem))
+}
+
+/// Connects to a node and has it answer once, since a frozen process still accepts connections.
+async fn connect(address: SocketAddr, timeout: Duration) -> Result<AdminClient<Channel>, String> {
+    let connecting = async {
+        let client = AdminClient::connect(format!("http://{address}")).await;
+        let client = client.map_err(|error| causes(&error))?;
+        let mut client = client.max_decoding_message_size(ADMIN_ANSWER_BYTES);
+        let answer = client.cluster_status(ClusterStatusRequest {}).await;
+        answer.map(|_| client).map_err(|status| status.message().to_owned())
+    };
+    let connected = tokio::time::timeout(timeout, connecting).await;
+    connected.unwrap_or_else(|_| Err(format!("no answer within {timeout:?}")))
 }
 
 /// Listens on loopback, at a port that the system chooses.
@@ -115,4 +138,16 @@ fn warn(pod: &str, cause: &str) {
     let text = format!("warning: cannot forward to pod {pod}: {}\n", cause.trim());
     // Without a stderr there is nobody to tell.
     drop(std::io::stderr().write_all(text.as_bytes()));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_node_that_accepts_and_never_answers_is_given_up() {
+        let (_frozen, address) = listen().await.unwrap();
+        let error = connect(address, Duration::from_millis(50)).await.unwrap_err();
+        assert_eq!(error, "no answer within 50ms");
+    }
 }
