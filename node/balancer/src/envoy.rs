@@ -228,10 +228,14 @@ fn cluster(discovery: Discovery, connections_max: u32, proxy_protocol: bool) -> 
 }
 
 fn endpoint(node: &Endpoint<impl Serialize>) -> Value {
+    let check = match &node.http_host {
+        None => json!({"port_value": node.http_port}),
+        Some(host) => json!({"address": address(host, node.http_port)}),
+    };
     json!({"endpoint": {
         "hostname": node.name,
         "address": address(&node.host, node.sql_port),
-        "health_check_config": {"port_value": node.http_port},
+        "health_check_config": check,
     }})
 }
 

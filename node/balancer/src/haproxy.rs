@@ -123,7 +123,12 @@ defaults
 }
 
 fn server(node: &Endpoint<impl Display>, options: &str) -> String {
-    let Endpoint { name, host, sql_port, http_port, .. } = node;
-    // HAProxy takes the port from behind the last colon, so IPv6 needs no brackets.
-    format!("    server {name} {host}:{sql_port} check port {http_port}{options}\n")
+    let Endpoint { name, host, sql_port, http_host, http_port, .. } = node;
+    let check = match http_host.as_ref().map(Name::to_string) {
+        None => String::new(),
+        Some(host) if host.contains(':') => format!(" addr [{host}]"),
+        Some(host) => format!(" addr {host}"),
+    };
+    // HAProxy takes the port from behind the last colon, so IPv6 with a port needs no brackets.
+    format!("    server {name} {host}:{sql_port} check{check} port {http_port}{options}\n")
 }

@@ -93,6 +93,9 @@ pub struct Endpoint<Host = IpAddr> {
     pub host: Host,
     /// Its port for SQL.
     pub sql_port: u16,
+    /// Its host for health checks, if that is not `host`. Envoy takes only an IP address.
+    #[serde(skip)]
+    pub http_host: Option<Name>,
     /// Its port for health checks.
     pub http_port: u16,
     /// Where it runs.

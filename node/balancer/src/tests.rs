@@ -25,6 +25,23 @@ fn standalone_forms() {
 }
 
 #[test]
+fn health_checks_go_to_the_http_host() {
+    let mut nodes = nodes::<Name>(["a", "b", "c"]).unwrap();
+    nodes[0].http_host = Some(Name("10.0.1.1".to_owned()));
+    nodes[1].http_host = Some(Name("fd00::2".to_owned()));
+    let text = haproxy::standalone(26257, &nodes);
+    for line in ["a:26257 check addr 10.0.1.1", "b:26257 check addr [fd00::2]", "c:26257 check"] {
+        assert!(text.contains(&format!("{line} port 8080\n")), "{text}");
+    }
+    let config: serde_json::Value = serde_yaml::from_str(&envoy::standalone(1, &nodes)).unwrap();
+    let first = "/static_resources/clusters/0/load_assignment/endpoints/0/lb_endpoints/0/endpoint";
+    assert_eq!(
+        config.pointer(first).unwrap()["health_check_config"]["address"]["socket_address"],
+        json!({"address": "10.0.1.1", "port_value": 8080})
+    );
+}
+
+#[test]
 fn managed_forms_prefer_the_zone_then_the_region() {
     let nodes = nodes(["10.0.0.1", "10.0.0.2", "10.0.0.3"]).unwrap();
     let mut proxy = Proxy {

@@ -1,6 +1,7 @@
 //! The commands of `crdb gen`: configurations of load balancers for the nodes of a running cluster.
 
 use std::collections::BTreeSet;
+use std::net::{IpAddr, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -79,10 +80,18 @@ pub(crate) fn run(command: &GenCommand) -> Result<ExitCode, Failure> {
         client::Admin::connect(&args.connection).await?.cluster_status().await
     })??;
     let nodes = select(&status.nodes, &args.locality)?;
-    let nodes = nodes.into_iter().map(endpoint).collect::<Result<Vec<_>, _>>()?;
+    let mut nodes = nodes.into_iter().map(endpoint).collect::<Result<Vec<_>, _>>()?;
+    for warning in nodes.iter().filter_map(loopback_warning) {
+        print_error(&warning);
+    }
     let (file, text) = match command {
         GenCommand::Haproxy(_) => ("haproxy.cfg", haproxy::standalone(args.listen_port, &nodes)),
-        GenCommand::Envoy(_) => ("envoy.yaml", envoy::standalone(args.listen_port, &nodes)),
+        GenCommand::Envoy(_) => {
+            for host in nodes.iter_mut().filter_map(|node| node.http_host.as_mut()) {
+                *host = resolve(host)?;
+            }
+            ("envoy.yaml", envoy::standalone(args.listen_port, &nodes))
+        }
     };
     let path = args.out.as_deref().unwrap_or(Path::new(file));
     if path == Path::new("-") {
@@ -135,12 +144,14 @@ fn select<'a>(
 fn endpoint(node: &NodeDescriptor) -> Result<Endpoint<Name>, Failure> {
     let NodeDescriptor { node_id, sql_address, http_address, .. } = node;
     let parse = || {
-        let (host, sql_port) = sql_address.rsplit_once(':')?;
+        let (host, sql_port) = split_address(sql_address)?;
+        let (http_host, http_port) = split_address(http_address)?;
         Some(Endpoint {
             name: Name::try_from(format!("cockroach{node_id}")).ok()?,
-            host: Name::try_from(host.trim_matches(['[', ']']).to_owned()).ok()?,
-            sql_port: sql_port.parse().ok()?,
-            http_port: http_address.rsplit_once(':')?.1.parse().ok()?,
+            http_host: (http_host != host).then_some(http_host),
+            host,
+            sql_port,
+            http_port,
             locality: Locality::default(),
         })
     };
@@ -151,6 +162,37 @@ fn endpoint(node: &NodeDescriptor) -> Result<Endpoint<Name>, Failure> {
         ))
         .hint("start that node with --advertise-sql-addr=HOST:PORT.")
     })
+}
+
+fn split_address(address: &str) -> Option<(Name, u16)> {
+    let (host, port) = address.rsplit_once(':')?;
+    Some((Name::try_from(host.trim_matches(['[', ']']).to_owned()).ok()?, port.parse().ok()?))
+}
+
+/// The warning for a node that serves SQL to other machines but health checks only to its own.
+fn loopback_warning(node: &Endpoint<Name>) -> Option<String> {
+    let is_loopback = |host: &Name| {
+        let host = host.to_string();
+        host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
+    };
+    let http = node.http_host.as_ref().filter(|it| is_loopback(it) && !is_loopback(&node.host))?;
+    Some(format!(
+        "warning: {} serves health checks only on {http}, which a load balancer on another \
+         machine cannot reach; start it with another --http-addr\n",
+        node.name
+    ))
+}
+
+/// The IP address of a health check's host, IPv4 if it has one: Envoy resolves no name there.
+fn resolve(host: &Name) -> Result<Name, Failure> {
+    let failed = |why: String| {
+        Failure::new(format!("cannot resolve {host}, where a node serves health checks: {why}"))
+            .hint("Envoy needs an IP address; start that node with --advertise-http-addr=IP:PORT.")
+    };
+    let found = (host.to_string(), 0).to_socket_addrs().map_err(|it| failed(it.to_string()))?;
+    let address = found.map(|address| address.ip()).min_by_key(IpAddr::is_ipv6);
+    let address = address.ok_or_else(|| failed("it has no address".to_owned()))?;
+    Name::try_from(address.to_string()).map_err(|error| failed(error.to_string()))
 }
 
 #[cfg(test)]
@@ -186,5 +228,20 @@ mod tests {
              Found localities: [region=aus region=us-east region=us-west]"
         );
         assert!(tier_filter("region").is_err() && tier_filter("region=(").is_err());
+    }
+
+    #[test]
+    fn health_checks_follow_the_http_address() {
+        let of = |sql: &str, http: &str| {
+            let (sql_address, http_address) = (sql.to_owned(), http.to_owned());
+            let node =
+                endpoint(&NodeDescriptor { sql_address, http_address, ..Default::default() });
+            let node = node.unwrap();
+            (node.http_host.as_ref().map(Name::to_string), loopback_warning(&node).is_some())
+        };
+        assert_eq!(of("db1:26257", "db1:8080"), (None, false));
+        assert_eq!(of("db1:26257", "[fd00::1]:8080"), (Some("fd00::1".to_owned()), false));
+        assert_eq!(of("db1:26257", "localhost:8080"), (Some("localhost".to_owned()), true));
+        assert_eq!(of("localhost:26257", "127.0.0.2:8080"), (Some("127.0.0.2".to_owned()), false));
     }
 }

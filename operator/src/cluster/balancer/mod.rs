@@ -207,6 +207,7 @@ fn endpoints(desired: &Desired, view: &BalancerView, plan: &Plan) -> String {
             name: planned.slot.to_string().try_into().ok()?,
             host: *view.addresses.get(&planned.slot)?,
             sql_port: SQL_PORT,
+            http_host: None,
             http_port: HTTP_PORT,
             locality: desired.pool(&planned.slot.pool).map(locality).unwrap_or_default(),
         })
