@@ -248,7 +248,7 @@ async fn the_node_with_a_range_s_only_replica_drains_and_is_missed() -> Result<(
     let other = holder % 3 + 1;
     drop(client);
 
-    let drained = done(&mut cluster, other, &["drain", &holder.to_string()]).await?;
+    let drained = done(&mut cluster, other, &["drain", &format!("n{holder}")]).await?;
     let warning = format!("unavailable while n{holder} is stopped");
     ensure!(drained.stdout == "drain ok\n" && drained.stderr.contains(&warning), "{drained:?}");
 
@@ -261,7 +261,8 @@ async fn the_node_with_a_range_s_only_replica_drains_and_is_missed() -> Result<(
 /// Waits until the command, the metric and the admin API of node `at` show that many ranges.
 async fn expect_unavailable(cluster: &mut TestCluster, at: usize, count: u64) -> Result<()> {
     until(&format!("{count} unavailable ranges"), async || {
-        let shown = done(cluster, at, &["status", &at.to_string(), "--ranges"]).await?;
+        let address = cluster.node(at)?.address();
+        let shown = done(cluster, at, &["status", &address, "--ranges"]).await?;
         let shown: u64 = shown.stdout.rsplit('\t').nth(1).context("no such column")?.parse()?;
         let metric = cluster.node(at)?.metric("ranges_unavailable ").await?;
         let total = cluster.node(at)?.status().await?.ranges.unwrap_or_default().unavailable;

@@ -26,6 +26,7 @@ mod help;
 mod input;
 mod interactive;
 mod meta;
+pub mod names;
 mod query;
 pub mod render;
 mod run;

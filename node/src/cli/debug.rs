@@ -37,8 +37,8 @@ impl DebugCommand {
   crdb debug range 12 --insecure           one range
   crdb debug range 12 --enqueue --insecure have it look at its replicas first")]
 pub(crate) struct RangeArgs {
-    /// Ranges to show; those that lack something when absent
-    #[arg(value_name = "RANGE_ID")]
+    /// Ranges to show, such as 4 or r4; those that lack something when absent
+    #[arg(value_name = "RANGE_ID", value_parser = crdb_shell::names::range_id)]
     ranges: Vec<u64>,
     /// Have the leaseholders look at the replicas now
     #[arg(long, requires = "ranges")]

@@ -2,7 +2,7 @@
 
 use std::io::{BufWriter, ErrorKind, Write as _};
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Args;
@@ -22,7 +22,7 @@ Examples:
   crdb debug keys node1 --values                with the bytes of each row"
 )]
 pub(crate) struct KeysArgs {
-    /// Data directory of a node
+    /// Data directory of a node, also as path=DIR
     store: PathBuf,
     /// Print the stored bytes instead of their number
     #[arg(long)]
@@ -33,7 +33,9 @@ pub(crate) struct KeysArgs {
 pub(super) fn run(args: &KeysArgs) -> Result<ExitCode, Failure> {
     let mut out = BufWriter::new(std::io::stdout().lock());
     let mut written = Ok(());
-    visit_versions(&args.store, |StoredVersion { key, timestamp, value }| {
+    let spec = args.store.to_str().and_then(|text| text.strip_prefix("path="));
+    let store = spec.filter(|_| !args.store.exists()).map_or(args.store.as_path(), Path::new);
+    visit_versions(store, |StoredVersion { key, timestamp, value }| {
         let value = match value {
             None => "deleted".to_owned(),
             Some(value) if args.values => value.escape_ascii().to_string(),

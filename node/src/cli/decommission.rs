@@ -25,7 +25,8 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::node::{id, name_of, parse_id};
+use super::node::{id, name_of};
+use super::node_name::NodeName;
 use super::{Failure, client, drain, print_error};
 
 /// First pause between two looks at the progress; it doubles while nothing moves.
@@ -73,7 +74,7 @@ enum Checks {
 /// The nodes that a command is about.
 #[derive(Debug, Clone, Args)]
 struct Targets {
-    /// Nodes, by their ids
+    /// Nodes, by id or address
     #[arg(value_name = "NODE_ID")]
     nodes: Vec<String>,
     /// The node connected to
@@ -110,14 +111,14 @@ pub(crate) struct RecommissionArgs {
 }
 
 impl Targets {
-    /// The ids, checked before anybody is called.
-    fn ids(&self, missing: &str) -> Result<Vec<u32>, Failure> {
+    /// The names, checked before anybody is called.
+    fn names(&self, missing: &str) -> Result<Vec<NodeName>, Failure> {
         match (self.itself, self.nodes.is_empty()) {
             (true, false) => {
                 Err(Failure::new("cannot use --self with an explicit list of node IDs"))
             }
             (false, true) => Err(Failure::new(missing)),
-            _ => self.nodes.iter().map(|text| parse_id(text)).collect(),
+            _ => self.nodes.iter().map(|text| NodeName::parse(text)).collect(),
         }
     }
 }
@@ -135,12 +136,13 @@ struct Talk {
 
 impl Talk {
     async fn begin(targets: &Targets, missing: &str) -> Result<Self, Failure> {
-        let mut nodes = targets.ids(missing)?;
+        let names = targets.names(missing)?;
         let mut admin = client::Admin::connect(&targets.connection).await?;
         let cluster = admin.cluster_status().await?;
-        if targets.itself {
-            nodes = vec![cluster.answered_by];
-        }
+        let nodes = match targets.itself {
+            true => vec![cluster.answered_by],
+            false => names.iter().map(|name| name.resolve(&cluster)).collect::<Result<_, _>>()?,
+        };
         Ok(Self { admin, cluster, nodes, format: client::format_or_default(targets.format) })
     }
 
@@ -586,9 +588,9 @@ mod tests {
             let nodes = nodes.iter().map(ToString::to_string).collect();
             let connection = ConnectionArgs::default();
             let targets = Targets { nodes, itself, format: None, connection };
-            targets.ids("no node ID specified").map_err(|failure| failure.message)
+            targets.names("no node ID specified").map_err(|failure| failure.message)
         };
-        assert_eq!(ids(&["2", "3"], false), Ok(vec![2, 3]));
+        assert_eq!(ids(&["2", "n3"], false), Ok(vec![NodeName::Id(2), NodeName::Id(3)]));
         assert_eq!(ids(&[], true), Ok(vec![]));
         assert_eq!(ids(&[], false), Err("no node ID specified".to_owned()));
         assert_eq!(ids(&["x"], false), Err("could not parse node_id x".to_owned()));

@@ -8,7 +8,7 @@ use crdb_proto::admin::{DrainRequest, DrainResponse};
 use crdb_shell::ConnectionArgs;
 use tonic::Code;
 
-use super::node::parse_id;
+use super::node_name::NodeName;
 use super::{Failure, client, print_error, values};
 
 /// Pause between two looks at what is left.
@@ -17,7 +17,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Flags of `node drain`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DrainArgs {
-    /// Node to drain
+    /// Node to drain, by id or address
     #[arg(value_name = "NODE_ID")]
     node: Option<String>,
     /// The node connected to
@@ -91,17 +91,21 @@ pub(super) async fn run(args: &DrainArgs) -> Result<ExitCode, Failure> {
         (Some(_), true) => {
             return Err(Failure::new("cannot use --self with an explicit node ID"));
         }
-        (Some(node), false) => parse_id(node)?,
-        (None, true) => 0,
+        (Some(node), false) => NodeName::parse(node)?,
+        (None, true) => NodeName::Id(0),
         (None, false) => {
             print_error(
                 "warning: draining a node without node ID or passing --self explicitly is \
                  deprecated.\n",
             );
-            0
+            NodeName::Id(0)
         }
     };
-    let admin = client::Admin::connect(&args.connection).await?;
+    let mut admin = client::Admin::connect(&args.connection).await?;
+    let node = match node {
+        NodeName::Id(id) => id,
+        NodeName::Address(_) => node.resolve(&admin.cluster_status().await?)?,
+    };
     let order = Order { node, keep_clients: false, shutdown: args.shutdown, ttl: args.drain_wait };
     let tell = |answer: &DrainResponse| {
         let left = answer.leases + answer.clients;

@@ -12,6 +12,7 @@ mod init;
 mod limits;
 mod machine;
 mod node;
+mod node_name;
 mod signals;
 mod sql;
 mod start;

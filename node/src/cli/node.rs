@@ -9,6 +9,7 @@ use crdb_proto::admin::{ClusterStatusResponse, Liveness, Membership, NodeStatus}
 use crdb_shell::ConnectionArgs;
 use crdb_shell::render::{Cell, Column, Format, render};
 
+use super::node_name::NodeName;
 use super::{Failure, client, decommission, drain, values};
 
 /// Commands of `node`.
@@ -63,7 +64,7 @@ pub(crate) struct LsArgs {
 #[derive(Debug, Clone, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct StatusArgs {
-    /// Node to show; all nodes when absent
+    /// Node to show, by id or address; all nodes when absent
     #[arg(value_name = "NODE_ID")]
     node: Option<String>,
     /// Add columns on ranges
@@ -103,10 +104,11 @@ async fn ls(args: &LsArgs) -> Result<ExitCode, Failure> {
 }
 
 async fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
-    let shown = Shown::of(args)?;
+    let node = args.node.as_deref().map(NodeName::parse).transpose()?;
     let mut admin = client::Admin::connect(&args.output.connection).await?;
     let cluster = admin.cluster_status().await?;
     let format = client::format_or_default(args.output.format);
+    let shown = Shown::of(args, node.map(|node| node.resolve(&cluster)).transpose()?);
     super::print(&table(format, &cluster, &shown, super::wall_clock())?)
 }
 
@@ -120,21 +122,14 @@ struct Shown {
 }
 
 impl Shown {
-    fn of(args: &StatusArgs) -> Result<Self, Failure> {
-        let node = args.node.as_deref().map(parse_id).transpose()?;
-        Ok(Self {
+    fn of(args: &StatusArgs, node: Option<u32>) -> Self {
+        Self {
             node,
             ranges: args.ranges || args.all,
             stats: args.stats || args.all,
             decommission: args.decommission || args.all,
-        })
+        }
     }
-}
-
-/// The id of a node as it was typed.
-pub(super) fn parse_id(text: &str) -> Result<u32, Failure> {
-    let id = text.parse::<u32>().ok().filter(|id| *id > 0);
-    id.ok_or_else(|| Failure::new(format!("could not parse node_id {text}")))
 }
 
 /// Text of `node ls`.

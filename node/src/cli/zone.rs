@@ -5,6 +5,7 @@ use std::fs::File;
 use std::process::ExitCode;
 
 use clap::{Args, Subcommand};
+use crdb_shell::names::Zone;
 use crdb_shell::{Client, ConnectionArgs, QueryError};
 
 use super::{Failure, client};
@@ -45,8 +46,8 @@ pub(crate) struct LsArgs {
 #[derive(Debug, Clone, Args)]
 pub(crate) struct GetArgs {
     /// DATABASE, DATABASE.TABLE, DATABASE.TABLE@INDEX, DATABASE.TABLE.PARTITION,
-    /// or .default, .meta, .liveness, .system
-    #[arg(value_name = "ZONE", value_parser = Zone::parse)]
+    /// or .default, .meta, .liveness, .system; or as in SQL, such as "TABLE db.t"
+    #[arg(value_name = "ZONE")]
     zone: Zone,
     #[command(flatten)]
     connection: ConnectionArgs,
@@ -65,86 +66,13 @@ pub(crate) struct SetArgs {
     disable_replication: bool,
 }
 
-/// What a zone configuration is of.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum Zone {
-    /// A built-in zone.
-    Named(String),
-    Database(String),
-    /// Database and table.
-    Table(String, String),
-    /// Database, table and index.
-    Index(String, String, String),
-    /// Database, table and partition.
-    Partition(String, String, String),
-}
-
-impl Zone {
-    /// Reads `.default`, `db`, `db[.public].table`, and the latter with `@index` or `.partition`.
-    /// As in SQL, case counts in quotes only.
-    fn parse(text: &str) -> Result<Self, String> {
-        if let Some(name) = text.strip_prefix('.') {
-            return Ok(Self::Named(name.to_lowercase()));
+/// Whether two names mean the same object. A table has one index, which also goes by `primary`.
+fn is_same(zone: &Zone, listed: &Zone) -> bool {
+    match (zone, listed) {
+        (Zone::Index(db, table, _), Zone::Index(of_db, of_table, _)) => {
+            (db, table) == (of_db, of_table)
         }
-        let plain = |part: &str| match part.strip_prefix('"').and_then(|p| p.strip_suffix('"')) {
-            Some(quoted) => quoted.to_owned(),
-            None => part.to_lowercase(),
-        };
-        let (path, index) = match text.split_once('@') {
-            Some((path, index)) => (path, Some(plain(index))),
-            None => (text, None),
-        };
-        let mut parts: Vec<String> = path.split('.').map(plain).collect();
-        if matches!(parts.as_slice(), [_, schema, _, ..] if schema == "public") {
-            parts.remove(1);
-        }
-        let complete = !parts.iter().chain(&index).any(String::is_empty);
-        let zone = match (parts.as_slice(), index) {
-            ([db], None) => Some(Self::Database(db.clone())),
-            ([db, table], None) => Some(Self::Table(db.clone(), table.clone())),
-            ([db, table], Some(index)) => Some(Self::Index(db.clone(), table.clone(), index)),
-            ([db, table, name], None) => {
-                Some(Self::Partition(db.clone(), table.clone(), name.clone()))
-            }
-            _ => None,
-        };
-        zone.filter(|_| complete)
-            .ok_or_else(|| "write DATABASE[.TABLE[@INDEX | .PARTITION]], or .default".to_owned())
-    }
-
-    /// As statements name it.
-    fn sql(&self) -> String {
-        let q = |name: &String| format!("\"{}\"", name.replace('"', "\"\""));
-        match self {
-            Self::Named(name) => format!("RANGE {}", q(name)),
-            Self::Database(name) => format!("DATABASE {}", q(name)),
-            Self::Table(db, table) => format!("TABLE {}.{}", q(db), q(table)),
-            Self::Index(db, table, name) => format!("INDEX {}.{}@{}", q(db), q(table), q(name)),
-            Self::Partition(db, table, name) => {
-                format!("PARTITION {} OF TABLE {}.{}", q(name), q(db), q(table))
-            }
-        }
-    }
-
-    /// As this command names it.
-    fn name(&self) -> String {
-        match self {
-            Self::Named(name) => format!(".{name}"),
-            Self::Database(name) => name.clone(),
-            Self::Table(db, table) => format!("{db}.{table}"),
-            Self::Index(db, table, name) => format!("{db}.{table}@{name}"),
-            Self::Partition(db, table, name) => format!("{db}.{table}.{name}"),
-        }
-    }
-
-    /// Whether `listed` is the same object. A table has one index, which also goes by `primary`.
-    fn is(&self, listed: &Self) -> bool {
-        match (self, listed) {
-            (Self::Index(db, table, _), Self::Index(of_db, of_table, _)) => {
-                (db, table) == (of_db, of_table)
-            }
-            _ => self == listed,
-        }
+        _ => zone == listed,
     }
 }
 
@@ -176,14 +104,14 @@ pub(crate) fn run(command: &ZoneCommand) -> Result<ExitCode, Failure> {
             ZoneCommand::Ls(args) => {
                 let mut client = connect(&args.connection).await?;
                 let mut names: Vec<String> =
-                    known(&mut client).await?.iter().map(|known| known.zone.name()).collect();
+                    known(&mut client).await?.iter().map(|known| known.zone.to_string()).collect();
                 names.sort_unstable();
                 super::print(&(names.join("\n") + "\n"))
             }
             ZoneCommand::Get(args) => {
                 let mut client = connect(&args.connection).await?;
                 let found = find(&mut client, &args.zone).await?;
-                super::print(&format!("{}\n{}", found.zone.name(), found.yaml))
+                super::print(&format!("{}\n{}", found.zone, found.yaml))
             }
             ZoneCommand::Set(args) => {
                 let document = document(args)?;
@@ -248,28 +176,8 @@ async fn find(client: &mut Client, zone: &Zone) -> Result<Known, Failure> {
     let rows = client.run(&statement).await.map_err(failure)?.rows;
     let source = rows.into_iter().flatten().next().flatten();
     let mut all = known(client).await?.into_iter();
-    all.find(|known| zone.is(&known.zone) || source.as_ref() == Some(&known.target)).ok_or_else(
-        || Failure::new("the zone configuration was removed meanwhile").hint("repeat the command"),
-    )
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn names_of_zones() {
-        let sql = |text: &str| Zone::parse(text).map(|zone| zone.sql());
-        assert_eq!(sql(".default").as_deref(), Ok("RANGE \"default\""));
-        assert_eq!(sql("Company").as_deref(), Ok("DATABASE \"company\""));
-        assert_eq!(sql("company.employees").as_deref(), Ok("TABLE \"company\".\"employees\""));
-        assert_eq!(sql("c.public.\"E\"").as_deref(), Ok("TABLE \"c\".\"E\""));
-        for bad in ["", "a.", "a..b", "a.b.c.d", "a@c", "a.b@"] {
-            assert!(Zone::parse(bad).is_err(), "{bad}");
-        }
-        assert_eq!(sql("c.t@i").as_deref(), Ok(r#"INDEX "c"."t"@"i""#));
-        for partition in ["c.t.p", "c.public.t.p"] {
-            assert_eq!(sql(partition).as_deref(), Ok(r#"PARTITION "p" OF TABLE "c"."t""#));
-        }
-    }
+    all.find(|known| is_same(zone, &known.zone) || source.as_ref() == Some(&known.target))
+        .ok_or_else(|| {
+            Failure::new("the zone configuration was removed meanwhile").hint("repeat the command")
+        })
 }

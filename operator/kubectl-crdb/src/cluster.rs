@@ -46,8 +46,15 @@ pub(crate) async fn connect(common: &Common) -> Result<(Client, String), Failure
 pub(crate) async fn find(common: &Common, name: Option<&str>) -> Result<Found, Failure> {
     let (client, namespace) = connect(common).await?;
     let api: Api<CrdbCluster> = Api::namespaced(client.clone(), &namespace);
-    let cluster = find_in(&api, name.or(common.cluster.as_deref()), &namespace).await?;
+    let name = name.or(common.cluster.as_deref()).map(without_kind);
+    let cluster = find_in(&api, name, &namespace).await?;
     Ok(Found { client, api, namespace, cluster })
+}
+
+/// The name in `crdbcluster/NAME` or in an [`object_name`].
+fn without_kind(text: &str) -> &str {
+    let named = text.split_once('/').filter(|(kind, _)| kind.starts_with("crdbcluster"));
+    named.map_or(text, |(_, name)| name)
 }
 
 async fn find_in(
@@ -162,5 +169,8 @@ pub(crate) mod tests {
     #[test]
     fn an_object_is_named_as_kubectl_names_it() {
         assert_eq!(object_name(&named("prod")), "crdbcluster.crdb.dev/prod");
+        for text in ["crdbcluster.crdb.dev/prod", "crdbcluster/prod", "prod"] {
+            assert_eq!(without_kind(text), "prod");
+        }
     }
 }

@@ -3,7 +3,9 @@
 use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
+use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{Liveness, Membership, NodeRow};
+use kube::ResourceExt as _;
 
 use crate::cli::{Common, NodesArgs};
 use crate::failure::Failure;
@@ -11,14 +13,23 @@ use crate::output::{self, Output, print_cluster};
 use crate::style::{self, Palette, Tone};
 use crate::{cluster, progress};
 
-/// The row of the node that a user names: `node-2`, `n2`, `2`, or the name of its pod or slot.
+/// The row of the node that a user names: by its id (`node-2`, `n2`, `2`), or by any other name
+/// that a command prints for it.
 pub(crate) fn named<'a>(cluster: &'a CrdbCluster, text: &str) -> Result<&'a NodeRow, Failure> {
     let rows = || cluster.status.iter().flat_map(|status| &status.node_rows);
-    let number = text.strip_prefix("node-").or_else(|| text.strip_prefix('n')).unwrap_or(text);
-    let id: Option<u32> = number.parse().ok();
+    let id = crdb_shell::names::node_id(text);
+    let kinds = ["pod/", "statefulset/", "persistentvolumeclaim/"];
+    let object = kinds.iter().find_map(|kind| text.strip_prefix(kind)).unwrap_or(text);
+    let pod = SlotName::from_address(&cluster.name_any(), text).map(|slot| slot.pod());
+    let pod = pod.as_deref().unwrap_or(object);
     // A node that has the slot now comes before one that had it.
-    let by_id = rows().find(|row| id.is_some() && row.node_id == id);
-    let found = by_id.or_else(|| rows().find(|row| row.name == text || row.pod == text));
+    let found = rows()
+        .find(|row| id.is_some() && row.node_id == id)
+        .or_else(|| rows().find(|row| row.name == object || row.pod == pod))
+        .or_else(|| rows().find(|row| object.strip_prefix("data-") == Some(&row.pod)))
+        .or_else(|| {
+            rows().find(|row| row.store_uuid.as_deref() == Some(text) || label(row) == text)
+        });
     found.ok_or_else(|| {
         let known: Vec<String> = rows().map(label).collect();
         let failure = Failure::usage(format!("there is no node {text:?}"));
@@ -180,7 +191,19 @@ mod tests {
     #[test]
     fn a_node_is_named_in_many_ways() {
         let cluster = cluster::tests::from_yaml(HEALTHY);
-        for text in ["2", "n2", "node-2", "prod-b-1", "prod-b-1-0"] {
+        for text in [
+            "2",
+            "n2",
+            "node-2",
+            "s2",
+            "n2 (prod-b-1)",
+            "prod-b-1",
+            "prod-b-1-0",
+            "pod/prod-b-1-0",
+            "statefulset/prod-b-1",
+            "data-prod-b-1-0",
+            "prod-b-1-0.prod-peers.db.svc:26258",
+        ] {
             assert_eq!(named(&cluster, text).unwrap().node_id, Some(2), "{text}");
         }
         let failure = named(&cluster, "node-7").unwrap_err().to_string();

@@ -4,6 +4,7 @@ use std::process::ExitCode;
 
 use crdb_api::CrdbCluster;
 use crdb_proto::admin::{RangeReport, RangesRequest, ZoneTable};
+use crdb_shell::names::Zone;
 use serde::Serialize;
 
 use crate::cli::Common;
@@ -30,9 +31,12 @@ pub(crate) struct RangesArgs {
     listing: Listing,
 }
 
+/// Reads `db.table`, whose case is exact, or a table as `zones show` or `crdb zone ls` print it.
 fn table(text: &str) -> Result<ZoneTable, &'static str> {
-    match *text.split('.').collect::<Vec<_>>() {
-        [database, name] | [database, "public", name] => {
+    let as_in_sql = text.starts_with("TABLE ") || text.contains('"');
+    match (text.parse(), text.split('.').collect::<Vec<_>>().as_slice()) {
+        (Ok(Zone::Table(database, name)), _) if as_in_sql => Ok(ZoneTable { database, name }),
+        (_, &[database, name] | &[database, "public", name]) => {
             Ok(ZoneTable { database: database.to_owned(), name: name.to_owned() })
         }
         _ => Err("name the database too, as in defaultdb.users"),
@@ -153,5 +157,13 @@ mod tests {
             r7     /Table/7  n1,n2,n9  z1,z2,-  -      Unavailable
         "#]]
         .assert_eq(&shown.unwrap());
+    }
+
+    #[test]
+    fn a_table_is_named_as_zones_print_it() {
+        for text in ["shop.Users", r#"shop."Users""#, r#"TABLE shop.public."Users""#] {
+            let found = table(text).unwrap();
+            assert_eq!((found.database.as_str(), found.name.as_str()), ("shop", "Users"), "{text}");
+        }
     }
 }

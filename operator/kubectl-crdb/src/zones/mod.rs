@@ -11,6 +11,7 @@ use std::process::ExitCode;
 use crdb_api::CrdbCluster;
 use crdb_api::v1alpha1::{ZoneState, ZoneStatus};
 use crdb_api::zones::{Declared, ZoneTarget};
+use crdb_shell::names::Zone;
 
 use crate::cli::{Changing, Common};
 use crate::cluster;
@@ -27,6 +28,7 @@ pub(crate) enum ZonesCommand {
     /// Remove the declaration of an object, so that it inherits again
     Unset {
         /// The object, such as "TABLE shop.users"
+        #[arg(value_parser = target)]
         target: ZoneTarget,
         #[command(flatten)]
         changing: Changing,
@@ -48,7 +50,7 @@ pub(crate) enum ZonesCommand {
 #[derive(Debug, Clone, Default, clap::Args)]
 pub(crate) struct Selection {
     /// Only this object and those within it, such as "DATABASE shop"
-    #[arg(long)]
+    #[arg(long, value_parser = target)]
     target: Option<ZoneTarget>,
     #[command(flatten)]
     listing: Listing,
@@ -59,6 +61,11 @@ impl Selection {
         let target = self.target.as_ref();
         target.is_none_or(|target| name.parse().is_ok_and(|other| target.contains(&other)))
     }
+}
+
+/// Reads an object in its SQL form, or in the short form of `crdb zone`.
+fn target(text: &str) -> Result<ZoneTarget, String> {
+    text.parse().or_else(|error| text.parse::<Zone>().map_err(|_| error)?.sql().parse())
 }
 
 /// Runs `zones`.
@@ -142,6 +149,14 @@ mod tests {
             {target: DATABASE other, state: Undeclared, live: {numReplicas: '7'}}]";
         cluster.status = serde_yaml::from_str(status).unwrap();
         cluster
+    }
+
+    #[test]
+    fn an_object_is_also_named_as_crdb_zone_prints_it() {
+        for (short, sql) in [(".default", "RANGE default"), ("a.b.c", "PARTITION c OF TABLE a.b")] {
+            assert_eq!(target(short).unwrap(), target(sql).unwrap());
+        }
+        assert!(target("TABLE users").unwrap_err().contains("names no object"));
     }
 
     #[test]

@@ -20,6 +20,7 @@ use crate::progress::{self, Seen};
 #[derive(Debug, Clone, clap::Args)]
 pub(crate) struct SetArgs {
     /// The object, such as "RANGE default" or "PARTITION eu OF TABLE shop.users"
+    #[arg(value_parser = super::target)]
     target: ZoneTarget,
     #[command(flatten)]
     fields: Fields,
