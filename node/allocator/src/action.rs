@@ -299,7 +299,7 @@ fn shrink<'a>(
     let mut keep = good.to_vec();
     while keep.len() > target {
         // The voter goes that the configuration needs least; among equals one that is down, then
-        // not the leaseholder, then the one that adds the least diversity, then the highest store id.
+        // not the leaseholder, then the one that adds the least diversity, then the highest id.
         let worst = keep.iter().copied().min_by_key(|&store| {
             let others = keep.iter().filter(|other| **other != store);
             let others: Vec<_> = others.filter_map(|other| find(*other)).collect();
