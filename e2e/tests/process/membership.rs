@@ -263,7 +263,10 @@ async fn expect_unavailable(cluster: &mut TestCluster, at: usize, count: u64) ->
     until(&format!("{count} unavailable ranges"), async || {
         let address = cluster.node(at)?.address();
         let shown = done(cluster, at, &["status", &address, "--ranges"]).await?;
-        let shown: u64 = shown.stdout.rsplit('\t').nth(1).context("no such column")?.parse()?;
+        let (header, row) = shown.stdout.split_once('\n').context("no row")?;
+        let mut cells = header.split('\t').zip(row.split('\t'));
+        let cell = cells.find(|(name, _)| *name == "ranges_unavailable");
+        let shown: u64 = cell.context("no such column")?.1.parse()?;
         let metric = cluster.node(at)?.metric("ranges_unavailable ").await?;
         let total = cluster.node(at)?.status().await?.ranges.unwrap_or_default().unavailable;
         Ok(([shown, metric, total] == [count; 3]).then_some(()))
