@@ -142,9 +142,7 @@ struct CriticalLocalities(Arc<Mutex<Vec<CriticalLocality>>>);
 impl EncodeMetric for CriticalLocalities {
     fn encode(&self, mut encoder: MetricEncoder<'_>) -> Result<(), std::fmt::Error> {
         self.0.lock().iter().try_for_each(|critical| {
-            // The encoder writes label values as they are.
-            let name =
-                critical.locality.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+            let name = critical.locality.as_str();
             encoder.encode_family(&[("locality", name)])?.encode_gauge(&critical.ranges)
         })
     }
