@@ -33,7 +33,7 @@ struct Page {
     /// By id: the transaction, and the span from its first intent to its last.
     txns: BTreeMap<Bytes, (TxnMeta, kv::Span)>,
     /// The first key of the next page; `None` at the end of the range.
-    resume: Option<Key>,
+    next: Option<Key>,
 }
 
 /// Reads a page from the start of `span`, and keeps the transactions that began before `before`.
@@ -48,7 +48,7 @@ fn read_page(
         let (Lock::Intent(key, _) | Lock::Record { anchor: key, .. }) = &lock;
         let is_full = entries >= limits.intent_page_keys || bytes >= limits.intent_page_bytes;
         if is_full && *key > span.start {
-            page.resume = Some(key.clone());
+            page.next = Some(key.clone());
             return ControlFlow::Break(());
         }
         entries += 1;
@@ -105,7 +105,7 @@ async fn scan_range(
             (running.store.engine().clone(), Span::new(start, range.end_key.clone()));
         let read = move || read_page(&engine, &span, silent_since, &limits);
         let page = shared.tasks.spawn_blocking(read).await.map_err(|error| error.to_string())?;
-        let Page { txns, resume } = page.map_err(|error| error.to_string())?;
+        let Page { txns, next } = page.map_err(|error| error.to_string())?;
         let (sender, id) = (running.sender.as_ref() as &dyn Sender, RangeId(range.range_id));
         let mut resolved = false;
         for (txn, span) in txns.into_values() {
@@ -115,9 +115,9 @@ async fn scan_range(
                 Err(error) => debug!(range = %id, %error, "resolves old intents later"),
             }
         }
-        match resume {
-            Some(next) if resolved => start = next,
-            _ => return Ok(resume),
+        match next {
+            Some(key) if resolved => start = key,
+            _ => return Ok(next),
         }
         tokio::time::sleep(elapsed().saturating_sub(began).min(limits.gc_pace_max)).await;
     }
@@ -142,8 +142,8 @@ mod tests {
         engine.write(&batch, Durability::Synced).unwrap();
         let read = |limits: Limits| {
             let page = read_page(&engine, &Span::new("a", "z"), Timestamp::new(50, 0), &limits);
-            let Page { txns, resume } = page.unwrap();
-            (txns.into_values().map(|(_, span)| span).collect::<Vec<_>>(), resume)
+            let Page { txns, next } = page.unwrap();
+            (txns.into_values().map(|(_, span)| span).collect::<Vec<_>>(), next)
         };
         let span = |start: &'static str, end: &'static str| kv::Span {
             start: start.into(),
