@@ -25,7 +25,7 @@ use tracing::{info, warn};
 
 use self::dead_space::{DeadSpace, Usage};
 use crate::clock::elapsed;
-use crate::node::shared::{DiskStore, Shared};
+use crate::node::shared::{DiskStore, Shared, available};
 
 /// An engine key above all others.
 const END: Bytes = Bytes::from_static(&[0xff; 8]);
@@ -48,7 +48,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             }
             Err(_) => continue,
         };
-        for span in dead.plan(&usages, elapsed(), shared.limits()) {
+        for span in dead.plan(&usages, available(&shared.dir), elapsed(), shared.limits()) {
             let began = elapsed();
             if let Err(error) = compact(&shared, running.store.engine(), span).await {
                 warn!(error, "cannot compact the files of the store");

@@ -9,6 +9,8 @@
 //! 1. A compaction rewrites at most a few live bytes for each dead one in its span.
 //! 2. A span that is still shrinking is compacted once it has stopped, or after a time limit.
 //! 3. A span whose compaction frees nothing, as a snapshot keeps the data, is retried with backoff.
+//! 4. A compaction writes its output before it deletes its input, and a full disk stops the node.
+//!    So a span waits while its live bytes would take more than half of the free space.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -85,6 +87,7 @@ impl DeadSpace {
     pub(super) fn plan(
         &mut self,
         usages: &[Usage],
+        free_bytes: u64,
         now: Duration,
         limits: &Limits,
     ) -> Vec<FamilySpan> {
@@ -96,13 +99,13 @@ impl DeadSpace {
             let mut history = known.remove(&name(span)).unwrap_or_default();
             if history.measure(usage, now, limits) {
                 match runs.last_mut().filter(|run| run.takes(span, history.size, limits)) {
-                    Some(run) => run.push(span, &history),
-                    None => runs.push(Run::new(span, &history)),
+                    Some(run) => run.push(usage, &history),
+                    None => runs.push(Run::new(usage, &history)),
                 }
             }
             self.spans.insert(name(span), history);
         }
-        runs.retain(|run| run.dead >= limits.compaction_dead_min);
+        runs.retain(|run| run.dead >= limits.compaction_dead_min && run.kept <= free_bytes / 2);
         for part in runs.iter().flat_map(|run| &run.parts) {
             self.spans.entry(name(part)).or_default().compacted(now, limits);
         }
@@ -116,12 +119,16 @@ struct Run {
     parts: Vec<FamilySpan>,
     size: u64,
     dead: u64,
+    /// The most bytes that the compaction writes for these spans.
+    kept: u64,
 }
 
 impl Run {
-    fn new(span: &FamilySpan, history: &History) -> Self {
-        let History { size, dead, .. } = *history;
-        Self { whole: span.clone(), parts: vec![span.clone()], size, dead }
+    fn new(usage: &Usage, history: &History) -> Self {
+        let whole = usage.span.clone();
+        let mut run = Self { whole, parts: Vec::new(), size: 0, dead: 0, kept: 0 };
+        run.push(usage, history);
+        run
     }
 
     fn takes(&self, span: &FamilySpan, size: u64, limits: &Limits) -> bool {
@@ -130,9 +137,10 @@ impl Run {
         is_adjacent && (is_small || self.size + size <= limits.compaction_bytes_max)
     }
 
-    fn push(&mut self, span: &FamilySpan, history: &History) {
-        self.whole.end = span.end.clone();
-        self.parts.push(span.clone());
+    fn push(&mut self, usage: &Usage, history: &History) {
+        self.whole.end = usage.span.end.clone();
+        self.parts.push(usage.span.clone());
+        self.kept += usage.live.min(usage.disk);
         self.size += history.size;
         self.dead += history.dead;
     }
@@ -141,6 +149,8 @@ impl Run {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const FREE_MIB: u64 = 400;
 
     /// Measures adjacent spans, each as MiB that it holds and MiB in files. Returns the numbers of
     /// the first span of each compaction and of the span after its last.
@@ -151,7 +161,8 @@ mod tests {
             Usage { span, live: live << 20, disk: disk << 20 }
         });
         let usages: Vec<Usage> = usages.collect();
-        let planned = space.plan(&usages, Duration::from_secs(second), &Limits::default());
+        let planned =
+            space.plan(&usages, FREE_MIB << 20, Duration::from_secs(second), &Limits::default());
         planned.iter().map(|span| (span.start[0], span.end[0])).collect()
     }
 
@@ -166,6 +177,12 @@ mod tests {
     fn a_span_is_compacted_if_enough_of_its_files_is_dead() {
         assert_eq!(settled(&[(100, 100), (0, 100), (80, 100), (70, 100)]), [(1, 2), (3, 4)]);
         assert_eq!(settled(&[(500, 50), (0, 0), (100, 100), (0, 4)]), []);
+    }
+
+    #[test]
+    fn a_compaction_must_not_fill_the_disk() {
+        let half = FREE_MIB / 2;
+        assert_eq!(settled(&[(half, 500), (half + 1, 500), (0, 5_000)]), [(0, 1), (2, 3)]);
     }
 
     #[test]
