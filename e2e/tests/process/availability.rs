@@ -13,8 +13,8 @@ async fn two_of_three_nodes_serve_although_one_needs_a_slow_snapshot() -> Result
     let mut outage = cut_off().await?;
     outage.cluster.node(1)?.kill();
     outage.cluster.node(3)?.start()?;
+    outage.wait_receiving().await?;
     outage.wait_served().await?;
-    outage.wait_caught_up().await?;
     outage.cluster.node(3)?.execute_retrying("UPSERT INTO t VALUES (0, 'again')").await
 }
 

@@ -73,16 +73,23 @@ impl CutOff {
 
     /// Waits until n3 has begun to receive the snapshot of `t`.
     pub async fn wait_receiving(&mut self) -> Result<()> {
-        let dir = self.cluster.node(3)?.store.join("ingest");
+        let dir = self.cluster.node(3)?.store.join("db/ingest");
         let has_files = || std::fs::read_dir(&dir).is_ok_and(|mut files| files.next().is_some());
         until("a snapshot arrives", async || Ok(has_files())).await.map(drop)
     }
 
     /// Waits until n3 has taken the snapshot of `t` over; returns how long that took.
     pub async fn wait_caught_up(&mut self) -> Result<Duration> {
-        let line = format!("took over a snapshot range=r{} ", self.range);
-        let node = &*self.cluster.node(3)?;
-        until("n3 catches up", async || Ok(node.log_line_with(&line).is_some())).await
+        let (node, bytes) = (&*self.cluster.node(3)?, self.rows * ROW_BYTES);
+        let has_rows = async || {
+            let Ok(status) = node.status().await else { return Ok(false) };
+            let own = status.nodes.iter().find(|it| {
+                it.descriptor.as_ref().is_some_and(|it| it.node_id == status.answered_by)
+            });
+            let held = own.and_then(|it| it.sums).map_or(0, |sums| sums.val_bytes);
+            Ok(held >= bytes)
+        };
+        until("n3 catches up", has_rows).await
     }
 }
 

@@ -28,7 +28,6 @@ pub(crate) async fn run() -> Result<()> {
     outage.cluster.node(1)?.kill();
     outage.cluster.node(3)?.start()?;
     let served = outage.wait_served().await?;
-    outage.wait_caught_up().await?;
     println!(
         "the leaseholder is killed as a node returns: all rows are counted after {served:.1?}"
     );
