@@ -72,8 +72,8 @@ impl History {
         (timestamp <= closed).then_some(ClosedToken { suspensions })
     }
 
-    /// Whether the data has been in place ever since `token` was given. That the timestamp is closed
-    /// again does not show it: a snapshot may have cleared and replaced the data in between.
+    /// Whether the data has been in place ever since `token` was given. That the timestamp is
+    /// closed again does not show it: a snapshot may have cleared and replaced the data in between.
     pub(crate) fn still_holds(&self, token: ClosedToken) -> bool {
         self.bounds.lock().suspensions == token.suspensions
     }

@@ -30,8 +30,8 @@
 //!    was known before they began; nothing of those that were left alone stays in the way.
 //! 7. The same seed gives the same run.
 //!
-//! In every fourth run the faults are few and last (`outage`), and the cluster must serve and repair
-//! itself before they end (`liveness`).
+//! In every fourth run the faults are few and last (`outage`), and the cluster must serve and
+//! repair itself before they end (`liveness`).
 
 mod client;
 mod event;

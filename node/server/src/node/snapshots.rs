@@ -1,8 +1,8 @@
 //! Snapshots on their way from and to this node's store, all of it beside the store's thread.
 //!
 //! A snapshot that raft asks for waits until its receiver has room, then until fewer than
-//! [`Limits::snapshots_sent`] of its queue are being sent; only then the range is frozen and the log
-//! behind it kept. All together keep to the rate `kv.snapshot_rebalance.max_rate`.
+//! [`Limits::snapshots_sent`] of its queue are being sent; only then the range is frozen and the
+//! log behind it kept. All together keep to the rate `kv.snapshot_rebalance.max_rate`.
 
 use std::sync::Arc;
 use std::time::Duration;
