@@ -52,8 +52,8 @@ fn snapshot() -> (SnapshotHeader, Vec<SnapshotFrame>) {
     let hold = Arc::new(LogHold::new());
     let request = SnapshotRequest {
         to: StoreId(2),
-        range_id: RANGE,
-        to_replica: ReplicaId(2),
+        id: SnapshotId { range_id: RANGE, to_replica: ReplicaId(2), sequence: (1, 1) },
+        queue: crdb_proto::peer::SnapshotQueue::Normal,
         message,
         hold: Arc::downgrade(&hold),
     };
@@ -168,8 +168,8 @@ fn nothing_more_is_read_for_a_leader_that_is_none_any_more() {
     let hold = Arc::new(LogHold::new());
     let request = || SnapshotRequest {
         to: StoreId(2),
-        range_id: RANGE,
-        to_replica: ReplicaId(2),
+        id: SnapshotId { range_id: RANGE, to_replica: ReplicaId(2), sequence: (1, 1) },
+        queue: crdb_proto::peer::SnapshotQueue::Normal,
         message: eraftpb::Message::default(),
         hold: Arc::downgrade(&hold),
     };
