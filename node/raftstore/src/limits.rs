@@ -77,6 +77,8 @@ crdb_settings::limits! {
         pub snapshot_attempts: u32 = 3, min 2;
         /// How long a store gets no new replicas from this one after a replica stalled there.
         pub stalled_store_backoff: Duration = Duration::from_secs(30), min Duration::from_secs(1);
+        /// How long such a store is the last choice for a new replica.
+        pub stalled_store_memory: Duration = Duration::from_secs(600), min Duration::from_secs(60);
         /// Ticks between two looks of a leader at the replicas and the log.
         pub queue_ticks: u64 = 5, min 1;
         /// Idle replicas whose heartbeats take the short way; those beyond take the long one, which

@@ -85,8 +85,8 @@ pub struct Store<E: Engine> {
     pub(crate) turns: BTreeSet<(Priority, RangeId)>,
     /// When a range may next move only to level the stores.
     balance_at: Mono,
-    /// Stores on which a replica stalled, and until when they get no new one.
-    backoff: BTreeMap<StoreId, Mono>,
+    /// When a stalled replica was last removed from each store.
+    stalled_at: BTreeMap<StoreId, Mono>,
     pub(crate) draining: bool,
     /// Its disk hangs: it gives its leases away as if it drained.
     pub(crate) ails: bool,
@@ -154,7 +154,7 @@ impl<E: Engine> Store<E> {
             moving: BTreeSet::new(),
             turns: BTreeSet::new(),
             balance_at: Mono::default(),
-            backoff: BTreeMap::new(),
+            stalled_at: BTreeMap::new(),
             draining: false,
             ails: false,
             log_batch: WriteBatch::new(),
@@ -288,7 +288,8 @@ impl<E: Engine> Store<E> {
     /// Ticks every replica, and finds those that have become idle.
     fn tick(&mut self, now: Mono, tick: Tick) {
         self.early_messages.expire(now);
-        self.backoff.retain(|_, until| now < *until);
+        let memory = self.config().limits.stalled_store_memory;
+        self.stalled_at.retain(|_, at| now.since(*at) < memory);
         let (mut ctx, replicas, idle) = self.parts(now);
         let (mut busy, mut beaten) = (Vec::new(), Vec::new());
         // Both are in the order of ids, and each idle replica is among the replicas.
@@ -516,7 +517,7 @@ impl<E: Engine> Store<E> {
             moving: self.moving.len(),
             first_turn: self.turns.last().map(|(priority, _)| *priority),
             balance_at: &mut self.balance_at,
-            backoff: &mut self.backoff,
+            stalled_at: &mut self.stalled_at,
             outbox: &mut self.outbox,
             outputs: &mut self.outputs,
             draining: self.draining || self.ails,

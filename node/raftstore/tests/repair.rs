@@ -17,6 +17,7 @@ fn with_nodes(last: u32) -> Cluster {
         config.limits.log_bytes_stale = 1_000;
         config.limits.log_bytes_max = 2_000;
         config.limits.catch_up_timeout = Duration::from_secs(5);
+        config.limits.stalled_store_backoff = Duration::from_secs(3);
     });
     for id in 4..=last {
         cluster.add(id);
@@ -104,6 +105,14 @@ fn a_learner_that_refuses_its_snapshots_is_replaced() {
 }
 
 #[test]
+fn stores_that_refuse_snapshots_do_not_take_turns() {
+    let mut cluster = with_nodes(6);
+    cluster.full.extend([4, 5]);
+    lose_n3(&mut cluster);
+    cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 6]));
+}
+
+#[test]
 fn a_learner_that_the_leader_cannot_reach_is_replaced() {
     let mut cluster = with_nodes(5);
     cluster.cut.insert((1, 4));
@@ -117,7 +126,6 @@ fn a_stalled_learner_makes_way_for_splits_and_is_tried_again() {
     cluster.full.insert(4);
     lose_n3(&mut cluster);
     cluster.wait("no learner", |cluster| has_voters(cluster, &[1, 2, 3]));
-    cluster.run(Duration::from_secs(20));
     assert_eq!(outcome(&cluster.request(1, split("m", 5, None))), "ok");
     cluster.full.clear();
     cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 4]));

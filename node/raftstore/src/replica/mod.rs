@@ -105,8 +105,8 @@ pub(crate) struct Ctx<'a, E: Engine> {
     pub(crate) first_turn: Option<crdb_allocator::Priority>,
     /// When a range may next move only to level the stores.
     pub(crate) balance_at: &'a mut Mono,
-    /// Stores on which a replica stalled, and until when they get no new one.
-    pub(crate) backoff: &'a mut BTreeMap<StoreId, Mono>,
+    /// When a stalled replica was last removed from each store.
+    pub(crate) stalled_at: &'a mut BTreeMap<StoreId, Mono>,
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) outputs: &'a mut Outputs<E>,
     pub(crate) draining: bool,

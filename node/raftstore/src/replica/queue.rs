@@ -26,6 +26,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use crdb_allocator::{
     Action, Conformance, Obstacle, Priority, Progress, Relocation, SpanConfigs, StoreInfo,
@@ -200,7 +201,7 @@ impl<E: Engine> Replica<E> {
     ) -> (Action, Option<Priority>) {
         let config = ctx.span_configs.at(&descriptor.start_key);
         let stalled = self.stalled_stores(ctx);
-        let stores = &*usable_stores(ctx, &stalled);
+        let stores = &*usable_stores(ctx, &stalled, ctx.config.limits.stalled_store_backoff);
         if !self.is_moving()
             && ctx.span_configs.boundary(&span_of(descriptor)).is_some()
             && crdb_allocator::priority(descriptor, stores, config) == Priority::Placement
@@ -214,8 +215,17 @@ impl<E: Engine> Replica<E> {
         let weight = Weight { load: load.unwrap_or_default(), bytes };
         let mut progress =
             Progress { leaseholder, caught_up, may_balance: false, relocation, weight };
-        let action = crdb_allocator::next_action(descriptor, &progress, stores, config);
         let limits = &ctx.config.limits;
+        let mut action = crdb_allocator::next_action(descriptor, &progress, stores, config);
+        // Several bad stores would otherwise take turns, each out of its backoff when the last one
+        // has stalled.
+        if matches!(action, Action::AddLearner(store) if ctx.stalled_at.contains_key(&store)) {
+            let others = usable_stores(ctx, &stalled, limits.stalled_store_memory);
+            let other = crdb_allocator::next_action(descriptor, &progress, &others, config);
+            if matches!(other, Action::AddLearner(_)) {
+                action = other;
+            }
+        }
         // A lease that came here for its load must not leave again before that is measured.
         let due = load.is_some() && ctx.now >= *ctx.balance_at;
         // A lease that moves ends the snapshots of its range.
@@ -245,12 +255,10 @@ impl<E: Engine> Replica<E> {
             {
                 tracing::warn!(range = %self.range_id, %store, "gives up a replica that does not catch up");
                 // A store that is down is no candidate anyway, and is a good one when it is back.
-                if ctx
-                    .stores
-                    .iter()
-                    .any(|it| it.store_id == store && it.status == StoreStatus::Live)
-                {
-                    ctx.backoff.insert(store, ctx.now.after(limits.stalled_store_backoff));
+                let is_live =
+                    |it: &StoreInfo| it.store_id == store && it.status == StoreStatus::Live;
+                if ctx.stores.iter().any(is_live) {
+                    ctx.stalled_at.insert(store, ctx.now);
                 }
                 (action, None)
             }
@@ -307,17 +315,21 @@ impl<E: Engine> Replica<E> {
 }
 
 /// The stores as the allocator is to see them for one range. A store with a `stalled` replica is of
-/// no more use to the range than a dead one.
+/// no more use to the range than a dead one; a store that had one within `backoff` gets no other.
 fn usable_stores<'a, E: Engine>(
     ctx: &Ctx<'a, E>,
     stalled: &BTreeSet<StoreId>,
+    backoff: Duration,
 ) -> Cow<'a, [StoreInfo]> {
-    if stalled.is_empty() && ctx.backoff.is_empty() {
+    if stalled.is_empty() && ctx.stalled_at.is_empty() {
         return Cow::Borrowed(ctx.stores);
     }
     let view = |store: &StoreInfo| StoreInfo {
         status: if stalled.contains(&store.store_id) { StoreStatus::Dead } else { store.status },
-        in_backoff: ctx.backoff.contains_key(&store.store_id),
+        in_backoff: ctx
+            .stalled_at
+            .get(&store.store_id)
+            .is_some_and(|at| ctx.now.since(*at) < backoff),
         ..store.clone()
     };
     ctx.stores.iter().map(view).collect()
