@@ -70,9 +70,12 @@ crdb_settings::limits! {
         /// A replica that is further behind counts as caught up if it has what was committed this
         /// long ago.
         pub caught_up_lag: Duration = Duration::from_secs(1), min Duration::from_secs(1);
-        /// How long a learner may be behind without advancing, and how long the snapshots for any
-        /// replica may fail, before the replica is replaced.
+        /// How long a learner may be behind without advancing, and how long the snapshots for a
+        /// replica that does not vote may fail, before the replica is replaced.
         pub catch_up_timeout: Duration = Duration::from_secs(20), min Duration::from_secs(5);
+        /// How long the snapshots for a voter may fail before it is replaced. One that missed a
+        /// split refuses them until the snapshot of the left side has come.
+        pub voter_catch_up_timeout: Duration = Duration::from_secs(300), min Duration::from_secs(5);
         /// Snapshots in a row that must have failed to catch a replica up before it is replaced.
         pub snapshot_attempts: u32 = 3, min 2;
         /// How long a store gets no new replicas from this one after a replica stalled there.

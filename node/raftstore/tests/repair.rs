@@ -17,6 +17,7 @@ fn with_nodes(last: u32) -> Cluster {
         config.limits.log_bytes_stale = 1_000;
         config.limits.log_bytes_max = 2_000;
         config.limits.catch_up_timeout = Duration::from_secs(5);
+        config.limits.voter_catch_up_timeout = Duration::from_secs(20);
         config.limits.stalled_store_backoff = Duration::from_secs(3);
     });
     for id in 4..=last {
@@ -156,5 +157,7 @@ fn a_voter_that_refuses_its_snapshots_is_replaced() {
     cluster.full.insert(3);
     cluster.start(3);
     cluster.tell_stores();
+    cluster.run(Duration::from_secs(15));
+    assert!(has_voters(&cluster, &[1, 2, 3]), "a voter gets more time than a learner");
     cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 4]));
 }

@@ -219,6 +219,7 @@ impl Plan {
             // The load of a run is a hundredth of that of a busy range.
             caught_up_entries: rng.within(1..4),
             catch_up_timeout: Duration::from_secs(5),
+            voter_catch_up_timeout: Duration::from_secs(rng.within(5..10)),
             stalled_store_backoff: Duration::from_secs(rng.within(2..10)),
             ..short_logs()
         };

@@ -120,8 +120,10 @@ impl<E: Engine> Replica<E> {
             if before.deferred { before.failures } else { Some((count.saturating_add(1), since)) }
         });
         let limits = &ctx.config.limits;
+        let votes = self.applied.conf.all_voters().any(|voter| voter == message.to);
+        let timeout = if votes { limits.voter_catch_up_timeout } else { limits.catch_up_timeout };
         let stalled = failures.is_some_and(|(count, since)| {
-            count >= limits.snapshot_attempts && ctx.now.since(since) >= limits.catch_up_timeout
+            count >= limits.snapshot_attempts && ctx.now.since(since) >= timeout
         });
         let out = SnapshotOut {
             id,
