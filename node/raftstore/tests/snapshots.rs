@@ -296,3 +296,14 @@ fn a_replica_that_is_removed_in_the_step_of_its_snapshot_leaves_no_files() {
     assert!(cluster.status(3, 4).is_none());
     assert!(cluster.nodes[&3].engine.files().unwrap().is_empty());
 }
+
+#[test]
+fn a_waiting_snapshot_changes_its_queue_when_the_quorum_comes_to_need_it() {
+    let mut cluster = with_held_snapshots();
+    let (leader, first) = next_request(&mut cluster);
+    cluster.crash(3 - leader, usize::MAX);
+    let (from, second) = next_request(&mut cluster);
+    assert_eq!((first.queue, second.queue), (SnapshotQueue::Normal, SnapshotQueue::Quorum));
+    cluster.send_snapshot(from, second);
+    write(&mut cluster, 1);
+}

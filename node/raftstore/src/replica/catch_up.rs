@@ -23,6 +23,7 @@ use crate::snapshot::{LogHold, SnapshotId, SnapshotOutcome, SnapshotRequest};
 #[derive(Debug)]
 struct SnapshotOut {
     id: SnapshotId,
+    queue: SnapshotQueue,
     /// Keeps the log behind it, which is what the replica needs next. None when it was given up.
     hold: Option<Arc<LogHold>>,
     /// Since it arrived: when the replica last got further.
@@ -127,6 +128,7 @@ impl<E: Engine> Replica<E> {
         });
         let out = SnapshotOut {
             id,
+            queue,
             hold: Some(held),
             further_at: None,
             matched: 0,
@@ -173,7 +175,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Follows the progress of the other replicas, once a tick.
-    pub(super) fn track_catch_up(&mut self, ctx: &Ctx<'_, E>) {
+    pub(super) fn track_catch_up(&mut self, ctx: &mut Ctx<'_, E>) {
         let Some(led) = &mut self.leadership else { return };
         let log = &self.raw.raft.raft_log;
         // Until the lease commits, the commit index of a new leader may be far too low.
@@ -182,6 +184,21 @@ impl<E: Engine> Replica<E> {
         led.catch_up.commits.record(ctx.now, committed, ctx.config.limits.caught_up_lag);
         self.sweep_snapshots(ctx);
         self.track_learners(ctx);
+        self.requeue_snapshots(ctx);
+    }
+
+    /// Takes back the snapshots that still wait in the normal queue although the quorum has come to
+    /// need them. Raft asks for them again.
+    fn requeue_snapshots(&mut self, ctx: &mut Ctx<'_, E>) {
+        let Some(led) = &self.leadership else { return };
+        let misplaced = led.catch_up.snapshots.values().filter(|out| {
+            out.queue == SnapshotQueue::Normal
+                && out.hold.as_ref().is_some_and(|hold| hold.index().is_none())
+                && self.snapshot_queue(ctx, out.id.to_replica.get()) == SnapshotQueue::Quorum
+        });
+        for id in misplaced.map(|out| out.id).collect::<Vec<_>>() {
+            self.report_snapshot(ctx, id, SnapshotOutcome::Deferred);
+        }
     }
 
     fn track_learners(&mut self, ctx: &Ctx<'_, E>) {
