@@ -228,7 +228,11 @@ async fn clean_up(running: &Running, abandoned: &[kv::TxnRecord]) -> usize {
                 debug!("cleaned up after a transaction whose coordinator is gone");
             }
             Ok(false) => debug!("a transaction that seemed abandoned goes on"),
-            Err(error) => debug!(%error, "cleans up after a transaction later"),
+            // Each further attempt could take a timeout, for which other ranges would wait.
+            Err(error) => {
+                debug!(%error, "cleans up after a transaction later");
+                break;
+            }
         }
     }
     gone

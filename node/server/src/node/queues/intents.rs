@@ -112,7 +112,11 @@ async fn scan_range(
             match resolve_abandoned(sender, &txn, span, silent_since, *running.txns.limits()).await
             {
                 Ok(abandoned) => resolved |= abandoned,
-                Err(error) => debug!(range = %id, %error, "resolves old intents later"),
+                // Each further attempt could take a timeout, for which other ranges would wait.
+                Err(error) => {
+                    debug!(range = %id, %error, "resolves old intents later");
+                    return Ok(next);
+                }
             }
         }
         match next {
