@@ -13,7 +13,7 @@ use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership};
 
 use super::observed::Observed;
-use super::plan::{Plan, Step, can_spare_a_node};
+use super::plan::{Plan, Step, at_rest, silent_slots};
 use super::slots::Departure;
 use super::validate::Desired;
 
@@ -29,6 +29,7 @@ pub(super) fn plan_maintenance(
         status.node_rows.iter().any(|row| row.node_id == Some(node_id) && row.maintenance)
     };
     let busy = plan.departures.iter().any(Departure::is_under_way);
+    let is_whole = at_rest(observed) && silent_slots(desired, observed).is_empty();
     let mut steps = Vec::new();
     for node in nodes.iter().filter(|node| node.membership == Membership::Active) {
         let Some(slot) = SlotName::from_address(&desired.name, &node.address) else { continue };
@@ -38,9 +39,7 @@ pub(super) fn plan_maintenance(
         });
         match (wanted, node.draining) {
             (true, true) if node.liveness == Liveness::Live => plan.drained.push(node_id),
-            (true, false) if !busy && can_spare_a_node(observed) => {
-                steps.push(Step::Drain { slot, node_id })
-            }
+            (true, false) if !busy && is_whole => steps.push(Step::Drain { slot, node_id }),
             (false, true) if ours(node_id) => steps.insert(0, Step::Undrain { slot, node_id }),
             _ => {}
         }

@@ -408,7 +408,7 @@ fn all_ready(plan: &Plan, observed: &Observed) -> bool {
 
 /// Whether the database answers and has nothing to heal: when it has healed, no object of
 /// Kubernetes changes that would make a pass, and the status would speak of the past.
-fn at_rest(observed: &Observed) -> bool {
+pub(super) fn at_rest(observed: &Observed) -> bool {
     observed.view().is_some_and(|view| {
         let whole = |ranges: RangeCounts| ranges.unavailable + ranges.under_replicated == 0;
         let mut members =
@@ -417,16 +417,15 @@ fn at_rest(observed: &Observed) -> bool {
     })
 }
 
-/// Whether the cluster can do without one node: it is at rest, and every member answered in this
-/// reconcile. The database calls a node live for seconds after it has crashed.
-pub(super) fn can_spare_a_node(observed: &Observed) -> bool {
-    let answered = |id: u32| {
-        let mut answers = observed.answers.values();
-        answers.any(|answer| matches!(answer, Answer::Member { node_id, .. } if *node_id == id))
-    };
+/// The slots of the members that did not answer in this reconcile. The database calls a node live
+/// for seconds after it has crashed.
+pub(super) fn silent_slots(desired: &Desired, observed: &Observed) -> Vec<SlotName> {
     let nodes = observed.view().into_iter().flat_map(|view| &view.nodes);
-    let mut members = nodes.filter(|node| node.membership != Membership::Decommissioned);
-    at_rest(observed) && members.all(|node| answered(node.node_id))
+    let members = nodes.filter(|node| node.membership != Membership::Decommissioned);
+    let slots = members.filter_map(|node| SlotName::from_address(&desired.name, &node.address));
+    slots
+        .filter(|slot| !matches!(observed.answers.get(slot), Some(Answer::Member { .. })))
+        .collect()
 }
 
 /// Replaces a pod that is down and was made from another template than the declared one. Its

@@ -4,13 +4,13 @@
 //! is due.
 //!
 //! Invariants:
-//! 1. a pod is taken down only while every node answers, every range has all its replicas, and
-//!    every other pod has been Ready for a while: the loss of one more node then loses nothing;
+//! 1. a pod is taken down only while every other node answers, every range has all its replicas,
+//!    and every pod has been Ready for a while: the loss of one more node then loses nothing;
 //! 2. repairs and departures go first;
 //! 3. a node that keeps its data in its pod is not restarted: its replicas would be lost.
 
 use super::observed::Observed;
-use super::plan::{Plan, Step, can_spare_a_node};
+use super::plan::{Plan, Step, at_rest, silent_slots};
 use super::slots::Departure;
 use super::validate::Desired;
 
@@ -32,6 +32,9 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
             due.push((planned.slot.clone(), pod.uid.clone(), view.restart == *request));
         }
     }
+    // A restart may be what a silent node needs, and no other can go before it answers.
+    let silent = silent_slots(desired, observed);
+    due.sort_by_key(|(slot, ..)| !silent.contains(slot));
     let Some((slot, pod_uid, written)) = due.first().cloned() else { return };
     let done = all - due.len();
     let steady = plan.slots.iter().filter(|planned| !plan.leaves(&planned.slot)).all(|planned| {
@@ -40,8 +43,10 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     });
     let waits = if plan.step != Step::None || plan.departures.iter().any(Departure::is_under_way) {
         "it waits for another operation"
-    } else if !can_spare_a_node(observed) {
+    } else if !at_rest(observed) {
         "it waits until every node is alive and every range has its replicas"
+    } else if let Some(other) = silent.iter().find(|other| **other != slot) {
+        &format!("it waits until {other} answers")
     } else if !steady {
         "it waits until every pod has been ready for a while"
     } else if !written {
