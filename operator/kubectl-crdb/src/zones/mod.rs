@@ -58,13 +58,15 @@ pub(crate) struct Selection {
 
 impl Selection {
     fn includes(&self, name: &str) -> bool {
-        let target = self.target.as_ref();
-        target.is_none_or(|target| name.parse().is_ok_and(|other| target.contains(&other)))
+        let within = self.target.as_ref();
+        within.is_none_or(|within| target(name).is_ok_and(|other| within.contains(&other)))
     }
 }
 
-/// Reads an object in its SQL form, or in the short form of `crdb zone`.
+/// Reads an object in its SQL form, or in the short form of `crdb zone`. Rows that await garbage
+/// collection count as part of the object that they were in.
 fn target(text: &str) -> Result<ZoneTarget, String> {
+    let text = text.trim_end_matches(" (dropped)").trim_end_matches(" (old rows)");
     text.parse().or_else(|error| text.parse::<Zone>().map_err(|_| error)?.sql().parse())
 }
 
@@ -168,6 +170,9 @@ mod tests {
             TABLE shop.public.users  UserManaged  -      numReplicas=3  set by SQL
         "#]]
         .assert_eq(&show(&cluster(), &selection).unwrap());
+        assert!(selection.includes("TABLE shop.public.users (dropped)"));
+        assert!(selection.includes("PARTITION eu OF INDEX shop.public.t@t_pkey (old rows)"));
+        assert!(!selection.includes("DATABASE other (dropped)"));
     }
 
     #[test]
