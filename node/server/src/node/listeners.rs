@@ -96,9 +96,14 @@ pub(crate) fn advertised(config: &NodeConfig, listeners: &Listeners) -> Advertis
     let own_http = match &config.http {
         HttpAddress::Exact(address) | HttpAddress::Default(address) => address,
     };
-    // A wildcard listener also answers at the RPC host, which unlike the hostname is known to work.
-    let with_rpc = own_http.host == config.listen.host || own_http.is_wildcard();
-    let http_host = if with_rpc { rpc.host.clone() } else { listen_host(own_http) };
+    let http_host = if own_http.is_wildcard() {
+        // Load balancers send health checks there, and are known to reach the SQL host.
+        sql.host.clone()
+    } else if own_http.host == config.listen.host {
+        rpc.host.clone()
+    } else {
+        listen_host(own_http)
+    };
     let http = fill(config.advertise_http.as_ref(), http_host, listeners.http.local.port());
     Advertised { rpc, sql, http }
 }
