@@ -311,6 +311,7 @@ impl Node {
             clock_offsets: Mutex::default(),
             departures: Mutex::default(),
             ranges_without_quorum: 0.into(),
+            critical_localities: Mutex::default(),
             peers_file: Mutex::default(),
             kv_streams: KvStreams::default(),
             metrics: Metrics::default(),

@@ -9,7 +9,7 @@ use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, Timestamp};
 use crdb_kv::{DistSender, RangeCache, TxnClient};
 use crdb_liveness::Membership;
-use crdb_proto::kv::{NodeDescriptor, Tier};
+use crdb_proto::kv::{CriticalLocality, NodeDescriptor, Tier};
 use crdb_proto::peer::StoreStats;
 use crdb_raftstore::StoreHandle;
 use crdb_settings::{ActiveVersion, Settings, Version};
@@ -81,6 +81,8 @@ pub(crate) struct Shared {
     pub(crate) departures: Mutex<Pace>,
     /// Ranges of the whole cluster without a quorum on live nodes, see [`super::quorum_watch`].
     pub(crate) ranges_without_quorum: std::sync::atomic::AtomicU64,
+    /// Those of the ranges led from here. Counting visits every range, so it is done once a second.
+    pub(crate) critical_localities: Mutex<Vec<CriticalLocality>>,
     pub(crate) metrics: Metrics,
     /// Held while the list of known nodes is written.
     pub(crate) peers_file: Mutex<()>,
@@ -182,9 +184,6 @@ impl Shared {
         let running = self.running.get()?;
         let counts = running.store.counts();
         let used = running.store.engine().disk_bytes().unwrap_or(0);
-        let (ranges, stores) =
-            (running.store.ranges(), self.view.stores(self.clock.now(), elapsed()));
-        let led = ranges.iter().filter(|range| range.is_leader).map(|range| &*range.descriptor);
         let without_quorum = self.ranges_without_quorum.load(Ordering::Relaxed);
         Some(StoreStats {
             node_id: self.node_id().get(),
@@ -199,7 +198,7 @@ impl Shared {
             ranges_underreplicated: counts.under_replicated,
             ranges_overreplicated: counts.over_replicated,
             ranges_violating: counts.violating,
-            critical_localities: crdb_allocator::critical_localities(led, &stores),
+            critical_localities: self.critical_localities.lock().clone(),
             leaders: counts.leaders,
             reported_at_nanos: self.clock.wall_nanos(),
             // Asked for before the transactions are looked at: what begins later is above.

@@ -30,6 +30,11 @@ pub(crate) async fn run(shared: Arc<Shared>) {
         let due = counted.is_none_or(|at| now.saturating_sub(at) >= STORES_INTERVAL);
         if due {
             counted = Some(now);
+            let (ranges, stores) =
+                (running.store.ranges(), shared.view.stores(shared.clock.now(), now));
+            let led = ranges.iter().filter(|range| range.is_leader).map(|range| &*range.descriptor);
+            let critical = crdb_allocator::critical_localities(led, &stores);
+            *shared.critical_localities.lock() = critical;
             if let Some(stats) = shared.own_stats() {
                 shared.view.learn_stats(stats);
             }
