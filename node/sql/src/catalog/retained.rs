@@ -93,7 +93,10 @@ struct Owners<'a>(BTreeMap<Key, Option<KeyOwner<'a>>>);
 impl<'a> Owners<'a> {
     fn assign(&mut self, span: Span, object: ZoneObject, retained: Option<&'a Retained>) {
         let after = self.0.range(..=span.end.clone()).next_back().and_then(|(_, it)| it.clone());
-        self.0.extract_if(span.start.clone()..span.end.clone(), |_, _| true).for_each(drop);
+        let covered = self.0.range(span.start.clone()..span.end.clone());
+        for key in covered.map(|(key, _)| key.clone()).collect::<Vec<_>>() {
+            self.0.remove(&key);
+        }
         self.0.insert(span.start, Some(KeyOwner { object, retained }));
         self.0.insert(span.end, after);
     }
