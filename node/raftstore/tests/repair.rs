@@ -161,3 +161,16 @@ fn a_voter_that_refuses_its_snapshots_is_replaced() {
     assert!(has_voters(&cluster, &[1, 2, 3]), "a voter gets more time than a learner");
     cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 4]));
 }
+
+#[test]
+fn two_distant_voters_elect_a_leader_without_splitting_the_vote() {
+    for (node, delay) in [(2, 60), (2, 100), (2, 150), (3, 150)] {
+        let mut cluster = with_nodes(3);
+        cluster.distant = Some((node, Duration::from_millis(delay)));
+        cluster.run(Duration::from_secs(3));
+        let term = cluster.status(1, 4).unwrap().term;
+        cluster.crash(1, usize::MAX);
+        cluster.wait("another leaseholder", |cluster| cluster.leaseholder(4).is_some());
+        assert_eq!(cluster.status(2, 4).unwrap().term, term + 1, "n{node} is {delay} ms away");
+    }
+}

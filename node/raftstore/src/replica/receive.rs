@@ -1,5 +1,7 @@
 //! Messages from other replicas, and votes held back.
 
+use std::cmp::Reverse;
+
 use crdb_keys::{ReplicaId, StoreId, Timestamp};
 use crdb_proto::peer::{LeaseAck, RangeHeartbeat};
 use crdb_storage::Engine;
@@ -225,6 +227,9 @@ impl<E: Engine> Replica<E> {
 
     fn step(&mut self, ctx: &mut Ctx<'_, E>, meta: Option<&BatchMeta>, message: Message) {
         let (from, term, kind) = (message.from, message.term, message.get_msg_type());
+        if self.yields_to(&message) {
+            self.raw.raft.become_follower(self.raw.raft.term, 0);
+        }
         let role = self.raw.raft.state;
         if let Err(error) = self.raw.step(message) {
             // A replica that left, or a role that does not take this message: raft says so too.
@@ -242,6 +247,18 @@ impl<E: Engine> Replica<E> {
             self.support(ctx, meta, from, term);
         }
         self.after_raft(ctx);
+    }
+
+    /// Whether this replica gives up its own pre-vote for that of `request`. Two that cross would
+    /// both be granted and then split the vote, again and again where the way between the two takes
+    /// longer than their election timeouts differ. The longer log wins, then the lower id.
+    fn yields_to(&self, request: &Message) -> bool {
+        let raft = &self.raw.raft;
+        let own = || (raft.raft_log.last_term(), raft.raft_log.last_index(), Reverse(raft.id));
+        request.get_msg_type() == MessageType::MsgRequestPreVote
+            && raft.state == StateRole::PreCandidate
+            && request.term > raft.term
+            && (request.log_term, request.index, Reverse(request.from)) > own()
     }
 
     /// Promises the leader of `term` its support, and owes it an acknowledgement.
