@@ -403,7 +403,7 @@ pub(crate) fn connect_failure(error: &ConnectError) -> String {
     match error {
         ConnectError::Refused(message) => {
             let severity = if message.severity.is_empty() { "FATAL" } else { &message.severity };
-            ServerMessage { severity: severity.to_owned(), ..message.clone() }.to_string()
+            ServerMessage { severity: severity.to_owned(), ..(**message).clone() }.to_string()
         }
         ConnectError::Unreachable { .. } => format!(
             "ERROR: {error}\nHINT: is a node running there? --host and --port (or --url) say where to connect."

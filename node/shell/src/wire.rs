@@ -113,7 +113,7 @@ pub(crate) enum ConnectError {
     },
     /// The server refused the login.
     #[error("{0}")]
-    Refused(ServerMessage),
+    Refused(Box<ServerMessage>),
     /// The server asks for credentials.
     #[error(
         "the server at {address} asks for {method}; this version logs in only to clusters started with --insecure"
@@ -316,7 +316,7 @@ impl Connection {
                 }
                 Message::ErrorResponse(body) => {
                     let message = ServerMessage::read(body.fields()).map_err(protocol)?;
-                    return Err(ConnectError::Refused(message));
+                    return Err(ConnectError::Refused(Box::new(message)));
                 }
                 Message::ReadyForQuery(body) => {
                     self.transaction = transaction_state(body.status());
