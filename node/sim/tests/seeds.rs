@@ -40,7 +40,9 @@ fn planted_bugs_are_found() {
         Bug::Gateway(PlantedTxnBug::StagingIsAborted),
     ] {
         let options = Options { bug: Some(bug), trace: false };
-        let found = (1..=60).any(|seed| run(seed, options).failure.is_some());
-        assert!(found, "no seed of 1 to 60 finds {bug}");
+        // Every fourth seed is an outage, which has few faults.
+        let mut seeds = (1..).filter(|seed| seed % 4 != 2).take(60);
+        let found = seeds.any(|seed| run(seed, options).failure.is_some());
+        assert!(found, "none of the first 60 seeds with random faults finds {bug}");
     }
 }
