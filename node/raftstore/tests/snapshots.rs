@@ -263,6 +263,7 @@ fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
     cluster.run(Duration::from_secs(90));
     let status = cluster.status(leader, 4).unwrap();
     assert!(status.is_leader && status.unavailable, "{status:?}");
+    cluster.held_snapshots = None;
     cluster.send_snapshot(leader, request);
     wait_whole(&mut cluster, "by that snapshot");
     assert_eq!(cluster.status(leader, 4).unwrap().term, term);
@@ -304,6 +305,7 @@ fn a_waiting_snapshot_changes_its_queue_when_the_quorum_comes_to_need_it() {
     cluster.crash(3 - leader, usize::MAX);
     let (from, second) = next_request(&mut cluster);
     assert_eq!((first.queue, second.queue), (SnapshotQueue::Normal, SnapshotQueue::Quorum));
+    cluster.held_snapshots = None;
     cluster.send_snapshot(from, second);
     write(&mut cluster, 1);
 }
