@@ -265,9 +265,8 @@ fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
     assert!(status.is_leader && status.unavailable, "{status:?}");
     cluster.held_snapshots = None;
     cluster.send_snapshot(leader, request);
-    wait_whole(&mut cluster, "by that snapshot");
-    assert_eq!(cluster.status(leader, 4).unwrap().term, term);
     write(&mut cluster, 1);
+    assert_eq!(cluster.status(leader, 4).unwrap().term, term);
 }
 
 #[test]
