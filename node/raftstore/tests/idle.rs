@@ -105,12 +105,19 @@ fn run(seed: u64, configure: fn(&mut StoreConfig)) -> (Vec<String>, u64) {
     (seen.take(), busy_ticks)
 }
 
+fn allow_idle(config: &mut StoreConfig, replicas: usize) {
+    config.limits.idle_replicas_max = replicas;
+    // Idle replicas answer first, so a step's signals would be divided differently among batches
+    // that are cut behind every small message.
+    config.limits.batch_bytes_max = config.limits.batch_bytes_max.max(64 << 10);
+}
+
 #[test]
 fn stores_send_serve_and_close_the_same_whether_or_not_replicas_become_idle() {
     let (mut with, mut without) = (0, 0);
     for seed in 0..12 {
-        let (long, all) = run(seed, |config| config.limits.idle_replicas_max = 0);
-        let (short, some) = run(seed, |config| config.limits.idle_replicas_max = usize::MAX);
+        let (long, all) = run(seed, |config| allow_idle(config, 0));
+        let (short, some) = run(seed, |config| allow_idle(config, usize::MAX));
         for (line, (long, short)) in long.iter().zip(&short).enumerate() {
             assert_eq!(long, short, "seed {seed}, line {line}");
         }
