@@ -70,17 +70,17 @@ crdb_settings::limits! {
         /// A replica that is further behind counts as caught up if it has what was committed this
         /// long ago.
         pub caught_up_lag: Duration = Duration::from_secs(1), min Duration::from_secs(1);
-        /// How long a learner may be behind without advancing, and how long the snapshots for a
-        /// replica that does not vote may fail, before the replica is replaced.
+        /// Timeout after which a learner that is behind and does not advance is replaced, and so is
+        /// a replica without a vote whose snapshots keep failing.
         pub catch_up_timeout: Duration = Duration::from_secs(20), min Duration::from_secs(5);
-        /// How long the snapshots for a voter may fail before it is replaced. One that missed a
+        /// Timeout after which a voter whose snapshots keep failing is replaced. One that missed a
         /// split refuses them until the snapshot of the left side has come.
         pub voter_catch_up_timeout: Duration = Duration::from_secs(300), min Duration::from_secs(5);
         /// Snapshots in a row that must have failed to catch a replica up before it is replaced.
         pub snapshot_attempts: u32 = 3, min 2;
-        /// How long a store gets no new replicas from this one after a replica stalled there.
+        /// Backoff in which a store gets no new replicas from this one after one stalled there.
         pub stalled_store_backoff: Duration = Duration::from_secs(30), min Duration::from_secs(1);
-        /// How long such a store is the last choice for a new replica.
+        /// Time for which such a store is the last choice for a new replica.
         pub stalled_store_memory: Duration = Duration::from_secs(600), min Duration::from_secs(60);
         /// Ticks between two looks of a leader at the replicas and the log.
         pub queue_ticks: u64 = 5, min 1;
@@ -135,13 +135,13 @@ crdb_settings::limits! {
         pub acknowledge_within: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// How long a request waits for a leader to gain its lease.
         pub lease_wait: Duration = Duration::from_secs(2), min Duration::from_millis(100);
-        /// How long a new leader that a quorum supports waits for its lease to commit before it
-        /// steps down. The time that a snapshot for a voter takes does not count.
+        /// Timeout for the lease of a new leader that a quorum supports; then it steps down. The
+        /// time that a snapshot for a voter takes does not count.
         pub lease_commit_timeout: Duration = Duration::from_secs(60), min Duration::from_secs(10);
         /// How long a transfer of the lease waits for the writes under way before it is given up.
         pub transfer_latch_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// How long raft gets to hand leadership over once the lease has ended, beside the round
-        /// trips to the target.
+        /// Timeout for handing leadership over once the lease has ended, beside the round trips to
+        /// the target.
         pub transfer_wait: Duration = Duration::from_millis(300), min Duration::from_millis(100);
         /// How long the caller that asked for a transfer waits to hear that the lease is elsewhere.
         pub transfer_answer: Duration = Duration::from_secs(5), min Duration::from_secs(1);

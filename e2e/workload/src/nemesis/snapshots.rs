@@ -17,7 +17,7 @@ const UNTHROTTLE: &str = "RESET CLUSTER SETTING kv.snapshot_rebalance.max_rate";
 /// The time after which a leader stops keeping its log for a silent replica, in milliseconds.
 const SILENCE_MS: std::ops::Range<u64> = 2_200..2_500;
 
-/// How long the second node stays down: the snapshot of 2 MiB, and an election.
+/// The downtime of the second node: the snapshot of 2 MiB, and an election.
 const SECOND_OUTAGE: Duration = Duration::from_secs(4);
 
 impl Nemesis<'_> {

@@ -28,7 +28,7 @@ struct SnapshotOut {
     hold: Option<Arc<LogHold>>,
     /// Since it arrived: when the replica last got further.
     further_at: Option<Mono>,
-    /// How far it was then.
+    /// Its acknowledged index at that time.
     matched: u64,
     /// The earlier snapshots that did not catch the replica up, and when the first of them ended.
     failures: Option<(u32, Mono)>,
