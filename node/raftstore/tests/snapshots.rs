@@ -258,6 +258,8 @@ fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
     cluster.crash(old, usize::MAX);
     let (leader, request) = next_request(&mut cluster);
     assert_eq!((first.queue, request.queue), (SnapshotQueue::Normal, SnapshotQueue::Quorum));
+    // The status is published with the next tick.
+    cluster.run(Duration::from_millis(100));
     let term = cluster.status(leader, 4).unwrap().term;
     // Longer than the leader waits for anything else.
     cluster.run(Duration::from_secs(90));
