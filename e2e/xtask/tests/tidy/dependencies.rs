@@ -26,6 +26,7 @@ const LAYERS: &[&[&str]] = &[
 const BESIDE: &[(&str, &[&str])] = &[
     ("crdb-shell", &["crdb-text"]),
     ("crdb-balancer", &[]),
+    ("crdb-testkit", &[]),
     (
         "crdb-sim",
         &[
@@ -47,7 +48,7 @@ const BESIDE: &[(&str, &[&str])] = &[
     ("kubectl-crdb", &["crdb-api", "crdb-proto", "crdb-shell"]),
     ("crdb-kind", &[]),
     ("xtask", &["crdb-kind"]),
-    ("crdb-workload", &["crdb-proto"]),
+    ("crdb-workload", &["crdb-proto", "crdb-testkit"]),
     ("crdb-e2e", &["crdb-api", "crdb-proto", "crdb-kind", "crdb-workload"]),
 ];
 /// The binary may use these besides what is below it.
