@@ -12,7 +12,7 @@
 //! | [`peer`] | streams between nodes |
 //! | `net` | listeners, who owns an address, which protocol a connection speaks |
 //! | [`cluster_view`] | what is known of all nodes without asking |
-//! | `departure` | what becomes of ranges when nodes leave |
+//! | `decommission` | the effect of removing nodes on their ranges |
 //! | `quorum` | whether a range has a majority on the nodes that are up |
 //! | [`store_file`] | the data directory: lock and identity |
 //! | [`store_keys`] | the rows in a data directory, for `crdb debug keys` |
@@ -25,7 +25,7 @@ mod admin;
 mod clock;
 pub mod cluster_view;
 mod critical_localities;
-mod departure;
+mod decommission;
 pub mod formation;
 mod http;
 mod limits;

@@ -25,7 +25,7 @@ use tracing::{info, warn};
 use super::shared::{Running, Shared};
 use super::{drain, probe};
 use crate::clock::elapsed;
-use crate::departure::is_dependable;
+use crate::decommission::counts_for_quorum;
 use crate::peer::{PeerBook as _, admin_call};
 use crate::quorum::has_quorum;
 use crate::status_detail::{INVALID_ARGUMENT, UNKNOWN_NODE, status};
@@ -158,7 +158,7 @@ impl Shared {
         let stores = probe::stores(self, self.limits().call_timeout / 2).await;
         let own = self.node_id();
         let stays_up = |node: NodeId| {
-            node != own && stores.iter().any(|it| it.node_id == node && is_dependable(it))
+            node != own && stores.iter().any(|it| it.node_id == node && counts_for_quorum(it))
         };
         let mut ranges = running.store.ranges();
         ranges.retain(|range| !has_quorum(&range.descriptor, stays_up));

@@ -20,7 +20,7 @@ use tracing::warn;
 
 use super::shared::Shared;
 use crate::clock::elapsed;
-use crate::departure::is_dependable;
+use crate::decommission::counts_for_quorum;
 
 /// How often progress is looked at.
 const POLL: Duration = Duration::from_millis(20);
@@ -73,8 +73,9 @@ pub(crate) fn transferable_leases(shared: &Shared) -> usize {
 
 /// Whether a voter other than `own` is on a node that is live and stays.
 fn has_lease_target(range: &RangeDescriptor, own: NodeId, stores: &[StoreInfo]) -> bool {
-    let mut targets =
-        stores.iter().filter(|it| it.node_id != own && is_dependable(it) && !it.decommissioning);
+    let mut targets = stores
+        .iter()
+        .filter(|it| it.node_id != own && counts_for_quorum(it) && !it.decommissioning);
     targets.any(|store| {
         range.replicas.iter().any(|it| it.votes() && it.node_id == store.node_id.get())
     })

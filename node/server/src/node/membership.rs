@@ -35,7 +35,7 @@ use super::shared::{Running, Shared};
 use super::{events, gossip, probe};
 use crate::clock::elapsed;
 use crate::cluster_view::shown_membership;
-use crate::departure::{Picture, Terms, is_dependable, judge};
+use crate::decommission::{ClusterSnapshot, PreflightOptions, counts_for_quorum, preflight};
 use crate::status_detail::{
     DECOMMISSION_REFUSED, GENERATION_CHANGED, INVALID_ARGUMENT, NOT_DECOMMISSIONING, REPLICAS_LEFT,
     UNKNOWN_NODE, blocked, status,
@@ -201,27 +201,27 @@ impl Shared {
         let ranges = self.read_ranges().await?;
         let stores = probe::stores(self, self.limits().probe_timeout).await;
         let configs = self.known_span_configs()?;
-        let picture = Picture::new(&configs, &stores, &targets);
-        let judgement = judge(&picture, &ranges, &targets, self.terms(request.strict));
+        let snapshot = ClusterSnapshot::new(&configs, &stores, &targets);
+        let report = preflight(&snapshot, &ranges, &targets, self.terms(request.strict));
         let named = self.limits().departure_named;
         let readiness = |node: &NodeId| NodeReadiness {
             decommissioned: !targets.contains(node),
-            ..judgement.readiness(*node, named)
+            ..report.readiness(*node, named)
         };
-        let free = picture.staying().filter(|store| store.is_candidate());
+        let free = snapshot.remaining_stores().filter(|store| store.is_candidate());
         Ok(DecommissionPreflightResponse {
-            verdict: judgement.verdict().into(),
+            verdict: report.verdict().into(),
             generation: members.generation,
             nodes: nodes.iter().map(readiness).collect(),
-            ranges_in_repair: judgement.in_repair,
-            warnings: judgement.warnings(),
+            ranges_in_repair: report.in_repair,
+            warnings: report.warnings(),
             free_bytes: free.map(|s| s.capacity_bytes.saturating_sub(s.used_bytes)).sum(),
         })
     }
 
-    fn terms(&self, strict: bool) -> Terms {
+    fn terms(&self, strict: bool) -> PreflightOptions {
         let allow_degraded = self.settings.get(DECOMMISSION_ALLOW_DEGRADED);
-        Terms { strict, allow_degraded, allow_single: false }
+        PreflightOptions { strict, allow_degraded, allow_single: false }
     }
 
     /// Repeats the preflight if a node that stays is down or draining: the generation covers
@@ -241,12 +241,12 @@ impl Shared {
         }
         let stores = probe::stores(self, self.limits().probe_timeout).await;
         let configs = self.known_span_configs()?;
-        let picture = Picture::new(&configs, &stores, nodes);
-        if picture.staying().all(is_dependable) {
+        let snapshot = ClusterSnapshot::new(&configs, &stores, nodes);
+        if snapshot.remaining_stores().all(counts_for_quorum) {
             return Ok(());
         }
-        let judgement = judge(&picture, &self.read_ranges().await?, nodes, self.terms(false));
-        let blockers = nodes.iter().flat_map(|node| judgement.readiness(*node, 0).blockers);
+        let report = preflight(&snapshot, &self.read_ranges().await?, nodes, self.terms(false));
+        let blockers = nodes.iter().flat_map(|node| report.readiness(*node, 0).blockers);
         let reasons: BTreeSet<String> = blockers.map(|blocker| blocker.reason).collect();
         let Some(first) = reasons.first() else { return Ok(()) };
         let text = format!("cannot decommission the nodes now, a range is blocked: {first}");
@@ -375,10 +375,10 @@ impl Shared {
             members.record(**node).is_ok_and(|record| record.membership != Membership::Active)
         };
         let targets: BTreeSet<NodeId> = nodes.iter().filter(leaving).copied().collect();
-        let picture = Picture::new(&configs, &stores, &targets);
+        let snapshot = ClusterSnapshot::new(&configs, &stores, &targets);
         let departure = |node: &NodeId| {
             let record = members.record(*node)?;
-            Ok(self.departure(record, &ranges, &stores, &picture))
+            Ok(self.departure(record, &ranges, &stores, &snapshot))
         };
         let nodes: Result<Vec<NodeDeparture>, Failure> = nodes.iter().map(departure).collect();
         Ok(DecommissionProgressResponse { nodes: nodes? })
@@ -389,7 +389,7 @@ impl Shared {
         record: &LivenessRecord,
         ranges: &[RangeInfo],
         stores: &[StoreInfo],
-        picture: &Picture<'_>,
+        snapshot: &ClusterSnapshot<'_>,
     ) -> NodeDeparture {
         let (node, limits) = (record.node, self.limits());
         let mut row = NodeDeparture {
@@ -423,13 +423,13 @@ impl Shared {
         row.start_replicas = seen.start_replicas;
         row.bytes_per_second = seen.bytes_per_second;
         row.eta_seconds = seen.eta.map_or(0, |eta| eta.as_secs());
-        let stalled = seen.unchanged >= limits.departure_stall;
+        let stalled = seen.stalled_for >= limits.departure_stall;
         if stalled {
-            let nanos = crdb_keys::nanos(seen.unchanged);
+            let nanos = crdb_keys::nanos(seen.stalled_for);
             row.stalled_since_nanos = self.clock.wall_nanos().saturating_sub(nanos);
         }
         for (range, replica_id) in own_ranges {
-            let blocker = picture.blocker(range, stalled).unwrap_or_default();
+            let blocker = snapshot.blocker(range, stalled).unwrap_or_default();
             row.blocking_ranges += u64::from(!blocker.is_empty());
             let range_id = range.descriptor.range_id;
             row.remaining.push(RemainingReplica { range_id, replica_id, blocker });

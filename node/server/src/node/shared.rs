@@ -34,7 +34,7 @@ use super::store_thread::Inbox;
 use super::transport::NodeSite;
 use crate::clock::elapsed;
 use crate::cluster_view::ClusterView;
-use crate::departure::Pace;
+use crate::decommission::ProgressEstimator;
 use crate::limits::Limits;
 use crate::metrics::Metrics;
 use crate::open_files::FileBudget;
@@ -78,7 +78,7 @@ pub(crate) struct Shared {
     /// The clocks of the other nodes against the own one, as of the last exchange.
     pub(crate) clock_offsets: Mutex<ClockOffsets>,
     /// How fast nodes that leave get rid of their replicas, as seen from here.
-    pub(crate) departures: Mutex<Pace>,
+    pub(crate) departures: Mutex<ProgressEstimator>,
     /// Ranges of the whole cluster without a quorum on live nodes, see [`super::quorum_watch`].
     pub(crate) ranges_without_quorum: std::sync::atomic::AtomicU64,
     /// Those of the ranges led from here. Counting visits every range, so it is done once a second.

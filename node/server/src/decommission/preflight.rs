@@ -1,4 +1,4 @@
-//! Whether nodes may leave: what becomes of all ranges together.
+//! The decommission preflight, which combines the outcomes of all ranges into one verdict.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,66 +6,65 @@ use crdb_keys::NodeId;
 use crdb_proto::admin::{DecommissionVerdict as Verdict, NodeReadiness, RangeBlocker};
 use crdb_sql::RangeInfo;
 
-use super::fate::{Fate, Picture, Terms};
+use super::cluster_snapshot::{ClusterSnapshot, PreflightOptions, RangeOutcome};
 
-/// What is found about nodes that want to leave.
+/// The result of a decommission preflight.
 #[derive(Debug, Default)]
-pub(crate) struct Judgement {
-    /// What each node holds, and what is in its way.
-    nodes: BTreeMap<NodeId, Held>,
-    /// How many ranges will have fewer replicas than they should: by how many they will have, and
-    /// should.
+pub(crate) struct PreflightReport {
+    /// The replicas and blockers of each target node.
+    nodes: BTreeMap<NodeId, NodeReplicas>,
+    /// The number of ranges that will be under-replicated, keyed by (remaining, wanted) replicas.
     degraded: BTreeMap<(usize, usize), u64>,
-    /// How many ranges will violate a constraint, by constraint.
+    /// The number of ranges that will violate each constraint.
     misplaced: BTreeMap<String, u64>,
-    /// Ranges that are being repaired.
+    /// The number of ranges that are being repaired.
     pub(crate) in_repair: u64,
 }
 
 #[derive(Debug, Default)]
-struct Held {
+struct NodeReplicas {
     replicas: u64,
     bytes: u64,
     blockers: BTreeMap<String, Vec<u64>>,
 }
 
-/// Looks at every range that has a replica on one of `targets`, which leave in `picture`.
-pub(crate) fn judge(
-    picture: &Picture<'_>,
+/// Evaluates every range that has a replica on one of `targets`.
+pub(crate) fn preflight(
+    snapshot: &ClusterSnapshot<'_>,
     ranges: &[RangeInfo],
     targets: &BTreeSet<NodeId>,
-    terms: Terms,
-) -> Judgement {
-    let mut judgement = Judgement::default();
+    options: PreflightOptions,
+) -> PreflightReport {
+    let mut report = PreflightReport::default();
     for range in ranges {
         let replicas = range.descriptor.replicas.iter().map(|replica| NodeId(replica.node_id));
         let holders: BTreeSet<NodeId> = replicas.filter(|node| targets.contains(node)).collect();
         if holders.is_empty() {
             continue;
         }
-        // What moves because a node is on its way out already is no repair.
-        let stays = holders.iter().any(|node| !picture.has_left(*node));
-        judgement.in_repair += u64::from(stays && picture.is_in_repair(range));
-        let fate = picture.fate(range, terms);
-        if let Fate::Degraded { replicas, wanted } = fate {
-            *judgement.degraded.entry((replicas, wanted)).or_default() += 1;
+        // A move caused by an earlier decommission of the same nodes does not count as a repair.
+        let stays = holders.iter().any(|node| !snapshot.was_decommissioning(*node));
+        report.in_repair += u64::from(stays && snapshot.is_in_repair(range));
+        let outcome = snapshot.simulate_removal(range, options);
+        if let RangeOutcome::Degraded { replicas, wanted } = outcome {
+            *report.degraded.entry((replicas, wanted)).or_default() += 1;
         }
-        if let Fate::Misplaced(constraint) = &fate {
-            *judgement.misplaced.entry(constraint.clone()).or_default() += 1;
+        if let RangeOutcome::Misplaced(constraint) = &outcome {
+            *report.misplaced.entry(constraint.clone()).or_default() += 1;
         }
         for node in holders {
-            let held = judgement.nodes.entry(node).or_default();
+            let held = report.nodes.entry(node).or_default();
             held.replicas += 1;
             held.bytes += range.status.as_ref().map_or(0, |status| status.approximate_bytes);
-            if let Fate::Blocked(reason) = &fate {
+            if let RangeOutcome::Blocked(reason) = &outcome {
                 held.blockers.entry(reason.clone()).or_default().push(range.descriptor.range_id);
             }
         }
     }
-    judgement
+    report
 }
 
-impl Judgement {
+impl PreflightReport {
     pub(crate) fn verdict(&self) -> Verdict {
         if self.nodes.values().any(|held| !held.blockers.is_empty()) {
             Verdict::Refused
@@ -76,14 +75,14 @@ impl Judgement {
         }
     }
 
-    /// What is found about one node, with up to `named` ranges for each reason.
-    pub(crate) fn readiness(&self, node: NodeId, named: usize) -> NodeReadiness {
-        let nothing = Held::default();
+    /// Returns the result for one node, listing up to `max_range_ids` range ids for each blocker.
+    pub(crate) fn readiness(&self, node: NodeId, max_range_ids: usize) -> NodeReadiness {
+        let nothing = NodeReplicas::default();
         let held = self.nodes.get(&node).unwrap_or(&nothing);
         let blockers = held.blockers.iter().map(|(reason, ranges)| RangeBlocker {
             reason: reason.clone(),
             ranges: ranges.len() as u64,
-            range_ids: ranges.iter().take(named).copied().collect(),
+            range_ids: ranges.iter().take(max_range_ids).copied().collect(),
         });
         NodeReadiness {
             node_id: node.get(),
@@ -95,7 +94,7 @@ impl Judgement {
         }
     }
 
-    /// What a client that goes on has to know.
+    /// The warnings for a client that proceeds with the decommission.
     pub(crate) fn warnings(&self) -> Vec<String> {
         let warning = |(&(replicas, wanted), &ranges): (&(usize, usize), &u64)| {
             let noun = if ranges == 1 { "range" } else { "ranges" };
@@ -123,8 +122,8 @@ mod tests {
 
     use super::*;
 
-    /// Stores by their node: `3` lives, `3?` is silent, `3!` is dead, `3-` leaves already, `3~`
-    /// drains; `3eu` is in that region.
+    /// Parses stores, one word per node: `3` is live, `3?` suspect, `3!` dead, `3-`
+    /// decommissioning, `3~` draining, and `3eu` is in region `eu`.
     fn stores(text: &str) -> Vec<StoreInfo> {
         let store = |word: &str| {
             let digits = word.trim_end_matches(|c: char| !c.is_ascii_digit());
@@ -146,8 +145,8 @@ mod tests {
         text.split(' ').map(store).collect()
     }
 
-    /// Ranges from 1 on, by the nodes of their voters; `3*` has a learner; `x` in front: it is
-    /// silent.
+    /// Parses ranges, numbered from 1, as lists of their voters' nodes. `3*` is a learner, and a
+    /// leading `x` marks a range that does not respond.
     fn ranges(text: &str) -> Vec<RangeInfo> {
         let range = |(range_id, text): (u64, &str)| {
             let (silent, text) = text.strip_prefix('x').map_or((false, text), |rest| (true, rest));
@@ -171,9 +170,10 @@ mod tests {
         (1..).zip(text.split(' ')).map(range).collect()
     }
 
-    const USUAL: Terms = Terms { strict: false, allow_degraded: true, allow_single: false };
-    const STRICT: Terms = Terms { strict: true, ..USUAL };
-    const NEVER: Terms = Terms { allow_degraded: false, ..USUAL };
+    const DEFAULT: PreflightOptions =
+        PreflightOptions { strict: false, allow_degraded: true, allow_single: false };
+    const STRICT: PreflightOptions = PreflightOptions { strict: true, ..DEFAULT };
+    const NO_DEGRADED: PreflightOptions = PreflightOptions { allow_degraded: false, ..DEFAULT };
 
     fn config(constraints: &[(bool, &str)]) -> SpanConfigs {
         let constraint = |(prohibited, region): &(bool, &str)| Constraint {
@@ -187,9 +187,9 @@ mod tests {
         SpanConfigs::new(SpanConfig { constraints, ..SpanConfig::default() }, [])
     }
 
-    /// The verdict, the ranges in repair, and what is said of it.
-    fn verdict(stores: &str, ranges: &str, targets: &[u32], terms: Terms) -> String {
-        verdict_of(&config(&[]), stores, ranges, targets, terms)
+    /// Formats the verdict with the number of ranges in repair, the warnings and the blockers.
+    fn verdict(stores: &str, ranges: &str, targets: &[u32], options: PreflightOptions) -> String {
+        verdict_of(&config(&[]), stores, ranges, targets, options)
     }
 
     fn verdict_of(
@@ -197,21 +197,21 @@ mod tests {
         stores: &str,
         ranges: &str,
         targets: &[u32],
-        terms: Terms,
+        options: PreflightOptions,
     ) -> String {
         let (stores, ranges) = (self::stores(stores), self::ranges(ranges));
         let targets: BTreeSet<NodeId> = targets.iter().copied().map(NodeId).collect();
-        let picture = Picture::new(configs, &stores, &targets);
-        let judgement = judge(&picture, &ranges, &targets, terms);
-        let mut text = format!("{:?}", judgement.verdict());
-        if judgement.in_repair > 0 {
-            text += &format!(" {} in repair", judgement.in_repair);
+        let snapshot = ClusterSnapshot::new(configs, &stores, &targets);
+        let report = preflight(&snapshot, &ranges, &targets, options);
+        let mut text = format!("{:?}", report.verdict());
+        if report.in_repair > 0 {
+            text += &format!(" {} in repair", report.in_repair);
         }
-        for warning in judgement.warnings() {
+        for warning in report.warnings() {
             text += &format!("; {warning}");
         }
         for node in targets {
-            for blocker in judgement.readiness(node, 10).blockers {
+            for blocker in report.readiness(node, 10).blockers {
                 text += &format!("; {node} {:?}: {}", blocker.range_ids, blocker.reason);
             }
         }
@@ -225,113 +225,115 @@ mod tests {
                         has a voter, 0 already have a non-voter); likely not enough nodes in cluster";
 
     #[test]
-    fn of_three_nodes_one_may_leave_with_a_warning_and_no_second() {
+    fn one_of_three_nodes_is_allowed_with_a_warning_and_a_second_is_refused() {
         let three = "1,2,3 1,2,3";
         assert_eq!(
-            verdict("1 2 3", three, &[2], USUAL),
+            verdict("1 2 3", three, &[2], DEFAULT),
             "Degraded; 2 ranges will run with 2 of 3 replicas: they do not survive the failure of a \
              node until there is another one"
         );
-        for terms in [STRICT, NEVER] {
+        for options in [STRICT, NO_DEGRADED] {
             let refused = format!("Refused; n2 [1, 2]: {TOO_FEW}");
-            assert_eq!(verdict("1 2 3", three, &[2], terms), refused);
+            assert_eq!(verdict("1 2 3", three, &[2], options), refused);
         }
-        // While the first leaves, and when it has left.
-        let during = verdict("1 2- 3", three, &[3], USUAL);
+        // A second node is refused both during and after the first decommission.
+        let during = verdict("1 2- 3", three, &[3], DEFAULT);
         assert_eq!(during, format!("Refused 2 in repair; n3 [1, 2]: {LAST}"));
-        assert_eq!(verdict("1 2- 3", "1,3", &[3], USUAL), format!("Refused; n3 [1]: {LAST}"));
-        let both = verdict("1 2 3", "1,2,3", &[2, 3], USUAL);
+        assert_eq!(verdict("1 2- 3", "1,3", &[3], DEFAULT), format!("Refused; n3 [1]: {LAST}"));
+        let both = verdict("1 2 3", "1,2,3", &[2, 3], DEFAULT);
         assert_eq!(both, format!("Refused; n2 [1]: {LAST}; n3 [1]: {LAST}"));
-        let forced = Terms { allow_single: true, ..USUAL };
+        let forced = PreflightOptions { allow_single: true, ..DEFAULT };
         assert!(
             verdict("1 2- 3", "1,3", &[3], forced).starts_with("Degraded; 1 range will run with 1")
         );
-        // To go on with what was begun is no news.
-        assert_eq!(verdict("1 2- 3", three, &[2], USUAL), "Ready");
+        // Resuming a decommission raises no new warning.
+        assert_eq!(verdict("1 2- 3", three, &[2], DEFAULT), "Ready");
     }
 
     #[test]
-    fn with_nodes_to_spare_every_range_stays_whole() {
-        for terms in [USUAL, STRICT, NEVER] {
-            assert_eq!(verdict("1 2 3 4", "1,2,3 2,3,4", &[2], terms), "Ready");
-            assert_eq!(verdict("1 2 3 4 5", "1,2,3,4,5", &[5], terms), "Ready 1 in repair");
+    fn with_spare_nodes_every_range_stays_fully_replicated() {
+        for options in [DEFAULT, STRICT, NO_DEGRADED] {
+            assert_eq!(verdict("1 2 3 4", "1,2,3 2,3,4", &[2], options), "Ready");
+            assert_eq!(verdict("1 2 3 4 5", "1,2,3,4,5", &[5], options), "Ready 1 in repair");
         }
-        // One replica is all that two nodes are given.
-        for terms in [USUAL, NEVER] {
-            assert_eq!(verdict("1 2", "1 2", &[2], terms), "Ready");
+        // A cluster of two nodes keeps only one replica of each range.
+        for options in [DEFAULT, NO_DEGRADED] {
+            assert_eq!(verdict("1 2", "1 2", &[2], options), "Ready");
         }
-        assert_eq!(verdict("1 2 3", "1,2,3", &[], USUAL), "Ready");
+        assert_eq!(verdict("1 2 3", "1,2,3", &[], DEFAULT), "Ready");
     }
 
     #[test]
-    fn what_is_being_repaired_is_told() {
-        // Node 2 came back a moment ago.
-        assert!(verdict("1 2 3", "1,3 1,3,2*", &[3], USUAL).starts_with("Degraded 2 in repair; "));
+    fn ranges_in_repair_are_reported() {
+        // Node 2 has just returned.
+        assert!(
+            verdict("1 2 3", "1,3 1,3,2*", &[3], DEFAULT).starts_with("Degraded 2 in repair; ")
+        );
         let lacking = verdict("1 2 3 4", "1,3", &[3], STRICT);
         assert_eq!(lacking, "Refused 1 in repair; n3 [1]: the range has 2 of 3 replicas already");
     }
 
     #[test]
-    fn nothing_leaves_that_the_dead_would_be_needed_for() {
+    fn a_decommission_that_needs_a_down_node_for_quorum_is_refused() {
         let silent = "the range does not answer: first start the nodes that hold its replicas";
-        assert_eq!(verdict("1 2 3", "x1,2,3", &[2], USUAL), format!("Refused; n2 [1]: {silent}"));
+        assert_eq!(verdict("1 2 3", "x1,2,3", &[2], DEFAULT), format!("Refused; n2 [1]: {silent}"));
         for down in ["1 2 3?", "1 2 3!"] {
-            let refused = verdict(down, "1,2,3", &[2], USUAL);
+            let refused = verdict(down, "1,2,3", &[2], DEFAULT);
             assert!(refused.starts_with("Refused"), "{down}: {refused}");
         }
         assert_eq!(
-            verdict("1 2 3?", "1,2,3", &[2], USUAL),
+            verdict("1 2 3?", "1,2,3", &[2], DEFAULT),
             "Refused; n2 [1]: its replicas on n3 stay, and do not answer"
         );
         // With a fourth node there is a majority without the one that is down.
-        assert_eq!(verdict("1 2 3? 4", "1,2,3", &[2], USUAL), "Ready");
-        // The dead may always go, also one that died before it had its replica.
-        assert!(verdict("1 2 3!", "1,2,3", &[3], USUAL).starts_with("Degraded"));
-        let alone = verdict("1 2 3?", "1,2*,3*", &[3], USUAL);
+        assert_eq!(verdict("1 2 3? 4", "1,2,3", &[2], DEFAULT), "Ready");
+        // A dead node can always be removed, even one that died before it received its replica.
+        assert!(verdict("1 2 3!", "1,2,3", &[3], DEFAULT).starts_with("Degraded"));
+        let alone = verdict("1 2 3?", "1,2*,3*", &[3], DEFAULT);
         assert!(alone.starts_with("Degraded; 1 range will run with 1 of 3"), "{alone}");
         let refused = format!("Refused; n2 [1]: {LAST}; start or decommission n3 first (down)");
-        assert_eq!(verdict("1 2 3?", "1,2*,3*", &[2], USUAL), refused);
+        assert_eq!(verdict("1 2 3?", "1,2*,3*", &[2], DEFAULT), refused);
     }
 
     #[test]
     fn a_range_that_waits_for_a_node_that_is_down_names_it() {
         // The node went down after it was chosen for the new replica.
         assert_eq!(
-            verdict("1 2 3- 4? 5", "1,2,3,4*", &[3], USUAL),
+            verdict("1 2 3- 4? 5", "1,2,3,4*", &[3], DEFAULT),
             "Refused; n3 [1]: it waits for n4 to answer again, or to count as dead"
         );
-        assert_eq!(verdict("1 2 3- 4! 5", "1,2,3,4*", &[3], USUAL), "Ready");
-        assert_eq!(verdict("1 2? 3- 4 5", "1,2,3,4*", &[3], USUAL), "Ready");
+        assert_eq!(verdict("1 2 3- 4! 5", "1,2,3,4*", &[3], DEFAULT), "Ready");
+        assert_eq!(verdict("1 2? 3- 4 5", "1,2,3,4*", &[3], DEFAULT), "Ready");
         // The only node that could take the replica is down.
-        let full = verdict("1 2 3- 4?", "1,2,3", &[3], USUAL);
+        let full = verdict("1 2 3- 4?", "1,2,3", &[3], DEFAULT);
         assert!(full.ends_with("start or decommission n4 first (down)"), "{full}");
     }
 
     #[test]
     fn a_stalled_decommission_reports_what_the_leaseholder_waits_for() {
         let (configs, stores) = (config(&[]), stores("1 2 3- 4"));
-        let picture = Picture::new(&configs, &stores, &[NodeId(3)].into());
+        let snapshot = ClusterSnapshot::new(&configs, &stores, &[NodeId(3)].into());
         let mut range = ranges("1,2,3,4*").remove(0);
-        assert_eq!(picture.blocker(&range, true), None);
+        assert_eq!(snapshot.blocker(&range, true), None);
         range.status.as_mut().unwrap().waits_for = "a snapshot".to_owned();
-        assert_eq!(picture.blocker(&range, false), None);
-        assert_eq!(picture.blocker(&range, true).as_deref(), Some("a snapshot"));
+        assert_eq!(snapshot.blocker(&range, false), None);
+        assert_eq!(snapshot.blocker(&range, true).as_deref(), Some("a snapshot"));
     }
 
     #[test]
-    fn a_quorum_does_not_count_on_a_node_that_is_about_to_stop() {
+    fn a_draining_node_does_not_count_towards_a_quorum() {
         assert_eq!(
-            verdict("1 2 3~", "1,2,3", &[2], USUAL),
+            verdict("1 2 3~", "1,2,3", &[2], DEFAULT),
             "Refused; n2 [1]: its replicas on n3 stay, and their nodes are draining"
         );
-        assert_eq!(verdict("1 2 3~ 4", "1,2,3", &[2], USUAL), "Ready");
-        assert!(verdict("1 2~ 3", "1,2,3", &[2], USUAL).starts_with("Degraded"));
+        assert_eq!(verdict("1 2 3~ 4", "1,2,3", &[2], DEFAULT), "Ready");
+        assert!(verdict("1 2~ 3", "1,2,3", &[2], DEFAULT).starts_with("Degraded"));
     }
 
     #[test]
     fn five_voters_become_three_while_a_majority_of_those_is_up() {
         let configs = SpanConfigs::new(SpanConfig { replicas: 5, ..SpanConfig::default() }, []);
-        let of = |stores| verdict_of(&configs, stores, "1,2,3,4,5", &[4], USUAL);
+        let of = |stores| verdict_of(&configs, stores, "1,2,3,4,5", &[4], DEFAULT);
         assert_eq!(of("1 2? 3 4 5"), "Ready");
         assert_eq!(of("1 2? 3? 4 5"), "Ready");
         assert!(of("1 2? 3? 4 5~").starts_with("Refused"));
@@ -345,15 +347,15 @@ mod tests {
         };
         let constraints = vec![set("us", 2), set("eu", 1)];
         let configs = SpanConfigs::new(SpanConfig { constraints, ..SpanConfig::default() }, []);
-        let of = |stores, node, terms| verdict_of(&configs, stores, "1,2,3", &[node], terms);
+        let of = |stores, node, options| verdict_of(&configs, stores, "1,2,3", &[node], options);
         assert_eq!(of("1us 2us 3eu 4eu", 3, STRICT), "Ready");
         assert_eq!(
-            of("1us 2us 3eu 4eu", 2, USUAL),
+            of("1us 2us 3eu 4eu", 2, DEFAULT),
             "Degraded; 1 range will violate {+region=us:2} until another node meets it"
         );
-        assert!(of("1us 2us 3eu 4eu", 2, NEVER).starts_with("Refused"));
+        assert!(of("1us 2us 3eu 4eu", 2, NO_DEGRADED).starts_with("Refused"));
         assert_eq!(
-            of("1us 2us 3eu 4us", 3, USUAL),
+            of("1us 2us 3eu 4us", 3, DEFAULT),
             "Refused; n3 [1]: 0 of the nodes that stay can meet the constraint {+region=eu:1}: add \
              a node that does, or change the zone configuration"
         );
@@ -364,17 +366,17 @@ mod tests {
         let places = "1us 2us 3eu";
         let not_eu = config(&[(true, "eu")]);
         assert_eq!(
-            verdict_of(&not_eu, places, "1,2", &[1], USUAL),
+            verdict_of(&not_eu, places, "1,2", &[1], DEFAULT),
             "Degraded; 1 range will run with 1 of 3 replicas: the loss of the node that holds it is \
              the loss of their data"
         );
         let only_eu = config(&[(false, "eu")]);
         assert_eq!(
-            verdict_of(&only_eu, places, "3", &[3], USUAL),
+            verdict_of(&only_eu, places, "3", &[3], DEFAULT),
             "Refused; n3 [1]: 0 of 2 live stores are able to take a new replica for the range (0 \
              already have a voter, 0 already have a non-voter); replicas must match constraints \
              [{+region=eu}]"
         );
-        assert_eq!(verdict_of(&only_eu, places, "3", &[1], USUAL), "Ready");
+        assert_eq!(verdict_of(&only_eu, places, "3", &[1], DEFAULT), "Ready");
     }
 }

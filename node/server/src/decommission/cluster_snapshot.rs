@@ -1,4 +1,4 @@
-//! What becomes of one range when nodes leave.
+//! Simulates the effect on one range of decommissioning a set of nodes.
 
 use std::collections::BTreeSet;
 
@@ -10,48 +10,48 @@ use crdb_keys::{NodeId, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 use crdb_sql::RangeInfo;
 
-/// Fewer voters than this are fewer than anybody wants: there the number does not follow that of
-/// the nodes without a word.
+/// The number of voters below which a range counts as degraded. Down to this number, a range
+/// shrinks with the cluster without a warning.
 const VOTERS_MIN: usize = 3;
 
-/// Stores and configurations before and after some nodes left.
-pub(crate) struct Picture<'a> {
+/// The stores and span configurations of a cluster, before and after a decommission.
+pub(crate) struct ClusterSnapshot<'a> {
     configs: &'a SpanConfigs,
     stores: &'a [StoreInfo],
     after: Vec<StoreInfo>,
 }
 
-/// What the caller that wants nodes to leave puts up with.
+/// The loss of redundancy that the caller of a preflight accepts.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Terms {
-    /// Every range must have all its replicas, before and afterwards.
+pub(crate) struct PreflightOptions {
+    /// Requires every range to be fully replicated, before and after the decommission.
     pub(crate) strict: bool,
-    /// A range may go on with fewer replicas than it should have if there are not nodes enough.
+    /// Allows a range to stay under-replicated if too few nodes remain.
     pub(crate) allow_degraded: bool,
-    /// Even with a single one, also where that is not due to its constraints.
+    /// Also allows a range to keep a single replica when its constraints are not the cause.
     pub(crate) allow_single: bool,
 }
 
-/// What becomes of a range.
+/// The predicted state of a range after a decommission.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
-    /// It will have all its replicas.
-    Whole,
-    /// It will be served by fewer than it should have.
+pub(crate) enum RangeOutcome {
+    /// The range will have all its replicas.
+    FullyReplicated,
+    /// The range will be available but under-replicated.
     Degraded {
-        /// How many.
+        /// The number of replicas that it will have.
         replicas: usize,
-        /// How many it should have.
+        /// The number of replicas that it should have.
         wanted: usize,
     },
-    /// It will have all its replicas, but too few that meet this constraint.
+    /// The range will have all its replicas, but too few of them will meet this constraint.
     Misplaced(String),
-    /// Its replicas cannot leave, for that reason.
+    /// The replicas cannot be moved, for this reason.
     Blocked(String),
 }
 
-impl<'a> Picture<'a> {
-    /// The cluster of `stores`, from which `targets` leave.
+impl<'a> ClusterSnapshot<'a> {
+    /// Creates a snapshot of `stores` in which the nodes `targets` are to be decommissioned.
     pub(crate) fn new(
         configs: &'a SpanConfigs,
         stores: &'a [StoreInfo],
@@ -64,17 +64,17 @@ impl<'a> Picture<'a> {
         Self { configs, stores, after }
     }
 
-    /// The stores that stay.
-    pub(crate) fn staying(&self) -> impl Iterator<Item = &StoreInfo> {
+    /// The stores that remain after the decommission.
+    pub(crate) fn remaining_stores(&self) -> impl Iterator<Item = &StoreInfo> {
         self.after.iter().filter(|store| !store.decommissioning)
     }
 
-    /// Whether a node was on its way out before.
-    pub(crate) fn has_left(&self, node: NodeId) -> bool {
+    /// Whether `node` was already decommissioning before this request.
+    pub(crate) fn was_decommissioning(&self, node: NodeId) -> bool {
         self.stores.iter().any(|store| store.node_id == node && store.decommissioning)
     }
 
-    /// Whether the range is on its way to replicas that it should have and has not, as things are.
+    /// Whether the allocator has a step to take for `range` even without this decommission.
     pub(crate) fn is_in_repair(&self, range: &RangeInfo) -> bool {
         !matches!(self.next_action(range, self.stores), Action::None | Action::Wait(_))
     }
@@ -99,69 +99,82 @@ impl<'a> Picture<'a> {
         let holds = |store: &StoreInfo| {
             range.descriptor.replicas.iter().any(|it| it.store_id == store.store_id.get())
         };
-        let down = self.staying().filter(|it| it.status == StoreStatus::Suspect && holds(it));
+        let down =
+            self.remaining_stores().filter(|it| it.status == StoreStatus::Suspect && holds(it));
         let down: Vec<_> = down.collect();
         (waits && !down.is_empty())
             .then(|| format!("it waits for {} to answer again, or to count as dead", names(&down)))
     }
 
-    /// What becomes of a range that has replicas on nodes that leave.
-    pub(crate) fn fate(&self, range: &RangeInfo, terms: Terms) -> Fate {
+    /// Predicts the outcome for a range that has replicas on the nodes to be decommissioned.
+    pub(crate) fn simulate_removal(
+        &self,
+        range: &RangeInfo,
+        options: PreflightOptions,
+    ) -> RangeOutcome {
         if range.status.is_none() {
             let text = "the range does not answer: first start the nodes that hold its replicas";
-            return Fate::Blocked(text.to_owned());
+            return RangeOutcome::Blocked(text.to_owned());
         }
         let config = self.configs.at(&range.descriptor.start_key);
-        let voters = self.fate_of_voters(settled(&range.descriptor), config, terms);
-        if matches!(voters, Fate::Blocked(_)) {
+        let voters = self.voter_outcome(after_conf_change(&range.descriptor), config, options);
+        if matches!(voters, RangeOutcome::Blocked(_)) {
             return voters;
         }
-        match (self.fate_of_places(config, terms), self.awaited_nodes(range)) {
-            (blocked @ Fate::Blocked(_), _) => blocked,
-            (_, Some(awaited)) => Fate::Blocked(awaited),
-            (places, None) if voters == Fate::Whole => places,
+        match (self.placement_outcome(config, options), self.awaited_nodes(range)) {
+            (blocked @ RangeOutcome::Blocked(_), _) => blocked,
+            (_, Some(awaited)) => RangeOutcome::Blocked(awaited),
+            (places, None) if voters == RangeOutcome::FullyReplicated => places,
             (_, None) => voters,
         }
     }
 
-    /// The reason why a replica does not leave a decommissioning node. Once the node has `stalled`,
-    /// that includes waits which usually pass, such as for a snapshot.
+    /// Returns the reason why a replica cannot move off a decommissioning node. Once the node has
+    /// `stalled`, this includes waits that usually end by themselves, such as for a snapshot.
     pub(crate) fn blocker(&self, range: &RangeInfo, stalled: bool) -> Option<String> {
-        // The mildest terms: only what no flag could overcome is a blocker.
-        let terms = Terms { strict: false, allow_degraded: true, allow_single: true };
-        if let Fate::Blocked(reason) = self.fate(range, terms) {
+        // With the most permissive options, only what no flag can override is a blocker.
+        let options = PreflightOptions { strict: false, allow_degraded: true, allow_single: true };
+        if let RangeOutcome::Blocked(reason) = self.simulate_removal(range, options) {
             return Some(reason);
         }
         let waits_for = &range.status.as_ref()?.waits_for;
         (stalled && !waits_for.is_empty()).then(|| waits_for.clone())
     }
 
-    /// What the departure does to per-replica constraints and to non-voters. A dead node fills no
-    /// place, so it may always go.
-    fn fate_of_places(&self, config: &SpanConfig, terms: Terms) -> Fate {
+    /// Predicts the effect on per-replica constraints and non-voters. A dead node satisfies no
+    /// constraint, so it may always be removed.
+    fn placement_outcome(&self, config: &SpanConfig, options: PreflightOptions) -> RangeOutcome {
         let usable = |store: &&StoreInfo| !store.is_bad() && config.allows(store);
         let before: Vec<_> = self.stores.iter().filter(usable).collect();
         let after: Vec<_> = self.after.iter().filter(usable).collect();
-        let tolerant = terms.allow_degraded && !terms.strict;
+        let tolerant = options.allow_degraded && !options.strict;
         let sets = config.constraints.iter().chain(&config.voter_constraints);
-        let hurt = sets.filter(|set| set.shortfall(&after) > set.shortfall(&before));
-        let hurt = hurt.map(|set| (after.iter().filter(|it| set.allows(it)).count(), shown(set)));
+        let violated = sets.filter(|set| set.shortfall(&after) > set.shortfall(&before));
+        let violated = violated
+            .map(|set| (after.iter().filter(|it| set.allows(it)).count(), format_conjunction(set)));
         let (replicas, wanted) = (after.len(), config.replicas as usize);
-        match hurt.min() {
-            Some((left, set)) if left > 0 && tolerant => Fate::Misplaced(set),
-            Some((left, set)) => Fate::Blocked(format!(
+        match violated.min() {
+            Some((left, set)) if left > 0 && tolerant => RangeOutcome::Misplaced(set),
+            Some((left, set)) => RangeOutcome::Blocked(format!(
                 "{left} of the nodes that stay can meet the constraint {set}: add a node that does, \
                  or change the zone configuration"
             )),
-            None if config.non_voters == 0 || replicas >= wanted.min(before.len()) => Fate::Whole,
-            None if tolerant => Fate::Degraded { replicas, wanted },
-            None => {
-                Fate::Blocked(format!("no node is left for a non-voter of its {wanted} replicas"))
+            None if config.non_voters == 0 || replicas >= wanted.min(before.len()) => {
+                RangeOutcome::FullyReplicated
             }
+            None if tolerant => RangeOutcome::Degraded { replicas, wanted },
+            None => RangeOutcome::Blocked(format!(
+                "no node is left for a non-voter of its {wanted} replicas"
+            )),
         }
     }
 
-    fn fate_of_voters(&self, range: RangeDescriptor, config: &SpanConfig, terms: Terms) -> Fate {
+    fn voter_outcome(
+        &self,
+        range: RangeDescriptor,
+        config: &SpanConfig,
+        options: PreflightOptions,
+    ) -> RangeOutcome {
         let find = |id| self.after.iter().find(|store| store.store_id.get() == id);
         let mut stay: Vec<&StoreInfo> = Vec::new();
         for replica in &range.replicas {
@@ -169,7 +182,9 @@ impl<'a> Picture<'a> {
             match find(replica.store_id) {
                 Some(store) if store.is_bad() || !config.allows_voter(store) => {}
                 Some(store) => stay.push(store),
-                None => return Fate::Blocked(format!("nothing is known here of n{node} yet")),
+                None => {
+                    return RangeOutcome::Blocked(format!("nothing is known here of n{node} yet"));
+                }
             }
         }
         let holds =
@@ -179,52 +194,66 @@ impl<'a> Picture<'a> {
             .iter()
             .filter(|it| it.is_candidate() && config.allows_voter(it) && !holds(it));
         let (free, wanted) = (free.count(), replica_target(&range, &self.after, config));
-        let cannot_grow = || Fate::Blocked(self.allocation_error(config, free, stay.len()));
+        let cannot_grow = || RangeOutcome::Blocked(self.allocation_error(config, free, stay.len()));
         if stay.len() + free < wanted {
             return cannot_grow();
         }
         // The allocator keeps live voters first, and new ones are live.
-        let unsure: Vec<_> = stay.iter().copied().filter(|it| !is_dependable(it)).collect();
+        let unsure: Vec<_> = stay.iter().copied().filter(|it| !counts_for_quorum(it)).collect();
         let sure = stay.len().max(wanted) - unsure.len();
         if sure * 2 <= wanted {
             let state = match unsure.iter().any(|store| store.status != StoreStatus::Live) {
                 true => "do not answer",
                 false => "their nodes are draining",
             };
-            return Fate::Blocked(format!("its replicas on {} stay, and {state}", names(&unsure)));
+            return RangeOutcome::Blocked(format!(
+                "its replicas on {} stay, and {state}",
+                names(&unsure)
+            ));
         }
         if wanted >= VOTERS_MIN || wanted >= replica_target(&range, self.stores, config) {
-            return self.whole(&range, config, terms);
+            return self.fully_replicated(&range, config, options);
         }
-        // One that is alone because of its constraints was meant to be near, not to be safe. One
-        // that was alone before is no worse off while there is another node for it.
-        let constrained = self.staying().any(|store| !config.allows_voter(store));
+        // A range that its constraints confine to one replica was configured for locality, not for
+        // durability. A range that already had one replica loses nothing while a second node is
+        // live.
+        let constrained = self.remaining_stores().any(|store| !config.allows_voter(store));
         let leaves = stay.len() < range.replicas.len();
-        let live = self.staying().filter(|store| store.status == StoreStatus::Live).count();
+        let live =
+            self.remaining_stores().filter(|store| store.status == StoreStatus::Live).count();
         let single = wanted < 2 && !constrained && (leaves || live < 2);
-        if terms.strict || !terms.allow_degraded || (single && !terms.allow_single) {
+        if options.strict || !options.allow_degraded || (single && !options.allow_single) {
             return cannot_grow();
         }
         let lacks = lacks_below(&range, self.stores, config);
-        Fate::Degraded { replicas: wanted, wanted: lacks }
+        RangeOutcome::Degraded { replicas: wanted, wanted: lacks }
     }
 
-    /// A range that will lack nothing; the caller that is strict wants that now.
-    fn whole(&self, range: &RangeDescriptor, config: &SpanConfig, terms: Terms) -> Fate {
+    /// The outcome for a range that will be fully replicated. Strict mode requires that it already
+    /// is.
+    fn fully_replicated(
+        &self,
+        range: &RangeDescriptor,
+        config: &SpanConfig,
+        options: PreflightOptions,
+    ) -> RangeOutcome {
         let live = range.replicas.iter().filter(|replica| {
             let store = self.stores.iter().find(|store| store.store_id.get() == replica.store_id);
             store.is_some_and(|store| store.status == StoreStatus::Live)
         });
         let (live, wanted) = (live.count(), lacks_below(range, self.stores, config));
-        if terms.strict && live < wanted {
-            return Fate::Blocked(format!("the range has {live} of {wanted} replicas already"));
+        if options.strict && live < wanted {
+            return RangeOutcome::Blocked(format!(
+                "the range has {live} of {wanted} replicas already"
+            ));
         }
-        Fate::Whole
+        RangeOutcome::FullyReplicated
     }
 
-    /// That there is no store for a replica, in the words that administrators know.
+    /// The error for a replica that no store can take, in CockroachDB's wording.
     fn allocation_error(&self, config: &SpanConfig, free: usize, voters: usize) -> String {
-        let live = self.staying().filter(|store| store.status == StoreStatus::Live).count();
+        let live =
+            self.remaining_stores().filter(|store| store.status == StoreStatus::Live).count();
         let have = if voters == 1 { "already has" } else { "already have" };
         let mut text = format!(
             "{free} of {live} live stores are able to take a new replica for the range \
@@ -238,11 +267,11 @@ impl<'a> Picture<'a> {
             ("voting replicas must match voter_constraints", &config.voter_constraints),
         ] {
             if !sets.is_empty() {
-                let all: Vec<String> = sets.iter().map(shown).collect();
+                let all: Vec<String> = sets.iter().map(format_conjunction).collect();
                 text.push_str(&format!("; {rule} [{}]", all.join(" ")));
             }
         }
-        let down = self.staying().filter(|it| it.status != StoreStatus::Live);
+        let down = self.remaining_stores().filter(|it| it.status != StoreStatus::Live);
         let down: Vec<_> = down.filter(|store| config.allows_voter(store)).collect();
         if !down.is_empty() {
             text.push_str(&format!("; start or decommission {} first (down)", names(&down)));
@@ -251,8 +280,8 @@ impl<'a> Picture<'a> {
     }
 }
 
-/// Whether a quorum can count on a store. One that drains is about to stop.
-pub(crate) fn is_dependable(store: &StoreInfo) -> bool {
+/// Whether a store counts towards a quorum. A draining store does not, as it is about to stop.
+pub(crate) fn counts_for_quorum(store: &StoreInfo) -> bool {
     store.status == StoreStatus::Live && !store.draining
 }
 
@@ -260,12 +289,12 @@ fn names(stores: &[&StoreInfo]) -> String {
     stores.iter().map(|store| store.node_id.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-fn shown(conjunction: &Conjunction) -> String {
+fn format_conjunction(conjunction: &Conjunction) -> String {
     format!("{{{conjunction}}}")
 }
 
-/// The range with the voters that it has once the change under way is over.
-fn settled(range: &RangeDescriptor) -> RangeDescriptor {
+/// Returns `range` with the voters that it will have after the current configuration change.
+fn after_conf_change(range: &RangeDescriptor) -> RangeDescriptor {
     let mut range = range.clone();
     range.replicas.retain(|replica| {
         matches!(replica.r#type(), ReplicaType::Voter | ReplicaType::VoterIncoming)
