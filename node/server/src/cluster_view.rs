@@ -25,7 +25,7 @@ use tracing::warn;
 
 use crate::clock::elapsed;
 use crate::critical_localities;
-use crate::peer::{PeerAddress, PeerBook};
+use crate::peer::{AddressBook, PeerAddress};
 
 /// A node heard of this lately counts as alive although its record could not be read again.
 const HEARD_LATELY: Duration = Duration::from_secs(3);
@@ -56,7 +56,7 @@ impl ClusterView {
     }
 
     /// Learns what ranges should be like.
-    pub fn learn_configs(&self, configs: &SpanConfigs) {
+    pub fn update_configs(&self, configs: &SpanConfigs) {
         let usual = crdb_allocator::SpanConfig::default().replicas;
         let all = Span::new(layout::KEY_MIN, layout::KEY_MAX);
         let sparse = configs.within(&all).any(|config| config.replicas < usual);
@@ -64,7 +64,7 @@ impl ClusterView {
     }
 
     /// Learns a descriptor; returns whether it was news.
-    pub fn learn_node(&self, descriptor: NodeDescriptor) -> bool {
+    pub fn update_descriptor(&self, descriptor: NodeDescriptor) -> bool {
         if descriptor.node_id == 0 {
             return false;
         }
@@ -87,7 +87,7 @@ impl ClusterView {
     }
 
     /// Learns the load of a store.
-    pub fn learn_stats(&self, stats: StoreStats) {
+    pub fn update_stats(&self, stats: StoreStats) {
         let mut nodes = self.nodes.write();
         let node = nodes.entry(NodeId(stats.node_id)).or_default();
         if node.stats.as_ref().is_none_or(|known| known.reported_at_nanos < stats.reported_at_nanos)
@@ -97,7 +97,7 @@ impl ClusterView {
     }
 
     /// Learns a liveness record, unless a later one is known: reads overtake each other.
-    pub fn learn_record(&self, record: LivenessRecord) {
+    pub fn update_liveness(&self, record: LivenessRecord) {
         let mut nodes = self.nodes.write();
         let node = nodes.entry(record.node).or_default();
         if node.record.as_ref().is_some_and(|known| known.revision >= record.revision) {
@@ -110,7 +110,7 @@ impl ClusterView {
     }
 
     /// Notes that a node was heard at `now`.
-    pub fn heard(&self, node: NodeId, now: Duration) {
+    pub fn record_contact(&self, node: NodeId, now: Duration) {
         self.nodes.write().entry(node).or_default().heard = Some(now);
     }
 
@@ -265,7 +265,7 @@ fn lacking(rows: &[NodeStatus], total: u64) -> u64 {
 }
 
 /// A membership as the admin service names it.
-pub(crate) fn shown_membership(membership: Membership) -> admin::Membership {
+pub(crate) fn admin_membership(membership: Membership) -> admin::Membership {
     match membership {
         Membership::Active => admin::Membership::Active,
         Membership::Decommissioning => admin::Membership::Decommissioning,
@@ -319,7 +319,7 @@ impl KnownNode {
                 Health::Dead => admin::Liveness::Dead,
             }
             .into(),
-            membership: shown_membership(record.map(|r| r.membership).unwrap_or_default()).into(),
+            membership: admin_membership(record.map(|r| r.membership).unwrap_or_default()).into(),
             draining: record.is_some_and(|r| r.draining),
             replicas: stats.replicas,
             leases: stats.leases,
@@ -339,7 +339,7 @@ impl KnownNode {
     }
 }
 
-impl PeerBook for ClusterView {
+impl AddressBook for ClusterView {
     fn peer_address(&self, node: NodeId) -> Option<PeerAddress> {
         let nodes = self.nodes.read();
         let descriptor = nodes.get(&node)?.descriptor.as_ref()?;
@@ -351,12 +351,12 @@ impl PeerBook for ClusterView {
 }
 
 /// Where the nodes are to which links are kept: not where nobody is any more.
-pub(crate) struct LinkBook {
+pub(crate) struct LinkAddressBook {
     pub(crate) view: Arc<ClusterView>,
     pub(crate) clock: Clock,
 }
 
-impl PeerBook for LinkBook {
+impl AddressBook for LinkAddressBook {
     fn peer_address(&self, node: NodeId) -> Option<PeerAddress> {
         if self.view.is_gone(node, self.clock.now(), elapsed()) {
             return None;
@@ -386,10 +386,10 @@ mod tests {
     #[test]
     fn a_later_revision_moves_a_node_but_another_store_never_does() {
         let view = ClusterView::default();
-        assert!(view.learn_node(descriptor("s", 1, "old:1")));
-        assert!(!view.learn_node(descriptor("s", 1, "same:1")));
-        assert!(view.learn_node(descriptor("s", 2, "new:1")));
-        assert!(!view.learn_node(descriptor("other", 9, "thief:1")));
+        assert!(view.update_descriptor(descriptor("s", 1, "old:1")));
+        assert!(!view.update_descriptor(descriptor("s", 1, "same:1")));
+        assert!(view.update_descriptor(descriptor("s", 2, "new:1")));
+        assert!(!view.update_descriptor(descriptor("other", 9, "thief:1")));
         assert_eq!(view.peer_address(NodeId(2)).unwrap().address, "new:1");
     }
 
@@ -401,7 +401,7 @@ mod tests {
             let tier = |key: &str, value: &str| kv::Tier { key: key.into(), value: value.into() };
             let locality = vec![tier("region", region), tier("zone", zone)];
             let one = descriptor(&format!("s{id}"), 1, "a:1");
-            assert!(view.learn_node(NodeDescriptor { node_id: id, locality, ..one }));
+            assert!(view.update_descriptor(NodeDescriptor { node_id: id, locality, ..one }));
         }
         let shared = [2, 3, 4, 5].map(|other| view.shared_tiers(NodeId(1), NodeId(other)));
         assert_eq!(shared, [1, 0, 2, 0]);
@@ -419,24 +419,24 @@ mod tests {
         // It was decommissioned and came back; the read from between arrives last.
         let (active, gone) = (Membership::Active, Membership::Decommissioned);
         for (revision, membership) in [(1, active), (5, active), (4, gone), (2, gone)] {
-            view.learn_record(record(revision, membership));
+            view.update_liveness(record(revision, membership));
             assert_eq!(view.removed(NodeId(2)), None, "revision {revision}");
         }
-        view.learn_record(record(6, gone));
+        view.update_liveness(record(6, gone));
         assert_eq!(view.removed(NodeId(2)).unwrap().node, NodeId(2));
     }
 
     #[test]
     fn whose_a_number_is_says_the_liveness_record() {
         let view = ClusterView::default();
-        assert!(view.learn_node(descriptor("thief", 7, "thief:1")));
+        assert!(view.update_descriptor(descriptor("thief", 7, "thief:1")));
         let store_uuid = "s".to_owned();
         let record =
             LivenessRecord { node: NodeId(2), store_uuid, revision: 1, ..Default::default() };
-        view.learn_record(record);
+        view.update_liveness(record);
         assert_eq!(view.peer_address(NodeId(2)), None);
-        assert!(!view.learn_node(descriptor("thief", 8, "thief:1")));
-        assert!(view.learn_node(descriptor("s", 1, "a:1")));
+        assert!(!view.update_descriptor(descriptor("thief", 8, "thief:1")));
+        assert!(view.update_descriptor(descriptor("s", 1, "a:1")));
         assert_eq!(view.store_of(NodeId(2)).as_deref(), Some("s"));
     }
 
@@ -444,11 +444,11 @@ mod tests {
     fn a_decommissioned_node_is_called_while_its_process_lives() {
         let view = Arc::new(ClusterView::default());
         let clock = crate::clock::hybrid(Duration::from_millis(500));
-        let book = LinkBook { view: Arc::clone(&view), clock };
-        view.learn_node(descriptor("s", 1, "a:1"));
+        let book = LinkAddressBook { view: Arc::clone(&view), clock };
+        view.update_descriptor(descriptor("s", 1, "a:1"));
         let learn = |revision, membership, expiration| {
             let node = NodeId(2);
-            view.learn_record(LivenessRecord {
+            view.update_liveness(LivenessRecord {
                 node,
                 membership,
                 revision,
@@ -472,25 +472,25 @@ mod tests {
         // An administrator can still ask for it.
         assert!(view.peer_address(NodeId(2)).is_some());
         // It was taken back, which this node has not read yet: it calls here.
-        view.heard(NodeId(2), elapsed());
+        view.record_contact(NodeId(2), elapsed());
         assert!(called());
     }
 
     #[test]
     fn a_lapsed_record_makes_a_node_suspect_unless_it_was_just_heard() {
         let view = ClusterView::default();
-        view.learn_node(descriptor("s", 1, "a:1"));
+        view.update_descriptor(descriptor("s", 1, "a:1"));
         let expiration = Timestamp::new(100 * SECOND, 0);
         let record =
             LivenessRecord { node: NodeId(2), expiration, revision: 1, ..Default::default() };
-        view.learn_record(record);
+        view.update_liveness(record);
         let liveness = |wall: u64, mono: u64| {
             let now = Timestamp::new(wall * SECOND, 0);
             view.status(now, Duration::from_secs(mono), 0).nodes[0].liveness()
         };
         assert_eq!(liveness(99, 50), admin::Liveness::Live);
         assert_eq!(liveness(101, 50), admin::Liveness::Suspect);
-        view.heard(NodeId(2), Duration::from_secs(49));
+        view.record_contact(NodeId(2), Duration::from_secs(49));
         assert_eq!(liveness(101, 50), admin::Liveness::Live);
         assert_eq!(liveness(500, 53), admin::Liveness::Dead);
         view.settings.load([("server.time_until_store_dead", "10m")]);
@@ -502,10 +502,10 @@ mod tests {
     fn unavailable_ranges_are_counted_by_the_live_nodes() {
         let view = ClusterView::default();
         for (node_id, expires, ranges_unavailable) in [(1, 200, 1), (2, 100, 7)] {
-            view.learn_node(NodeDescriptor { node_id, ..descriptor("s", 1, "a:1") });
+            view.update_descriptor(NodeDescriptor { node_id, ..descriptor("s", 1, "a:1") });
             let (node, expiration) = (NodeId(node_id), Timestamp::new(expires * SECOND, 0));
-            view.learn_record(LivenessRecord { node, expiration, ..Default::default() });
-            view.learn_stats(StoreStats { node_id, ranges_unavailable, ..Default::default() });
+            view.update_liveness(LivenessRecord { node, expiration, ..Default::default() });
+            view.update_stats(StoreStats { node_id, ranges_unavailable, ..Default::default() });
         }
         let at = |wall: u64| {
             let now = Timestamp::new(wall * SECOND, 0);

@@ -19,12 +19,12 @@ use prometheus_client::registry::Registry;
 use crate::node::ClockOffsets;
 
 type Level = Gauge<u64, AtomicU64>;
-type Read = fn(&Reading) -> u64;
+type Read = fn(&MetricValues) -> u64;
 type SignedLevel = Gauge<i64, AtomicI64>;
 
 /// Values read when somebody asks for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Reading {
+pub struct MetricValues {
     /// Nodes whose liveness record is valid.
     pub live_nodes: u64,
     /// Ranges known.
@@ -341,7 +341,7 @@ impl Metrics {
 
     /// The metrics in the Prometheus text format, with the values of `reading`.
     #[must_use]
-    pub fn encode(&self, reading: &Reading) -> String {
+    pub fn encode(&self, reading: &MetricValues) -> String {
         for (gauge, read) in &self.gauges {
             gauge.set(read(reading));
         }
@@ -365,18 +365,19 @@ mod tests {
         let metrics = Metrics::default();
         let locality = "region=a,zone=\"1".to_owned();
         metrics.set_critical_localities(vec![CriticalLocality { locality, ranges: 4 }]);
-        let text = metrics.encode(&Reading::default());
+        let text = metrics.encode(&MetricValues::default());
         assert!(
             text.contains(r#"critical_locality_ranges{locality="region=a,zone=\"1"} 4"#),
             "{text}"
         );
         metrics.set_critical_localities(Vec::new());
-        assert!(!metrics.encode(&Reading::default()).contains("critical_locality_ranges{"));
+        assert!(!metrics.encode(&MetricValues::default()).contains("critical_locality_ranges{"));
     }
 
     #[test]
     fn names_are_those_tools_expect() {
-        let text = Metrics::default().encode(&Reading { live_nodes: 3, ..Reading::default() });
+        let text =
+            Metrics::default().encode(&MetricValues { live_nodes: 3, ..MetricValues::default() });
         assert!(text.contains("\nliveness_livenodes 3\n"), "{text}");
         assert!(text.contains("\nreplicas_leaseholders 0\n"), "{text}");
         assert!(text.contains("\nraft_commandsproposed 0\n"), "{text}");
@@ -392,7 +393,7 @@ mod tests {
             ambiguous: 5,
             ..TxnCounts::default()
         };
-        let text = Metrics::default().encode(&Reading { txns, ..Reading::default() });
+        let text = Metrics::default().encode(&MetricValues { txns, ..MetricValues::default() });
         for line in [
             "txn_restarts_writetooold 1",
             "txn_restarts_serializable 2",
@@ -410,7 +411,8 @@ mod tests {
             ContentionCounts { waiting: 2, wait_nanos: 2_500_000_000, ..Default::default() };
         contention.waits[4] = 3;
         contention.waits[10] = 1;
-        let text = Metrics::default().encode(&Reading { contention, ..Reading::default() });
+        let text =
+            Metrics::default().encode(&MetricValues { contention, ..MetricValues::default() });
         let name = "\nkv_concurrency_lock_wait_seconds";
         for line in ["_sum 2.5", "_count 4", "_bucket{le=\"0.05\"} 0", "_bucket{le=\"0.1\"} 3"] {
             assert!(text.contains(&format!("{name}{line}\n")), "{line}: {text}");

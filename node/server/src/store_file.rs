@@ -94,12 +94,12 @@ pub struct StoreIdent {
     /// is in the store.
     pub version: Version,
     /// Cluster and node, once it belongs to one.
-    pub member: Option<Member>,
+    pub member: Option<StoreMembership>,
 }
 
 /// Membership of a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
+pub struct StoreMembership {
     /// UUID of the cluster.
     pub cluster_id: String,
     /// Number of the node.
@@ -265,7 +265,7 @@ fn ident_from_json(value: &Value) -> Result<StoreIdent, &'static str> {
     let text = |value: &Value| value.as_str().filter(|s| !s.is_empty()).map(str::to_owned);
     let member = match &value["member"] {
         Value::Null => None,
-        member => Some(Member {
+        member => Some(StoreMembership {
             cluster_id: text(&member["cluster_id"]).ok_or("member.cluster_id")?,
             node_id: member["node_id"]
                 .as_u64()
@@ -298,7 +298,7 @@ mod tests {
         StoreIdent {
             store_uuid: "3f0b".into(),
             version: Version::NEWEST,
-            member: Some(Member {
+            member: Some(StoreMembership {
                 cluster_id: "c1".into(),
                 node_id: 3,
                 bootstrap: Some(Bootstrap { reserved: vec!["a:1".into(), "b:2".into()] }),

@@ -13,7 +13,7 @@
 //! data.
 //!
 //! An entry may be a name that stands for several nodes, this one among them, as it is under an
-//! orchestrator. All of them are asked; see [`PeerAnswer::of_all`].
+//! orchestrator. All of them are asked; see [`VoteOutcome::of_all`].
 //!
 //! Invariants:
 //! 1. A node with a promise outstanding neither makes a cluster nor promises to another attempt.
@@ -39,7 +39,7 @@ const RETRY: Duration = Duration::from_millis(500);
 /// A peer heard of this lately counts as reachable.
 const SEEN: Duration = Duration::from_secs(3);
 /// How long one request for a promise may take before the peer counts as unreachable.
-pub const ASK_TIMEOUT: Duration = Duration::from_millis(1500);
+pub const VOTE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// How long `init` asks peers that do not answer. With the last request it stays within the
 /// [`WRITE_WINDOW`].
 const MANUAL_PATIENCE: Duration = Duration::from_secs(3);
@@ -48,7 +48,7 @@ const MANUAL_PATIENCE: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
     /// Send this to the peer and report the answer.
-    Ask {
+    RequestVote {
         /// Where to.
         peer: Address,
         /// What.
@@ -91,7 +91,7 @@ pub enum InitRefusal {
 
 /// What a peer answered.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum PeerAnswer {
+pub enum VoteOutcome {
     /// It answered.
     Response(PromiseResponse),
     /// No answer was had.
@@ -100,7 +100,7 @@ pub enum PeerAnswer {
     Incomplete,
 }
 
-impl PeerAnswer {
+impl VoteOutcome {
     /// What the answers of all processes behind one name amount to; `None` is one that did not
     /// answer. A member of a cluster outweighs a refusal, a refusal outweighs silence, and
     /// only promises of all are a promise.
@@ -204,19 +204,19 @@ impl Formation {
     }
 
     /// Notes that an uninitialised process answered at `peer`.
-    pub fn peer_seen(&mut self, peer: &Address, now: Duration) {
+    pub fn peer_reachable(&mut self, peer: &Address, now: Duration) {
         self.seen.insert(peer.normalized(), now);
         self.silent.remove(&peer.normalized());
     }
 
     /// Notes that nobody answered at `peer`.
-    pub fn peer_silent(&mut self, peer: &Address) {
+    pub fn peer_unreachable(&mut self, peer: &Address) {
         self.silent.insert(peer.normalized());
     }
 
     /// Whether all entries that were asked answered when they were asked last.
     #[must_use]
-    pub fn hears_all(&self) -> bool {
+    pub fn all_peers_reachable(&self) -> bool {
         self.silent.is_empty()
     }
 
@@ -226,7 +226,7 @@ impl Formation {
     pub fn waits_for_others(&self) -> bool {
         let mut others = self.join.entries().iter().filter(|entry| **entry != self.own);
         let needs_init = !self.auto && others.all(|peer| self.seen.contains_key(peer));
-        self.cluster_id.is_none() && (needs_init || !self.hears_all())
+        self.cluster_id.is_none() && (needs_init || !self.all_peers_reachable())
     }
 
     /// Lets time pass.
@@ -306,11 +306,11 @@ impl Formation {
     }
 
     /// Takes a peer's answer to attempt `attempt`.
-    pub fn on_answer(
+    pub fn on_response(
         &mut self,
         attempt: &str,
         peer: &Address,
-        answer: &PeerAnswer,
+        answer: &VoteOutcome,
         now: Duration,
     ) -> Vec<Action> {
         let Some(current) = self.attempt.as_mut().filter(|current| current.id == attempt) else {
@@ -321,9 +321,9 @@ impl Formation {
         let asked = state.asked.unwrap_or(now);
         let promised_at = |first: Option<Duration>| Some(first.map_or(asked, |t| t.min(asked)));
         let response = match answer {
-            PeerAnswer::Response(response) => response,
-            PeerAnswer::Unreachable => return self.drive(now),
-            PeerAnswer::Incomplete => {
+            VoteOutcome::Response(response) => response,
+            VoteOutcome::Unreachable => return self.drive(now),
+            VoteOutcome::Incomplete => {
                 current.first_promise = promised_at(current.first_promise);
                 return self.drive(now);
             }
@@ -472,7 +472,7 @@ impl Formation {
                 attempt: attempt.id.clone(),
                 manual: attempt.manual,
             };
-            actions.push(Action::Ask { peer: address.clone(), request });
+            actions.push(Action::RequestVote { peer: address.clone(), request });
         }
         actions
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use goldenscript::Command;
 use test_each_file::test_each_path;
 
-use super::{Action, Formation, PeerAnswer};
+use super::{Action, Formation, VoteOutcome};
 use crate::address::{Address, JoinList};
 
 /// The name that stands for all nodes.
@@ -40,7 +40,7 @@ impl World {
     fn perform(&mut self, name: &str, actions: Vec<Action>) {
         for action in actions {
             match action {
-                Action::Ask { peer, request } => self.ask(name, &peer, &request),
+                Action::RequestVote { peer, request } => self.ask(name, &peer, &request),
                 Action::Bootstrap { attempt, cluster_id, silent } => {
                     let slow = self.slow.iter().any(|n| n == name);
                     let node = self.nodes.get_mut(name).expect("the node exists");
@@ -79,15 +79,15 @@ impl World {
                 let response = node.on_request(request, self.now);
                 let verdict = if response.promised { "promised" } else { &response.reason };
                 writeln!(self.out, "{name} asks {}: {verdict}", peer.host).unwrap();
-                PeerAnswer::Response(response)
+                VoteOutcome::Response(response)
             }
             None => {
                 writeln!(self.out, "{name} asks {}: no answer", peer.host).unwrap();
-                PeerAnswer::Unreachable
+                VoteOutcome::Unreachable
             }
         };
         let node = self.nodes.get_mut(name).expect("the node exists");
-        let actions = node.on_answer(&request.attempt, peer, &answer, self.now);
+        let actions = node.on_response(&request.attempt, peer, &answer, self.now);
         self.perform(name, actions);
     }
 
@@ -110,8 +110,8 @@ impl World {
             answers.push(answer);
         }
         let node = self.nodes.get_mut(name).expect("the node exists");
-        let answer = PeerAnswer::of_all(answers);
-        let actions = node.on_answer(&request.attempt, peer, &answer, self.now);
+        let answer = VoteOutcome::of_all(answers);
+        let actions = node.on_response(&request.attempt, peer, &answer, self.now);
         self.perform(name, actions);
     }
 
@@ -130,7 +130,7 @@ impl World {
                 let now = self.now;
                 let node = self.nodes.get_mut(&name).expect("the node exists");
                 for peer in up.iter().filter(|n| **n != name) {
-                    node.peer_seen(&format!("{peer}:26257").parse().unwrap(), now);
+                    node.peer_reachable(&format!("{peer}:26257").parse().unwrap(), now);
                 }
                 let before = self.out.len();
                 let actions = node.tick(now);
@@ -209,13 +209,13 @@ fn a_node_waits_for_silent_peers_and_for_init() {
     };
     let mut alone = node(true);
     assert!(!alone.waits_for_others(), "nobody was asked yet");
-    alone.peer_silent(&peer);
-    assert!(alone.waits_for_others() && !alone.hears_all());
-    alone.peer_seen(&peer, Duration::ZERO);
+    alone.peer_unreachable(&peer);
+    assert!(alone.waits_for_others() && !alone.all_peers_reachable());
+    alone.peer_reachable(&peer, Duration::ZERO);
     assert!(!alone.waits_for_others(), "what is missing now is this node's own work");
     let mut by_hand = node(false);
     assert!(!by_hand.waits_for_others());
-    by_hand.peer_seen(&peer, Duration::ZERO);
+    by_hand.peer_reachable(&peer, Duration::ZERO);
     assert!(by_hand.waits_for_others(), "init has to be called");
     by_hand.set_member("x".to_owned());
     assert!(!by_hand.waits_for_others());

@@ -8,7 +8,7 @@
 //! A trusted proxy may put one PROXY header in front, which is consumed; the same rules then apply
 //! to the bytes behind it. With a header of its own, the proxy retires the sessions that it relays.
 //!
-//! A connection has [`Bounds::deadline`] to name its protocol, and holds one of [`Bounds::slots`]
+//! A connection has [`AcceptLimits::deadline`] to name its protocol, and holds one of [`AcceptLimits::slots`]
 //! meanwhile. A SQL session keeps that slot, a gRPC connection exchanges it for one of its own, and
 //! a peer's stream returns it once its offer is answered. There are more slots than sessions, so no
 //! kind of client keeps another kind out.
@@ -46,7 +46,7 @@ const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// The limits that the RPC and SQL listeners share.
 #[derive(Clone, Debug)]
-pub(crate) struct Bounds {
+pub(crate) struct AcceptLimits {
     /// Timeout for a client to name its protocol.
     pub deadline: Duration,
     /// Slots for SQL sessions and for connections that have not named their protocol. Sharing them
@@ -54,7 +54,7 @@ pub(crate) struct Bounds {
     pub slots: Arc<Slots>,
 }
 
-impl Bounds {
+impl AcceptLimits {
     pub(crate) fn new(slots: usize, limits: &Limits) -> Self {
         Self { deadline: limits.stranger_timeout, slots: Slots::new(slots, limits) }
     }
@@ -86,14 +86,14 @@ pub(crate) struct Destinations {
 
 /// The other end of a connection.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Peer {
+pub(crate) struct RemoteAddress {
     /// The client, as the socket or a PROXY header names it.
     pub client: SocketAddr,
     /// The proxy that sent the header.
     pub proxy: Option<IpAddr>,
 }
 
-impl fmt::Display for Peer {
+impl fmt::Display for RemoteAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.proxy {
             Some(proxy) => write!(f, "{} via {proxy}", self.client),
@@ -114,7 +114,7 @@ pub(crate) trait SqlHandler: Send + Sync {
     fn serve(
         self: Arc<Self>,
         stream: TcpStream,
-        peer: Peer,
+        peer: RemoteAddress,
         slot: Slot,
     ) -> futures::future::BoxFuture<'static, ()>;
 }
@@ -123,7 +123,7 @@ pub(crate) trait SqlHandler: Send + Sync {
 pub(crate) async fn accept_loop(
     listener: TcpListener,
     accepts: Accepts,
-    bounds: Bounds,
+    bounds: AcceptLimits,
     destinations: Destinations,
     tasks: TaskTracker,
     stop: CancellationToken,
@@ -191,7 +191,7 @@ enum Opening {
 /// An accepted connection.
 struct Connection {
     stream: TcpStream,
-    peer: Peer,
+    peer: RemoteAddress,
     slot: Slot,
 }
 
@@ -201,23 +201,23 @@ async fn identify(
     remote: SocketAddr,
     sql: &dyn SqlHandler,
     deadline: Duration,
-) -> io::Result<(Opening, Peer)> {
+) -> io::Result<(Opening, RemoteAddress)> {
     stream.set_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
     SockRef::from(&*stream).set_tcp_keepalive(&keepalive)?;
     let mut expired = pin!(tokio::time::sleep(deadline));
     let opening = before(&mut expired, first_bytes(stream)).await?;
     if opening != Opening::ProxyV2 || !sql.trusts_proxy(remote.ip()) {
-        return Ok((opening, Peer { client: remote, proxy: None }));
+        return Ok((opening, RemoteAddress { client: remote, proxy: None }));
     }
     let header = before(&mut expired, proxy_protocol::read(stream)).await.inspect_err(|error| {
         warn!(peer = %remote, %error, "connection refused: truncated or malformed PROXY header");
     })?;
     let proxy = Some(remote.ip());
     let Header::Client(client) = header else {
-        return Ok((Opening::Retire, Peer { client: remote, proxy }));
+        return Ok((Opening::Retire, RemoteAddress { client: remote, proxy }));
     };
-    let peer = Peer { client: client.unwrap_or(remote), proxy };
+    let peer = RemoteAddress { client: client.unwrap_or(remote), proxy };
     Ok((before(&mut expired, first_bytes(stream)).await?, peer))
 }
 
@@ -350,7 +350,7 @@ mod tests {
         fn serve(
             self: Arc<Self>,
             _stream: TcpStream,
-            peer: Peer,
+            peer: RemoteAddress,
             slot: Slot,
         ) -> futures::future::BoxFuture<'static, ()> {
             Box::pin(async move {
@@ -370,7 +370,7 @@ mod tests {
         stop: CancellationToken,
     }
 
-    async fn world(bounds: Bounds) -> World {
+    async fn world(bounds: AcceptLimits) -> World {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (rpc, incoming) = mpsc::channel(4);
@@ -409,8 +409,8 @@ mod tests {
         tokio::time::timeout(Duration::from_secs(10), what).await.unwrap()
     }
 
-    fn bounds() -> Bounds {
-        Bounds::new(8, &Limits::default())
+    fn bounds() -> AcceptLimits {
+        AcceptLimits::new(8, &Limits::default())
     }
 
     #[tokio::test]
@@ -436,7 +436,7 @@ mod tests {
 
     #[tokio::test]
     async fn who_does_not_say_what_it_speaks_is_let_go() {
-        let bounds = Bounds { deadline: Duration::from_millis(50), ..bounds() };
+        let bounds = AcceptLimits { deadline: Duration::from_millis(50), ..bounds() };
         let world = world(bounds).await;
         for opening in [&b""[..], b"P", b"PRI * HTTP/2.0\r\n", &SIGNATURE[..5], SIGNATURE] {
             let mut client = world.say(opening).await;
@@ -451,7 +451,7 @@ mod tests {
 
     #[tokio::test]
     async fn silent_connections_make_room_long_before_their_deadline() {
-        let world = world(Bounds { deadline: Duration::from_secs(3_600), ..bounds() }).await;
+        let world = world(AcceptLimits { deadline: Duration::from_secs(3_600), ..bounds() }).await;
         let mut silent = Vec::new();
         for _ in 0..24 {
             silent.push(world.say(b"").await);
@@ -479,7 +479,7 @@ mod tests {
 
     #[tokio::test]
     async fn strangers_beyond_the_room_wait_until_another_has_said_who_it_is() {
-        let world = world(Bounds::new(1, &Limits::default())).await;
+        let world = world(AcceptLimits::new(1, &Limits::default())).await;
         let first = world.say(&[0]).await;
         in_time(world.keeper.news.notified()).await;
         let second = world.say(&[0]).await;

@@ -57,7 +57,7 @@ impl BindError {
 
 /// A listening socket and, if it shares its port, the lock that says whose it is.
 #[derive(Debug)]
-pub(crate) struct Bound {
+pub(crate) struct BoundListener {
     /// The socket.
     pub listener: TcpListener,
     /// Where it listens, port filled in.
@@ -76,7 +76,7 @@ pub(crate) enum Sharing {
 }
 
 /// Opens a listener on `address`.
-pub(crate) fn bind(address: &Address, sharing: Sharing) -> Result<Bound, BindError> {
+pub(crate) fn bind(address: &Address, sharing: Sharing) -> Result<BoundListener, BindError> {
     let target = resolve(address)
         .map_err(|source| BindError::Resolve { address: address.clone(), source })?;
     let error = |source| BindError::Bind { address: address.clone(), source };
@@ -89,7 +89,7 @@ pub(crate) fn bind(address: &Address, sharing: Sharing) -> Result<Bound, BindErr
     if sharing == Sharing::ReusePort && lock.is_none() {
         lock = Some(AddressLock::take(local, address)?);
     }
-    Ok(Bound { listener, local, lock })
+    Ok(BoundListener { listener, local, lock })
 }
 
 fn listen(target: SocketAddr, sharing: Sharing) -> io::Result<TcpListener> {

@@ -26,7 +26,7 @@ use super::shared::{Running, Shared};
 use super::{drain, probe};
 use crate::clock::elapsed;
 use crate::decommission::counts_for_quorum;
-use crate::peer::{PeerBook as _, admin_call};
+use crate::peer::{AddressBook as _, admin_call};
 use crate::quorum::has_quorum;
 use crate::status_detail::{INVALID_ARGUMENT, UNKNOWN_NODE, status};
 

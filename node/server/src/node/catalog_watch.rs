@@ -120,7 +120,7 @@ fn tell_span_configs(shared: &Shared, running: &Running) -> u64 {
     let configs = Arc::new(catalog.span_configs());
     let known = shared.span_configs.borrow().clone();
     if known.is_none_or(|known| known != configs) {
-        shared.view.learn_configs(&configs);
+        shared.view.update_configs(&configs);
         running.inbox.push(Input::SpanConfigs(Arc::clone(&configs)));
         shared.span_configs.send_replace(Some(configs));
     }

@@ -17,10 +17,10 @@ use super::shared::Shared;
 use super::{NodeError, StartStatus};
 use crate::address::Address;
 use crate::clock::elapsed;
-use crate::formation::{ASK_TIMEOUT, Action, InitRefusal, PeerAnswer};
-use crate::peer::{one_shot_any, one_shot_each};
+use crate::formation::{Action, InitRefusal, VOTE_TIMEOUT, VoteOutcome};
+use crate::peer::{call_any, call_each};
 use crate::status_detail::{NOT_INITIALIZED, OTHER_VERSION, STARTING, detail};
-use crate::store_file::{Bootstrap, Member, StoreIdent};
+use crate::store_file::{Bootstrap, StoreIdent, StoreMembership};
 
 /// Granularity of the state machine's time.
 const TICK: Duration = Duration::from_millis(50);
@@ -30,7 +30,7 @@ const JOIN_RETRY: Duration = Duration::from_millis(300);
 const COMPLAIN: Duration = Duration::from_secs(10);
 
 enum Event {
-    Promise { attempt: String, peer: Address, answer: PeerAnswer },
+    Promise { attempt: String, peer: Address, answer: VoteOutcome },
     Join { peer: Address, answer: Box<Result<JoinResponse, Status>> },
 }
 
@@ -46,7 +46,7 @@ struct Driver<'a> {
 pub(crate) async fn become_member(
     shared: &Arc<Shared>,
     init_actions: &mut mpsc::Receiver<Vec<Action>>,
-) -> Result<(Member, StartStatus), NodeError> {
+) -> Result<(StoreMembership, StartStatus), NodeError> {
     let list = shared.config.mode.join_list();
     let own = shared.advertised.rpc.normalized();
     let others = list.entries().iter().filter(|entry| **entry != own);
@@ -78,7 +78,7 @@ pub(crate) async fn become_member(
     }
 }
 
-type Outcome = Result<Option<(Member, StartStatus)>, NodeError>;
+type Outcome = Result<Option<(StoreMembership, StartStatus)>, NodeError>;
 
 impl Driver<'_> {
     fn tick(&mut self) -> Outcome {
@@ -93,7 +93,7 @@ impl Driver<'_> {
             self.calls.spawn(async move {
                 let address = peer.to_string();
                 // One after another: each call that succeeds would give out a node id.
-                let call = one_shot_any(&address, &limits, |mut client| {
+                let call = call_any(&address, &limits, |mut client| {
                     let request = request.clone();
                     async move { client.join(request).await }
                 });
@@ -108,20 +108,20 @@ impl Driver<'_> {
     fn perform(&mut self, actions: Vec<Action>) -> Outcome {
         for action in actions {
             match action {
-                Action::Ask { peer, request } => {
+                Action::RequestVote { peer, request } => {
                     let limits = *self.shared.limits();
                     self.calls.spawn(async move {
                         let attempt = request.attempt.clone();
                         let address = peer.to_string();
-                        let call = one_shot_each(&address, &limits, ASK_TIMEOUT, |mut client| {
+                        let call = call_each(&address, &limits, VOTE_TIMEOUT, |mut client| {
                             let request = request.clone();
                             async move { client.promise(request).await }
                         });
                         let answer = match call.await {
                             Ok(answers) => {
-                                PeerAnswer::of_all(answers.into_iter().map(Result::ok).collect())
+                                VoteOutcome::of_all(answers.into_iter().map(Result::ok).collect())
                             }
-                            Err(_) => PeerAnswer::Unreachable,
+                            Err(_) => VoteOutcome::Unreachable,
                         };
                         Event::Promise { attempt, peer, answer }
                     });
@@ -150,7 +150,7 @@ impl Driver<'_> {
         attempt: &str,
         cluster_id: Option<String>,
         silent: &[Address],
-    ) -> Result<Option<Member>, NodeError> {
+    ) -> Result<Option<StoreMembership>, NodeError> {
         let cluster_id = cluster_id.unwrap_or_else(|| Uuid::new_v4().to_string());
         let member = first_member(self.shared, cluster_id.clone());
         let formation = &self.shared.forming.machine;
@@ -178,13 +178,13 @@ impl Driver<'_> {
         let now = elapsed();
         match event {
             Event::Promise { attempt, peer, answer } => {
-                if let PeerAnswer::Response(response) = &answer
+                if let VoteOutcome::Response(response) = &answer
                     && !response.promised
                 {
                     info!(%peer, reason = response.reason, "no promise");
                 }
                 let actions =
-                    self.shared.forming.machine.lock().on_answer(&attempt, &peer, &answer, now);
+                    self.shared.forming.machine.lock().on_response(&attempt, &peer, &answer, now);
                 self.perform(actions)
             }
             Event::Join { peer, answer } => {
@@ -203,14 +203,14 @@ impl Driver<'_> {
 
     fn not_joined(&mut self, peer: &Address, status: &Status, now: Duration) {
         if detail(status).is_some_and(|detail| detail.reason == NOT_INITIALIZED) {
-            self.shared.forming.machine.lock().peer_seen(peer, now);
+            self.shared.forming.machine.lock().peer_reachable(peer, now);
             return;
         }
         // It will admit this node in a moment, which `--background` should wait for.
         if detail(status).is_some_and(|detail| detail.reason == STARTING) {
             return;
         }
-        self.shared.forming.machine.lock().peer_silent(peer);
+        self.shared.forming.machine.lock().peer_unreachable(peer);
         if now > self.complained + COMPLAIN {
             self.complained = now;
             warn!(
@@ -225,11 +225,11 @@ impl Driver<'_> {
         &self,
         peer: &Address,
         response: JoinResponse,
-    ) -> Result<(Member, StartStatus), NodeError> {
+    ) -> Result<(StoreMembership, StartStatus), NodeError> {
         if response.cluster_id.is_empty() || response.node_id == 0 {
             return Err(NodeError::BadJoin { peer: peer.clone() });
         }
-        let member = Member {
+        let member = StoreMembership {
             cluster_id: response.cluster_id.clone(),
             node_id: response.node_id,
             bootstrap: None,
@@ -247,7 +247,7 @@ impl Driver<'_> {
 /// Takes in what a member says about the cluster.
 pub(crate) fn learn(shared: &Shared, response: JoinResponse) {
     for node in response.nodes {
-        shared.view.learn_node(node);
+        shared.view.update_descriptor(node);
     }
     for range in response.ranges {
         shared.cache.insert(range);
@@ -255,7 +255,7 @@ pub(crate) fn learn(shared: &Shared, response: JoinResponse) {
 }
 
 /// What the first node of a new cluster writes.
-pub(crate) fn first_member(shared: &Shared, cluster_id: String) -> Member {
+pub(crate) fn first_member(shared: &Shared, cluster_id: String) -> StoreMembership {
     let list = shared.config.mode.join_list();
     let position = list.position(&shared.advertised.rpc);
     let reserved = match position {
@@ -263,14 +263,14 @@ pub(crate) fn first_member(shared: &Shared, cluster_id: String) -> Member {
         None => Vec::new(),
     };
     let node_id = position.and_then(|at| u32::try_from(at + 1).ok()).unwrap_or(1);
-    Member { cluster_id, node_id, bootstrap: Some(Bootstrap { reserved }) }
+    StoreMembership { cluster_id, node_id, bootstrap: Some(Bootstrap { reserved }) }
 }
 
 /// Writes the `STORE` file if `still_allowed` when it is about to take effect. From then on the
 /// node may write what came with the cluster's `version`.
 pub(crate) fn save(
     shared: &Shared,
-    member: &Member,
+    member: &StoreMembership,
     version: Version,
     still_allowed: impl FnOnce() -> bool,
 ) -> Result<bool, NodeError> {

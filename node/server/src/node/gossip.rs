@@ -26,7 +26,7 @@ use super::shared::Shared;
 use crate::address::Address;
 use crate::clock::elapsed;
 use crate::peer::hello::hello;
-use crate::peer::{PeerBook as _, dial_any, one_shot};
+use crate::peer::{AddressBook as _, call_once, dial_any};
 use crate::status_detail::{
     CALLER_IS_ADDRESSEE, OTHER_CLUSTER, OTHER_STORE, OTHER_VERSION, REMOVED, detail,
 };
@@ -72,7 +72,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
                     match said {
                         Ok((message, sent, received)) => {
                             clients.insert(peer, client);
-                            shared.view.heard(peer, elapsed());
+                            shared.view.record_contact(peer, elapsed());
                             if let Some(remote) = wall_clock_of(peer, &message) {
                                 clocks.measured(peer, elapsed(), sent, remote, received);
                             }
@@ -161,7 +161,7 @@ pub(crate) fn take_in(shared: &Shared, message: GossipMessage) {
     }
     let mut news = false;
     for node in message.nodes {
-        news |= shared.view.learn_node(node);
+        news |= shared.view.update_descriptor(node);
     }
     if news {
         keep(shared);
@@ -170,7 +170,7 @@ pub(crate) fn take_in(shared: &Shared, message: GossipMessage) {
         shared.cache.insert(range);
     }
     for stats in message.stores {
-        shared.view.learn_stats(stats);
+        shared.view.update_stats(stats);
     }
 }
 
@@ -222,7 +222,11 @@ async fn announce_round(
         calls.spawn(async move {
             let address = entry.to_string();
             let call =
-                one_shot(&address, &limits, |mut client| async move { client.join(request).await });
+                call_once(
+                    &address,
+                    &limits,
+                    |mut client| async move { client.join(request).await },
+                );
             let answer = call.await;
             (entry, answer)
         });
@@ -280,7 +284,7 @@ pub(crate) fn recall(shared: &Shared) {
     match GossipMessage::decode(bytes.as_slice()) {
         Ok(message) => {
             for node in message.nodes {
-                shared.view.learn_node(node);
+                shared.view.update_descriptor(node);
             }
         }
         Err(error) => warn!(%error, "the list of known nodes is damaged and not used"),

@@ -36,7 +36,7 @@ use crate::admin::AdminSource;
 use crate::clock::{elapsed, mono};
 use crate::formation::InitRefusal;
 use crate::http::HttpSource;
-use crate::metrics::Reading;
+use crate::metrics::MetricValues;
 use crate::peer::hello::HelloRefusal;
 use crate::peer::{Identity, PeerHandler};
 use crate::status_detail::{
@@ -109,7 +109,7 @@ impl PeerHandler for Shared {
 
     fn gossip(&self, message: GossipMessage) -> Result<GossipMessage, Status> {
         if let Some(hello) = &message.hello {
-            self.view.heard(NodeId(hello.from_node), elapsed());
+            self.view.record_contact(NodeId(hello.from_node), elapsed());
         }
         gossip::take_in(self, message);
         Ok(gossip::outgoing(self))
@@ -209,8 +209,8 @@ impl Shared {
         self.check_return(&descriptor)?;
         let node_id = descriptor.node_id;
         // It lives, or it could not have called.
-        self.view.heard(NodeId(node_id), elapsed());
-        if self.view.learn_node(descriptor) {
+        self.view.record_contact(NodeId(node_id), elapsed());
+        if self.view.update_descriptor(descriptor) {
             gossip::keep(self);
         }
         let message = gossip::outgoing(self);
@@ -296,7 +296,7 @@ impl AdminSource for Shared {
 
     fn cluster_status(&self) -> ClusterStatusResponse {
         if let Some(stats) = self.own_stats() {
-            self.view.learn_stats(stats);
+            self.view.update_stats(stats);
         }
         let mut response = self.view.status(self.clock.now(), elapsed(), self.range_total());
         response.answered_by_store_uuid.clone_from(&self.store_uuid);
@@ -415,7 +415,7 @@ impl HttpSource for Shared {
         let activity = self.running.get().map(|running| running.sql.activity_counts());
         let (sql_statements, sql_transactions) = activity.unwrap_or_default();
         self.metrics.set_critical_localities(stats.critical_localities);
-        self.metrics.encode(&Reading {
+        self.metrics.encode(&MetricValues {
             live_nodes: u64::try_from(live).unwrap_or(0),
             ranges: self.range_total(),
             ranges_unavailable: stats.ranges_unavailable,

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use super::config::{HttpAddress, NodeConfig};
 use crate::address::{Address, DEFAULT_HTTP_PORT, DEFAULT_PORT, PartialAddress};
-use crate::net::bind::{BindError, Bound, Sharing, bind};
+use crate::net::bind::{BindError, BoundListener, Sharing, bind};
 
 /// How many ports are tried for HTTP when the default one is taken.
 const HTTP_PORTS_TRIED: u16 = 100;
@@ -12,11 +12,11 @@ const HTTP_PORTS_TRIED: u16 = 100;
 /// The open listeners of a node.
 pub(crate) struct Listeners {
     /// RPC, and SQL if `sql` is not set.
-    pub(crate) rpc: Bound,
+    pub(crate) rpc: BoundListener,
     /// SQL alone.
-    pub(crate) sql: Option<Bound>,
+    pub(crate) sql: Option<BoundListener>,
     /// HTTP.
-    pub(crate) http: Bound,
+    pub(crate) http: BoundListener,
     /// What to tell the user about the HTTP port, if it is not the one expected.
     pub(crate) http_moved: Option<String>,
 }
@@ -42,7 +42,10 @@ pub(crate) fn open(config: &NodeConfig) -> Result<Listeners, BindError> {
     Ok(Listeners { rpc, sql, http, http_moved })
 }
 
-fn open_http(config: &NodeConfig, rpc: SocketAddr) -> Result<(Bound, Option<String>), BindError> {
+fn open_http(
+    config: &NodeConfig,
+    rpc: SocketAddr,
+) -> Result<(BoundListener, Option<String>), BindError> {
     let wanted = match &config.http {
         HttpAddress::Exact(address) => return Ok((bind(address, Sharing::Exclusive)?, None)),
         HttpAddress::Default(address) => address,

@@ -110,10 +110,10 @@ impl Heart<'_> {
         self.shared.alive_until.store(record.expiration.wall_nanos, Ordering::Release);
         self.running.sql.set_liveness_expiration(record.expiration);
         self.shared.catalog.record(version);
-        self.shared.view.learn_record(record);
+        self.shared.view.update_liveness(record);
         for row in records?.rows(0) {
             match LivenessRecord::decode(&row.value) {
-                Ok(record) => self.shared.view.learn_record(record),
+                Ok(record) => self.shared.view.update_liveness(record),
                 Err(error) => warn!(%error, "a liveness record cannot be read"),
             }
         }

@@ -34,7 +34,7 @@ use super::kv_client::OwnBatch;
 use super::shared::{Running, Shared};
 use super::{events, gossip, probe};
 use crate::clock::elapsed;
-use crate::cluster_view::shown_membership;
+use crate::cluster_view::admin_membership;
 use crate::decommission::{ClusterSnapshot, PreflightOptions, counts_for_quorum, preflight};
 use crate::status_detail::{
     DECOMMISSION_REFUSED, GENERATION_CHANGED, INVALID_ARGUMENT, NOT_DECOMMISSIONING, REPLICAS_LEFT,
@@ -176,7 +176,7 @@ impl Shared {
 
     fn learn_members(&self, members: &Members) {
         for (_, record) in members.records.values() {
-            self.view.learn_record(record.clone());
+            self.view.update_liveness(record.clone());
         }
     }
 
@@ -396,7 +396,7 @@ impl Shared {
             node_id: node.get(),
             draining: record.draining,
             liveness: liveness(stores.iter().find(|store| store.node_id == node)).into(),
-            membership: shown_membership(record.membership).into(),
+            membership: admin_membership(record.membership).into(),
             ..NodeDeparture::default()
         };
         let mut own_ranges = Vec::new();

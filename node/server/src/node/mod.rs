@@ -83,13 +83,13 @@ use crate::cluster_view::ClusterView;
 use crate::formation::Formation;
 use crate::http;
 use crate::metrics::Metrics;
-use crate::net::accept::{Accepts, Bounds, Destinations, accept_loop};
+use crate::net::accept::{AcceptLimits, Accepts, Destinations, accept_loop};
 use crate::net::bind::{AddressLock, BindError};
 use crate::net::evictable::MarkBusy;
 use crate::net::slots::Slots;
 use crate::open_files::{FileBudget, TooFewFiles};
 use crate::peer::{KvStreams, PeerService};
-use crate::store_file::{LockOwner, Member, StoreDir, StoreDirError, StoreIdent};
+use crate::store_file::{LockOwner, StoreDir, StoreDirError, StoreIdent, StoreMembership};
 
 /// How often a start that is being waited for is looked at.
 const SETTLE_TICK: Duration = Duration::from_millis(50);
@@ -468,13 +468,13 @@ async fn settle(shared: &Shared) {
             Phase::Failed(_) => return,
             Phase::Starting => false,
         };
-        let (waits, hears_all) = {
+        let (waits, all_peers_reachable) = {
             let formation = shared.forming.machine.lock();
-            (formation.waits_for_others(), formation.hears_all())
+            (formation.waits_for_others(), formation.all_peers_reachable())
         };
         // A client that asks another node right behind the start finds this one there.
         let whole = || shared.forming.announced.load(Ordering::Acquire) && shared.is_whole(listed);
-        if waits || (serving && (!hears_all || whole())) {
+        if waits || (serving && (!all_peers_reachable || whole())) {
             return;
         }
     }
@@ -483,7 +483,7 @@ async fn settle(shared: &Shared) {
 /// Runs [`come_up`] in the background; returns where the store's thread will be.
 fn spawn_start(
     shared: &Arc<Shared>,
-    member: Option<Member>,
+    member: Option<StoreMembership>,
     init_actions: mpsc::Receiver<Vec<crate::formation::Action>>,
 ) -> Arc<Mutex<Option<StoreThread>>> {
     let thread = Arc::new(Mutex::new(None));
@@ -503,7 +503,7 @@ fn spawn_start(
 /// Brings a node from listening to serving, and a new one from there to being ready.
 async fn come_up(
     shared: &Arc<Shared>,
-    member: Option<Member>,
+    member: Option<StoreMembership>,
     mut init_actions: mpsc::Receiver<Vec<crate::formation::Action>>,
     slot: &Mutex<Option<StoreThread>>,
 ) -> Result<(), NodeError> {
@@ -572,7 +572,7 @@ fn serve(shared: &Arc<Shared>, listeners: Listeners) -> Vec<Option<AddressLock>>
     let sql: Arc<pg::SqlGate> = Arc::new(pg::SqlGate::new(Arc::clone(shared)));
     let (streams, offered) = mpsc::channel(64);
     let (tasks, stop, limits) = (&shared.tasks, &shared.stop, shared.limits());
-    let bounds = Bounds::new(shared.files.sql + shared.files.handshakes, limits);
+    let bounds = AcceptLimits::new(shared.files.sql + shared.files.handshakes, limits);
     let rpc_slots = Slots::new(shared.files.grpc, limits);
     let destinations = Destinations { rpc, rpc_slots, streams, sql };
     let rpc_accepts = if listeners.sql.is_some() { Accepts::Rpc } else { Accepts::Both };

@@ -10,7 +10,7 @@ use crdb_kv::{SendError, Sender};
 
 use super::kv_client::OwnBatch;
 use crate::address::Address;
-use crate::store_file::Member;
+use crate::store_file::StoreMembership;
 
 fn reserved_key(address: &str) -> Bytes {
     layout::cluster_key(&format!("reserved/{address}"))
@@ -21,7 +21,7 @@ fn store_key(store_uuid: &str) -> Bytes {
 }
 
 /// What the first node writes: the reservations, its own id, and the counter behind them.
-pub(crate) fn first_data(member: &Member, store_uuid: &str) -> Vec<(Key, Bytes)> {
+pub(crate) fn first_data(member: &StoreMembership, store_uuid: &str) -> Vec<(Key, Bytes)> {
     let reserved = member.bootstrap.iter().flat_map(|b| &b.reserved);
     let mut data = Vec::new();
     let mut highest = member.node_id;
@@ -108,7 +108,8 @@ mod tests {
     async fn cluster(node_id: u32, reserved: &[&str]) -> LocalSender {
         let sender = LocalSender::new(hybrid(std::time::Duration::from_millis(500)));
         let bootstrap = Bootstrap { reserved: reserved.iter().map(ToString::to_string).collect() };
-        let member = Member { cluster_id: "c".into(), node_id, bootstrap: Some(bootstrap) };
+        let member =
+            StoreMembership { cluster_id: "c".into(), node_id, bootstrap: Some(bootstrap) };
         let mut batch = OwnBatch::default();
         for (key, value) in first_data(&member, "own") {
             batch = batch.put(key, value);

@@ -19,7 +19,7 @@ use tracing::{debug, info, warn};
 
 use super::shared::{Phase, Shared};
 use crate::clock::elapsed;
-use crate::net::accept::{Peer, SqlHandler};
+use crate::net::accept::{RemoteAddress, SqlHandler};
 use crate::net::reject::{CancelRequest, reject, reject_now};
 use crate::net::slots::Slot;
 
@@ -41,7 +41,7 @@ impl SqlGate {
     }
 
     /// Refuses a client for which there is no permit. Its slot can be evicted meanwhile.
-    async fn refuse_surplus(&self, mut stream: TcpStream, peer: Peer, slot: Slot) {
+    async fn refuse_surplus(&self, mut stream: TcpStream, peer: RemoteAddress, slot: Slot) {
         self.shared.metrics.sql_connections_refused.inc();
         let text = format!(
             "sorry, too many clients already: this node's limit of {} open files leaves room for \
@@ -54,7 +54,13 @@ impl SqlGate {
     }
 
     /// Refuses a session, but carries out a CancelRequest.
-    async fn refuse(&self, stream: &mut TcpStream, peer: Peer, sqlstate: &str, text: &str) {
+    async fn refuse(
+        &self,
+        stream: &mut TcpStream,
+        peer: RemoteAddress,
+        sqlstate: &str,
+        text: &str,
+    ) {
         match (reject(stream, sqlstate, text).await, self.shared.running.get()) {
             (Ok(Some(CancelRequest { process_id, secret })), Some(running)) => {
                 let found = running.pg.current().cancel(process_id, secret).await;
@@ -66,7 +72,12 @@ impl SqlGate {
     }
 
     /// Runs a session, or tells the client why the node opens none.
-    async fn admit(self: Arc<Self>, stream: TcpStream, peer: Peer, _permit: OwnedSemaphorePermit) {
+    async fn admit(
+        self: Arc<Self>,
+        stream: TcpStream,
+        peer: RemoteAddress,
+        _permit: OwnedSemaphorePermit,
+    ) {
         // A socket is watched by the runtime that made it. Left with the one that accepted it,
         // each message would wake a thread there, which would then wake one here.
         let mut stream = match stream.into_std().and_then(TcpStream::from_std) {
@@ -100,7 +111,12 @@ impl SqlHandler for SqlGate {
         }
     }
 
-    fn serve(self: Arc<Self>, stream: TcpStream, peer: Peer, slot: Slot) -> BoxFuture<'static, ()> {
+    fn serve(
+        self: Arc<Self>,
+        stream: TcpStream,
+        peer: RemoteAddress,
+        slot: Slot,
+    ) -> BoxFuture<'static, ()> {
         let Ok(permit) = Arc::clone(&self.connections).try_acquire_owned() else {
             return Box::pin(async move { self.refuse_surplus(stream, peer, slot).await });
         };
@@ -219,7 +235,7 @@ impl PgFront {
         self.aged_out.load(Ordering::Relaxed)
     }
 
-    async fn serve(&self, shared: &Shared, stream: TcpStream, peer: Peer) {
+    async fn serve(&self, shared: &Shared, stream: TcpStream, peer: RemoteAddress) {
         let (server, client) = (self.current(), peer.client.to_string());
         let retirement = Retirement::default();
         let retired = peer.proxy.map(|proxy| self.proxies.join(proxy)).unwrap_or_default();
@@ -234,7 +250,12 @@ impl PgFront {
 
     /// Waits until a new connection is due to be retired, and returns why. The settings are read
     /// each time, so a change also reaches the connections that are open.
-    async fn due(&self, shared: &Shared, peer: Peer, retired: &AtomicBool) -> &'static str {
+    async fn due(
+        &self,
+        shared: &Shared,
+        peer: RemoteAddress,
+        retired: &AtomicBool,
+    ) -> &'static str {
         let (settings, opened) = (&shared.settings, elapsed());
         // A pool opens its connections together; they should not all end together.
         let share = 1.0 - MAX_AGE_JITTER * rand::random::<f64>();

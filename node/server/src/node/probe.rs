@@ -15,7 +15,7 @@ use super::gossip;
 use super::shared::Shared;
 use crate::clock::elapsed;
 use crate::peer::hello::hello;
-use crate::peer::{PeerBook as _, one_shot};
+use crate::peer::{AddressBook as _, call_once};
 
 /// The stores of the cluster, of which only those are live that answer a probe within `timeout`.
 pub(super) async fn stores(shared: &Shared, timeout: Duration) -> Vec<StoreInfo> {
@@ -40,7 +40,7 @@ async fn probe(shared: &Shared, node: NodeId) -> Result<(), String> {
     let own = shared.identity.get().ok_or("this node is starting")?;
     let hello = Some(hello(own, node, &peer.store_uuid));
     let message = GossipMessage { hello, ..gossip::outgoing(shared) };
-    let answer = one_shot(&peer.address, shared.limits(), |mut client| async move {
+    let answer = call_once(&peer.address, shared.limits(), |mut client| async move {
         client.gossip(message).await
     });
     let answer = answer.await.map_err(|status| status.message().to_owned())?;

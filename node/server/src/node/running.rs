@@ -32,9 +32,9 @@ use super::{
     liveness_loop, node_ids, queues, store_feed,
 };
 use crate::clock::{elapsed, mono};
-use crate::cluster_view::LinkBook;
+use crate::cluster_view::LinkAddressBook;
 use crate::peer::{Identity, PeerHandler, PeerLinks};
-use crate::store_file::Member;
+use crate::store_file::StoreMembership;
 
 /// The node's timer, for the SQL layer.
 struct TokioTimer;
@@ -51,7 +51,10 @@ impl Timer for TokioTimer {
 }
 
 /// Opens the store of a member and starts everything on it. Returns once SQL can be served.
-pub(crate) async fn start(shared: &Arc<Shared>, member: Member) -> Result<StoreThread, NodeError> {
+pub(crate) async fn start(
+    shared: &Arc<Shared>,
+    member: StoreMembership,
+) -> Result<StoreThread, NodeError> {
     let node_id = NodeId(member.node_id);
     let identity = Identity {
         cluster_id: member.cluster_id.clone(),
@@ -61,7 +64,9 @@ pub(crate) async fn start(shared: &Arc<Shared>, member: Member) -> Result<StoreT
         version: Arc::clone(&shared.version),
     };
     // First, so that the node never answers as a member with the descriptor of an earlier process.
-    shared.view.learn_node(NodeDescriptor { node_id: member.node_id, ..shared.descriptor() });
+    shared
+        .view
+        .update_descriptor(NodeDescriptor { node_id: member.node_id, ..shared.descriptor() });
     // Set once: a node becomes a member once in its life.
     drop(shared.identity.set(identity.clone()));
     let store = open_store(shared, &member).await?;
@@ -136,7 +141,7 @@ pub(crate) async fn start(shared: &Arc<Shared>, member: Member) -> Result<StoreT
 /// The node's links to its peers.
 fn links(shared: &Arc<Shared>, own: Identity) -> Arc<PeerLinks> {
     let handler: Arc<dyn PeerHandler> = Arc::<Shared>::clone(shared);
-    let book = LinkBook { view: Arc::clone(&shared.view), clock: shared.clock.clone() };
+    let book = LinkAddressBook { view: Arc::clone(&shared.view), clock: shared.clock.clone() };
     Arc::new(PeerLinks::new(
         own,
         *shared.limits(),
@@ -152,7 +157,7 @@ fn links(shared: &Arc<Shared>, own: Identity) -> Arc<PeerLinks> {
 /// earlier process came that far.
 async fn open_store(
     shared: &Arc<Shared>,
-    member: &Member,
+    member: &StoreMembership,
 ) -> Result<Store<RocksEngine>, NodeError> {
     let path = shared.dir.db();
     let cache_bytes = usize::try_from(shared.config.cache_bytes).unwrap_or(usize::MAX);
@@ -191,7 +196,7 @@ async fn open_store(
         Err(error) => return Err(NodeError::Panicked(error.to_string())),
     };
     if member.bootstrap.is_some() {
-        let done = Member { bootstrap: None, ..member.clone() };
+        let done = StoreMembership { bootstrap: None, ..member.clone() };
         formation_driver::save(shared, &done, shared.version.get(), || true)?;
     }
     Ok(opened)
@@ -376,7 +381,7 @@ async fn clean_up(shared: Arc<Shared>, txns: TxnClient) {
 }
 
 /// The keys and values a new cluster starts with, beside the meta entries.
-fn first_data(shared: &Shared, member: &Member) -> Vec<(Key, Bytes)> {
+fn first_data(shared: &Shared, member: &StoreMembership) -> Vec<(Key, Bytes)> {
     let highest = layout::bootstrap_ranges().iter().map(|(id, _)| id.get()).max().unwrap_or(0);
     let mut data = crdb_sql::catalog::bootstrap();
     data.push((layout::range_id_counter(), highest.to_string().into()));
@@ -500,7 +505,7 @@ async fn publish_descriptor(shared: Arc<Shared>) {
                 read = true;
                 for row in found.rows(0) {
                     if let Ok(node) = NodeDescriptor::decode(row.value) {
-                        shared.view.learn_node(node);
+                        shared.view.update_descriptor(node);
                     }
                 }
             }

@@ -27,7 +27,7 @@ use crate::clock::elapsed;
 use crate::cluster_view::ClusterView;
 use crate::limits::Limits;
 use crate::peer::hello::hello;
-use crate::peer::{Identity, PeerBook as _, one_shot};
+use crate::peer::{AddressBook as _, Identity, call_once};
 
 /// Asks other nodes.
 pub(crate) struct NodeSqlPeers {
@@ -62,7 +62,7 @@ impl NodeSqlPeers {
         let greeting = hello(&self.own, node, &peer.store_uuid);
         let answer = async {
             let _permit = self.calls.acquire().await;
-            one_shot(&peer.address, &self.limits, |client| call(client, greeting)).await
+            call_once(&peer.address, &self.limits, |client| call(client, greeting)).await
         };
         let patience = self.limits.sessions_timeout;
         match tokio::time::timeout(patience, answer).await {

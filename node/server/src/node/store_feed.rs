@@ -36,7 +36,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             let critical = crdb_allocator::critical_localities(led, &stores);
             *shared.critical_localities.lock() = critical;
             if let Some(stats) = shared.own_stats() {
-                shared.view.learn_stats(stats);
+                shared.view.update_stats(stats);
             }
             warn_if_lapsed(&shared);
         }

@@ -15,7 +15,7 @@ use futures::future::join_all;
 use super::NodeError;
 use super::shared::Shared;
 use crate::clock::elapsed;
-use crate::peer::{PeerBook as _, admin_call};
+use crate::peer::{AddressBook as _, admin_call};
 
 /// The cluster status according to each node that `node` knows of and that answers in time.
 pub(crate) async fn ask_peers(shared: &Shared, node: NodeId) -> Vec<ClusterStatusResponse> {

@@ -15,7 +15,7 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Status};
 
 pub(super) use super::names::resolve;
-use super::{Identity, PeerBook, framing, hello};
+use super::{AddressBook, Identity, framing, hello};
 use crate::limits::Limits;
 
 /// Connects to one address.
@@ -34,7 +34,7 @@ pub(super) async fn open_stream(
     node: NodeId,
     kind: StreamKind,
     own: &Identity,
-    book: &dyn PeerBook,
+    book: &dyn AddressBook,
     limits: &Limits,
 ) -> Result<TcpStream, String> {
     let peer = book.peer_address(node).ok_or_else(|| format!("no address of {node} is known"))?;
@@ -119,7 +119,7 @@ where
 }
 
 /// Makes one call on a connection of its own.
-pub async fn one_shot<T, F>(
+pub async fn call_once<T, F>(
     address: &str,
     limits: &Limits,
     call: impl FnOnce(PeerClient<Channel>) -> F + Send,
@@ -136,7 +136,7 @@ where
 
 /// Makes the same call on each address that `address` stands for, all at once, on connections of
 /// their own; each has `patience` to connect and to answer.
-pub async fn one_shot_each<T, F>(
+pub async fn call_each<T, F>(
     address: &str,
     limits: &Limits,
     patience: Duration,
@@ -160,7 +160,7 @@ where
 
 /// Makes a call on the addresses that `address` stands for, one after another until one succeeds.
 /// Fails with the last refusal, else with the reason why none could be reached.
-pub async fn one_shot_any<T, F>(
+pub async fn call_any<T, F>(
     address: &str,
     limits: &Limits,
     call: impl Fn(PeerClient<Channel>) -> F,

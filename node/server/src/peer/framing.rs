@@ -16,7 +16,7 @@
 //! Invariants:
 //! 1. One thread writes at a time: the one whose frame found the outlet empty, until the outlet is
 //!    empty again or that thread has called on `drain`. So frames leave whole and in order.
-//! 2. [`Outlet::send`] never blocks, and holds no lock while it writes.
+//! 2. [`FrameWriter::send`] never blocks, and holds no lock while it writes.
 //! 3. A connection on which no byte arrives for `silence_max` is ended by its reader.
 
 use std::collections::VecDeque;
@@ -102,7 +102,7 @@ pub(super) async fn answer(stream: &mut TcpStream, answer: &StreamAnswer) -> io:
 
 /// Who writes a frame that finds nothing before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Writer {
+pub(super) enum WriteMode {
     /// The thread that sends it, if it is small: best where few messages are under way.
     Sender,
     /// The task that drains, together with all that comes until it runs.
@@ -111,7 +111,7 @@ pub(super) enum Writer {
 
 /// The sending side of one connection. It takes frames before the connection is there.
 #[derive(Debug)]
-pub(super) struct Outlet {
+pub(super) struct FrameWriter {
     socket: OnceLock<OwnedWriteHalf>,
     waiting: Mutex<Waiting>,
     bytes_max: usize,
@@ -127,7 +127,7 @@ struct Waiting {
     bytes: usize,
 }
 
-impl Outlet {
+impl FrameWriter {
     /// An outlet that is full while `bytes_max` bytes or more wait.
     pub(super) fn new(bytes_max: usize) -> Arc<Self> {
         let (turn, room) = (Notify::new(), Notify::new());
@@ -135,17 +135,17 @@ impl Outlet {
     }
 
     /// Gives the outlet its connection, whose opening is done; returns the receiving side.
-    pub(super) fn connect(self: &Arc<Self>, stream: TcpStream, limits: &Limits) -> Inlet {
+    pub(super) fn connect(self: &Arc<Self>, stream: TcpStream, limits: &Limits) -> FrameReader {
         let (socket, write) = stream.into_split();
         // A second connection would find its sending side closed.
         drop(self.socket.set(write));
         let mut pings = interval_at(Instant::now() + PING, PING);
         // A process that was stopped must read before it finds its peer silent.
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Inlet {
+        FrameReader {
             socket,
             buffer: BytesMut::new(),
-            outlet: Arc::clone(self),
+            writer: Arc::clone(self),
             pings,
             silence: Duration::ZERO,
             silence_max: limits.silence_max,
@@ -170,21 +170,21 @@ impl Outlet {
     }
 
     /// Sends a message behind those sent before. One without any field set is not delivered.
-    pub(super) fn send(&self, message: &impl Message, writer: Writer) {
+    pub(super) fn send(&self, message: &impl Message, mode: WriteMode) {
         let length = message.encoded_len();
         let bytes = LENGTH_BYTES + length;
         if bytes <= SMALL_BYTES {
-            self.queue([whole_frame(message, length)], bytes, writer);
+            self.queue([whole_frame(message, length)], bytes, mode);
         } else {
             let mut pieces = Pieces::with_capacity(bytes);
             put_frame(&mut pieces, message, length);
-            self.queue(pieces.finish(), bytes, Writer::Task);
+            self.queue(pieces.finish(), bytes, WriteMode::Task);
         }
     }
 
     /// Sends the pieces of one frame, which have `bytes` together.
-    fn queue(&self, pieces: impl IntoIterator<Item = Bytes>, bytes: usize, writer: Writer) {
-        let writes = writer == Writer::Sender;
+    fn queue(&self, pieces: impl IntoIterator<Item = Bytes>, bytes: usize, mode: WriteMode) {
+        let writes = mode == WriteMode::Sender;
         let mut waiting = self.waiting.lock();
         let is_first = waiting.bytes == 0;
         waiting.bytes += bytes;
@@ -247,10 +247,10 @@ impl Outlet {
 
 /// The receiving side of one connection.
 #[derive(Debug)]
-pub(super) struct Inlet {
+pub(super) struct FrameReader {
     socket: OwnedReadHalf,
     buffer: BytesMut,
-    outlet: Arc<Outlet>,
+    writer: Arc<FrameWriter>,
     pings: Interval,
     /// For how long nothing was read, counted in pings.
     silence: Duration,
@@ -258,7 +258,7 @@ pub(super) struct Inlet {
     bytes_max: usize,
 }
 
-impl Inlet {
+impl FrameReader {
     /// The next message; sends the empty frames meanwhile. Nothing is lost if it is dropped.
     ///
     /// # Errors
@@ -301,8 +301,8 @@ impl Inlet {
                     return Err(io::Error::new(io::ErrorKind::TimedOut, why));
                 }
                 self.silence += PING;
-                if self.outlet.has_room() {
-                    self.outlet.send(&(), Writer::Sender);
+                if self.writer.has_room() {
+                    self.writer.send(&(), WriteMode::Sender);
                 }
             }
             read = self.socket.read_buf(&mut self.buffer) => {
@@ -339,25 +339,25 @@ mod tests {
     #[tokio::test]
     async fn frames_of_many_threads_arrive_whole_and_in_order_whoever_writes_them() {
         let ((near, far), limits) = (pair().await, Limits::default());
-        let outlet = Outlet::new(usize::MAX);
-        outlet.send(&vec![9_u8], Writer::Sender);
-        let _near = outlet.connect(near, &limits);
-        let mut inlet = Outlet::new(1).connect(far, &limits);
+        let writer = FrameWriter::new(usize::MAX);
+        writer.send(&vec![9_u8], WriteMode::Sender);
+        let _near = writer.connect(near, &limits);
+        let mut reader = FrameWriter::new(1).connect(far, &limits);
         let senders = [0, 1, 2].map(|thread| {
-            let outlet = Arc::clone(&outlet);
-            let writer = if thread == 0 { Writer::Task } else { Writer::Sender };
+            let writer = Arc::clone(&writer);
+            let mode = if thread == 0 { WriteMode::Task } else { WriteMode::Sender };
             std::thread::spawn(move || {
                 for n in 0..1_000 {
-                    outlet.send(&message(thread, n), writer);
+                    writer.send(&message(thread, n), mode);
                     std::thread::yield_now();
                 }
             })
         });
         let receive = async {
-            assert_eq!(inlet.next::<Vec<u8>>().await.unwrap(), [9], "sent before the connection");
+            assert_eq!(reader.next::<Vec<u8>>().await.unwrap(), [9], "sent before the connection");
             let mut counts = [0; 3];
             while counts != [1_000; 3] {
-                let got: Vec<u8> = inlet.next().await.unwrap();
+                let got: Vec<u8> = reader.next().await.unwrap();
                 let count = &mut counts[usize::from(got[0])];
                 assert!(got == message(got[0], *count), "message {count} of thread {}", got[0]);
                 *count += 1;
@@ -365,7 +365,7 @@ mod tests {
         };
         tokio::select! {
             () = receive => {}
-            error = outlet.drain() => panic!("{error}"),
+            error = writer.drain() => panic!("{error}"),
         }
         senders.into_iter().for_each(|sender| sender.join().unwrap());
     }
@@ -373,16 +373,16 @@ mod tests {
     #[tokio::test]
     async fn a_full_outlet_has_room_again_once_the_peer_reads() {
         let ((near, far), limits) = (pair().await, Limits::default());
-        let outlet = Outlet::new(1_000);
-        let _near = outlet.connect(near, &limits);
-        let mut inlet = Outlet::new(1).connect(far, &limits);
-        outlet.send(&vec![1_u8; 32 << 20], Writer::Sender);
-        assert!(!outlet.has_room());
+        let writer = FrameWriter::new(1_000);
+        let _near = writer.connect(near, &limits);
+        let mut reader = FrameWriter::new(1).connect(far, &limits);
+        writer.send(&vec![1_u8; 32 << 20], WriteMode::Sender);
+        assert!(!writer.has_room());
         tokio::select! {
-            ((), got) = async { tokio::join!(outlet.room(), inlet.next::<Vec<u8>>()) } => {
+            ((), got) = async { tokio::join!(writer.room(), reader.next::<Vec<u8>>()) } => {
                 assert_eq!(got.unwrap().len(), 32 << 20);
             }
-            error = outlet.drain() => panic!("{error}"),
+            error = writer.drain() => panic!("{error}"),
         }
     }
 
@@ -396,8 +396,8 @@ mod tests {
             let (mut near, far) = pair().await;
             near.write_all(bytes).await.unwrap();
             near.shutdown().await.unwrap();
-            let mut inlet = Outlet::new(1).connect(far, &Limits::default());
-            let error = inlet.next::<Vec<u8>>().await.unwrap_err().to_string();
+            let mut reader = FrameWriter::new(1).connect(far, &Limits::default());
+            let error = reader.next::<Vec<u8>>().await.unwrap_err().to_string();
             assert!(error.contains(why), "{error}");
         }
     }
@@ -406,11 +406,12 @@ mod tests {
     async fn a_peer_that_has_nothing_to_say_is_kept_and_one_that_is_silent_is_not() {
         let limits = Limits { silence_max: PING * 3, ..Limits::default() };
         let (near, far) = pair().await;
-        let [mut near, mut far] = [near, far].map(|end| Outlet::new(100).connect(end, &limits));
+        let [mut near, mut far] =
+            [near, far].map(|end| FrameWriter::new(100).connect(end, &limits));
         // This one is left alone for a ping longer than the others.
         let (_frozen, alone) = pair().await;
         let limits = Limits { silence_max: PING * 4, ..limits };
-        let mut alone = Outlet::new(100).connect(alone, &limits);
+        let mut alone = FrameWriter::new(100).connect(alone, &limits);
         tokio::select! {
             ended = near.next::<()>() => panic!("{ended:?}"),
             ended = far.next::<()>() => panic!("{ended:?}"),

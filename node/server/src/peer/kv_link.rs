@@ -28,8 +28,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use super::dial::open_stream;
-use super::framing::{Inlet, Outlet, Writer};
-use super::{Identity, PeerBook};
+use super::framing::{FrameReader, FrameWriter, WriteMode};
+use super::{AddressBook, Identity};
 use crate::limits::Limits;
 
 /// One batch and where its answer goes.
@@ -74,7 +74,7 @@ pub(super) struct KvLink {
 
 /// A stream that is open, and the batches under way on it.
 struct Stream {
-    outlet: Arc<Outlet>,
+    writer: Arc<FrameWriter>,
     pending: HashMap<u64, Caller>,
     /// Number of the latest batch.
     id: u64,
@@ -107,7 +107,7 @@ impl KvLink {
             return None;
         }
         let mut guard = self.stream.lock();
-        let Some(stream) = guard.as_mut().filter(|it| it.is_closing || it.outlet.has_room()) else {
+        let Some(stream) = guard.as_mut().filter(|it| it.is_closing || it.writer.has_room()) else {
             return Some(call);
         };
         if stream.is_closing {
@@ -118,9 +118,9 @@ impl KvLink {
         let frame = KvFrame { id: stream.id, request: Some(call.batch), ..KvFrame::default() };
         stream.pending.insert(stream.id, call.caller);
         let few = stream.pending.len() <= self.limits.kv_direct_max;
-        let outlet = Arc::clone(&stream.outlet);
+        let writer = Arc::clone(&stream.writer);
         drop(guard);
-        outlet.send(&frame, if few { Writer::Sender } else { Writer::Task });
+        writer.send(&frame, if few { WriteMode::Sender } else { WriteMode::Task });
         None
     }
 
@@ -129,7 +129,7 @@ impl KvLink {
         self: Arc<Self>,
         node: NodeId,
         own: Identity,
-        book: Arc<dyn PeerBook>,
+        book: Arc<dyn AddressBook>,
         mut queue: mpsc::Receiver<Call>,
         stop: CancellationToken,
     ) {
@@ -170,24 +170,24 @@ impl KvLink {
         first: Call,
         queue: &mut mpsc::Receiver<Call>,
     ) -> String {
-        let outlet = Outlet::new(self.limits.kv_link_bytes);
-        let inlet = outlet.connect(stream, &self.limits);
-        let (shared, pending) = (Arc::clone(&outlet), HashMap::new());
-        *self.stream.lock() = Some(Stream { outlet: shared, pending, id: 0, is_closing: false });
+        let writer = FrameWriter::new(self.limits.kv_link_bytes);
+        let reader = writer.connect(stream, &self.limits);
+        let (shared, pending) = (Arc::clone(&writer), HashMap::new());
+        *self.stream.lock() = Some(Stream { writer: shared, pending, id: 0, is_closing: false });
         let mut next = Some(first);
         let send = async {
             loop {
                 next = next.take().filter(|it| !it.caller.is_gone()).and_then(|it| self.send(it));
                 match next {
-                    Some(_) => outlet.room().await,
+                    Some(_) => writer.room().await,
                     None => next = Some(queue.recv().await?),
                 }
             }
         };
         let reason = tokio::select! {
             None::<()> = send => "this node is stopping".to_owned(),
-            error = outlet.drain() => error.to_string(),
-            reason = self.receive(inlet) => reason,
+            error = writer.drain() => error.to_string(),
+            reason = self.receive(reader) => reason,
             () = self.tell_given_up() => "unreachable".to_owned(),
         };
         if let Some(call) = next {
@@ -205,9 +205,9 @@ impl KvLink {
     }
 
     /// Hands out answers until the stream ends, or is closing and none is missing; returns why.
-    async fn receive(&self, mut inlet: Inlet) -> String {
+    async fn receive(&self, mut reader: FrameReader) -> String {
         loop {
-            let frame: KvFrame = match inlet.next().await {
+            let frame: KvFrame = match reader.next().await {
                 Ok(frame) => frame,
                 Err(error) => return error.to_string(),
             };
@@ -234,13 +234,13 @@ impl KvLink {
         loop {
             tokio::time::sleep(self.limits.kv_sweep).await;
             let mut guard = self.stream.lock();
-            let Some(Stream { outlet, pending, .. }) = guard.as_mut() else { return };
+            let Some(Stream { writer, pending, .. }) = guard.as_mut() else { return };
             pending.retain(|id, caller| {
                 // A connection that takes no more now is asked again in the next round.
-                let tells = caller.is_gone() && outlet.has_room();
+                let tells = caller.is_gone() && writer.has_room();
                 if tells {
                     let frame = KvFrame { id: *id, given_up: true, ..KvFrame::default() };
-                    outlet.send(&frame, Writer::Task);
+                    writer.send(&frame, WriteMode::Task);
                 }
                 !tells
             });

@@ -17,7 +17,7 @@ use tokio_util::task::TaskTracker;
 use super::kv_link::{Call, Caller, KvLink};
 use super::raft_link::RaftLink;
 use super::streams::is_sign_of_life;
-use super::{Identity, PeerBook, PeerHandler, SnapshotLink, snapshot};
+use super::{AddressBook, Identity, PeerHandler, SnapshotLink, snapshot};
 use crate::limits::Limits;
 
 /// A scan for so many rows at most is no long one.
@@ -27,7 +27,7 @@ const ROWS_QUICK: u64 = 16;
 pub struct PeerLinks {
     own: Identity,
     limits: Limits,
-    book: Arc<dyn PeerBook>,
+    book: Arc<dyn AddressBook>,
     handler: Arc<dyn PeerHandler>,
     io: Handle,
     tasks: TaskTracker,
@@ -51,7 +51,7 @@ impl PeerLinks {
     pub fn new(
         own: Identity,
         limits: Limits,
-        book: Arc<dyn PeerBook>,
+        book: Arc<dyn AddressBook>,
         handler: Arc<dyn PeerHandler>,
         io: Handle,
         tasks: TaskTracker,

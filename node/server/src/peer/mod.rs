@@ -38,7 +38,7 @@ use crdb_proto::peer::{
 };
 use crdb_settings::ActiveVersion;
 use crdb_sql::Target;
-pub use dial::{admin_call, dial_any, one_shot, one_shot_any, one_shot_each};
+pub use dial::{admin_call, call_any, call_each, call_once, dial_any};
 use futures::future::BoxFuture;
 pub use links::PeerLinks;
 pub use service::PeerService;
@@ -73,7 +73,7 @@ pub struct PeerAddress {
 }
 
 /// Knows where nodes are.
-pub trait PeerBook: Send + Sync + 'static {
+pub trait AddressBook: Send + Sync + 'static {
     /// The latest known address of a node.
     fn peer_address(&self, node: NodeId) -> Option<PeerAddress>;
 }

@@ -9,28 +9,28 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use super::dial::open_stream;
-use super::framing::{Outlet, Writer};
-use super::{Identity, PeerBook, PeerHandler};
+use super::framing::{FrameWriter, WriteMode};
+use super::{AddressBook, Identity, PeerHandler};
 use crate::limits::Limits;
 
 /// One lane of raft batches.
 #[derive(Debug)]
 pub(super) struct RaftLink {
     /// Of the connection that is open, or of the next one.
-    outlet: Mutex<Arc<Outlet>>,
+    writer: Mutex<Arc<FrameWriter>>,
 }
 
 impl RaftLink {
     pub(super) fn new(limits: &Limits) -> Arc<Self> {
-        Arc::new(Self { outlet: Mutex::new(Outlet::new(limits.raft_link_bytes)) })
+        Arc::new(Self { writer: Mutex::new(FrameWriter::new(limits.raft_link_bytes)) })
     }
 
     /// Sends a batch, or drops it if too much waits, as the network may: raft repeats itself.
     pub(super) fn send(&self, batch: &RaftBatch) {
-        let outlet = Arc::clone(&self.outlet.lock());
-        if outlet.has_room() {
+        let writer = Arc::clone(&self.writer.lock());
+        if writer.has_room() {
             // A step of the store has gathered all that there is to gather.
-            outlet.send(batch, Writer::Sender);
+            writer.send(batch, WriteMode::Sender);
         }
     }
 
@@ -39,7 +39,7 @@ impl RaftLink {
         self: Arc<Self>,
         node: NodeId,
         own: Identity,
-        book: Arc<dyn PeerBook>,
+        book: Arc<dyn AddressBook>,
         handler: Arc<dyn PeerHandler>,
         limits: Limits,
         stop: CancellationToken,
@@ -58,7 +58,7 @@ impl RaftLink {
                 };
                 debug!(peer = %node, %reason, "raft stream closed");
                 // What waited is old by the time the stream is open again.
-                *self.outlet.lock() = Outlet::new(limits.raft_link_bytes);
+                *self.writer.lock() = FrameWriter::new(limits.raft_link_bytes);
                 handler.unreachable(StoreId(node.get()));
                 tokio::time::sleep(backoff).await;
                 backoff = (backoff * 2).min(limits.raft_backoff_max);
@@ -66,16 +66,16 @@ impl RaftLink {
         };
         stop.run_until_cancelled(sessions).await;
         // The link outlives this task, its connection must not.
-        *self.outlet.lock() = Outlet::new(0);
+        *self.writer.lock() = FrameWriter::new(0);
     }
 
     /// Sends until either side ends; returns why.
     async fn carry(&self, stream: tokio::net::TcpStream, limits: &Limits) -> String {
-        let outlet = Arc::clone(&self.outlet.lock());
-        let mut inlet = outlet.connect(stream, limits);
+        let writer = Arc::clone(&self.writer.lock());
+        let mut reader = writer.connect(stream, limits);
         tokio::select! {
-            error = outlet.drain() => error.to_string(),
-            answer = inlet.next::<()>() => match answer {
+            error = writer.drain() => error.to_string(),
+            answer = reader.next::<()>() => match answer {
                 Ok(()) => "the peer sent a message on a stream that has no answers".to_owned(),
                 Err(error) => error.to_string(),
             },

@@ -18,7 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use super::dial::dial_any;
-use super::{Identity, PeerBook, PeerHandler, hello};
+use super::{AddressBook, Identity, PeerHandler, hello};
 use crate::limits::Limits;
 
 /// A limit on concurrent snapshots that each [`SnapshotQueue`] has for itself.
@@ -56,7 +56,7 @@ pub struct SnapshotLink {
 pub(super) async fn offer(
     to: NodeId,
     own: &Identity,
-    book: &dyn PeerBook,
+    book: &dyn AddressBook,
     offer: SnapshotOffer,
     limits: &Limits,
 ) -> Result<SnapshotLink, String> {

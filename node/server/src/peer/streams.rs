@@ -19,7 +19,7 @@ use tokio_util::task::TaskTracker;
 use tracing::debug;
 
 use super::PeerService;
-use super::framing::{self, Inlet, Outlet, Writer};
+use super::framing::{self, FrameReader, FrameWriter, WriteMode};
 use crate::net::slots::Slot;
 
 /// Most requests of a batch that is evaluated where bytes are carried.
@@ -174,16 +174,16 @@ impl PeerService {
         framing::answer(&mut stream, &StreamAnswer { accepted: from.is_ok(), refusal }).await?;
         drop(handshake);
         let Ok(from) = from else { return Ok(()) };
-        let outlet = Outlet::new(self.limits.kv_link_bytes);
-        let inlet = outlet.connect(stream, &self.limits);
+        let writer = FrameWriter::new(self.limits.kv_link_bytes);
+        let reader = writer.connect(stream, &self.limits);
         let take = async {
             match offer.kind() {
-                StreamKind::Raft => self.take_raft(from, inlet).await,
-                _ => self.take_batches(inlet, &outlet).await,
+                StreamKind::Raft => self.take_raft(from, reader).await,
+                _ => self.take_batches(reader, &writer).await,
             }
         };
         tokio::select! {
-            error = outlet.drain() => Err(error),
+            error = writer.drain() => Err(error),
             ended = take => ended,
         }
     }
@@ -204,9 +204,9 @@ impl PeerService {
         checked.map_err(|status| status.message().to_owned())
     }
 
-    async fn take_raft(&self, from: NodeId, mut inlet: Inlet) -> io::Result<()> {
+    async fn take_raft(&self, from: NodeId, mut reader: FrameReader) -> io::Result<()> {
         loop {
-            let batch = inlet.next().await?;
+            let batch = reader.next().await?;
             // Opened anew, the stream is refused with the reason.
             if self.handler.removed(from).is_some() {
                 return Ok(());
@@ -215,24 +215,28 @@ impl PeerService {
         }
     }
 
-    async fn take_batches(&self, mut inlet: Inlet, outlet: &Arc<Outlet>) -> io::Result<()> {
+    async fn take_batches(
+        &self,
+        mut reader: FrameReader,
+        writer: &Arc<FrameWriter>,
+    ) -> io::Result<()> {
         let (mut running, mut warned) = (Running::default(), false);
         let mut signs = tokio::time::interval(self.limits.sign_of_life);
         signs.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut closing = std::pin::pin!(self.kv_streams.closing.cancelled());
         loop {
             let KvFrame { id, request, given_up, .. } = tokio::select! {
-                frame = inlet.next() => frame?,
+                frame = reader.next() => frame?,
                 () = &mut closing, if !warned => {
                     warned = true;
-                    outlet.send(&KvFrame { closing: true, ..KvFrame::default() }, Writer::Task);
+                    writer.send(&KvFrame { closing: true, ..KvFrame::default() }, WriteMode::Task);
                     continue;
                 }
                 _ = signs.tick() => {
                     let working = running.working(|range| self.handler.serves(range));
                     // A connection that takes no more has answers, which say as much.
-                    if !working.is_empty() && outlet.has_room() {
-                        outlet.send(&KvFrame { working, ..KvFrame::default() }, Writer::Task);
+                    if !working.is_empty() && writer.has_room() {
+                        writer.send(&KvFrame { working, ..KvFrame::default() }, WriteMode::Task);
                     }
                     continue;
                 }
@@ -243,12 +247,12 @@ impl PeerService {
             let Some(batch) = request else { continue };
             let max = self.limits.batches_max * if batch.ends_waits() { 2 } else { 1 };
             if running.has_room(max) {
-                let task = self.evaluate(id, batch, outlet, &running.unanswered);
+                let task = self.evaluate(id, batch, writer, &running.unanswered);
                 running.add(id, task);
             } else {
-                outlet.room().await;
+                writer.room().await;
                 let response = Some(refused(max));
-                outlet.send(&KvFrame { id, response, ..KvFrame::default() }, Writer::Task);
+                writer.send(&KvFrame { id, response, ..KvFrame::default() }, WriteMode::Task);
             }
         }
     }
@@ -258,20 +262,20 @@ impl PeerService {
         &self,
         id: u64,
         batch: BatchRequest,
-        outlet: &Arc<Outlet>,
+        writer: &Arc<FrameWriter>,
         unanswered: &Arc<()>,
     ) -> Task {
         let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
         let (writes, here) = (batch.has_writes(), is_sign_of_life(&batch));
-        let (handler, outlet) = (Arc::clone(&self.handler), Arc::clone(outlet));
+        let (handler, writer) = (Arc::clone(&self.handler), Arc::clone(writer));
         let (bytes_max, direct_max) = (self.limits.message_bytes_max, self.limits.kv_direct_max);
         let unanswered = Arc::clone(unanswered);
         let work = async move {
             let response = Some(handler.batch(batch).await);
             let frame = sendable(KvFrame { id, response, ..KvFrame::default() }, writes, bytes_max);
-            outlet.room().await;
+            writer.room().await;
             let few = Arc::strong_count(&unanswered) - 1 <= direct_max;
-            outlet.send(&frame, if few { Writer::Sender } else { Writer::Task });
+            writer.send(&frame, if few { WriteMode::Sender } else { WriteMode::Task });
         };
         let task = match here {
             true => self.tasks.spawn(work),

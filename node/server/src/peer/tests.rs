@@ -29,9 +29,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tonic::Status;
 
-use super::{Identity, KvStreams, PeerAddress, PeerBook, PeerHandler, PeerLinks, PeerService};
+use super::{AddressBook, Identity, KvStreams, PeerAddress, PeerHandler, PeerLinks, PeerService};
 use crate::limits::Limits;
-use crate::net::accept::{Accepts, Bounds, Destinations, Peer, SqlHandler, accept_loop};
+use crate::net::accept::{
+    AcceptLimits, Accepts, Destinations, RemoteAddress, SqlHandler, accept_loop,
+};
 use crate::net::slots::{Slot, Slots};
 
 struct Notes {
@@ -173,7 +175,7 @@ fn notes(node: u32, silent: bool) -> Arc<Notes> {
 
 struct Book(String);
 
-impl PeerBook for Book {
+impl AddressBook for Book {
     fn peer_address(&self, _: NodeId) -> Option<PeerAddress> {
         Some(PeerAddress { address: self.0.clone(), store_uuid: "store-2".into() })
     }
@@ -188,7 +190,7 @@ impl SqlHandler for NoSql {
 
     fn retire_proxy(&self, _: IpAddr) {}
 
-    fn serve(self: Arc<Self>, _: TcpStream, _: Peer, _: Slot) -> BoxFuture<'static, ()> {
+    fn serve(self: Arc<Self>, _: TcpStream, _: RemoteAddress, _: Slot) -> BoxFuture<'static, ()> {
         Box::pin(async {})
     }
 }
@@ -226,7 +228,7 @@ async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
     let ((rpc, calls), (offers, offered)) = (mpsc::channel(4), mpsc::channel(4));
     let rpc_slots = Slots::new(limits.grpc_connections_max, &limits);
     let destinations = Destinations { rpc, rpc_slots, streams: offers, sql: Arc::new(NoSql) };
-    let (bounds, ends) = (Bounds::new(limits.strangers_max, &limits), server_stop.clone());
+    let (bounds, ends) = (AcceptLimits::new(limits.strangers_max, &limits), server_stop.clone());
     tasks.spawn(accept_loop(listener, Accepts::Rpc, bounds, destinations, tasks.clone(), ends));
     tasks.spawn(Arc::clone(&service).serve_streams(offered));
     let serving = tonic::transport::Server::builder()

@@ -15,7 +15,7 @@ use crdb_proto::kv::NodeDescriptor;
 use crdb_proto::peer::{Hello, StreamKind, StreamOffer};
 use crdb_raftstore::Store;
 use crdb_server::address::Address;
-use crdb_server::store_file::{Member, StoreIdent};
+use crdb_server::store_file::{StoreIdent, StoreMembership};
 use crdb_server::{AllLimits, HttpAddress, Node, NodeConfig, StartMode, StoreDir};
 use crdb_settings::Version;
 use crdb_sql::catalog::{Descriptor, FIRST_USER_ID, TableDesc};
@@ -69,7 +69,7 @@ async fn run_at(version: Version) -> Vec<Form> {
 
 /// Creates a cluster with a second node that never starts, and whose binary holds the version.
 fn bootstrap(store: &StoreDir, version: Version) {
-    let member = Some(Member { cluster_id: "c".into(), node_id: 1, bootstrap: None });
+    let member = Some(StoreMembership { cluster_id: "c".into(), node_id: 1, bootstrap: None });
     store.save(&StoreIdent { store_uuid: "s".into(), version, member }, || true).unwrap();
     let absent =
         NodeDescriptor { node_id: 2, newest_version: version.bits(), ..Default::default() };

@@ -9,7 +9,7 @@ use crdb_concurrency::TimestampCache;
 use crdb_keys::layout::{self, RangeLocal};
 use crdb_keys::{NodeId, RangeId, Span, Timestamp};
 use crdb_liveness::{LivenessRecord, Membership};
-use crdb_server::store_file::{Bootstrap, Member, StoreDir, StoreIdent};
+use crdb_server::store_file::{Bootstrap, StoreDir, StoreIdent, StoreMembership};
 use crdb_settings::Version;
 use crdb_sql::catalog::{DatabaseDesc, DescState};
 use crdb_storage::{Family, Op, RocksEngine, RocksOptions, WriteBatch, lock, mvcc};
@@ -157,7 +157,7 @@ fn settings() -> Vec<Form> {
 fn store_file() -> Vec<Form> {
     let dir = tempfile::tempdir().unwrap();
     let bootstrap = Some(Bootstrap { reserved: vec!["a:1".into()] });
-    let member = Some(Member { cluster_id: "c".into(), node_id: 3, bootstrap });
+    let member = Some(StoreMembership { cluster_id: "c".into(), node_id: 3, bootstrap });
     let ident = StoreIdent { store_uuid: "s".into(), version: Version::PLACEMENT, member };
     StoreDir::open(dir.path()).unwrap().save(&ident, || true).unwrap();
     let text = fs::read_to_string(dir.path().join("STORE")).unwrap();
