@@ -41,6 +41,7 @@ pub mod store_keys;
 
 pub use limits::{AllLimits, BadLimits, Limits};
 pub use net::bind::BindError;
+pub use net::dialer::{DialError, Dialer};
 pub use node::{
     Advertised, ClockAstray, ClockOffsets, HttpAddress, Node, NodeConfig, NodeError, Serving,
     StartError, StartMode, StartStatus,

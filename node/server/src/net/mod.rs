@@ -2,7 +2,9 @@
 
 pub(crate) mod accept;
 pub(crate) mod bind;
+pub(crate) mod dialer;
 pub(crate) mod evictable;
 mod proxy_protocol;
 pub(crate) mod reject;
 pub(crate) mod slots;
+pub(crate) mod stream;

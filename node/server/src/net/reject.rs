@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
-use socket2::SockRef;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
@@ -57,8 +56,7 @@ pub(crate) async fn reject(
 /// Sends a fatal error without waiting for anything, to a client that is about to be cut off.
 /// Clients accept an error in place of any answer.
 pub(crate) fn reject_now(stream: &TcpStream, sqlstate: &str, message: &str) {
-    // Not through tokio, which may not have seen yet that a new socket is writable.
-    drop(SockRef::from(stream).send(&error_response(sqlstate, message)));
+    drop(stream.write_now(&error_response(sqlstate, message)));
 }
 
 /// An ErrorResponse of severity FATAL.

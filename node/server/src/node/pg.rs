@@ -80,7 +80,7 @@ impl SqlGate {
     ) {
         // A socket is watched by the runtime that made it. Left with the one that accepted it,
         // each message would wake a thread there, which would then wake one here.
-        let mut stream = match stream.into_std().and_then(TcpStream::from_std) {
+        let mut stream = match stream.move_to_current_runtime() {
             Ok(stream) => stream,
             Err(error) => return warn!(%peer, %error, "cannot take over a SQL connection"),
         };

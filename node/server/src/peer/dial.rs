@@ -55,104 +55,10 @@ async fn offer_stream(
     offer: &StreamOffer,
     limits: &Limits,
 ) -> Result<TcpStream, String> {
+    let connected = Dialer::for_peers(limits).stream(target).await;
+    let mut stream = connected.map_err(|error| format!("{target}: {error}"))?;
     let failed = |error: std::io::Error| format!("{target}: {error}");
-    let connected = tokio::time::timeout(limits.connect_timeout, TcpStream::connect(target)).await;
-    let mut stream =
-        connected.map_err(|_| format!("{target}: connection timed out"))?.map_err(failed)?;
-    stream.set_nodelay(true).map_err(failed)?;
-    let answer =
-        tokio::time::timeout(limits.call_timeout, framing::offer(&mut stream, offer)).await;
-    let answer = answer.map_err(|_| format!("{target} did not answer"))?.map_err(failed)?;
-    if answer.accepted { Ok(stream) } else { Err(format!("{target} refused: {}", answer.refusal)) }
-}
-
-async fn connect(target: SocketAddr, limits: &Limits) -> Result<Channel, String> {
-    let endpoint = Endpoint::from_shared(format!("http://{target}"))
-        .map_err(|error| format!("{target}: {error}"))?
-        .connect_timeout(limits.connect_timeout)
-        .tcp_nodelay(true)
-        .http2_keep_alive_interval(limits.keepalive)
-        .keep_alive_timeout(limits.keepalive)
-        .keep_alive_while_idle(true)
-        .initial_stream_window_size(limits.window_bytes)
-        .initial_connection_window_size(limits.window_bytes);
-    let connected = tokio::time::timeout(limits.connect_timeout, endpoint.connect()).await;
-    connected
-        .map_err(|_| format!("{target}: connection timed out"))?
-        .map_err(|error| format!("{target}: {}", root_cause(&error)))
-}
-
-/// Connects to the first address of `address` that answers.
-pub async fn dial_any(address: &str, limits: &Limits) -> Result<PeerClient<Channel>, String> {
-    let mut problem = format!("{address} resolves to no address");
-    for target in resolve(address, limits).await? {
-        match dial(target, limits).await {
-            Ok(client) => return Ok(client),
-            Err(error) => problem = error,
-        }
-    }
-    Err(problem)
-}
-
-/// Makes one call of the admin service, on a connection of its own.
-pub async fn admin_call<T, F>(
-    address: &str,
-    limits: &Limits,
-    call: impl FnOnce(AdminClient<Channel>) -> F + Send,
-) -> Result<T, Status>
-where
-    F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
-{
-    let mut problem = format!("{address} resolves to no address");
-    let mut channel = None;
-    for target in resolve(address, limits).await.map_err(Status::unavailable)? {
-        match connect(target, limits).await {
-            Ok(connected) => channel = channel.or(Some(connected)),
-            Err(error) => problem = error,
-        }
-    }
-    let channel = channel.ok_or_else(|| Status::unavailable(problem))?;
-    match tokio::time::timeout(limits.call_timeout, call(AdminClient::new(channel))).await {
-        Ok(answer) => answer.map(tonic::Response::into_inner),
-        Err(_) => Err(Status::new(Code::DeadlineExceeded, format!("{address} did not answer"))),
-    }
-}
-
-/// Makes one call on a connection of its own.
-pub async fn call_once<T, F>(
-    address: &str,
-    limits: &Limits,
-    call: impl FnOnce(PeerClient<Channel>) -> F + Send,
-) -> Result<T, Status>
-where
-    F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
-{
-    let client = dial_any(address, limits).await.map_err(Status::unavailable)?;
-    match tokio::time::timeout(limits.call_timeout, call(client)).await {
-        Ok(answer) => answer.map(tonic::Response::into_inner),
-        Err(_) => Err(Status::new(Code::DeadlineExceeded, format!("{address} did not answer"))),
-    }
-}
-
-/// Makes the same call on each address that `address` stands for, all at once, on connections of
-/// their own; each has `patience` to connect and to answer.
-pub async fn call_each<T, F>(
-    address: &str,
-    limits: &Limits,
-    patience: Duration,
-    call: impl Fn(PeerClient<Channel>) -> F,
-) -> Result<Vec<Result<T, Status>>, Status>
-where
-    F: Future<Output = Result<tonic::Response<T>, Status>>,
-{
-    let call = &call;
-    let targets = resolve(address, limits).await.map_err(Status::unavailable)?;
-    let calls = targets.into_iter().map(|target| async move {
-        let answer = async move {
-            let client = dial(target, limits).await.map_err(Status::unavailable)?;
-            call(client).await.map(tonic::Response::into_inner)
-        };
-        let answer = tokio::time::timeout(patience, answer).await;
+    let answer = tokio::time::timeout(patience, answer).await;
         answer.unwrap_or_else(|_| Err(no_answer(target)))
     });
     Ok(futures::future::join_all(calls).await)

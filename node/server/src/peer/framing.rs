@@ -29,11 +29,10 @@ use crdb_proto::peer::{StreamAnswer, StreamOffer};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
-use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::Notify;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
+use crate::net::stream::{NetStream, ReadHalf, WriteHalf};
 use super::pieces::Pieces;
 use crate::limits::Limits;
 
@@ -77,26 +76,26 @@ fn checked(length: u32, max: usize) -> io::Result<usize> {
 }
 
 /// Reads one message, and no byte behind it.
-async fn read_opening<M: Message + Default>(stream: &mut TcpStream) -> io::Result<M> {
+async fn read_opening<M: Message + Default>(stream: &mut NetStream) -> io::Result<M> {
     let mut message = vec![0; checked(stream.read_u32().await?, OPENING_BYTES_MAX)?];
     stream.read_exact(&mut message).await?;
     M::decode(&*message).map_err(malformed)
 }
 
 /// Opens a stream as the caller; returns what the called answers.
-pub(super) async fn offer(stream: &mut TcpStream, offer: &StreamOffer) -> io::Result<StreamAnswer> {
+pub(super) async fn offer(stream: &mut NetStream, offer: &StreamOffer) -> io::Result<StreamAnswer> {
     stream.write_all(&[PREFACE, &*frame(offer)].concat()).await?;
     read_opening(stream).await
 }
 
 /// Reads the offer of a caller whose connection is known to begin with the preface.
-pub(super) async fn read_offer(stream: &mut TcpStream) -> io::Result<StreamOffer> {
+pub(super) async fn read_offer(stream: &mut NetStream) -> io::Result<StreamOffer> {
     stream.read_exact(&mut [0; PREFACE.len()]).await?;
     read_opening(stream).await
 }
 
 /// Answers an offer.
-pub(super) async fn answer(stream: &mut TcpStream, answer: &StreamAnswer) -> io::Result<()> {
+pub(super) async fn answer(stream: &mut NetStream, answer: &StreamAnswer) -> io::Result<()> {
     stream.write_all(&frame(answer)).await
 }
 
@@ -112,7 +111,7 @@ pub(super) enum WriteMode {
 /// The sending side of one connection. It takes frames before the connection is there.
 #[derive(Debug)]
 pub(super) struct FrameWriter {
-    socket: OnceLock<OwnedWriteHalf>,
+    socket: OnceLock<WriteHalf>,
     waiting: Mutex<Waiting>,
     bytes_max: usize,
     /// Hands the right to write to `drain`.
@@ -135,7 +134,7 @@ impl FrameWriter {
     }
 
     /// Gives the outlet its connection, whose opening is done; returns the receiving side.
-    pub(super) fn connect(self: &Arc<Self>, stream: TcpStream, limits: &Limits) -> FrameReader {
+    pub(super) fn connect(self: &Arc<Self>, stream: NetStream, limits: &Limits) -> FrameReader {
         let (socket, write) = stream.into_split();
         // A second connection would find its sending side closed.
         drop(self.socket.set(write));
@@ -248,7 +247,7 @@ impl FrameWriter {
 /// The receiving side of one connection.
 #[derive(Debug)]
 pub(super) struct FrameReader {
-    socket: OwnedReadHalf,
+    socket: ReadHalf,
     buffer: BytesMut,
     writer: Arc<FrameWriter>,
     pings: Interval,
@@ -319,15 +318,8 @@ impl FrameReader {
 
 #[cfg(test)]
 mod tests {
-    use tokio::net::TcpListener;
-
     use super::*;
-
-    async fn pair() -> (TcpStream, TcpStream) {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let near = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
-        (near, listener.accept().await.unwrap().0)
-    }
+    use crate::net::stream::pair;
 
     /// The `n`-th message of a thread: mostly short, now and then more than a socket takes.
     fn message(thread: u8, n: usize) -> Vec<u8> {
