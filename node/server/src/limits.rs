@@ -1,8 +1,8 @@
-//! The bounds of a node: those of the server itself, and of all crates below together.
+//! The limits of a node: the server's own, and those of all crates below it.
 //!
-//! Users do not change them. Tests do, at random, so that what happens at a bound happens in tests:
-//! `CRDB_LIMITS` of `crdb start` takes what [`AllLimits::changed`] prints, `crdb limits --seed N`
-//! draws one such text.
+//! Users do not change them. Tests draw them at random, so that the code that runs at a limit is
+//! exercised. `crdb start` reads `CRDB_LIMITS` in the format that [`AllLimits::changed`] prints,
+//! and `crdb limits --seed N` prints such a random draw.
 
 use std::fmt;
 use std::time::Duration;
@@ -10,235 +10,244 @@ use std::time::Duration;
 use crdb_settings::{LimitError, limit_pairs};
 
 crdb_settings::limits! {
-    /// Bounds of what a node does with its peers, its store and strangers.
+    /// The server's limits for peer links, the store, background loops and incoming connections.
     pub struct Limits {
-        /// Threads that carry bytes between nodes and clients; evaluation has others.
+        /// Threads for network I/O with peers and clients. Evaluation runs on other threads.
         pub io_threads: usize = 2, min 1;
-        /// How long a thread evaluates before it lets others run.
+        /// Time that a thread evaluates batches before it yields to other tasks.
         pub run_for: Duration = Duration::from_millis(5), min Duration::ZERO;
-        /// Raft batches that wait for the store; further ones are dropped, as the network may drop
-        /// them.
+        /// Raft batches queued for the store. Further ones are dropped, which raft treats as
+        /// message loss.
         pub raft_inbox_batches: usize = 16_384, min 64;
-        /// Bytes of such batches; one is taken whatever its size.
+        /// Bytes of the raft batches queued for the store. An empty queue accepts a batch of any
+        /// size.
         pub raft_inbox_bytes: usize = 256 << 20, min 1 << 20;
-        /// Bytes of raft batches and proposals that one step of the store takes; one is taken
-        /// whatever its size. A step has to end well within a lease, also on a busy disk.
+        /// Bytes of raft batches and proposals per store step, which always takes at least one. A
+        /// step must end well within a lease, even on a busy disk.
         pub step_bytes: usize = 2 << 20, min 1;
-        /// Bytes of raft batches that wait for the connection to a peer; further ones are dropped.
+        /// Bytes of raft batches queued for the connection to a peer. Further ones are dropped.
         pub raft_link_bytes: usize = 64 << 20, min 1 << 20;
-        /// Shortest pause before a raft stream that ended is opened again; it doubles.
+        /// Initial backoff before a closed raft stream is reopened. It doubles with each failure.
         pub raft_backoff_min: Duration = Duration::from_millis(50), min Duration::from_millis(10);
-        /// Longest such pause.
+        /// Maximum backoff before a closed raft stream is reopened.
         pub raft_backoff_max: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// Key-value batches that wait for the connection to a peer; further ones are refused.
+        /// Key-value batches queued for the connection to a peer. Further ones are refused.
         pub kv_link_batches: usize = 4_096, min 16;
-        /// Bytes of a key-value batch that may travel with those that must not wait.
+        /// Maximum bytes of a key-value batch that uses the low-latency stream.
         pub kv_quick_bytes: usize = 64 << 10, min 1;
-        /// Requests of such a batch.
+        /// Maximum requests in a key-value batch that uses the low-latency stream.
         pub kv_quick_requests: usize = 64, min 1;
-        /// Bytes of key-value batches, or of answers, that a connection has not taken yet; further
-        /// ones wait.
+        /// Bytes of key-value batches or responses buffered for a connection. Further ones wait.
         pub kv_link_bytes: usize = 4 << 20, min 1;
-        /// Batches under way on a connection up to which each is written at once by the thread that
-        /// has it. More are gathered into fewer writes.
+        /// In-flight batches per connection up to which the sending thread writes each batch
+        /// itself. Above it, batches are coalesced into fewer writes.
         pub kv_direct_max: usize = 4, min 0;
-        /// Time between two looks for callers that gave up.
+        /// Interval between checks for batches whose callers have cancelled them.
         pub kv_sweep: Duration = Duration::from_millis(100), min Duration::from_millis(10);
-        /// After a connection failed, batches are refused at once for this long.
+        /// Time after a connection failure during which batches for that peer fail immediately.
         pub kv_refuse_for: Duration = Duration::from_millis(100), min Duration::from_millis(10);
-        /// How long a node that stops waits for peers to end their key-value streams.
+        /// Timeout at shutdown for peers to close their key-value streams.
         pub kv_close_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// Batches of one peer that were not answered yet; further ones are refused, those that end
-        /// what others wait for beyond twice as many.
+        /// In-flight batches per peer. Further ones are refused; batches that unblock other
+        /// requests are refused only above twice this number.
         pub batches_max: usize = 4_096, min 16;
-        /// How often a peer is told which of its batches are still worked on.
+        /// Interval of the keepalives that report to a sender which of its batches are still
+        /// running.
         pub sign_of_life: Duration = Duration::from_secs(1), min Duration::from_millis(50);
-        /// Bytes a receiver takes before it has consumed them, for each gRPC connection.
+        /// HTTP/2 flow-control window of each gRPC connection, in bytes.
         pub window_bytes: u32 = 4 << 20, min 64 << 10;
-        /// Bytes of one message between peers. What is larger is not sent: a command, an answer and
-        /// a snapshot chunk stay below.
+        /// Maximum bytes of a message between peers. Larger ones are not sent; commands, responses
+        /// and snapshot chunks stay below it.
         pub message_bytes_max: usize = 64 << 20, min 64 << 20;
-        /// Look-ups of one name that wait for the system's resolver, each with a thread.
+        /// Concurrent DNS lookups per host name. Each blocks a thread in the system resolver.
         pub lookups_max: usize = 8, min 1;
-        /// Shortest pause before a name that was not found is looked up again; it doubles.
+        /// Initial backoff after a failed DNS lookup. It doubles with each failure.
         pub lookup_pause_min: Duration = Duration::from_millis(100), min Duration::from_millis(10);
-        /// Longest such pause.
+        /// Maximum backoff after a failed DNS lookup.
         pub lookup_pause_max: Duration = Duration::from_secs(2), min Duration::from_millis(100);
-        /// Time for a name to be resolved, and for each connection to be made.
+        /// Timeout for resolving a host name, and for each connection attempt.
         pub connect_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(500);
-        /// Time for a single call and its answer, and for a stream to be opened.
+        /// Timeout for a unary call, and for opening a stream.
         pub call_timeout: Duration = Duration::from_secs(2), min Duration::from_secs(1);
-        /// A stream of raft or key-value batches is ended after this much silence.
+        /// Idle timeout of a raft or key-value stream.
         pub silence_max: Duration = Duration::from_secs(4), min Duration::from_secs(3);
-        /// A gRPC connection is checked after this much silence, and closed when the check takes as
-        /// long.
+        /// Idle time before a gRPC connection is pinged, and the timeout of that ping.
         pub keepalive: Duration = Duration::from_secs(2), min Duration::from_secs(1);
-        /// Snapshots of one queue that are sent at a time.
+        /// Concurrent outgoing snapshots per snapshot queue.
         pub snapshots_sent: usize = 2, min 1;
-        /// Snapshots of one queue that wait to be sent; further ones are asked for again.
+        /// Outgoing snapshots that may wait, per snapshot queue. Further ones are deferred and
+        /// requested again.
         pub snapshots_waiting: usize = 16, min 1;
-        /// Snapshots of one queue that are received at a time; further ones wait.
+        /// Concurrent incoming snapshots per snapshot queue. Further ones wait.
         pub snapshots_received: usize = 2, min 1;
-        /// A snapshot waits while more files than this wait for their first compaction.
+        /// Number of level-0 files above which an incoming snapshot waits for compaction.
         pub snapshot_level0_files: u64 = 40, min 16;
-        /// Frames of a snapshot read ahead of the connection.
+        /// Snapshot frames buffered between the disk and the connection.
         pub snapshot_frames: usize = 4, min 1;
-        /// A snapshot of which nothing moves for so long is given up.
+        /// Timeout after which a snapshot that makes no progress fails.
         pub snapshot_stall: Duration = Duration::from_secs(60), min Duration::from_secs(10);
-        /// Pause before a snapshot that was not taken is asked for again.
+        /// Delay before a failed snapshot is retried.
         pub snapshot_retry: Duration = Duration::from_secs(1), min Duration::from_millis(10);
-        /// Bytes of the files that a snapshot is written to, before they are compressed.
+        /// Uncompressed size of each file that an incoming snapshot is written to.
         pub snapshot_file_bytes: usize = 64 << 20, min 64 << 10;
-        /// Bytes of the disk that stay free when a snapshot is taken in, or a twentieth of the disk
-        /// if that is less.
+        /// Disk space that incoming snapshots must leave free, capped at a twentieth of the disk.
         pub disk_reserve_bytes: u64 = 8 << 30, min 0;
-        /// How long a node that starts again waits for others to say where they know it to be.
+        /// Timeout for a restarting node to ask its peers at which address they last saw it.
         pub twin_look: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// A write of the log that takes so long hangs: the node is not ready meanwhile.
+        /// Duration from which a log write counts as a disk stall. The node is not ready during a
+        /// stall.
         pub disk_stall: Duration = Duration::from_secs(1), min Duration::from_secs(1);
-        /// How often a node looks whether a write hangs, and whether its files are still there.
+        /// Interval between checks for a disk stall and for a removed data directory.
         pub disk_look: Duration = Duration::from_millis(500), min Duration::from_millis(100);
-        /// When two hang within this time the store gives its leases away, until none did for as
-        /// long.
+        /// After two disk stalls within this window, the store sheds its leases until a whole
+        /// window passes without one.
         pub disk_calm: Duration = Duration::from_secs(30), min Duration::from_secs(1);
-        /// Longest time for which a new node that serves is not ready, as ranges lack replicas.
+        /// Longest time for which a new node serves SQL but reports not ready because ranges are
+        /// under-replicated.
         pub settle_patience: Duration = Duration::from_secs(10), min Duration::ZERO;
-        /// Pause before a write of the server's own is tried again.
+        /// Delay before the server retries writing a meta entry or its node descriptor.
         pub own_write_retry: Duration = Duration::from_millis(100), min Duration::from_millis(10);
-        /// Attempts to change the membership of nodes, each of which loses against a heartbeat at
-        /// worst, before the caller that asks has to ask again.
+        /// Attempts at a membership change before the call fails. Each can lose a race with a
+        /// heartbeat.
         pub membership_attempts: usize = 20, min 5;
-        /// Timeout of the probe that a decommission sends to each live node; one that misses it
+        /// Timeout of the probe that a decommission sends to each live node. A node that misses it
         /// counts as down.
         pub probe_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(2);
-        /// Pause between two counts of the ranges without a quorum; each reads all meta entries,
+        /// Interval between counts of the ranges without a quorum. A count reads all meta entries,
         /// but only while a node is down.
         pub quorum_check_interval: Duration = Duration::from_secs(2), min Duration::from_millis(500);
-        /// Ranges that are named for each reason, and replicas for each node, in answers about
-        /// nodes that leave; the others are counted.
+        /// Ranges listed per reason, and replicas per node, in decommission responses. The rest are
+        /// only counted.
         pub departure_named: usize = 100, min 5;
-        /// A node that leaves and lost no replica for so long is reported as stalled.
+        /// Time without a removed replica after which a decommission is reported as stalled.
         pub departure_stall: Duration = Duration::from_secs(60), min Duration::from_secs(1);
-        /// How long events are kept in the log of the cluster.
+        /// Retention period of the cluster's event log.
         pub events_kept: Duration = Duration::from_secs(90 * 86_400), min Duration::from_secs(3_600);
-        /// Pause between two checks of where the copies of confined zones are.
+        /// Interval between residency checks, which record where the replicas of constrained zones
+        /// are.
         pub residency_check: Duration = Duration::from_secs(10), min Duration::from_secs(1);
-        /// Attempts to claim a node id before the caller that asks has to ask again.
+        /// Attempts to allocate a node id before the join request fails.
         pub node_id_attempts: usize = 10, min 2;
-        /// Commands of garbage collection on one range before other ranges have their turn.
+        /// Garbage collection commands on one range before the next range gets its turn.
         pub gc_commands: usize = 20, min 1;
-        /// Ranges whose garbage a node collects at a time.
+        /// Ranges that a node garbage-collects concurrently.
         pub gc_ranges_at_once: usize = 4, min 1;
-        /// Longest pause after a command of garbage collection, or a page of old intents. A command
-        /// that takes longer mostly waits for distant replicas.
+        /// Longest pause after a garbage collection command or a page of old intents. A command
+        /// that takes longer mostly waits for remote replicas.
         pub gc_pace_max: Duration = Duration::from_millis(200), min Duration::ZERO;
         /// Versions that one command removes from a range whose writers outrun the paced sweep.
         pub gc_catch_up_versions: u64 = 32_000, min 1;
-        /// Timeout of one such command; its sweep continues later.
+        /// Timeout of one garbage collection command. The sweep continues later.
         pub gc_command_timeout: Duration = Duration::from_secs(30), min Duration::from_secs(5);
-        /// How long a transaction keeps what it may read from being collected, such as one whose
-        /// client does not take its rows. After that versions are kept for `gc.ttlseconds` alone,
-        /// and a read of what is gone fails.
+        /// Longest time for which an open transaction holds back garbage collection, for example
+        /// when its client stops fetching rows. After that only `gc.ttlseconds` applies, and a read
+        /// of collected versions fails.
         pub gc_open_reads: Duration = Duration::from_secs(3600), min Duration::from_secs(3600);
-        /// Bytes of garbage old enough to go beyond which a range is swept at once, ...
+        /// Minimum bytes of collectable garbage that trigger an early sweep of a range.
         pub gc_garbage_min: u64 = 64 << 10, min 1;
-        /// ... if they are such a part of what it holds: a sweep reads all of it.
+        /// An early sweep also needs garbage of at least 1/N of the range, because it reads the
+        /// whole range.
         pub gc_garbage_part: u64 = 8, min 1;
-        /// Longest pause between two checks for ranges whose garbage is due.
+        /// Longest interval between checks for ranges that are due for garbage collection.
         pub gc_pause_max: Duration = Duration::from_secs(10), min Duration::from_secs(1);
-        /// Shortest such pause.
+        /// Shortest interval between checks for ranges that are due for garbage collection.
         pub gc_pause_min: Duration = Duration::from_millis(500), min Duration::from_millis(100);
-        /// Pause between two rounds of the scan for abandoned intents.
+        /// Interval between scans for abandoned intents.
         pub intent_scan_interval: Duration = Duration::from_secs(10),
             min Duration::from_millis(100);
-        /// Time without a heartbeat after which that scan ends a transaction. A request that waits
-        /// for the transaction does so after five seconds.
+        /// Time without a heartbeat after which the intent scan aborts a transaction. A request
+        /// that is blocked by the transaction aborts it after five seconds.
         pub intent_abandoned_after: Duration = Duration::from_secs(30), min Duration::from_secs(5);
-        /// Intents and records in one page of that scan.
+        /// Intents and transaction records per page of the intent scan.
         pub intent_page_keys: usize = 10_000, min 1;
-        /// Bytes of the intents in such a page; one is taken whatever its size.
+        /// Bytes of intents per page of the intent scan. A page has at least one key.
         pub intent_page_bytes: usize = 4 << 20, min 1;
-        /// Pause between two measurements of the deleted data in the files of the store.
+        /// Interval between measurements of the deleted data in the store's files.
         pub compaction_scan_interval: Duration = Duration::from_secs(5),
             min Duration::from_millis(200);
-        /// Deleted bytes from which on a span is compacted, ...
+        /// Minimum bytes of deleted data for a span to be compacted.
         pub compaction_dead_min: u64 = 8 << 20, min 64 << 10;
-        /// ... if they are such a part of it: a compaction rewrites the rest.
+        /// A compaction also needs at least 1/N of the span to be deleted, because it rewrites the
+        /// rest.
         pub compaction_dead_part: u64 = 4, min 2;
-        /// Bytes of adjacent ranges that are compacted together; one is taken whatever its size.
+        /// Bytes of adjacent ranges that are compacted together. A single range may exceed it.
         pub compaction_bytes_max: u64 = 512 << 20, min 1;
-        /// Longest wait for the deletions in a span to end before it is compacted.
+        /// Longest wait for the deletions in a span to end before the span is compacted.
         pub compaction_delay_max: Duration = Duration::from_secs(60), min Duration::from_secs(1);
-        /// Pause before a compaction that freed too little is repeated; it doubles, ...
+        /// Initial backoff after a compaction that freed too little. It doubles each time.
         pub compaction_retry_min: Duration = Duration::from_secs(20), min Duration::from_secs(1);
-        /// ... up to this.
+        /// Maximum backoff after a compaction that freed too little.
         pub compaction_retry_max: Duration = Duration::from_secs(600), min Duration::from_secs(10);
-        /// How often a node looks whether ranges are to be split.
+        /// Interval between checks for ranges to split.
         pub split_look: Duration = Duration::from_secs(1), min Duration::from_millis(50);
-        /// Pause before it looks again after it split some: the store has to hear of it first.
+        /// Delay of the next check after a split, which gives the store time to apply the split.
         pub split_again: Duration = Duration::from_millis(200), min Duration::from_millis(50);
-        /// Ranges split at a time: a new one is without a lease for some milliseconds.
+        /// Concurrent splits. Each new range has no lease for a few milliseconds.
         pub splits_at_once: usize = 2, min 1;
-        /// Splits of one range before others have their turn.
+        /// Consecutive splits of one range before other ranges get their turn.
         pub splits_in_row: usize = 16, min 1;
-        /// Versions that a search for the middle of a range reads in one go.
+        /// Versions read per step of the search for a split key.
         pub split_page: u64 = 10_000, min 1;
-        /// Pause before a range that could not be split is tried again; it doubles, ...
+        /// Initial backoff after a failed split of a range. It doubles with each failure.
         pub split_retry_min: Duration = Duration::from_secs(1), min Duration::from_millis(50);
-        /// ... up to this.
+        /// Maximum backoff after a failed split of a range.
         pub split_retry_max: Duration = Duration::from_secs(600), min Duration::from_secs(1);
-        /// Pause before a liveness record that could not be written is tried again.
+        /// Delay before a failed liveness heartbeat is retried.
         pub liveness_retry: Duration = Duration::from_millis(200), min Duration::from_millis(20);
-        /// Time for one write of the liveness record; beyond, it starts anew.
+        /// Timeout of one liveness heartbeat.
         pub liveness_attempt: Duration = Duration::from_secs(4), min Duration::from_secs(1);
-        /// How often the catalog version is looked at.
+        /// Interval between reads of the catalog version.
         pub catalog_poll: Duration = Duration::from_millis(250), min Duration::from_millis(25);
-        /// Pause before a node repeats a read of the catalog that failed.
+        /// Delay before a failed read of the catalog is retried.
         pub catalog_retry: Duration = Duration::from_millis(100), min Duration::from_millis(10);
-        /// How often a node looks whether its last statement on an older catalog version has ended.
+        /// Interval between checks whether the last statement on an older catalog version has
+        /// ended.
         pub catalog_release_poll: Duration = Duration::from_millis(10), min Duration::from_millis(1);
-        /// How often a node looks for schema changes whose gateway is gone.
+        /// Interval between checks for schema changes whose gateway has died.
         pub catalog_upkeep: Duration = Duration::from_secs(5), min Duration::from_millis(250);
-        /// Pause between two exchanges of gossip.
+        /// Interval between gossip rounds.
         pub gossip_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// Time for one exchange of gossip.
+        /// Timeout of one gossip exchange.
         pub gossip_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(500);
-        /// How often a node looks whether there are other stores than it told its own, or whether
-        /// one is in another state.
+        /// Interval between checks for changes in the cluster's stores, which the local allocator
+        /// must learn.
         pub stores_look: Duration = Duration::from_millis(50), min Duration::from_millis(10);
-        /// Time for another node to tell its SQL sessions.
+        /// Timeout of a call that SQL makes to another node, such as listing its sessions.
         pub sessions_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(1);
-        /// How often a SQL connection checks its age, and whether its proxy is still trusted.
+        /// Interval at which a SQL connection checks its age, and whether its proxy is still
+        /// trusted.
         pub retirement_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// How long a client may take to say what it speaks.
+        /// Timeout for a new connection to identify its protocol.
         pub stranger_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(1);
-        /// Connections that have not named their protocol, beyond the unused SQL connections. This
-        /// limit and the next three are lower under a low limit of open files.
+        /// Connections that have not identified their protocol yet, in addition to the unused SQL
+        /// connection slots. A low open-file limit reduces this limit and the next three.
         pub strangers_max: usize = 512, min 8;
         /// Incoming gRPC connections.
         pub grpc_connections_max: usize = 1_024, min 64;
         /// HTTP connections.
         pub http_connections_max: usize = 512, min 8;
-        /// Concurrent calls to peers on behalf of SQL clients; further ones wait.
+        /// Concurrent calls to peers on behalf of SQL clients. Further ones wait.
         pub sql_peer_calls_max: usize = 256, min 8;
-        /// Target for the time that a connection spends in a full listen queue behind idle ones.
+        /// Target for the time that a new connection waits in a full listen queue while idle ones
+        /// are evicted.
         pub backlog_wait: Duration = Duration::from_secs(1), min Duration::from_secs(1);
-        /// Shortest idle time after which a connection is closed to make room for another.
+        /// Minimum idle time before a connection is evicted to make room for another.
         pub eviction_grace_min: Duration = Duration::from_millis(50), min Duration::from_millis(50);
     }
 }
 
-/// Makes the struct of all crates' bounds.
+/// Defines [`AllLimits`], with one field per crate.
 macro_rules! all_limits {
     ($($(#[$doc:meta])* $name:ident: $type:ty,)*) => {
-        /// The bounds of a node, by crate.
+        /// The limits of a node, by crate.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
         pub struct AllLimits {
             $($(#[$doc])* pub $name: $type,)*
         }
 
         impl AllLimits {
-            /// Sets one by its name, as in `raftstore.log_bytes_max`; a time is in milliseconds.
+            /// Sets a limit by its name, such as `raftstore.log_bytes_max`. Durations are in
+            /// milliseconds.
             fn set(&mut self, name: &str, number: u64) -> Result<(), LimitError> {
                 let unknown = || LimitError::Unknown(name.to_owned());
                 let (part, field) = name.split_once('.').ok_or_else(unknown)?;
@@ -248,7 +257,7 @@ macro_rules! all_limits {
                 }
             }
 
-            /// Draws each by itself, as the seed says.
+            /// Draws every limit independently at random from `seed`.
             #[must_use]
             pub fn of_seed(seed: u64) -> Self {
                 let mut numbers = Numbers(seed);
@@ -256,7 +265,7 @@ macro_rules! all_limits {
                 Self { $($name: <$type>::draw(&mut below),)* }
             }
 
-            /// Those that are not production's, as `crate.name=number,...`.
+            /// Lists the limits that differ from production, as `crate.name=number,...`.
             #[must_use]
             pub fn changed(&self) -> String {
                 let parts = [$((stringify!($name), self.$name.changed()),)*];
@@ -267,7 +276,7 @@ macro_rules! all_limits {
                 named.collect::<Vec<_>>().join(",")
             }
 
-            /// All: name, value of production, least.
+            /// Lists every limit as its name, its production value and its minimum.
             #[must_use]
             pub fn list() -> Vec<(String, u64, u64)> {
                 let mut list = Vec::new();
@@ -281,23 +290,23 @@ macro_rules! all_limits {
 }
 
 all_limits! {
-    /// The evaluation of one batch.
+    /// Limits for the evaluation of one batch.
     storage: crdb_storage::Limits,
-    /// What ranges and stores remember of requests and transactions.
+    /// Limits for the state that ranges and stores keep about requests and transactions.
     concurrency: crdb_concurrency::Limits,
-    /// The replicated store.
+    /// Limits of the replicated store.
     raftstore: crdb_raftstore::Limits,
-    /// Senders and transactions.
+    /// Limits of senders and transactions.
     kv: crdb_kv::Limits,
-    /// Statements.
+    /// Limits of SQL statements.
     sql: crdb_sql::Limits,
-    /// SQL clients.
+    /// Limits of SQL connections.
     pgwire: crdb_pgwire::Config,
-    /// The server.
+    /// Limits of the server itself.
     server: Limits,
 }
 
-/// What is wrong with a text of limits: all of it.
+/// The error for an invalid list of limits. It reports every bad entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BadLimits(Vec<String>);
 
@@ -310,10 +319,11 @@ impl fmt::Display for BadLimits {
 impl std::error::Error for BadLimits {}
 
 impl AllLimits {
-    /// Reads `crate.name=number,...`; what is not named is that of production.
+    /// Parses `crate.name=number,...`. Limits that are not listed keep their production value.
     ///
     /// # Errors
-    /// Names that there are not, numbers below the least that works, and what is not of this form.
+    ///
+    /// Fails for unknown names, values below the minimum, and malformed entries.
     pub fn parse(text: &str) -> Result<Self, BadLimits> {
         let (mut limits, mut bad) = (Self::default(), Vec::new());
         for pair in limit_pairs(text) {
@@ -331,7 +341,7 @@ impl AllLimits {
     }
 }
 
-/// Numbers that follow from a seed.
+/// A `SplitMix64` generator, whose output depends only on the seed.
 struct Numbers(u64);
 
 impl Numbers {
