@@ -39,7 +39,7 @@ pub mod status_detail;
 pub mod store_file;
 pub mod store_keys;
 
-pub use limits::{AllLimits, BadLimits, Limits};
+pub use limits::{AllLimits, InvalidLimits, Limits};
 pub use net::bind::BindError;
 pub use net::dialer::{DialError, Dialer};
 pub use node::{

@@ -15,7 +15,7 @@ crdb_settings::limits! {
         /// Threads for network I/O with peers and clients. Evaluation runs on other threads.
         pub io_threads: usize = 2, min 1;
         /// Time that a thread evaluates batches before it yields to other tasks.
-        pub run_for: Duration = Duration::from_millis(5), min Duration::ZERO;
+        pub yield_interval: Duration = Duration::from_millis(5), min Duration::ZERO;
         /// Raft batches queued for the store. Further ones are dropped, which raft treats as
         /// message loss.
         pub raft_inbox_batches: usize = 16_384, min 64;
@@ -43,9 +43,9 @@ crdb_settings::limits! {
         /// itself. Above it, batches are coalesced into fewer writes.
         pub kv_direct_max: usize = 4, min 0;
         /// Interval between checks for batches whose callers have cancelled them.
-        pub kv_sweep: Duration = Duration::from_millis(100), min Duration::from_millis(10);
+        pub kv_cancel_check_interval: Duration = Duration::from_millis(100), min Duration::from_millis(10);
         /// Time after a connection failure during which batches for that peer fail immediately.
-        pub kv_refuse_for: Duration = Duration::from_millis(100), min Duration::from_millis(10);
+        pub kv_reconnect_backoff: Duration = Duration::from_millis(100), min Duration::from_millis(10);
         /// Timeout at shutdown for peers to close their key-value streams.
         pub kv_close_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// In-flight batches per peer. Further ones are refused; batches that unblock other
@@ -53,7 +53,7 @@ crdb_settings::limits! {
         pub batches_max: usize = 4_096, min 16;
         /// Interval of the keepalives that report to a sender which of its batches are still
         /// running.
-        pub sign_of_life: Duration = Duration::from_secs(1), min Duration::from_millis(50);
+        pub keepalive_interval: Duration = Duration::from_secs(1), min Duration::from_millis(50);
         /// HTTP/2 flow-control window of each gRPC connection, in bytes.
         pub window_bytes: u32 = 4 << 20, min 64 << 10;
         /// Maximum bytes of a message between peers. Larger ones are not sent; commands, responses
@@ -70,9 +70,9 @@ crdb_settings::limits! {
         /// Timeout for a unary call, and for opening a stream.
         pub call_timeout: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// Idle timeout of a raft or key-value stream.
-        pub silence_max: Duration = Duration::from_secs(4), min Duration::from_secs(3);
+        pub stream_idle_timeout: Duration = Duration::from_secs(4), min Duration::from_secs(3);
         /// Idle time before a gRPC connection is pinged, and the timeout of that ping.
-        pub keepalive: Duration = Duration::from_secs(2), min Duration::from_secs(1);
+        pub grpc_keepalive: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// Concurrent outgoing snapshots per snapshot queue.
         pub snapshots_sent: usize = 2, min 1;
         /// Outgoing snapshots that may wait, per snapshot queue. Further ones are deferred and
@@ -93,18 +93,18 @@ crdb_settings::limits! {
         /// Disk space that incoming snapshots must leave free, capped at a twentieth of the disk.
         pub disk_reserve_bytes: u64 = 8 << 30, min 0;
         /// Timeout for a restarting node to ask its peers at which address they last saw it.
-        pub twin_look: Duration = Duration::from_secs(1), min Duration::from_millis(100);
+        pub duplicate_probe_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Duration from which a log write counts as a disk stall. The node is not ready during a
         /// stall.
         pub disk_stall: Duration = Duration::from_secs(1), min Duration::from_secs(1);
         /// Interval between checks for a disk stall and for a removed data directory.
-        pub disk_look: Duration = Duration::from_millis(500), min Duration::from_millis(100);
+        pub disk_check_interval: Duration = Duration::from_millis(500), min Duration::from_millis(100);
         /// After two disk stalls within this window, the store sheds its leases until a whole
         /// window passes without one.
-        pub disk_calm: Duration = Duration::from_secs(30), min Duration::from_secs(1);
+        pub disk_stall_window: Duration = Duration::from_secs(30), min Duration::from_secs(1);
         /// Longest time for which a new node serves SQL but reports not ready because ranges are
         /// under-replicated.
-        pub settle_patience: Duration = Duration::from_secs(10), min Duration::ZERO;
+        pub settle_timeout: Duration = Duration::from_secs(10), min Duration::ZERO;
         /// Delay before the server retries writing a meta entry or its node descriptor.
         pub own_write_retry: Duration = Duration::from_millis(100), min Duration::from_millis(10);
         /// Attempts at a membership change before the call fails. Each can lose a race with a
@@ -118,9 +118,9 @@ crdb_settings::limits! {
         pub quorum_check_interval: Duration = Duration::from_secs(2), min Duration::from_millis(500);
         /// Ranges listed per reason, and replicas per node, in decommission responses. The rest are
         /// only counted.
-        pub departure_named: usize = 100, min 5;
+        pub decommission_listed_max: usize = 100, min 5;
         /// Time without a removed replica after which a decommission is reported as stalled.
-        pub departure_stall: Duration = Duration::from_secs(60), min Duration::from_secs(1);
+        pub decommission_stall: Duration = Duration::from_secs(60), min Duration::from_secs(1);
         /// Retention period of the cluster's event log.
         pub events_kept: Duration = Duration::from_secs(90 * 86_400), min Duration::from_secs(3_600);
         /// Interval between residency checks, which record where the replicas of constrained zones
@@ -179,9 +179,9 @@ crdb_settings::limits! {
         /// Maximum backoff after a compaction that freed too little.
         pub compaction_retry_max: Duration = Duration::from_secs(600), min Duration::from_secs(10);
         /// Interval between checks for ranges to split.
-        pub split_look: Duration = Duration::from_secs(1), min Duration::from_millis(50);
+        pub split_check_interval: Duration = Duration::from_secs(1), min Duration::from_millis(50);
         /// Delay of the next check after a split, which gives the store time to apply the split.
-        pub split_again: Duration = Duration::from_millis(200), min Duration::from_millis(50);
+        pub split_recheck_delay: Duration = Duration::from_millis(200), min Duration::from_millis(50);
         /// Concurrent splits. Each new range has no lease for a few milliseconds.
         pub splits_at_once: usize = 2, min 1;
         /// Consecutive splits of one range before other ranges get their turn.
@@ -195,7 +195,7 @@ crdb_settings::limits! {
         /// Delay before a failed liveness heartbeat is retried.
         pub liveness_retry: Duration = Duration::from_millis(200), min Duration::from_millis(20);
         /// Timeout of one liveness heartbeat.
-        pub liveness_attempt: Duration = Duration::from_secs(4), min Duration::from_secs(1);
+        pub liveness_timeout: Duration = Duration::from_secs(4), min Duration::from_secs(1);
         /// Interval between reads of the catalog version.
         pub catalog_poll: Duration = Duration::from_millis(250), min Duration::from_millis(25);
         /// Delay before a failed read of the catalog is retried.
@@ -211,17 +211,17 @@ crdb_settings::limits! {
         pub gossip_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(500);
         /// Interval between checks for changes in the cluster's stores, which the local allocator
         /// must learn.
-        pub stores_look: Duration = Duration::from_millis(50), min Duration::from_millis(10);
+        pub store_feed_interval: Duration = Duration::from_millis(50), min Duration::from_millis(10);
         /// Timeout of a call that SQL makes to another node, such as listing its sessions.
-        pub sessions_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(1);
+        pub sql_peer_timeout: Duration = Duration::from_secs(3), min Duration::from_secs(1);
         /// Interval at which a SQL connection checks its age, and whether its proxy is still
         /// trusted.
         pub retirement_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Timeout for a new connection to identify its protocol.
-        pub stranger_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(1);
+        pub handshake_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(1);
         /// Connections that have not identified their protocol yet, in addition to the unused SQL
         /// connection slots. A low open-file limit reduces this limit and the next three.
-        pub strangers_max: usize = 512, min 8;
+        pub pending_handshakes_max: usize = 512, min 8;
         /// Incoming gRPC connections.
         pub grpc_connections_max: usize = 1_024, min 64;
         /// HTTP connections.
@@ -260,7 +260,7 @@ macro_rules! all_limits {
             /// Draws every limit independently at random from `seed`.
             #[must_use]
             pub fn of_seed(seed: u64) -> Self {
-                let mut numbers = Numbers(seed);
+                let mut numbers = SplitMix64(seed);
                 let mut below = |below| numbers.below(below);
                 Self { $($name: <$type>::draw(&mut below),)* }
             }
@@ -308,15 +308,15 @@ all_limits! {
 
 /// The error for an invalid list of limits. It reports every bad entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BadLimits(Vec<String>);
+pub struct InvalidLimits(Vec<String>);
 
-impl fmt::Display for BadLimits {
+impl fmt::Display for InvalidLimits {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.0.join("; "))
     }
 }
 
-impl std::error::Error for BadLimits {}
+impl std::error::Error for InvalidLimits {}
 
 impl AllLimits {
     /// Parses `crate.name=number,...`. Limits that are not listed keep their production value.
@@ -324,7 +324,7 @@ impl AllLimits {
     /// # Errors
     ///
     /// Fails for unknown names, values below the minimum, and malformed entries.
-    pub fn parse(text: &str) -> Result<Self, BadLimits> {
+    pub fn parse(text: &str) -> Result<Self, InvalidLimits> {
         let (mut limits, mut bad) = (Self::default(), Vec::new());
         for pair in limit_pairs(text) {
             let set = pair.map_err(|error| error.to_string()).and_then(|(name, number)| {
@@ -337,14 +337,14 @@ impl AllLimits {
             });
             bad.extend(set.err());
         }
-        if bad.is_empty() { Ok(limits) } else { Err(BadLimits(bad)) }
+        if bad.is_empty() { Ok(limits) } else { Err(InvalidLimits(bad)) }
     }
 }
 
-/// A `SplitMix64` generator, whose output depends only on the seed.
-struct Numbers(u64);
+/// A random number generator whose output depends only on the seed.
+struct SplitMix64(u64);
 
-impl Numbers {
+impl SplitMix64 {
     fn below(&mut self, below: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = self.0;
@@ -359,7 +359,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_seed_draws_is_read_back_from_its_text() {
+    fn drawn_limits_round_trip_through_their_text() {
         for seed in 0..200 {
             let drawn = AllLimits::of_seed(seed);
             assert_eq!(AllLimits::of_seed(seed), drawn);
@@ -370,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn all_that_is_wrong_is_told() {
+    fn every_bad_entry_is_reported() {
         let text = "server.batches_max=20,server.gossip=1,raft.x=2,raftstore.log_bytes_max=3,x,y=4";
         let error = AllLimits::parse(text).unwrap_err();
         assert_eq!(
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn the_list_names_each_with_what_it_may_be() {
+    fn the_list_gives_the_minimum_of_each_limit() {
         for (name, production, least) in AllLimits::list() {
             assert!(least <= production, "{name}");
             for number in [production, least] {

@@ -70,7 +70,7 @@ impl FileBudget {
         let all = usize::try_from(open_files.min(OPEN_FILES_MAX)).unwrap_or(usize::MAX);
         let (storage, peers) = (all / 4, all / 8);
         let sql_peer_calls = (all / 64).min(limits.sql_peer_calls_max);
-        let handshakes = (all / 16).min(limits.strangers_max);
+        let handshakes = (all / 16).min(limits.pending_handshakes_max);
         let grpc = (all / 16).min(limits.grpc_connections_max);
         let http = (all / 32).min(limits.http_connections_max);
         let reserved = FIXED + storage + peers + sql_peer_calls + handshakes + grpc + http;

@@ -209,7 +209,8 @@ async fn a_store_of_version_0_1_is_upgraded_only_after_a_full_stop_and_keeps_its
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let old_peer = Address { port: listener.local_addr().unwrap().port(), ..any_port() };
     let mut config = config(&second, join(&[&old_peer]));
-    config.limits.server = crdb_server::Limits { twin_look: PATIENCE, ..Default::default() };
+    config.limits.server =
+        crdb_server::Limits { duplicate_probe_timeout: PATIENCE, ..Default::default() };
     let node = Node::start(config, StoreDir::open(&second).unwrap()).unwrap();
     let error = tokio::select! {
         error = in_time(node.failed()) => error,

@@ -56,7 +56,7 @@ pub(crate) struct AcceptLimits {
 
 impl AcceptLimits {
     pub(crate) fn new(slots: usize, limits: &Limits) -> Self {
-        Self { deadline: limits.stranger_timeout, slots: Slots::new(slots, limits) }
+        Self { deadline: limits.handshake_timeout, slots: Slots::new(slots, limits) }
     }
 }
 

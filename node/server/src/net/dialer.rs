@@ -51,7 +51,7 @@ impl Dialer {
         Self {
             connect_timeout: limits.connect_timeout,
             call_timeout: None,
-            keepalive: Some(limits.keepalive),
+            keepalive: Some(limits.grpc_keepalive),
             window_bytes: Some(limits.window_bytes),
         }
     }

@@ -20,7 +20,7 @@ use crate::limits::Limits;
 /// Says when the disk hangs, which the store's own thread cannot, until the node stops.
 pub(crate) async fn report_stalls(shared: Arc<Shared>) {
     let mut hung = false;
-    while shared.pause(shared.limits().disk_look).await {
+    while shared.pause(shared.limits().disk_check_interval).await {
         let hangs = shared.disk.hangs(elapsed(), shared.limits());
         let store = shared.dir.path().display();
         if hangs && !hung {
@@ -35,7 +35,7 @@ pub(crate) async fn report_stalls(shared: Arc<Shared>) {
 /// Stops the node when its files are removed. Open files still take writes then, so the node would
 /// go on to acknowledge what no restart brings back.
 pub(crate) async fn guard_directory(shared: Arc<Shared>) {
-    while shared.pause(shared.limits().disk_look).await {
+    while shared.pause(shared.limits().disk_check_interval).await {
         let engine = shared.dir.db().join("CURRENT");
         if let Ok(Ok(false)) = shared.tasks.spawn_blocking(move || engine.try_exists()).await {
             return shared.fail(NodeError::Wiped(shared.dir.path().to_owned()));
@@ -66,7 +66,7 @@ impl DiskWatch {
         let now = nanos(now);
         let took = now.saturating_sub(self.began.swap(0, Ordering::AcqRel));
         let before = self.hung.load(Ordering::Acquire);
-        let lately = before > 0 && now.saturating_sub(before) < nanos(limits.disk_calm);
+        let lately = before > 0 && now.saturating_sub(before) < nanos(limits.disk_stall_window);
         if took >= nanos(limits.disk_stall) {
             self.hung.store(now.max(1), Ordering::Release);
             let ailed = lately && self.ails.swap(true, Ordering::AcqRel);

@@ -32,7 +32,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         let beat = tokio::select! {
             () = shared.stop.cancelled() => return,
-            beat = tokio::time::timeout(limits.liveness_attempt, heart.beat()) => beat,
+            beat = tokio::time::timeout(limits.liveness_timeout, heart.beat()) => beat,
         };
         let pause = match beat {
             Ok(Ok(())) => HEARTBEAT_INTERVAL,

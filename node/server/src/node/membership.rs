@@ -203,7 +203,7 @@ impl Shared {
         let configs = self.known_span_configs()?;
         let snapshot = ClusterSnapshot::new(&configs, &stores, &targets);
         let report = preflight(&snapshot, &ranges, &targets, self.terms(request.strict));
-        let named = self.limits().departure_named;
+        let named = self.limits().decommission_listed_max;
         let readiness = |node: &NodeId| NodeReadiness {
             decommissioned: !targets.contains(node),
             ..report.readiness(*node, named)
@@ -250,7 +250,7 @@ impl Shared {
         let reasons: BTreeSet<String> = blockers.map(|blocker| blocker.reason).collect();
         let Some(first) = reasons.first() else { return Ok(()) };
         let text = format!("cannot decommission the nodes now, a range is blocked: {first}");
-        let reasons = reasons.into_iter().take(self.limits().departure_named).collect();
+        let reasons = reasons.into_iter().take(self.limits().decommission_listed_max).collect();
         Err(blocked(DECOMMISSION_REFUSED, &text, reasons))
     }
 
@@ -357,7 +357,7 @@ impl Shared {
             blockers.len(),
             blockers.first().map_or("", String::as_str)
         );
-        blockers.truncate(self.limits().departure_named);
+        blockers.truncate(self.limits().decommission_listed_max);
         Err(blocked(REPLICAS_LEFT, &text, blockers))
     }
 
@@ -423,7 +423,7 @@ impl Shared {
         row.start_replicas = seen.start_replicas;
         row.bytes_per_second = seen.bytes_per_second;
         row.eta_seconds = seen.eta.map_or(0, |eta| eta.as_secs());
-        let stalled = seen.stalled_for >= limits.departure_stall;
+        let stalled = seen.stalled_for >= limits.decommission_stall;
         if stalled {
             let nanos = crdb_keys::nanos(seen.stalled_for);
             row.stalled_since_nanos = self.clock.wall_nanos().saturating_sub(nanos);
@@ -435,7 +435,7 @@ impl Shared {
             row.remaining.push(RemainingReplica { range_id, replica_id, blocker });
         }
         row.remaining.sort_by_key(|replica| replica.blocker.is_empty());
-        row.remaining.truncate(limits.departure_named);
+        row.remaining.truncate(limits.decommission_listed_max);
         row
     }
 }

@@ -545,7 +545,7 @@ async fn come_up(
     info!(node = %node_id, %status, "serving SQL");
     if status != StartStatus::Restarted {
         // Balancers may wait until a crash loses nothing, but not for ever: nodes may be missing.
-        drop(tokio::time::timeout(shared.limits().settle_patience, settle(shared)).await);
+        drop(tokio::time::timeout(shared.limits().settle_timeout, settle(shared)).await);
     }
     shared.forming.settled.store(true, Ordering::Release);
     Ok(())

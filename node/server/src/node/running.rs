@@ -88,7 +88,7 @@ pub(crate) async fn start(
         links: Arc::clone(&links),
         clock: shared.clock.clone(),
         view: Arc::clone(&shared.view),
-        sign_of_life: shared.limits().sign_of_life,
+        keepalive_interval: shared.limits().keepalive_interval,
         sent: shared.metrics.batches_sent.clone(),
     });
     let cache = Arc::clone(&shared.cache);

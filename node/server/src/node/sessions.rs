@@ -64,7 +64,7 @@ impl NodeSqlPeers {
             let _permit = self.calls.acquire().await;
             call_once(&peer.address, &self.limits, |client| call(client, greeting)).await
         };
-        let patience = self.limits.sessions_timeout;
+        let patience = self.limits.sql_peer_timeout;
         match tokio::time::timeout(patience, answer).await {
             Ok(answer) => answer.map_err(|status| status.message().to_owned()),
             Err(_) => Err(format!("{node} did not answer within {} s", patience.as_secs())),

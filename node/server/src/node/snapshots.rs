@@ -236,7 +236,7 @@ async fn wait_for_compactions(shared: &Shared) {
     let until = Instant::now() + limits.snapshot_stall / 2;
     let engine = running.store.engine();
     let lags = || engine.level0_files().is_ok_and(|files| files > limits.snapshot_level0_files);
-    while lags() && Instant::now() < until && shared.pause(limits.disk_look).await {}
+    while lags() && Instant::now() < until && shared.pause(limits.disk_check_interval).await {}
 }
 
 fn write(

@@ -17,7 +17,7 @@ const STORES_INTERVAL: Duration = Duration::from_secs(1);
 /// at once, and once a second.
 pub(crate) async fn run(shared: Arc<Shared>) {
     let Some(running) = shared.running.get() else { return };
-    let mut ticks = tokio::time::interval(shared.limits().stores_look);
+    let mut ticks = tokio::time::interval(shared.limits().store_feed_interval);
     let mut told: Vec<StoreInfo> = Vec::new();
     // Other stores bring news all the time: when the own one was counted is another matter.
     let mut counted: Option<Duration> = None;

@@ -32,13 +32,13 @@ pub(crate) struct NodeSite {
     sender: OnceLock<Weak<DistSender>>,
     contention: ContentionMetrics,
     /// How long a thread evaluates before it lets others run.
-    run_for: Duration,
+    yield_interval: Duration,
 }
 
 impl NodeSite {
     pub(crate) fn new(inbox: Arc<Inbox>, limits: &Limits) -> Self {
-        let run_for = limits.run_for;
-        Self { inbox, sender: OnceLock::new(), contention: ContentionMetrics::default(), run_for }
+        let yield_interval = limits.yield_interval;
+        Self { inbox, sender: OnceLock::new(), contention: ContentionMetrics::default(), yield_interval }
     }
 
     /// What waits for locks cost here so far.
@@ -78,7 +78,7 @@ impl Site for NodeSite {
             static YIELDED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
         }
         let now = elapsed();
-        if now.saturating_sub(YIELDED.get()) < self.run_for {
+        if now.saturating_sub(YIELDED.get()) < self.yield_interval {
             return None;
         }
         YIELDED.set(now);
@@ -105,7 +105,7 @@ pub(crate) struct NodeTransport {
     pub(crate) clock: Clock,
     pub(crate) view: Arc<ClusterView>,
     /// How often a batch of the own store gives a sign of life.
-    pub(crate) sign_of_life: Duration,
+    pub(crate) keepalive_interval: Duration,
     pub(crate) sent: BatchesSent,
 }
 
@@ -114,7 +114,7 @@ impl NodeTransport {
     async fn serve(&self, batch: BatchRequest, life: &Life) -> BatchResponse {
         let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
         let served = contention::serve(&self.store, batch, &*self.site);
-        signing(served, self.sign_of_life, || {
+        signing(served, self.keepalive_interval, || {
             if self.store.holds_lease(range, mono()) {
                 life.seen(elapsed());
             }

@@ -25,7 +25,7 @@ pub(crate) async fn ask_peers(shared: &Shared, node: NodeId) -> Vec<ClusterStatu
     others.extend(shared.config.mode.join_list().entries().iter().map(ToString::to_string));
     others.remove(&shared.advertised.rpc.to_string());
     // Nodes that are gone must not hold up those that start without them, nor hide what others say.
-    let patience = shared.limits().twin_look;
+    let patience = shared.limits().duplicate_probe_timeout;
     let soon = |address| tokio::time::timeout(patience, status(shared, address));
     let heard = join_all(others.iter().map(|address| soon(address))).await;
     heard.into_iter().flatten().flatten().collect()

@@ -17,7 +17,7 @@
 //! 1. One thread writes at a time: the one whose frame found the outlet empty, until the outlet is
 //!    empty again or that thread has called on `drain`. So frames leave whole and in order.
 //! 2. [`FrameWriter::send`] never blocks, and holds no lock while it writes.
-//! 3. A connection on which no byte arrives for `silence_max` is ended by its reader.
+//! 3. A connection on which no byte arrives for `stream_idle_timeout` is ended by its reader.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -147,7 +147,7 @@ impl FrameWriter {
             writer: Arc::clone(self),
             pings,
             silence: Duration::ZERO,
-            silence_max: limits.silence_max,
+            stream_idle_timeout: limits.stream_idle_timeout,
             bytes_max: limits.message_bytes_max,
         }
     }
@@ -253,7 +253,7 @@ pub(super) struct FrameReader {
     pings: Interval,
     /// For how long nothing was read, counted in pings.
     silence: Duration,
-    silence_max: Duration,
+    stream_idle_timeout: Duration,
     bytes_max: usize,
 }
 
@@ -295,7 +295,7 @@ impl FrameReader {
         tokio::select! {
             biased;
             _ = self.pings.tick() => {
-                if self.silence >= self.silence_max {
+                if self.silence >= self.stream_idle_timeout {
                     let why = format!("the peer was silent for {:?}", self.silence);
                     return Err(io::Error::new(io::ErrorKind::TimedOut, why));
                 }
@@ -396,13 +396,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_peer_that_has_nothing_to_say_is_kept_and_one_that_is_silent_is_not() {
-        let limits = Limits { silence_max: PING * 3, ..Limits::default() };
+        let limits = Limits { stream_idle_timeout: PING * 3, ..Limits::default() };
         let (near, far) = pair().await;
         let [mut near, mut far] =
             [near, far].map(|end| FrameWriter::new(100).connect(end, &limits));
         // This one is left alone for a ping longer than the others.
         let (_frozen, alone) = pair().await;
-        let limits = Limits { silence_max: PING * 4, ..limits };
+        let limits = Limits { stream_idle_timeout: PING * 4, ..limits };
         let mut alone = FrameWriter::new(100).connect(alone, &limits);
         tokio::select! {
             ended = near.next::<()>() => panic!("{ended:?}"),

@@ -137,7 +137,7 @@ impl KvLink {
             let mut failed: Option<(Instant, String)> = None;
             while let Some(first) = queue.recv().await {
                 let recent =
-                    failed.as_ref().filter(|it| it.0.elapsed() < self.limits.kv_refuse_for);
+                    failed.as_ref().filter(|it| it.0.elapsed() < self.limits.kv_reconnect_backoff);
                 if let Some((_, reason)) = recent {
                     refuse(first, reason);
                 } else if !first.caller.is_gone() {
@@ -232,7 +232,7 @@ impl KvLink {
     /// Tells the peer which of the batches that it was sent nobody waits for any more.
     async fn tell_given_up(&self) {
         loop {
-            tokio::time::sleep(self.limits.kv_sweep).await;
+            tokio::time::sleep(self.limits.kv_cancel_check_interval).await;
             let mut guard = self.stream.lock();
             let Some(Stream { writer, pending, .. }) = guard.as_mut() else { return };
             pending.retain(|id, caller| {

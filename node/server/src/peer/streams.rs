@@ -165,7 +165,7 @@ impl PeerService {
 
     async fn serve(&self, mut stream: TcpStream, handshake: Slot) -> io::Result<()> {
         let offer = handshake.until_evicted(framing::read_offer(&mut stream));
-        let offer = tokio::time::timeout(self.limits.stranger_timeout, offer).await?;
+        let offer = tokio::time::timeout(self.limits.handshake_timeout, offer).await?;
         let offer = offer.ok_or(io::ErrorKind::ConnectionAborted)??;
         // Taken before the look at `closing`, so that `close` misses no stream.
         let _open = (offer.kind() == StreamKind::Kv).then(|| self.kv_streams.open.token());
@@ -221,7 +221,7 @@ impl PeerService {
         writer: &Arc<FrameWriter>,
     ) -> io::Result<()> {
         let (mut running, mut warned) = (Running::default(), false);
-        let mut signs = tokio::time::interval(self.limits.sign_of_life);
+        let mut signs = tokio::time::interval(self.limits.keepalive_interval);
         signs.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut closing = std::pin::pin!(self.kv_streams.closing.cancelled());
         loop {

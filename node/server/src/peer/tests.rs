@@ -210,7 +210,7 @@ async fn world(server: &Arc<Notes>) -> World {
 
 /// The same; the server evaluates on `evaluators`.
 async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
-    let limits = Limits { sign_of_life: Duration::from_millis(50), ..Limits::default() };
+    let limits = Limits { keepalive_interval: Duration::from_millis(50), ..Limits::default() };
     let (tasks, stop, server_stop) =
         (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
     let here = Handle::current();
@@ -228,7 +228,7 @@ async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
     let ((rpc, calls), (offers, offered)) = (mpsc::channel(4), mpsc::channel(4));
     let rpc_slots = Slots::new(limits.grpc_connections_max, &limits);
     let destinations = Destinations { rpc, rpc_slots, streams: offers, sql: Arc::new(NoSql) };
-    let (bounds, ends) = (AcceptLimits::new(limits.strangers_max, &limits), server_stop.clone());
+    let (bounds, ends) = (AcceptLimits::new(limits.pending_handshakes_max, &limits), server_stop.clone());
     tasks.spawn(accept_loop(listener, Accepts::Rpc, bounds, destinations, tasks.clone(), ends));
     tasks.spawn(Arc::clone(&service).serve_streams(offered));
     let serving = tonic::transport::Server::builder()

@@ -113,7 +113,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let limits = shared.limits();
     let mut known = shared.span_configs.subscribe();
     let mut tries: BTreeMap<u64, Tries> = BTreeMap::new();
-    let mut pause = limits.split_look;
+    let mut pause = limits.split_check_interval;
     loop {
         tokio::select! {
             () = shared.stop.cancelled() => return,
@@ -141,7 +141,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             done = split_all(&shared, running, wanted, &mut tries) => done,
         };
         // More may be due at the same ranges.
-        pause = if done > 0 { limits.split_again } else { limits.split_look };
+        pause = if done > 0 { limits.split_recheck_delay } else { limits.split_check_interval };
     }
 }
 
