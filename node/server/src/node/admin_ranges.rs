@@ -1,4 +1,4 @@
-//! The admin calls about ranges and cluster settings.
+//! The admin calls for ranges.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::clock::elapsed;
 use crate::status_detail::{UNKNOWN_RANGE, status};
 
 impl Shared {
-    /// See `Ranges` of the admin service.
+    /// Serves `Ranges`: lists ranges with their replicas and their health.
     pub(super) async fn ranges_of(&self, request: RangesRequest) -> Result<RangesResponse, Status> {
         let wanted: BTreeSet<u64> = request.range_ids.iter().copied().collect();
         let mut ranges = self.read_ranges().await?;
@@ -54,7 +54,7 @@ impl Shared {
         Ok(RangesResponse { ranges })
     }
 
-    /// See `Enqueue` of the admin service.
+    /// Serves `Enqueue`: adds a range to its leaseholder's replicate queue.
     pub(super) async fn look_at_range(
         &self,
         request: EnqueueRequest,
@@ -68,7 +68,7 @@ impl Shared {
         Ok(EnqueueResponse {})
     }
 
-    /// See `Settings` of the admin service.
+    /// Serves `Settings`: lists cluster settings with their values as this node last read them.
     pub(super) fn settings_of(
         &self,
         request: &SettingsRequest,
@@ -93,7 +93,7 @@ impl Shared {
         Ok(SettingsResponse { settings: settings.collect() })
     }
 
-    /// See `SetSetting` of the admin service.
+    /// Serves `SetSetting`: sets or resets a cluster setting.
     pub(super) async fn change_setting(
         &self,
         request: SetSettingRequest,
@@ -101,8 +101,7 @@ impl Shared {
         let sql = &self.member()?.sql;
         let set = sql.set_cluster_setting(&request.name, request.value.as_deref()).await;
         set.map_err(|error| match error.code.0 {
-            // Only the caller that asks can mend these: no such setting, no such value, not
-            // available.
+            // The caller's errors: unknown setting, invalid value, unsupported feature.
             "42704" | "22023" | "0A000" => invalid(&error.message),
             _ => Status::unavailable(error.to_string()),
         })?;
@@ -114,7 +113,7 @@ fn unknown(range: u64) -> Status {
     status(Code::NotFound, UNKNOWN_RANGE, &format!("range r{range} does not exist"), "")
 }
 
-/// Whether the range has not what it should have, or does not say.
+/// Whether the range is unreachable, has pending replication work, or has too few live voters.
 fn is_lacking(range: &RangeReport) -> bool {
     !range.answers || !range.waits_for.is_empty() || range.live_voters < range.voters_wanted
 }

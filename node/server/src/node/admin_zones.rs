@@ -1,4 +1,4 @@
-//! The admin calls about zone configurations. They lower to the code of ALTER ... CONFIGURE ZONE.
+//! The admin calls for zone configurations. They share their code with `ALTER ... CONFIGURE ZONE`.
 
 use crdb_proto::admin::zone_target::Target;
 use crdb_proto::admin::{
@@ -16,7 +16,7 @@ use super::shared::Shared;
 use crate::status_detail::{UNKNOWN_OBJECT, ZONE_NOT_OWNED, status};
 
 impl Shared {
-    /// See `ZoneConfigs` of the admin service.
+    /// Serves `ZoneConfigs`: lists the configurations of the given zones.
     pub(super) async fn zone_configs_of(
         &self,
         request: ZoneConfigsRequest,
@@ -27,7 +27,7 @@ impl Shared {
         Ok(ZoneConfigsResponse { zones: reports.into_iter().map(report).collect() })
     }
 
-    /// See `SetZoneConfig` of the admin service.
+    /// Serves `SetZoneConfig`: changes or replaces the configuration of a zone.
     pub(super) async fn change_zone_config(
         &self,
         request: SetZoneConfigRequest,
@@ -45,13 +45,13 @@ impl Shared {
         Ok(SetZoneConfigResponse {})
     }
 
-    /// See `DeleteZoneConfig` of the admin service.
+    /// Serves `DeleteZoneConfig`: removes the configuration of a zone.
     pub(super) async fn remove_zone_config(
         &self,
         request: DeleteZoneConfigRequest,
     ) -> Result<DeleteZoneConfigResponse, Status> {
         let name = name(request.target)?;
-        // The default zone cannot be removed, but its owner has to be able to let go of it.
+        // The default zone cannot be removed, but its owner must be able to release it.
         let resets = !request.owner.is_empty()
             && name == ZoneName::Range(NamedZone::Default.name().to_owned());
         let change = if resets { ZoneChange::Default } else { ZoneChange::Discard };
@@ -60,7 +60,7 @@ impl Shared {
         Ok(DeleteZoneConfigResponse { removed: change.await.map_err(refused)? })
     }
 
-    /// See `Conformance` of the admin service.
+    /// Serves `Conformance`: checks ranges against their zone configurations.
     pub(super) async fn conformance_of(
         &self,
         request: ConformanceRequest,
@@ -133,7 +133,7 @@ pub(super) fn refused(error: SqlError) -> Status {
     match error.code.0 {
         "3D000" | "42P01" | "42704" => status(Code::NotFound, UNKNOWN_OBJECT, &error.message, ""),
         "42501" => status(Code::FailedPrecondition, ZONE_NOT_OWNED, &error.message, ""),
-        // Only the caller that asks can mend these: a rule is broken, or stores could not obey it.
+        // The caller's errors: the configuration is invalid, or no stores can satisfy it.
         "23514" | "22023" | "0A000" => invalid(&error.message),
         _ => Status::unavailable(error.to_string()),
     }

@@ -1,20 +1,20 @@
-//! Whether the wall clock of this node agrees with those of the others.
+//! Detection of a wall clock that disagrees with the rest of the cluster.
 //!
-//! Reads and leases are right only while clocks are at most the maximum offset apart. A node whose
-//! clock left the majority must not serve; one that merely sees another node's clock astray must.
+//! Reads and leases are correct only while clocks are within the maximum offset. A node whose clock
+//! disagrees with the majority must stop; a node that merely sees one bad clock must not.
 //!
-//! Each exchange gives a bound that no delay can falsify: the other node read its clock after this
-//! one sent and before it received. Only what lies outside that span counts as an offset.
+//! Each gossip exchange gives a bound that network delay cannot falsify: the peer read its clock
+//! between this node's send and receive. Only the distance from that interval counts as an offset.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crdb_keys::NodeId;
 
-/// A measurement this old says nothing any more.
+/// The age at which a measurement is discarded.
 const FRESH: Duration = Duration::from_secs(10);
 
-/// This node's clock is off.
+/// The error for a node whose clock disagrees with the majority.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the clock of this node is more than {}ms off those of {astray} of the {known} other nodes it \
@@ -22,49 +22,49 @@ const FRESH: Duration = Duration::from_secs(10);
     .tolerated.as_millis()
 )]
 pub struct ClockAstray {
-    /// Nodes whose clocks differ from this one's by more.
+    /// The number of peers whose offset exceeds the tolerance.
     pub astray: usize,
-    /// Nodes heard lately.
+    /// The number of peers with a recent measurement.
     pub known: usize,
-    /// The difference tolerated.
+    /// The tolerated offset.
     pub tolerated: Duration,
 }
 
-/// The latest offsets to the other nodes.
+/// The latest clock offset to each peer.
 #[derive(Debug)]
 pub(crate) struct ClockGuard {
     tolerated: Duration,
     offsets: BTreeMap<NodeId, Measured>,
 }
 
-/// One exchange with another node.
+/// The clock offset measured in one exchange with a peer.
 #[derive(Debug, Clone, Copy)]
 struct Measured {
-    /// When it ended.
+    /// The end of the exchange.
     at: Duration,
-    /// How far the other clock is off for certain.
+    /// A lower bound on the absolute offset.
     proven: Duration,
-    /// How far ahead the other clock seems to be if both ways took equally long, in nanoseconds.
+    /// The estimated lead of the peer's clock in nanoseconds, assuming symmetric latency.
     estimate: i64,
 }
 
-/// What the clocks of the other nodes seem to read, against the own one.
+/// Statistics of the peers' clock offsets from this node, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ClockOffsets {
-    /// Mean of the offsets, nanoseconds; positive when the others are ahead.
+    /// The mean offset in nanoseconds, positive if the peers are ahead.
     pub mean_nanos: i64,
-    /// Their standard deviation, nanoseconds.
+    /// The standard deviation of the offsets in nanoseconds.
     pub stddev_nanos: i64,
 }
 
 impl ClockGuard {
-    /// A guard for a cluster with this maximum offset, four fifths of which are tolerated.
+    /// Creates a guard that tolerates four fifths of `max_offset`.
     pub(crate) fn new(max_offset: Duration) -> Self {
         Self { tolerated: max_offset * 4 / 5, offsets: BTreeMap::new() }
     }
 
-    /// Notes an exchange that ended at `now`: the own wall clock read `sent` before it and
-    /// `received` after it, the other node's read `remote` in between; in nanoseconds.
+    /// Records an exchange that ended at `now`. The local wall clock read `sent` before it and
+    /// `received` after it, and the peer's read `remote` in between, all in nanoseconds.
     pub(crate) fn measured(
         &mut self,
         peer: NodeId,
@@ -74,14 +74,14 @@ impl ClockGuard {
         received: u64,
     ) {
         let offset = remote.saturating_sub(received).max(sent.saturating_sub(remote));
-        // The middle without the sum, which may not fit.
+        // Halve first, because the sum may overflow.
         let middle = sent / 2 + received / 2;
         let estimate = i64::try_from(i128::from(remote) - i128::from(middle)).unwrap_or(i64::MAX);
         let proven = Duration::from_nanos(offset);
         self.offsets.insert(peer, Measured { at: now, proven, estimate });
     }
 
-    /// What was measured lately, as it is shown.
+    /// Returns the mean and standard deviation of the recent measurements.
     pub(crate) fn offsets(&self) -> ClockOffsets {
         let count = i128::try_from(self.offsets.len()).unwrap_or(i128::MAX).max(1);
         let estimates = || self.offsets.values().map(|measured| i128::from(measured.estimate));
@@ -93,7 +93,7 @@ impl ClockGuard {
         }
     }
 
-    /// Fails when most of the clocks, this one among them, say that this one is off.
+    /// Fails if a majority of all clocks, counting this node's, disagrees with this node's.
     pub(crate) fn check(&mut self, now: Duration) -> Result<(), ClockAstray> {
         self.offsets.retain(|_, measured| now.saturating_sub(measured.at) < FRESH);
         let known = self.offsets.len();
@@ -116,7 +116,7 @@ mod tests {
         ClockGuard::new(Duration::from_millis(500))
     }
 
-    /// An exchange of 10 ms with a peer whose clock is `offset` milliseconds ahead.
+    /// Records an exchange of 10 ms with a peer whose clock is `offset` milliseconds ahead.
     fn hear(guard: &mut ClockGuard, peer: u32, at: u64, offset: i64) {
         let remote = (1005_i64 + offset).cast_unsigned() * MS;
         guard.measured(NodeId(peer), Duration::from_secs(at), 1000 * MS, remote, 1010 * MS);
@@ -127,7 +127,7 @@ mod tests {
         let mut guard = guard();
         let now = Duration::from_secs(1);
         assert_eq!(guard.check(now), Ok(()));
-        // Of two clocks, nobody knows which is off.
+        // Two clocks that disagree form no majority.
         hear(&mut guard, 2, 1, 900);
         assert_eq!(guard.check(now), Ok(()));
         hear(&mut guard, 3, 1, 0);

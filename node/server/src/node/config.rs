@@ -1,4 +1,4 @@
-//! What a node is told when it starts.
+//! The configuration that a node starts with.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,63 +6,63 @@ use std::time::Duration;
 use crate::address::{Address, JoinList, PartialAddress};
 use crate::limits::AllLimits;
 
-/// Everything `crdb start` decides for a node.
+/// The configuration of a node, built from the flags of `crdb start`.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     /// Data directory.
     pub store: PathBuf,
-    /// Where RPC is listened for, and SQL too unless `sql` is set.
+    /// The listen address for RPC, and for SQL too unless `sql` is set.
     pub listen: Address,
-    /// Address peers are told; what is missing is taken from `listen`.
+    /// The address advertised to peers. A missing host or port is taken from `listen`.
     pub advertise: Option<PartialAddress>,
-    /// Where SQL alone is listened for.
+    /// A separate listen address for SQL.
     pub sql: Option<Address>,
-    /// Address SQL clients are told.
+    /// The address advertised to SQL clients.
     pub advertise_sql: Option<PartialAddress>,
-    /// Where HTTP is listened for.
+    /// The listen address for HTTP.
     pub http: HttpAddress,
-    /// Address HTTP clients are told.
+    /// The address advertised to HTTP clients.
     pub advertise_http: Option<PartialAddress>,
-    /// How the node comes to its cluster.
+    /// The way in which the node finds or creates its cluster.
     pub mode: StartMode,
-    /// Ordered tiers, broad to narrow.
+    /// The locality tiers, from broad to narrow.
     pub locality: Vec<(String, String)>,
     /// Whether the locality was derived from the advertised host name.
     pub locality_inferred: bool,
-    /// Memory for cached data.
+    /// The size of the block cache.
     pub cache_bytes: u64,
-    /// Memory for what SQL statements hold.
+    /// The memory budget of SQL statements.
     pub sql_memory_bytes: u64,
     /// File descriptors that the node may use; see [`crate::raise_open_files_limit`].
     pub open_files: u64,
-    /// Largest difference between the clocks of two nodes.
+    /// The maximum clock offset between any two nodes.
     pub max_offset: Duration,
     /// Version of the binary.
     pub build_tag: String,
-    /// Bounds.
+    /// The limits of all crates.
     pub limits: AllLimits,
 }
 
-/// Where HTTP is listened for.
+/// The listen address for HTTP.
 #[derive(Debug, Clone)]
 pub enum HttpAddress {
-    /// There, or not at all.
+    /// An address that the user chose. The start fails if it is in use.
     Exact(Address),
-    /// There, or on another port if that one is taken, since nobody asked for it.
+    /// The default address. Another port is used if this one is in use.
     Default(Address),
 }
 
-/// How a node comes to its cluster.
+/// The way in which a node finds or creates its cluster.
 #[derive(Debug, Clone)]
 pub enum StartMode {
-    /// Joins through one of the list; the first of the list may make the cluster.
+    /// Joins through a node of the list. The first node of the list may bootstrap the cluster.
     Join {
         /// The nodes to join through.
         list: JoinList,
-        /// Whether the first of the list makes the cluster without being told.
+        /// Whether the first node of the list bootstraps the cluster without `crdb init`.
         auto_init: bool,
     },
-    /// Makes a cluster of its own.
+    /// Bootstraps a single-node cluster.
     SingleNode,
 }
 

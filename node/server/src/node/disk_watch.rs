@@ -1,9 +1,9 @@
-//! Notices a disk that is slow to take the log in, and a data directory that is gone.
+//! Detection of disk stalls, and of a data directory that was removed.
 //!
-//! While a write of the log hangs, the store says nothing, so its leases lapse and other nodes take
-//! them. A disk that hangs again and again would get them back each time: this is what it is for.
-//! The store then gives its leases away, takes no replicas, and the node is not ready, until the
-//! disk has been well for a while.
+//! While a log write stalls, the store sends no messages, so its leases expire and other nodes take
+//! them. A disk that stalls repeatedly would win them back each time. So after repeated stalls the
+//! store sheds its leases and accepts no replicas, and the node reports not ready, until the disk
+//! has been healthy for a while.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -43,25 +43,25 @@ pub(crate) async fn guard_directory(shared: Arc<Shared>) {
     }
 }
 
-/// How the disk of the store does, as its steps tell.
+/// The health of the store's disk, derived from the duration of log writes.
 #[derive(Debug, Default)]
 pub(crate) struct DiskWatch {
-    /// When the step under way began to write, nanoseconds; 0 between two.
+    /// Start of the current write in nanoseconds, or 0 between writes.
     began: AtomicU64,
-    /// When a write ended last that took too long, nanoseconds; 0: none did.
+    /// End of the last stalled write in nanoseconds, or 0 if there was none.
     hung: AtomicU64,
-    /// Whether that has happened too often lately.
+    /// Whether the disk has stalled twice within the stall window.
     ails: AtomicBool,
 }
 
 impl DiskWatch {
-    /// A step begins to write at `now`.
+    /// Records the start of a write.
     pub(crate) fn begin(&self, now: Duration) {
         self.began.store(nanos(now).max(1), Ordering::Release);
     }
 
-    /// The step has written at `now`. Returns what the store is to be told: that it should give its
-    /// leases away, or that it need not any more.
+    /// Records the end of a write. Returns `Some(true)` when the disk becomes degraded, so that the
+    /// store must shed its leases, and `Some(false)` when it has recovered.
     pub(crate) fn end(&self, now: Duration, limits: &Limits) -> Option<bool> {
         let now = nanos(now);
         let took = now.saturating_sub(self.began.swap(0, Ordering::AcqRel));
@@ -76,7 +76,7 @@ impl DiskWatch {
         recovers.then_some(false)
     }
 
-    /// Whether a write hangs at `now`, or too many did lately.
+    /// Whether a write is stalled at `now`, or the disk is degraded.
     pub(crate) fn is_ill(&self, now: Duration, limits: &Limits) -> bool {
         self.hangs(now, limits) || self.ails.load(Ordering::Acquire)
     }
@@ -100,7 +100,7 @@ mod tests {
         };
         let ill = |at: u64| watch.is_ill(Duration::from_millis(at), &limits);
         assert_eq!(write(1_000, 1_010), None);
-        // Once is no reason to move anything, but while it lasts the node is of no use.
+        // A single stall sheds no leases, but the node is unhealthy while it lasts.
         watch.begin(Duration::from_millis(2_000));
         assert!(!ill(2_900) && ill(3_100));
         assert_eq!(watch.end(Duration::from_millis(4_000), &limits), None);

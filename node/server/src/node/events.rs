@@ -1,7 +1,7 @@
-//! The log of what happened to the cluster, for `system.eventlog`.
+//! The cluster's event log, shown in `system.eventlog`.
 //!
-//! An event tells people of what was done, and nothing depends on it: one that cannot be written is
-//! not missed by the cluster, and stands in the log of the node.
+//! Events are informational, and nothing depends on them. An event that cannot be written goes to
+//! the node's log instead.
 
 use crdb_keys::{NodeId, layout};
 use crdb_kv::{SendError, Sender};
@@ -14,7 +14,7 @@ use tracing::warn;
 use super::kv_client::OwnBatch;
 use super::shared::Shared;
 
-/// Notes that the membership of a node has changed.
+/// Records that the membership of a node has changed, and deletes expired events.
 pub(super) async fn record_membership(shared: &Shared, node: NodeId, to: Membership) {
     let kind = match to {
         Membership::Active => "node_recommissioned",
@@ -51,7 +51,7 @@ pub(super) async fn record_membership(shared: &Shared, node: NodeId, to: Members
     }
 }
 
-/// Removes the events of before a moment.
+/// Deletes the events older than the wall time `nanos`.
 async fn forget_before(sender: &dyn Sender, nanos: u64) -> Result<(), SendError> {
     let mut old = layout::event_span();
     old.end = layout::event_key(nanos, 0);

@@ -1,4 +1,5 @@
-//! Carries out what [`crate::formation`] decides, until the node belongs to a cluster.
+//! The driver of the [`crate::formation`] state machine: it sends the join requests and bootstrap
+//! votes, and writes the `STORE` file, until the node belongs to a cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,11 +23,11 @@ use crate::peer::{call_any, call_each};
 use crate::status_detail::{NOT_INITIALIZED, OTHER_VERSION, STARTING, detail};
 use crate::store_file::{Bootstrap, StoreIdent, StoreMembership};
 
-/// Granularity of the state machine's time.
+/// The interval at which the state machine is ticked.
 const TICK: Duration = Duration::from_millis(50);
-/// Pause between two attempts to join through the same entry.
+/// The delay between attempts to join through the same `--join` entry.
 const JOIN_RETRY: Duration = Duration::from_millis(300);
-/// An unreachable entry is logged once in this time.
+/// The minimum interval between warnings about unreachable `--join` entries.
 const COMPLAIN: Duration = Duration::from_secs(10);
 
 enum Event {
@@ -37,12 +38,12 @@ enum Event {
 struct Driver<'a> {
     shared: &'a Arc<Shared>,
     calls: JoinSet<Event>,
-    /// When each entry may be asked again; absent while a call is under way.
+    /// The time of the next join request to each entry. An entry is absent during its request.
     next_join: BTreeMap<Address, Duration>,
     complained: Duration,
 }
 
-/// Returns once the node belongs to a cluster, with what its `STORE` file says then.
+/// Joins or bootstraps a cluster, and returns the membership written to the `STORE` file.
 pub(crate) async fn become_member(
     shared: &Arc<Shared>,
     init_actions: &mut mpsc::Receiver<Vec<Action>>,
@@ -92,7 +93,8 @@ impl Driver<'_> {
             let limits = *self.shared.limits();
             self.calls.spawn(async move {
                 let address = peer.to_string();
-                // One after another: each call that succeeds would give out a node id.
+                // Try the resolved addresses in turn: each successful call would allocate a node
+                // id.
                 let call = call_any(&address, &limits, |mut client| {
                     let request = request.clone();
                     async move { client.join(request).await }
@@ -139,7 +141,6 @@ impl Driver<'_> {
 
     fn init_failed(&self, refusal: InitRefusal) {
         if let Some(waiter) = self.shared.forming.init_waiter.lock().take() {
-            // The caller that called init may have left meanwhile.
             drop(waiter.send(Err(refusal)));
         }
     }
@@ -155,7 +156,7 @@ impl Driver<'_> {
         let member = first_member(self.shared, cluster_id.clone());
         let formation = &self.shared.forming.machine;
         let in_time = || formation.lock().may_write(attempt, elapsed());
-        // A new cluster has no node that could not read it.
+        // A new cluster has no older nodes, so it starts at the newest version.
         if !save(self.shared, &member, Version::NEWEST, in_time)? {
             warn!("the STORE file could not be written in time; starting over");
             let told = formation.lock().write_failed(attempt, elapsed());
@@ -206,7 +207,7 @@ impl Driver<'_> {
             self.shared.forming.machine.lock().peer_reachable(peer, now);
             return;
         }
-        // It will admit this node in a moment, which `--background` should wait for.
+        // The peer will admit this node shortly, so `--background` should keep waiting.
         if detail(status).is_some_and(|detail| detail.reason == STARTING) {
             return;
         }
@@ -254,7 +255,7 @@ pub(crate) fn learn(shared: &Shared, response: JoinResponse) {
     }
 }
 
-/// What the first node of a new cluster writes.
+/// Returns the membership of the node that bootstraps a new cluster.
 pub(crate) fn first_member(shared: &Shared, cluster_id: String) -> StoreMembership {
     let list = shared.config.mode.join_list();
     let position = list.position(&shared.advertised.rpc);
@@ -283,7 +284,7 @@ pub(crate) fn save(
     Ok(saved)
 }
 
-/// Whether a member says that this binary cannot run its cluster.
+/// Whether a member refused the join because this binary cannot run the cluster's version.
 pub(crate) fn is_of_other_version(status: &Status) -> bool {
     detail(status).is_some_and(|detail| detail.reason == OTHER_VERSION)
 }

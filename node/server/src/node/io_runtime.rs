@@ -1,20 +1,20 @@
-//! The runtime that carries bytes: listeners, connections, the streams of peers.
+//! The tokio runtime for network I/O: listeners, connections and peer streams.
 //!
-//! Statements and batches are evaluated on the runtime that the node was started in, and a long one
-//! keeps a worker of it for as long as it takes. Raft's messages must not wait for that: a leader
-//! whose heartbeats do loses its leases, and a machine that is merely busy looks like one that is
-//! gone. So they have workers of their own, which nothing keeps.
+//! Statements and batches are evaluated on the main runtime, in which the node was started, and a
+//! long evaluation occupies one of its workers. Raft messages must not wait for that: a leader with
+//! delayed heartbeats loses its leases, and a busy machine would look dead. So I/O has its own
+//! workers.
 //!
-//! The heartbeats of the node and of its transactions run here as well.
+//! The liveness heartbeat and the transaction heartbeats run here too.
 //!
-//! Invariant: what runs here evaluates small batches at most, and waits for a disk only when it
-//! learned of a new node.
+//! Invariant: tasks on this runtime evaluate only small batches, and wait for the disk only to
+//! record a newly discovered node.
 
 use std::io;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 
-/// The runtime; it ends with what runs on it when this is dropped.
+/// The I/O runtime. Dropping it cancels its tasks.
 #[derive(Debug)]
 pub(crate) struct IoRuntime {
     handle: Handle,
@@ -22,7 +22,7 @@ pub(crate) struct IoRuntime {
 }
 
 impl IoRuntime {
-    /// Starts it with `threads` workers.
+    /// Starts the runtime with `threads` workers.
     pub(crate) fn start(threads: usize) -> io::Result<Self> {
         let mut builder = Builder::new_multi_thread();
         builder.enable_all().worker_threads(threads).thread_name("peer-io");
@@ -30,7 +30,6 @@ impl IoRuntime {
         Ok(Self { handle: runtime.handle().clone(), runtime: Some(runtime) })
     }
 
-    /// Where to spawn on it.
     pub(crate) fn handle(&self) -> &Handle {
         &self.handle
     }
@@ -38,7 +37,7 @@ impl IoRuntime {
 
 impl Drop for IoRuntime {
     fn drop(&mut self) {
-        // A runtime must not be waited for within another one.
+        // Tokio forbids a blocking shutdown inside another runtime.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -1,4 +1,4 @@
-//! Small key-value calls that the server makes on its own behalf.
+//! A builder for the small non-transactional batches that the server sends on its own behalf.
 
 use bytes::Bytes;
 use crdb_keys::Span;
@@ -8,7 +8,7 @@ use crdb_proto::kv::{
     IncrementRequest, KeyValue, PutRequest, Request, ScanRequest, SplitRequest, request, response,
 };
 
-/// A batch of the server's own.
+/// A non-transactional batch under construction.
 #[derive(Default)]
 pub(crate) struct OwnBatch(Vec<Request>);
 
@@ -44,12 +44,12 @@ impl OwnBatch {
         self.with(request::Kind::Increment(IncrementRequest { key, delta }))
     }
 
-    /// Makes a range with the number `new_range_id` start at `key`.
+    /// Splits a range at `key`. The right-hand side gets the id `new_range_id`.
     pub(crate) fn split(self, key: Bytes, new_range_id: u64) -> Self {
         self.with(request::Kind::Split(SplitRequest { key, new_range_id, sticky_until: None }))
     }
 
-    /// Has the leaseholder of the range that holds `key` look at its replicas.
+    /// Adds the range that contains `key` to its leaseholder's replicate queue.
     pub(crate) fn enqueue(self, key: Bytes) -> Self {
         self.with(request::Kind::Enqueue(EnqueueRequest { key, r#move: None, level: false }))
     }
@@ -82,7 +82,7 @@ impl OwnBatch {
     }
 }
 
-/// The answers to an [`OwnBatch`], by position.
+/// The responses to an [`OwnBatch`], indexed by the position of the request.
 pub(crate) struct Answers(Vec<Option<response::Kind>>);
 
 impl Answers {
@@ -90,7 +90,7 @@ impl Answers {
         self.0.get_mut(index)?.take()
     }
 
-    /// The value a get found.
+    /// Takes the value that a get returned.
     pub(crate) fn value(&mut self, index: usize) -> Option<Bytes> {
         match self.take(index)? {
             response::Kind::Get(get) => get.value,
@@ -98,7 +98,7 @@ impl Answers {
         }
     }
 
-    /// The rows a scan found.
+    /// Takes the rows that a scan returned.
     pub(crate) fn rows(&mut self, index: usize) -> Vec<KeyValue> {
         match self.take(index) {
             Some(response::Kind::Scan(scan)) => scan.rows,
@@ -106,7 +106,7 @@ impl Answers {
         }
     }
 
-    /// The counter after an increment.
+    /// Takes the new value that an increment returned.
     pub(crate) fn counter(&mut self, index: usize) -> Option<i64> {
         match self.take(index)? {
             response::Kind::Increment(increment) => Some(increment.value),

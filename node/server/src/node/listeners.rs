@@ -1,4 +1,4 @@
-//! Opens the listeners of a node and works out what it advertises.
+//! The listening sockets of a node, and the addresses that it advertises for them.
 
 use std::net::SocketAddr;
 
@@ -6,29 +6,28 @@ use super::config::{HttpAddress, NodeConfig};
 use crate::address::{Address, DEFAULT_HTTP_PORT, DEFAULT_PORT, PartialAddress};
 use crate::net::bind::{BindError, BoundListener, Sharing, bind};
 
-/// How many ports are tried for HTTP when the default one is taken.
+/// The number of ports tried for HTTP when the default port is in use.
 const HTTP_PORTS_TRIED: u16 = 100;
 
 /// The open listeners of a node.
 pub(crate) struct Listeners {
-    /// RPC, and SQL if `sql` is not set.
+    /// The listener for RPC, and for SQL too unless `sql` is set.
     pub(crate) rpc: BoundListener,
-    /// SQL alone.
+    /// The separate listener for SQL.
     pub(crate) sql: Option<BoundListener>,
-    /// HTTP.
     pub(crate) http: BoundListener,
-    /// What to tell the user about the HTTP port, if it is not the one expected.
+    /// A notice for the user if the default HTTP port was in use.
     pub(crate) http_moved: Option<String>,
 }
 
-/// The addresses a node tells others, ports filled in.
+/// The addresses that a node advertises, with the ports that it has bound.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Advertised {
-    /// For peers and the admin API.
+    /// The address for peers and the admin API.
     pub rpc: Address,
-    /// For SQL clients.
+    /// The address for SQL clients.
     pub sql: Address,
-    /// For HTTP clients.
+    /// The address for HTTP clients.
     pub http: Address,
 }
 
@@ -54,7 +53,7 @@ fn open_http(
         Err(error) if error.in_use() => error,
         other => return other.map(|bound| (bound, None)),
     };
-    // As far from the default as the RPC port is from its default, then upwards.
+    // Start at the same offset from the default as the RPC port, then count upwards.
     let distance = rpc.port().checked_sub(DEFAULT_PORT).filter(|d| *d > 0).unwrap_or(1);
     let first = DEFAULT_HTTP_PORT.saturating_add(distance);
     let mut last = taken;
@@ -76,7 +75,7 @@ fn open_http(
     Err(last)
 }
 
-/// What the node advertises, given where it listens.
+/// Derives the advertised addresses from the flags and the bound ports.
 pub(crate) fn advertised(config: &NodeConfig, listeners: &Listeners) -> Advertised {
     let fallback = hostname();
     let listen_host = |address: &Address| {
@@ -89,7 +88,8 @@ pub(crate) fn advertised(config: &NodeConfig, listeners: &Listeners) -> Advertis
     let rpc = fill(config.advertise.as_ref(), listen_host(&config.listen), rpc_port);
     let given_sql = config.advertise_sql.as_ref();
     let sql = match (&config.sql, &listeners.sql) {
-        // The RPC host is what others know to reach, unless SQL has a host of its own.
+        // Advertise the RPC host, which is known to be reachable, unless SQL listens on another
+        // host.
         (Some(own), Some(bound)) if own.host != config.listen.host => {
             fill(given_sql, listen_host(own), bound.local.port())
         }
@@ -100,7 +100,7 @@ pub(crate) fn advertised(config: &NodeConfig, listeners: &Listeners) -> Advertis
         HttpAddress::Exact(address) | HttpAddress::Default(address) => address,
     };
     let http_host = if own_http.is_wildcard() {
-        // Load balancers send health checks there, and are known to reach the SQL host.
+        // Load balancers send their health checks to this address, and they can reach the SQL host.
         sql.host.clone()
     } else if own_http.host == config.listen.host {
         rpc.host.clone()

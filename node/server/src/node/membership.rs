@@ -1,15 +1,15 @@
-//! Nodes leave and come back: the admin calls that decide on it.
+//! The admin calls that decommission and recommission nodes.
 //!
 //! ```text
 //! preflight ── generation ──▶ decommission ──▶ stores move replicas ──▶ progress: none left ──▶ decommissioned
-//!                                 ▲ one batch: records and generation, all as they were read
+//!                                  ▲ one batch: records and generation, all as they were read
 //! ```
 //!
 //! Invariants:
-//! 1. Of two changes that rest on the same generation one takes effect.
-//! 2. A node is marked as decommissioned only when no range, asked itself, has a replica there.
-//! 3. A preflight, and a decommission that rests on one, count only on nodes that answered a probe
-//!    sent after the call began.
+//! 1. Of two changes that are based on the same generation, only one takes effect.
+//! 2. A node is marked as decommissioned only when every range itself reports no replica there.
+//! 3. A preflight, and a decommission that is based on one, count only on nodes that responded to a
+//!    probe sent after the call began.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -41,15 +41,15 @@ use crate::status_detail::{
     UNKNOWN_NODE, blocked, status,
 };
 
-/// What the liveness range says of all nodes, read at once.
+/// The liveness records of all nodes and the membership generation, read in one batch.
 struct Members {
     generation: u64,
-    /// The generation as it is stored.
+    /// The stored bytes of the generation, for a conditional put.
     stored: Option<Bytes>,
     records: BTreeMap<NodeId, (Bytes, LivenessRecord)>,
 }
 
-/// Why the membership of nodes did not change.
+/// The error for a membership change that was not applied.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error("{0} does not exist")]
@@ -107,14 +107,14 @@ impl Members {
 struct Order<'a> {
     nodes: &'a BTreeSet<NodeId>,
     to: Membership,
-    /// That of the picture on which the order rests.
+    /// The generation that the caller's preflight saw, if it ran one.
     generation: Option<u64>,
     window: Option<std::time::Duration>,
 }
 
 impl Order<'_> {
-    /// Carries it out, all of it or nothing; returns what is stored then. The nodes write their
-    /// records all the time, so it is tried up to `attempts` times.
+    /// Applies the change atomically, and returns the records as stored afterwards. Heartbeats
+    /// rewrite the records constantly, so it tries up to `attempts` times.
     async fn carry_out(
         &self,
         sender: &dyn Sender,
@@ -145,7 +145,7 @@ impl Order<'_> {
             });
             match batch.send(sender).await {
                 Ok(_) => return Ok(Members::read(sender).await?),
-                // Looked at again: a heartbeat was faster, or this very change went through.
+                // Read again: a heartbeat won the race, or this change was applied after all.
                 Err(SendError::ConditionFailed { .. } | SendError::Ambiguous { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
@@ -160,13 +160,13 @@ impl Shared {
         self.running.get().ok_or_else(|| Status::unavailable("this node is starting"))
     }
 
-    /// What ranges should be like. Without that nobody can say which nodes they need.
+    /// Returns the span configurations, which are needed to tell which nodes a range may use.
     pub(super) fn known_span_configs(&self) -> Result<Arc<SpanConfigs>, Status> {
         let configs = self.span_configs.borrow().clone();
         configs.ok_or_else(|| Status::unavailable("this node has still to read the catalog"))
     }
 
-    /// Reads what is stored of all nodes, so that the view is not older.
+    /// Reads all liveness records, and updates the cluster view with them.
     async fn read_members(&self) -> Result<Members, Status> {
         let members = Members::read(self.member()?.sender.as_ref()).await;
         let members = members.map_err(Failure::from)?;
@@ -185,7 +185,7 @@ impl Shared {
         ranges.map_err(|error| Status::unavailable(error.to_string()))
     }
 
-    /// See `DecommissionPreflight` of the admin service.
+    /// Serves `DecommissionPreflight`: reports whether `nodes` can be removed safely.
     pub(super) async fn preflight_of(
         &self,
         request: DecommissionPreflightRequest,
@@ -224,8 +224,8 @@ impl Shared {
         PreflightOptions { strict, allow_degraded, allow_single: false }
     }
 
-    /// Repeats the preflight if a node that stays is down or draining: the generation covers
-    /// changes of membership since then, but not crashes.
+    /// Repeats the preflight if a remaining node is down or draining. The generation detects
+    /// membership changes since the preflight, but not crashes.
     async fn check_remaining(
         &self,
         members: &Members,
@@ -235,7 +235,7 @@ impl Shared {
         for node in nodes {
             active |= members.record(*node)?.membership == Membership::Active;
         }
-        // A call that is repeated because its answer was lost changes nothing.
+        // A call that is retried after a lost response changes nothing.
         if !active {
             return Ok(());
         }
@@ -254,7 +254,7 @@ impl Shared {
         Err(blocked(DECOMMISSION_REFUSED, &text, reasons))
     }
 
-    /// See `Decommission` of the admin service.
+    /// Serves `Decommission`: changes the membership of `nodes` to `to`.
     pub(super) async fn decommission_nodes(
         &self,
         request: DecommissionRequest,
@@ -270,8 +270,8 @@ impl Shared {
         match to {
             Membership::Active => {
                 self.check_processes(&members, &nodes).await?;
-                // A record tells of a drain only after the next heartbeat, so every returning node
-                // that lives is called.
+                // A record shows a drain only after the next heartbeat, so every live node that is
+                // recommissioned is undrained.
                 let now = self.clock.now();
                 let returns = |it: &LivenessRecord| it.membership != to && now < it.expiration;
                 let drained = |node: &&NodeId| {
@@ -282,7 +282,7 @@ impl Shared {
             Membership::Decommissioning if request.generation == Some(members.generation) => {
                 self.check_remaining(&members, &nodes).await?;
             }
-            // Without a generation the caller skips the checks; an outdated one is refused below.
+            // A caller without a generation skips the checks. An outdated one is refused below.
             Membership::Decommissioning => {}
             Membership::Decommissioned => self.check_empty(&members, &nodes).await?,
         }
@@ -303,8 +303,9 @@ impl Shared {
         Ok(DecommissionResponse { generation: members.generation })
     }
 
-    /// A decommissioned node comes back only as the process that it was: asked itself, as its
-    /// record says for a while longer that it lives.
+    /// Checks that each decommissioned node still runs as the same process, or it cannot be
+    /// recommissioned. The node is contacted directly, because its record stays valid for a while
+    /// after a crash.
     async fn check_processes(
         &self,
         members: &Members,
@@ -326,7 +327,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Refuses the end of a departure while ranges have replicas there, or may have.
+    /// Refuses to finish a decommission while a range has, or may have, a replica on `nodes`.
     async fn check_empty(&self, members: &Members, nodes: &BTreeSet<NodeId>) -> Result<(), Status> {
         let mut leaving = BTreeSet::new();
         for node in nodes {
@@ -361,7 +362,7 @@ impl Shared {
         Err(blocked(REPLICAS_LEFT, &text, blockers))
     }
 
-    /// See `DecommissionProgress` of the admin service.
+    /// Serves `DecommissionProgress`: reports the replicas that remain on `nodes`.
     pub(super) async fn progress_of(
         &self,
         request: DecommissionProgressRequest,
@@ -478,7 +479,7 @@ mod tests {
         Timestamp::new(1_000, 0)
     }
 
-    /// Nodes 1 to 3, all active.
+    /// Returns a cluster with the active nodes 1 to 3.
     async fn cluster() -> LocalSender {
         let sender = LocalSender::new(hybrid(Duration::from_millis(500)));
         let mut batch = OwnBatch::default();
@@ -512,7 +513,7 @@ mod tests {
         assert_eq!(first.unwrap(), "1: active decommissioning active");
         let second = order(&sender, &[3], leave, Some(0)).await.unwrap_err();
         assert!(second.starts_with("nodes left or came back meanwhile"), "{second}");
-        // The first again, as if its answer had been lost.
+        // Retry the first change, as if its response had been lost.
         let again = order(&sender, &[2], leave, Some(0)).await;
         assert_eq!(again.unwrap(), "1: active decommissioning active");
         let both = order(&sender, &[2, 3], leave, Some(1)).await;
@@ -533,7 +534,7 @@ mod tests {
         assert_eq!(back.unwrap(), "2: active active active");
     }
 
-    /// Has node 2 write its record right before each of the first two writes of others.
+    /// A sender that lets node 2 heartbeat just before each of the first two conditional writes.
     struct Beating {
         sender: LocalSender,
         beats: AtomicU32,

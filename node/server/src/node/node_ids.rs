@@ -1,8 +1,8 @@
-//! Gives out node ids.
+//! Allocation of node ids.
 //!
-//! Keys, all in the system range: a counter; for each address of the bootstrapper's join list the
-//! id reserved for it, and the store that took it; for each store the id it has. A store that asks
-//! again gets the id it has, so a lost answer costs nothing.
+//! The system range holds a counter, the id of each store, and a reservation for each address in
+//! the bootstrapping node's join list, with the store that claimed it. A store that asks again gets
+//! the same id, so a lost response wastes none.
 
 use bytes::Bytes;
 use crdb_keys::{Key, NodeId, layout};
@@ -20,7 +20,8 @@ fn store_key(store_uuid: &str) -> Bytes {
     layout::cluster_key(&format!("store/{store_uuid}"))
 }
 
-/// What the first node writes: the reservations, its own id, and the counter behind them.
+/// Returns the keys that the bootstrapping node writes: the reservations, its own id, and the
+/// counter.
 pub(crate) fn first_data(member: &StoreMembership, store_uuid: &str) -> Vec<(Key, Bytes)> {
     let reserved = member.bootstrap.iter().flat_map(|b| &b.reserved);
     let mut data = Vec::new();
@@ -36,8 +37,8 @@ pub(crate) fn first_data(member: &StoreMembership, store_uuid: &str) -> Vec<(Key
     data
 }
 
-/// The id of the node with store `store_uuid` that advertises `address`; a new one if it has none.
-/// A race that is lost is run again, `attempts` in all.
+/// Returns the node id of the store `store_uuid`, which advertises `address`, and allocates one if
+/// it has none. A lost race is retried, up to `attempts` in all.
 pub(crate) async fn allocate(
     sender: &dyn Sender,
     store_uuid: &str,
@@ -65,8 +66,8 @@ pub(crate) async fn allocate(
                 (id, batch)
             }
             _ => {
-                // Counter and claim change together: a new node asks all of its join list at once,
-                // and those that lose the race must not use up a number.
+                // Write the counter and the claim atomically: a new node asks its whole join list
+                // concurrently, and the requests that lose the race must not use up an id.
                 let last = found.value(2).ok_or_else(bad_counter)?;
                 let id = parse(&last)?.get().checked_add(1).ok_or_else(bad_counter)?;
                 let batch = OwnBatch::default()
@@ -77,7 +78,7 @@ pub(crate) async fn allocate(
         };
         match claim.1.send(sender).await {
             Ok(_) => return Ok(claim.0),
-            // Read again: somebody else was faster, or this very claim went through.
+            // Read again: another claim won, or this one was applied after all.
             Err(SendError::ConditionFailed { .. } | SendError::Ambiguous { .. }) => {}
             Err(error) => return Err(error),
         }
@@ -126,16 +127,16 @@ mod tests {
         };
         assert_eq!(id("sc", "C:1").await, 3);
         assert_eq!(id("sb", "b:1").await, 2);
-        // The same store again gets the same id, wherever it is now.
+        // A store keeps its id, even at another address.
         assert_eq!(id("sc", "c:1").await, 3);
         assert_eq!(id("sc", "elsewhere:1").await, 3);
-        // A reservation is good for one store; a stranger gets the next number.
+        // A reservation is claimed once; other stores get the next id.
         assert_eq!(id("sx", "b:1").await, 4);
         assert_eq!(id("sy", "y:1").await, 5);
         assert_eq!(id("sz", "a:1").await, 6);
     }
 
-    /// Lets others run before each batch.
+    /// A sender that yields before each batch.
     struct Slow(LocalSender);
 
     impl Sender for Slow {

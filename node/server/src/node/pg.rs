@@ -23,9 +23,9 @@ use crate::net::accept::{RemoteAddress, SqlHandler};
 use crate::net::reject::{CancelRequest, reject, reject_now};
 use crate::net::slots::Slot;
 
-/// For sessions to end once their statements were abandoned.
+/// The timeout for sessions to end after their statements were cancelled.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
-/// The share of the maximum age by which a session may end early.
+/// The fraction of the maximum age by which a session may end early.
 const MAX_AGE_JITTER: f64 = 0.2;
 
 /// Takes the connections of SQL clients from the listener.
@@ -131,12 +131,12 @@ impl SqlHandler for SqlGate {
     }
 }
 
-/// For each proxy with open sessions, the flag that retires them.
+/// The retirement flag of each proxy that has open sessions.
 #[derive(Default)]
 struct Proxies(Mutex<HashMap<IpAddr, Weak<AtomicBool>>>);
 
 impl Proxies {
-    /// The flag for a new session of a proxy.
+    /// Returns the flag for a new session of `proxy`.
     fn join(&self, proxy: IpAddr) -> Arc<AtomicBool> {
         let mut flags = self.0.lock();
         flags.get(&proxy).and_then(Weak::upgrade).unwrap_or_else(|| {
@@ -147,17 +147,17 @@ impl Proxies {
         })
     }
 
-    /// Raises the flag of a proxy's sessions; false if it has none. Later sessions get a new flag,
-    /// because another proxy may have the address by then.
+    /// Sets the flag of a proxy's sessions, and returns false if it has none. Later sessions get a
+    /// new flag, because another proxy may have the address by then.
     fn retire(&self, proxy: IpAddr) -> bool {
         let flag = self.0.lock().remove(&proxy).and_then(|flag| flag.upgrade());
         flag.inspect(|flag| flag.store(true, Ordering::Relaxed)).is_some()
     }
 }
 
-/// The sessions of the node.
+/// The open SQL connections of a member.
 pub(crate) struct PgFront {
-    /// Drained once; then another takes its place.
+    /// The wire protocol server. A drained one cannot be reopened, so it is replaced.
     server: Mutex<Arc<PgServer>>,
     refusing: AtomicBool,
     aged_out: AtomicU64,
@@ -167,7 +167,6 @@ pub(crate) struct PgFront {
     config: Config,
 }
 
-/// The sessions of a node that starts to serve.
 pub(crate) fn server(sql: Arc<SqlNode>, node: NodeId, seed: u64, config: Config) -> Arc<PgFront> {
     let server = Mutex::new(PgServer::new(Arc::clone(&sql), node.get(), seed, config));
     Arc::new(PgFront {
@@ -186,17 +185,17 @@ impl PgFront {
         Arc::clone(&self.server.lock())
     }
 
-    /// Open connections.
+    /// Returns the number of open connections.
     pub(crate) fn connections(&self) -> u64 {
         self.current().connections()
     }
 
-    /// Interrupts the statement of a session here, if the secret is right.
+    /// Cancels the statement of a local session, if the secret matches.
     pub(crate) fn cancel(&self, process_id: i32, secret: &[u8]) -> bool {
         self.current().cancel_here(process_id, secret)
     }
 
-    /// Takes clients again after a drain.
+    /// Accepts clients again after a drain.
     pub(crate) fn reopen(&self) {
         let mut server = self.server.lock();
         if server.is_draining() {
@@ -206,18 +205,18 @@ impl PgFront {
         self.refusing.store(false, Ordering::Release);
     }
 
-    /// Whether new clients are turned away.
+    /// Whether new clients are refused.
     fn refusing(&self) -> bool {
         self.refusing.load(Ordering::Acquire)
     }
 
-    /// Turns new clients away from now on.
+    /// Refuses new clients until [`Self::reopen`].
     pub(crate) fn refuse_new(&self) {
         self.refusing.store(true, Ordering::Release);
     }
 
-    /// Lets running statements finish, then closes all sessions; false when time ran out first, and
-    /// the statements still running were abandoned, but for writes on their way.
+    /// Lets running statements finish, then closes all sessions. Returns false if `timeout` passed
+    /// first. The remaining statements are then cancelled, except for writes in flight.
     pub(crate) async fn drain(&self, patience: Duration) -> bool {
         self.refuse_new();
         let server = self.current();
@@ -230,7 +229,7 @@ impl PgFront {
         false
     }
 
-    /// Sessions that were told to end because of their age.
+    /// Returns the number of sessions that were retired because of their age.
     pub(crate) fn aged_out(&self) -> u64 {
         self.aged_out.load(Ordering::Relaxed)
     }
@@ -248,8 +247,8 @@ impl PgFront {
         session.await;
     }
 
-    /// Waits until a new connection is due to be retired, and returns why. The settings are read
-    /// each time, so a change also reaches the connections that are open.
+    /// Waits until a new connection must be retired, and returns the reason. The settings are read
+    /// on each check, so a change also affects open connections.
     async fn due(
         &self,
         shared: &Shared,

@@ -1,4 +1,5 @@
-//! The bug that the environment names, in builds for tests: the checking workloads have to find it.
+//! Selection of a planted bug from the environment, in test builds. The checking workloads must
+//! find it.
 
 use std::sync::OnceLock;
 
@@ -7,10 +8,9 @@ use crdb_raftstore::PlantedBug;
 
 use super::NodeError;
 
-/// Names the bug.
 const VARIABLE: &str = "CRDB_PLANTED_BUG";
 
-/// The bug of the store or of the gateway, if one is named; a name that is not known is an error.
+/// Returns the selected bug of the store or of the gateway, if any. An unknown name is an error.
 pub(super) fn from_env() -> Result<(Option<PlantedBug>, Option<PlantedTxnBug>), NodeError> {
     static NAME: OnceLock<Option<String>> = OnceLock::new();
     let name = NAME.get_or_init(|| {

@@ -1,5 +1,5 @@
-//! What the SQL layer asks of the other nodes: after their sessions, to cancel something there, and
-//! to take on a catalog version. Each time on a connection made for it, as nobody asks often.
+//! The calls that the SQL layer makes to other nodes: list sessions or replicas, cancel a
+//! statement, adopt a catalog version. They are rare, so each opens its own connection.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ use crate::limits::Limits;
 use crate::peer::hello::hello;
 use crate::peer::{AddressBook as _, Identity, call_once};
 
-/// Asks other nodes.
+/// The [`SqlPeers`] of a member, implemented with the peer service.
 pub(crate) struct NodeSqlPeers {
     own: Identity,
     store: DiskStore,

@@ -23,22 +23,22 @@ use super::store_thread::Inbox;
 use crate::limits::Limits;
 use crate::peer::{PeerLinks, SnapshotSlots};
 
-/// For how long a sender that was late may send faster.
+/// The lost time that a delayed sender may make up for in a burst.
 const BURST: Duration = Duration::from_millis(100);
 
-/// Sends the snapshots that the store asks for.
+/// Sends the snapshots that the store requests.
 pub(crate) struct SnapshotSender {
     shared: Arc<Shared>,
     store: DiskStore,
     inbox: Arc<Inbox>,
     links: Arc<PeerLinks>,
-    /// One for each snapshot that is being sent, and for each that waits for that.
+    /// Permits for the snapshots being sent, and for those waiting to be sent.
     sent: SnapshotSlots,
     waiting: SnapshotSlots,
     pace: Arc<Pace>,
 }
 
-/// Tells the store the end of a snapshot's way, also if its task is dropped.
+/// A guard that reports the outcome of a snapshot to the store, even if its task is dropped.
 struct Report {
     inbox: Arc<Inbox>,
     id: SnapshotId,
@@ -75,8 +75,8 @@ impl SnapshotSender {
         }
     }
 
-    /// Sends a snapshot when there is room. One for which there is not even room to wait is
-    /// reported as deferred, and asked for again.
+    /// Sends a snapshot once a permit is free. If too many are waiting already, it is reported as
+    /// deferred, and the store requests it again.
     pub(crate) fn send(&self, request: SnapshotRequest) {
         let range_id = request.id.range_id;
         let inbox = Arc::clone(&self.inbox);
@@ -114,7 +114,7 @@ impl SnapshotSender {
                 Ok(()) => info!(range = %range_id, %to, "snapshot delivered"),
                 Err(reason) => {
                     warn!(range = %range_id, %to, reason, "snapshot not delivered");
-                    // Raft asks again as soon as it hears of it.
+                    // Delay the report, because raft retries as soon as it learns of the failure.
                     tokio::select! {
                         () = tokio::time::sleep(shared.limits().snapshot_retry) => {}
                         () = shared.stop.cancelled() => {}
@@ -130,8 +130,7 @@ impl SnapshotSender {
     }
 }
 
-/// Reads a range on a thread that may wait for the disk, a few frames ahead of the task that takes
-/// them.
+/// Reads a range on a blocking thread, a few frames ahead of the returned receiver.
 fn read(
     shared: &Shared,
     store: DiskStore,
@@ -160,15 +159,15 @@ fn read(
     queue
 }
 
-/// Spaces what several senders send, so that all together keep a rate.
+/// A rate limiter that all outgoing snapshots share.
 #[derive(Default)]
 struct Pace(Mutex<Option<Instant>>);
 
 impl Pace {
-    /// When `bytes` may be sent at `rate` bytes a second, behind all that was booked before.
+    /// Reserves `bytes` at `rate` bytes a second, and returns the time at which they may be sent.
     fn book(&self, now: Instant, bytes: usize, rate: u64) -> Instant {
         let mut free = self.0.lock();
-        // A sender that was held up by others makes up for it, a little.
+        // A sender that was delayed may catch up by a short burst.
         let earliest = now.checked_sub(BURST).unwrap_or(now);
         let at = free.map_or(now, |free| free.max(earliest));
         let nanos = (bytes as u128).saturating_mul(1_000_000_000) / u128::from(rate.max(1));
@@ -276,7 +275,7 @@ mod tests {
             pace.book(now, bytes, 1_000).saturating_duration_since(start).as_millis()
         };
         assert_eq!([book(0, 500), book(0, 500), book(10, 100)], [0, 500, 1_000]);
-        // What was not used is lost, but for a little.
+        // Unused time is lost, except for the burst.
         assert_eq!([book(5_000, 50), book(5_000, 200), book(5_000, 1)], [4_900, 4_950, 5_150]);
     }
 

@@ -1,17 +1,17 @@
-//! The thread that steps the store, and the queue that feeds it.
+//! The input queue of the store thread.
 //!
-//! While a step waits for the disk, the queue fills; the next step takes all of it, so one sync
-//! covers what arrived during the one before. Only bulk is left for the steps that follow: a store
-//! says that it leads, and answers those that do, between two steps, and none may take long.
+//! The queue fills while a step waits for the disk, and the next step takes all of it, so one sync
+//! covers everything that arrived during the previous one. Only bulk inputs may be left for later
+//! steps: the store sends and answers raft heartbeats between steps, so no step may take long.
 //!
-//! Bulk are large proposals and the batches of peers that are not marked as prompt. All else goes
-//! first, in its order: heartbeats, votes and acknowledgements must not wait behind hundreds of
-//! megabytes. Batches may overtake each other as the store's outbox says; proposals, because each
-//! holds its latches until it is decided.
+//! Bulk inputs are large proposals and the raft batches that are not marked as prompt. All other
+//! inputs go first, in order, because heartbeats, votes and acknowledgements must not wait for
+//! hundreds of megabytes. The store's outbox defines which batches may overtake each other.
+//! Proposals may, because each holds its latches until it is decided.
 //!
-//! Bound: raft batches beyond a number, or a number of bytes, are dropped, as the network may drop
-//! them; bulk never fills the room of what is prompt. The number of proposals is bounded by the
-//! requests under evaluation, which the listeners bound, their bytes by the ranges.
+//! Limits: raft batches beyond a count or a size are dropped, which raft treats as message loss.
+//! Bulk and prompt batches are limited separately. The number of proposals is limited by the
+//! requests under evaluation, which the listeners limit, and their bytes are limited per range.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,12 +24,12 @@ use prost::Message as _;
 
 use crate::limits::Limits;
 
-/// What waits for the store, shared between its thread and everybody who feeds it.
+/// The queue of inputs for the store thread.
 pub(crate) struct Inbox {
-    /// Raft batches that may wait, and their bytes.
+    /// The limits on queued raft batches, by count and by bytes.
     batches_max: usize,
     bytes_max: usize,
-    /// Bytes of raft batches and proposals that one step takes.
+    /// Bytes of raft batches and proposals per step.
     step_bytes: usize,
     /// Bytes of the largest proposal that is not bulk.
     small_bytes: usize,
@@ -52,15 +52,15 @@ impl Waiting {
 
 #[derive(Default)]
 struct Queue {
-    /// Each with its bytes.
+    /// The inputs, each with its size in bytes.
     inputs: VecDeque<(Input, usize)>,
     raft_batches: usize,
     raft_bytes: usize,
 }
 
 impl Queue {
-    /// Moves what waits into `step`, in order, as long as there is something `left` of its bytes,
-    /// and the first whatever its size.
+    /// Moves inputs into `step` in order while they fit into the `left` bytes. The first input is
+    /// always moved.
     fn take(&mut self, step: &mut Vec<Input>, left: &mut usize) {
         let mut first = true;
         while let Some((_, bytes)) = self.inputs.front()
@@ -78,7 +78,6 @@ impl Queue {
 }
 
 impl Inbox {
-    /// An inbox in which nothing waits.
     pub(crate) fn new(limits: &Limits, small_bytes: usize) -> Self {
         Self {
             small_bytes,
@@ -116,8 +115,8 @@ impl Inbox {
         }
     }
 
-    /// Takes what waits, bulk last, up to the bytes of a step and one input of each kind at least;
-    /// sleeps until `deadline` when nothing waits.
+    /// Takes the inputs for one step: prompt ones first, up to the step's bytes, and at least one
+    /// of each kind. Blocks until `deadline` if the queue is empty.
     pub(crate) fn take(&self, deadline: Mono, now: Mono) -> Vec<Input> {
         let mut waiting = self.waiting.lock();
         if waiting.is_empty() && !self.is_stopped() {
@@ -211,7 +210,7 @@ mod tests {
         };
         assert_eq!(took(&[10; 5]), 3);
         assert_eq!(took(&[900, 900]), 1);
-        // One is taken whatever its size.
+        // An empty queue accepts a batch of any size.
         assert_eq!(took(&[5_000, 10]), 1);
         assert_eq!(took(&[10, 5_000, 10]), 2);
     }
@@ -232,7 +231,7 @@ mod tests {
             }
             steps.push(step.len());
         }
-        // With the first goes what is no bulk.
+        // The first step also takes the prompt input.
         assert_eq!(steps, [3, 1, 1, 1]);
     }
 
@@ -240,7 +239,7 @@ mod tests {
     fn what_is_prompt_never_stands_behind_bulk() {
         let limits = Limits { step_bytes: 1_000, raft_inbox_bytes: 3_000, ..Limits::default() };
         let inbox = Inbox::new(&limits, 100);
-        // The last one finds no room, which is no reason to drop what is prompt.
+        // The last bulk batch is dropped, but prompt batches still fit.
         for bytes in [900, 900, 900, 900] {
             inbox.push(sent(bytes, false));
         }

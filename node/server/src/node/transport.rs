@@ -1,4 +1,5 @@
-//! The way of batches: to the own store directly, to others over their streams.
+//! The key-value transport of a member: batches for the local store are evaluated directly, and
+//! others go over the peer streams.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -25,13 +26,14 @@ use crate::limits::Limits;
 use crate::metrics::{BatchesSent, Destination};
 use crate::peer::PeerLinks;
 
-/// Where the requests to the own store are driven.
+/// The environment in which requests to the local store are evaluated.
 pub(crate) struct NodeSite {
     inbox: Arc<Inbox>,
-    /// The way of requests about transactions; set once it exists.
+    /// The sender for requests to transaction records. It is set late and held weakly, because the
+    /// sender's transport owns this struct.
     sender: OnceLock<Weak<DistSender>>,
     contention: ContentionMetrics,
-    /// How long a thread evaluates before it lets others run.
+    /// The time that a thread evaluates before it yields.
     yield_interval: Duration,
 }
 
@@ -41,14 +43,13 @@ impl NodeSite {
         Self { inbox, sender: OnceLock::new(), contention: ContentionMetrics::default(), yield_interval }
     }
 
-    /// What waits for locks cost here so far.
+    /// Returns the counters of lock waits on this node.
     pub(crate) fn contention(&self) -> ContentionCounts {
         self.contention.snapshot()
     }
 
-    /// Gives the site its way to the records of transactions.
+    /// Sets the sender for requests to transaction records.
     pub(crate) fn connect(&self, sender: &Arc<DistSender>) {
-        // Set once: a node has one sender in its life.
         drop(self.sender.set(Arc::downgrade(sender)));
     }
 }
@@ -71,8 +72,8 @@ impl Site for NodeSite {
         Some(sender)
     }
 
-    /// A statement that finds all it asks for here never waits for anything: it lets others run now
-    /// and then, among them the timers of the runtime.
+    /// Yields periodically. A statement whose data is all local never blocks, and would otherwise
+    /// starve other tasks and the runtime's timers.
     fn at(&self, _: YieldPoint, _: Option<RangeId>) -> Option<BoxFuture<'static, ()>> {
         thread_local! {
             static YIELDED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
@@ -104,13 +105,13 @@ pub(crate) struct NodeTransport {
     pub(crate) links: Arc<PeerLinks>,
     pub(crate) clock: Clock,
     pub(crate) view: Arc<ClusterView>,
-    /// How often a batch of the own store gives a sign of life.
+    /// The interval of keepalives for batches on the local store.
     pub(crate) keepalive_interval: Duration,
     pub(crate) sent: BatchesSent,
 }
 
 impl NodeTransport {
-    /// Evaluates a batch here, with signs of life as another node would give them.
+    /// Evaluates a batch locally, with the keepalives that a remote node would send.
     async fn serve(&self, batch: BatchRequest, life: &Life) -> BatchResponse {
         let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
         let served = contention::serve(&self.store, batch, &*self.site);
@@ -123,19 +124,19 @@ impl NodeTransport {
     }
 }
 
-/// Waits for `served`; calls `sign` soon and `every` so often meanwhile, unless it ends at once.
+/// Awaits `served`, and calls `keepalive` whenever it is pending, at least once per `every`.
 async fn signing<T>(served: impl Future<Output = T>, every: Duration, mut sign: impl FnMut()) -> T {
     let mut served = pin!(served);
-    // Most need no timer.
+    // Most batches finish on the first poll and need no timer.
     let mut ticks = None;
-    // Polled once a turn: a batch that lets others run would go on before they did otherwise.
+    // Poll once per wake-up: a second poll would resume a batch that has just yielded.
     poll_fn(|cx| {
         if let Poll::Ready(response) = served.as_mut().poll(cx) {
             return Poll::Ready(response);
         }
         let ticks = ticks.get_or_insert_with(|| tokio::time::interval(every));
         while ticks.poll_tick(cx).is_ready() {}
-        // At every turn, not only at a tick: busy threads look at their timers seconds late.
+        // Call it on every poll, not only on ticks: busy threads fire their timers seconds late.
         sign();
         Poll::Pending
     })
@@ -223,7 +224,7 @@ mod tests {
         assert!(signs >= 5, "{signs}");
     }
 
-    /// A statement that finds everything here sends batch after batch, and each waits for nothing.
+    /// A statement whose data is all local sends batch after batch without ever blocking.
     #[tokio::test]
     async fn batches_that_let_others_run_do() {
         let turns = Arc::new(AtomicU32::new(0));

@@ -1,10 +1,10 @@
 //! Upgrades a store whose version is below [`Version::OLDEST`], which requires a full stop.
 //!
-//! Nodes of such a version speak another peer protocol and cannot read today's liveness records.
-//! No data is rewritten: every stored form of theirs still has a reader.
+//! Nodes of such a version speak another peer protocol and cannot read current liveness records. No
+//! data is rewritten, because every old stored format still has a reader.
 //!
 //! Invariants:
-//! 1. While a peer answers with an old binary, the store stays as that binary left it.
+//! 1. While a peer responds with an old binary, the store stays as that binary left it.
 //! 2. The `STORE` file names the new version before the engine opens. From then on the old binary
 //!    refuses the store, and this node refuses old peers.
 
@@ -28,7 +28,7 @@ pub(super) fn after_full_stop(
     shared.adopt_version(Version::OLDEST)
 }
 
-/// Judges the answering node by its own row: those of other nodes may date from before the stop.
+/// Checks the responding node by its own row. The rows of other nodes may predate the stop.
 fn check_binary(status: &ClusterStatusResponse) -> Result<(), NodeError> {
     let mut nodes = status.nodes.iter().filter_map(|row| row.descriptor.as_ref());
     let Some(own) = nodes.find(|node| node.node_id == status.answered_by) else { return Ok(()) };

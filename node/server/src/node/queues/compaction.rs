@@ -1,8 +1,8 @@
-//! Compacts the parts of the store whose files are mostly deleted data, to return the disk space.
+//! The compaction queue: it compacts spans whose files are mostly deleted data, to free disk space.
 //!
-//! Unlike the other queues it works on every replica here, and sends no requests. It does not hear
-//! of deletions. It compares what the replicas hold with the size of the files, so it covers every
-//! cause alike, also after a restart:
+//! Unlike the other queues it covers every local replica, and sends no requests. It is not notified
+//! of deletions. It compares the live bytes of the replicas with the size of the files, so it
+//! handles every cause alike, even after a restart:
 //!
 //! | family | measured for | deleted by |
 //! |---|---|---|
@@ -10,7 +10,7 @@
 //! | lock | the whole store, blob files included | resolution of intents |
 //! | raft | the whole store | truncation of logs |
 //!
-//! One compaction runs at a time, and a pause as long as it took follows it.
+//! One compaction runs at a time, followed by a pause as long as it took.
 
 mod dead_space;
 
@@ -76,8 +76,8 @@ async fn compact(shared: &Shared, engine: &RocksEngine, span: FamilySpan) -> Res
     done.map_err(|error| error.to_string())?.map_err(|error| error.to_string())
 }
 
-/// The sizes of spans in the files of the state family. Each costs reads of index blocks, so they
-/// are kept until the files change.
+/// A cache of the on-disk size of spans in the state family. Each estimate reads index blocks, so
+/// it is kept until the files change.
 #[derive(Default)]
 struct SizeCache {
     file_bytes: u64,
@@ -85,7 +85,7 @@ struct SizeCache {
 }
 
 impl SizeCache {
-    /// Measures the whole store, in the order of families and keys.
+    /// Measures the whole store, ordered by family and key.
     fn measure(&mut self, store: &DiskStore) -> Result<Vec<Usage>, Error> {
         let (engine, ranges) = (store.engine(), store.ranges());
         let mut known = std::mem::take(&mut self.spans);
@@ -118,8 +118,8 @@ impl SizeCache {
     }
 }
 
-/// The replicas and the gaps between them in the order of keys, each with the bytes of its
-/// versions. A replica whose statistics are not exact is left out.
+/// Returns the spans of the replicas and the gaps between them in key order, each with the bytes of
+/// its versions. Replicas with estimated statistics are omitted.
 fn state_spans(ranges: &[RangeStatus]) -> Vec<(Span, u64)> {
     let mut ranges: Vec<&RangeStatus> = ranges.iter().collect();
     ranges.sort_by(|a, b| a.descriptor.start_key.cmp(&b.descriptor.start_key));

@@ -1,30 +1,31 @@
-//! Removes what no read can see any more from the ranges whose lease is here.
+//! The MVCC garbage collection queue: it removes old versions from the ranges leased by this node.
 //!
-//! What a read at the threshold or above sees is kept. The threshold of a range is the lowest of
+//! Every version that a read at or above the GC threshold can see is kept. The threshold of a range
+//! is the lowest of:
 //!
-//! * the present minus `gc.ttlseconds` of its zone configuration, the longest of its keys',
-//! * what the range has closed: nothing may appear below it any more,
-//! * what the transactions that are open on any live node may read, see below, for an hour.
+//! * the current time minus `gc.ttlseconds` (the longest, if its keys have several configurations),
+//! * its closed timestamp, below which nothing can be written any more,
+//! * the oldest read timestamp of the open transactions on any live node, for up to an hour.
 //!
-//! *Protected reads.* Each node gossips the lowest timestamp its open transactions may read at, or
-//! its clock if there are none, with its load, once a second. Clocks and the begin of transactions
-//! only move on, so a transaction that begins after a report reads above it, less the largest
-//! difference of two clocks. One that asks for a time in the past, between two reports, below the
-//! threshold, is refused with an error, like any read of what was collected; it never reads a
-//! wrong answer. A node that is not alive protects nothing: its transactions cannot commit.
+//! *Protected reads.* Once a second, each node gossips the lowest timestamp at which its open
+//! transactions may read, or its clock if it has none. Clocks only move forward, so a transaction
+//! that begins after a report reads above it, minus the maximum clock offset. A historical read
+//! that begins between two reports may fall below the threshold. It then fails with an error, and
+//! never returns a wrong result. A node that is not live protects nothing, because its transactions
+//! cannot commit.
 //!
-//! *Records of transactions.* The same commands report old records whose coordinators died before
-//! they cleaned up, some at a time. Their intents are resolved, in whatever range, and then they
-//! are removed. Where some went, more is looked for at once; what fails is found again by the next
-//! sweep.
+//! *Transaction records.* GC commands also return a limited number of old records whose
+//! coordinators died before cleaning up. Their intents are resolved in all ranges, and then the
+//! records are removed. If any were removed, the same keys are scanned again for more. The next
+//! sweep retries failures.
 //!
-//! *Scheduling.* A sweep is one pass over a range; [`sweep`] says when one is due. It runs in turns
-//! of a few commands. A range whose sweep is unfinished queues up again at once, behind the others,
-//! and a few ranges have their turn at a time.
+//! *Scheduling.* A sweep is one pass over a range; [`sweep`] decides when one is due. It runs in
+//! turns of a few commands. A range with an unfinished sweep goes to the back of the queue, and a
+//! few ranges take their turns concurrently.
 //!
-//! *Pacing.* Commands are evaluated on blocking threads, and each is followed by a pause as long as
-//! it took, times the number of turns under way. A range whose writers outrun that pace gets larger
-//! commands and no pauses until it has caught up.
+//! *Pacing.* Commands are evaluated on blocking threads. Each is followed by a pause of its own
+//! duration times the number of concurrent turns. A range whose writers outrun that pace gets
+//! larger commands and no pauses until it has caught up.
 
 mod garbage;
 mod sweep;
@@ -48,19 +49,19 @@ use crate::clock::elapsed;
 use crate::limits::Limits;
 use crate::node::shared::{Running, Shared};
 
-/// The ranges whose lease is here, and the order of their turns.
+/// The sweeps of the ranges leased by this node, and the order of their turns.
 #[derive(Default)]
 struct Queue {
     sweeps: BTreeMap<RangeId, Sweep>,
     waiting: VecDeque<RangeId>,
-    /// The ranges that wait or have their turn.
+    /// The ranges that are waiting or taking their turn.
     scheduled: BTreeSet<RangeId>,
-    /// The result of [`protected`] at the last refill.
+    /// The oldest protected read timestamp at the last refill.
     protected: Timestamp,
 }
 
 impl Queue {
-    /// Queues up every range whose lease is here.
+    /// Enqueues every range leased by this node.
     fn refill(&mut self, shared: &Shared, running: &Running) {
         let ranges = running.store.ranges();
         self.sweeps.retain(|id, _| {
@@ -91,7 +92,7 @@ impl Queue {
         None
     }
 
-    /// Records a turn. After a failure the sweep continues with the next refill.
+    /// Records the outcome of a turn. A failed sweep continues after the next refill.
     fn finish(&mut self, id: RangeId, turn: Turn, outcome: Result<(), String>) {
         let continues = turn.rest.is_some() && outcome.is_ok();
         let (bytes, threshold) = (turn.removed_bytes, turn.threshold);
@@ -114,7 +115,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     let (shared, limits) = (&shared, shared.limits());
     let (mut queue, mut turns) = (Queue::default(), FuturesUnordered::new());
     let mut refilled = elapsed();
-    // A configuration may come to keep versions for less during a pause.
+    // Tick at the shortest interval, because a TTL may be lowered between two refills.
     let mut ticks = tokio::time::interval(limits.gc_pause_min);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -141,22 +142,23 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// The time between two refills of the queue: a tenth of the shortest TTL of any zone.
+/// Returns the interval between refills of the queue: a tenth of the shortest TTL of any zone.
 fn pause(limits: &Limits, configs: &SpanConfigs) -> Duration {
     let all = Span::new(layout::KEY_MIN, layout::KEY_MAX);
     let shortest = configs.within(&all).map(|config| config.gc_ttl).min().unwrap_or_default();
     (shortest / 10).min(limits.gc_pause_max).max(limits.gc_pause_min)
 }
 
-/// How long versions in `range` are kept. Until it is split where its configuration ends it may
-/// hold keys of several, and none of them loses a version too early.
+/// Returns the GC TTL of `range`. Until it is split at a configuration boundary, a range may span
+/// several configurations; the longest TTL wins, so that no key loses a version early.
 fn kept_for(configs: &SpanConfigs, range: &RangeStatus) -> Duration {
     let (start, end) = (&range.descriptor.start_key, &range.descriptor.end_key);
     let span = Span::new(start.clone(), end.clone());
     configs.within(&span).map(|config| config.gc_ttl).max().unwrap_or(Duration::MAX)
 }
 
-/// Below this no open transaction of a live node reads, but for one that is open for very long.
+/// Returns the lowest timestamp that open transactions on live nodes may read at, ignoring the part
+/// beyond `gc_open_reads`.
 fn protected(shared: &Shared) -> Timestamp {
     let now = shared.clock.now();
     let offset = crdb_keys::nanos(shared.clock.max_offset());
@@ -169,7 +171,7 @@ fn protected(shared: &Shared) -> Timestamp {
     protected_from(reported, now, shared.limits().gc_open_reads)
 }
 
-/// The lowest of the timestamps that nodes report, of which none counts longer than `most`.
+/// Returns the lowest of the reported timestamps, but no more than `most` before `now`.
 fn protected_from(
     reported: impl Iterator<Item = Timestamp>,
     now: Timestamp,
@@ -180,8 +182,8 @@ fn protected_from(
     reported.min().map_or(Timestamp::ZERO, |reads| reads.max(oldest))
 }
 
-/// Sends the commands of one turn, which is one of `sharing` under way, and notes their progress in
-/// `turn`.
+/// Sends the commands of one turn and records their progress in `turn`. `sharing` is the number of
+/// concurrent turns.
 async fn take_turn(
     shared: &Arc<Shared>,
     running: &Running,
@@ -206,7 +208,7 @@ async fn take_turn(
         }
         let took = elapsed().saturating_sub(began);
         let gone = clean_up(running, &collected.abandoned).await;
-        // Where the command begins again, the next one says what is left.
+        // If records were removed, the command is repeated, and the repeat reports those left.
         turn.records_left |= collected.records_left && gone == 0;
         turn.rest = piece.next(collected, gone);
         if !turn.is_behind {
@@ -216,8 +218,8 @@ async fn take_turn(
     Ok(())
 }
 
-/// Cleans up after transactions whose coordinators died; returns after how many. Those that cannot
-/// be reached stay.
+/// Cleans up transactions whose coordinators died, and returns how many. Unreachable ones are left
+/// for a later sweep.
 async fn clean_up(running: &Running, abandoned: &[kv::TxnRecord]) -> usize {
     let mut gone = 0;
     for record in abandoned {
@@ -228,7 +230,7 @@ async fn clean_up(running: &Running, abandoned: &[kv::TxnRecord]) -> usize {
                 debug!("cleaned up after a transaction whose coordinator is gone");
             }
             Ok(false) => debug!("a transaction that seemed abandoned goes on"),
-            // Each further attempt could take a timeout, for which other ranges would wait.
+            // Each further attempt could run into a timeout and delay other ranges.
             Err(error) => {
                 debug!(%error, "cleans up after a transaction later");
                 break;
@@ -238,8 +240,8 @@ async fn clean_up(running: &Running, abandoned: &[kv::TxnRecord]) -> usize {
     gone
 }
 
-/// Evaluates one command at the own store. It reads for tens of milliseconds, for which it must not
-/// keep a thread that serves statements.
+/// Evaluates one command on the local store. It reads for tens of milliseconds, so it runs on a
+/// blocking thread and not on one that serves statements.
 async fn collect(
     shared: &Arc<Shared>,
     range: RangeId,

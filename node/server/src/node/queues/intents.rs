@@ -1,12 +1,12 @@
-//! Resolves the intents of transactions whose gateways died, in the ranges whose lease is here.
+//! The intent queue: it resolves the intents of transactions whose gateways died, in the ranges
+//! leased by this node.
 //!
-//! Without this queue only a request that meets such an intent resolves it. The queue reads the
-//! intents from the engine without latches: they only say whom to ask, and the record of the
-//! transaction decides.
+//! Without it, such an intent is resolved only when a request runs into it. The queue reads intents
+//! from the engine without latches, because they only identify the transaction; the transaction
+//! record decides.
 //!
-//! A range is read in pages, one each round, and the next page at once only if the last one had
-//! abandoned intents. So a large transaction that is alive costs each of its ranges one page and
-//! one query a round.
+//! Each round reads one page of a range, and continues to the next page only if it found abandoned
+//! intents. So a large live transaction costs each of its ranges one page and one query per round.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -30,7 +30,7 @@ use crate::node::shared::{Running, Shared};
 /// The old transactions that have intents in a part of a range.
 #[derive(Debug, Default, PartialEq)]
 struct Page {
-    /// By id: the transaction, and the span from its first intent to its last.
+    /// Each transaction by id, with the span from its first intent to its last.
     txns: BTreeMap<Bytes, (TxnMeta, kv::Span)>,
     /// The first key of the next page; `None` at the end of the range.
     next: Option<Key>,
@@ -86,7 +86,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     }
 }
 
-/// Resolves pages of `range` from `cursor` on until one has no abandoned intents. Returns the
+/// Resolves pages of `range`, starting at `cursor`, until one has no abandoned intents. Returns the
 /// cursor for the next round.
 async fn scan_range(
     shared: &Shared,
@@ -112,7 +112,7 @@ async fn scan_range(
             match resolve_abandoned(sender, &txn, span, silent_since, *running.txns.limits()).await
             {
                 Ok(abandoned) => resolved |= abandoned,
-                // Each further attempt could take a timeout, for which other ranges would wait.
+                // Each further attempt could run into a timeout and delay other ranges.
                 Err(error) => {
                     debug!(range = %id, %error, "resolves old intents later");
                     return Ok(next);

@@ -1,21 +1,21 @@
-//! Splits ranges whose lease is here: where one zone configuration ends and another begins, and
-//! where a range has become larger than its configuration allows.
+//! The split queue: it splits the ranges leased by this node at the boundaries of zone
+//! configurations, and when they exceed their configured size.
 //!
 //! ```text
-//! ranges led from here ── due ──▶ Cut::At(keys) ───────────────────────▶ SplitRequest
-//!        ▲                   └──▶ Cut::Behind(bytes) ─ reads the engine ──┘    │
-//!        └── split_look, or at once for new configurations ────────────────────┘
+//! leased ranges ── due ──▶ SplitTarget::Keys ─────────────────────────────▶ SplitRequest
+//!       ▲              └──▶ SplitTarget::AfterBytes ── reads the engine ──┘      │
+//!       └── every split_check_interval, and when the configurations change ──────┘
 //! ```
 //!
-//! The new range has the replicas of the old one; where they should be elsewhere, they move by
-//! themselves. Nothing merges ranges again.
+//! The new range starts with the replicas of the old one, and the replicate queue moves them if
+//! needed. Ranges are never merged.
 //!
 //! Invariants:
-//! 1. Only ranges of tables are split: what the system writes at once lies in one range.
+//! 1. Only table ranges are split: system keys that are written atomically stay in one range.
 //! 2. A row, with all its versions and column families, stays in one range.
-//! 3. A range that cannot be split waits for itself, longer each time, and holds up no other.
-//! 4. Of several places in a range the last is cut first: a range goes by the configuration of its
-//!    first key, and what is still to be cut off must not send the rest elsewhere.
+//! 3. A range that cannot be split backs off on its own, and delays no other range.
+//! 4. A range with several split keys is split at the last one first. A range follows the
+//!    configuration of its first key, which must not move the keys still to be split off.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -36,16 +36,16 @@ use crate::limits::Limits;
 use crate::node::kv_client::OwnBatch;
 use crate::node::shared::{Running, Shared};
 
-/// Where a range is to be split.
+/// The place at which a range must be split.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Cut {
     /// At these keys, in this order.
     At(Vec<Key>),
-    /// At the row with about so many bytes before it.
+    /// At the row that has about this many bytes before it.
     Behind(u64),
 }
 
-/// What went wrong with the splits of one range, as long as it is about the same.
+/// The backoff after failed splits of one range. It resets when the range changes.
 #[derive(Clone, Copy, Debug, Default)]
 struct Tries {
     generation: u64,
@@ -55,8 +55,8 @@ struct Tries {
 }
 
 impl Tries {
-    /// Whether a range of this `generation` that holds so many `bytes` may be split at `now`. What
-    /// it could not be split by before may be there once it has grown by a quarter.
+    /// Whether a range with this `generation` and size may be split at `now`. Growth by a quarter
+    /// resets the backoff, because the range may have a split key by then.
     fn may(&mut self, generation: u64, bytes: u64, now: Duration) -> bool {
         if self.generation != generation || bytes / 5 > self.bytes / 4 {
             *self = Self { generation, bytes, ..Self::default() };
@@ -64,7 +64,7 @@ impl Tries {
         self.not_before <= now
     }
 
-    /// Notes a failure: each pause is twice the one before.
+    /// Records a failure and doubles the backoff.
     fn fail(&mut self, now: Duration, limits: &Limits) {
         let pause = limits.split_retry_min.saturating_mul(1 << self.failed.min(16));
         self.not_before = now + pause.min(limits.split_retry_max);
@@ -72,7 +72,7 @@ impl Tries {
     }
 }
 
-/// The keys in `span` at which the configuration changes, last first, and no more than `most`.
+/// Returns up to `most` keys in `span` at which the configuration changes, last first.
 fn boundaries(configs: &SpanConfigs, span: Span, most: usize) -> Vec<Key> {
     let mut all = Vec::new();
     let mut rest = span;
@@ -83,7 +83,7 @@ fn boundaries(configs: &SpanConfigs, span: Span, most: usize) -> Vec<Key> {
     all.into_iter().rev().take(most).collect()
 }
 
-/// Where `range` is to be split, if it is.
+/// Returns the place at which `range` must be split, if any.
 fn due(range: &RangeStatus, configs: &SpanConfigs, limits: &Limits) -> Option<Cut> {
     let descriptor = &range.descriptor;
     let whole = !descriptor.is_changing();
@@ -98,8 +98,8 @@ fn due(range: &RangeStatus, configs: &SpanConfigs, limits: &Limits) -> Option<Cu
     // Intents count, so that a large load spreads over the stores before it commits.
     let (bytes, most) =
         (range.stats.total_bytes(), configs.at(&descriptor.start_key).range_max_bytes);
-    // What a range holds is only about right until it was counted after the last split. Of a range
-    // that is far too large a piece is cut off, so that no search reads all of it.
+    // The size is only an estimate until the range has been recounted after its last split. A range
+    // that is far too large loses one piece at a time, so that no search reads all of it.
     (bytes > most && !range.estimated).then(|| Cut::Behind((bytes / 2).min(most)))
 }
 
@@ -117,7 +117,7 @@ pub(crate) async fn run(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             () = shared.stop.cancelled() => return,
-            // The sender lives as long as `shared`.
+            // The sender lives as long as the member.
             _ = known.changed() => {}
             () = tokio::time::sleep(pause) => {}
         }
@@ -140,12 +140,12 @@ pub(crate) async fn run(shared: Arc<Shared>) {
             () = shared.stop.cancelled() => return,
             done = split_all(&shared, running, wanted, &mut tries) => done,
         };
-        // More may be due at the same ranges.
+        // The ranges that were just split may need further splits.
         pause = if done > 0 { limits.split_recheck_delay } else { limits.split_check_interval };
     }
 }
 
-/// Splits ranges, a few at a time; returns how many were split.
+/// Splits ranges, a few at a time, and returns how many were split.
 async fn split_all(
     shared: &Arc<Shared>,
     running: &Running,
@@ -180,7 +180,7 @@ async fn split(
     let descriptor = &range.descriptor;
     let now = running.store.descriptor_of(&descriptor.start_key);
     if now.is_none_or(|now| now.generation != descriptor.generation) {
-        // What is known of it is of a moment ago; the next look sees it as it is.
+        // The range changed since it was checked. The next check sees its new state.
         return Ok(());
     }
     let keys = match cut {
@@ -196,7 +196,7 @@ async fn split(
     Ok(())
 }
 
-/// Makes a new range start at `key`, which is in `range`.
+/// Splits `range` at `key`.
 async fn split_at(running: &Running, range: RangeId, key: Key) -> Result<(), String> {
     let sender = running.sender.as_ref() as &dyn Sender;
     let counter = OwnBatch::default().increment(layout::range_id_counter(), 1).send(sender).await;
@@ -208,7 +208,7 @@ async fn split_at(running: &Running, range: RangeId, key: Key) -> Result<(), Str
     Ok(())
 }
 
-/// Runs a search to its end where reading keeps nobody waiting.
+/// Searches for the split key on a blocking thread.
 async fn find_row(
     shared: &Arc<Shared>,
     running: &Running,
@@ -270,7 +270,7 @@ mod tests {
         assert_eq!(at(&start, &end, 102), Some(Cut::Behind(51)));
         assert_eq!(at(&start, &end, 900), Some(Cut::Behind(100)));
         assert_eq!(at(&end, &tables.end, 900), None);
-        // Never those that the system writes at once, however large.
+        // System ranges are never split, however large.
         for (_, span) in layout::bootstrap_ranges().into_iter().take(3) {
             assert_eq!(at(&span.start, &span.end, i64::MAX), None);
         }

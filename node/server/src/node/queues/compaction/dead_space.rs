@@ -1,14 +1,14 @@
 //! Estimates the deleted data in each span of the store, and chooses the spans to compact.
 //!
-//! The *size* of a span is the larger of its bytes in files and of the most bytes it has held since
-//! its last compaction. The first is known after a restart; the second also shows the deletion of
-//! data that compresses well, or is still in the write-ahead log. Its *dead* bytes are its size
-//! less what it holds now.
+//! The *size* of a span is the larger of its bytes on disk and its peak live bytes since its last
+//! compaction. The first survives a restart; the second also reveals the deletion of data that
+//! compresses well or is still in the write-ahead log. Its *dead* bytes are its size minus its live
+//! bytes.
 //!
 //! Invariants:
 //! 1. A compaction rewrites at most a few live bytes for each dead one in its span.
 //! 2. A span that is still shrinking is compacted once it has stopped, or after a time limit.
-//! 3. A span whose compaction frees nothing, as a snapshot keeps the data, is retried with backoff.
+//! 3. A compaction that frees nothing, because a snapshot pins the data, is retried with backoff.
 //! 4. A compaction writes its output before it deletes its input, and a full disk stops the node.
 //!    So a span waits while its live bytes would take more than half of the free space.
 
@@ -20,37 +20,37 @@ use crdb_storage::{Family, FamilySpan};
 
 use crate::limits::Limits;
 
-/// Dead bytes have settled if they changed by no more than this part since the last measurement.
+/// Dead bytes have settled if they changed by at most 1/N since the last measurement.
 const SETTLED_PART: u64 = 16;
 
 /// A measurement of one span.
 #[derive(Clone, Debug)]
 pub(super) struct Usage {
     pub(super) span: FamilySpan,
-    /// Bytes that it holds, before compression.
+    /// Live bytes, before compression.
     pub(super) live: u64,
-    /// Bytes that it takes in files.
+    /// Bytes on disk.
     pub(super) disk: u64,
 }
 
 /// The history of one span.
 #[derive(Clone, Copy, Debug, Default)]
 struct History {
-    /// The most live bytes since the last compaction.
+    /// The peak of the live bytes since the last compaction.
     peak: u64,
     /// The size and the dead bytes at the last measurement.
     size: u64,
     dead: u64,
-    /// Since when enough of it has been dead.
+    /// The time at which the dead fraction reached the compaction threshold.
     due_since: Option<Duration>,
-    /// Compactions in a row after which it was still due, and the end of the backoff.
+    /// Consecutive compactions after which the span was still due, and the end of the backoff.
     attempts: u32,
     not_before: Duration,
 }
 
 impl History {
-    /// Adds a measurement; returns whether the span may be part of a compaction now. An empty one
-    /// may, so that it does not separate its neighbours.
+    /// Adds a measurement, and returns whether the span may join a compaction. An empty span may,
+    /// so that it does not separate its neighbours.
     fn measure(&mut self, usage: &Usage, now: Duration, limits: &Limits) -> bool {
         self.peak = self.peak.max(usage.live);
         self.size = self.peak.max(usage.disk);
@@ -75,15 +75,15 @@ impl History {
     }
 }
 
-/// The dead space of a store.
+/// The history of every span of a store.
 #[derive(Debug, Default)]
 pub(super) struct DeadSpace {
     spans: BTreeMap<(Family, Bytes, Bytes), History>,
 }
 
 impl DeadSpace {
-    /// Takes a measurement of all spans, in the order of families and keys, and returns the spans
-    /// that the caller is to compact. Small neighbours are compacted together.
+    /// Records a measurement of all spans, ordered by family and key, and returns the spans to
+    /// compact. Small adjacent spans are merged.
     pub(super) fn plan(
         &mut self,
         usages: &[Usage],
@@ -119,7 +119,7 @@ struct Run {
     parts: Vec<FamilySpan>,
     size: u64,
     dead: u64,
-    /// The most bytes that the compaction writes for these spans.
+    /// An upper bound on the bytes that the compaction writes.
     kept: u64,
 }
 
@@ -152,8 +152,8 @@ mod tests {
 
     const FREE_MIB: u64 = 400;
 
-    /// Measures adjacent spans, each as MiB that it holds and MiB in files. Returns the numbers of
-    /// the first span of each compaction and of the span after its last.
+    /// Measures adjacent spans, given as (live MiB, disk MiB). Returns each planned compaction as a
+    /// half-open range of span indexes.
     fn plan(space: &mut DeadSpace, second: u64, spans: &[(u64, u64)]) -> Vec<(u8, u8)> {
         let usages = (0..).zip(spans).map(|(at, (live, disk)): (u8, _)| {
             let (start, end) = (vec![at].into(), vec![at + 1].into());
@@ -166,7 +166,7 @@ mod tests {
         planned.iter().map(|span| (span.start[0], span.end[0])).collect()
     }
 
-    /// The compactions of a store that has just started and does not change.
+    /// Returns the compactions planned for a store that has just started and does not change.
     fn settled(spans: &[(u64, u64)]) -> Vec<(u8, u8)> {
         let mut space = DeadSpace::default();
         assert_eq!(plan(&mut space, 0, spans), []);
@@ -216,7 +216,7 @@ mod tests {
         let tried: Vec<u64> =
             seconds.filter(|at| !plan(&mut space, *at, &[(0, 100)]).is_empty()).collect();
         assert_eq!(tried, [5, 25, 65, 145, 305, 625, 1_225, 1_825]);
-        // One that succeeds ends the backoff.
+        // A successful compaction resets the backoff.
         assert_eq!(plan(&mut space, 2_000, &[(0, 0)]), []);
         assert_eq!(plan(&mut space, 2_005, &[(0, 100)]), []);
         assert_eq!(plan(&mut space, 2_010, &[(0, 100)]), [(0, 1)]);

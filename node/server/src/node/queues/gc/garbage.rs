@@ -1,30 +1,30 @@
-//! How much of the garbage of a range may go.
+//! An estimate of how much of a range's garbage is old enough to collect.
 //!
-//! A version is garbage from the moment it is overwritten, and may go once that lies below the
-//! threshold of collection. The statistics of a range say how much garbage there is, not how old it
-//! is; so what they said is kept for as long as versions are, and what was there at the threshold
-//! and has not gone since may go.
+//! A version becomes garbage when it is overwritten, and is collectable once that moment is below
+//! the GC threshold. Range statistics give the amount of garbage but not its age. So the amount is
+//! sampled over the TTL: garbage that existed at the threshold and has not been removed since is
+//! collectable.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use crdb_keys::Timestamp;
 
-/// Looks kept in the time that versions are kept: the age of garbage is known to a part of it.
+/// Samples per TTL, which sets the resolution of the age estimate.
 const LOOKS: u32 = 32;
 
-/// The garbage of a range, as of some moments.
+/// Samples of the amount of garbage in a range.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Garbage {
-    /// When it was looked at, and bytes there were that have not gone since; oldest first.
+    /// The time of each sample and its bytes that have not been removed since, oldest first.
     looks: VecDeque<(Timestamp, u64)>,
-    /// The same for the last look at which there was more than before. It gives the age of a
-    /// dropped table exactly, however long versions are kept.
+    /// The last sample at which the garbage grew. It gives the exact age of a dropped table,
+    /// however long the TTL is.
     grown: (Timestamp, u64),
 }
 
 impl Garbage {
-    /// Notes that there are `bytes` at `now`, in a range that keeps versions for `ttl`.
+    /// Records a sample of `bytes` at `now`, for a range with the GC TTL `ttl`.
     pub(crate) fn note(&mut self, now: Timestamp, bytes: u64, ttl: Duration) {
         let step = u64::try_from((ttl / LOOKS).as_nanos()).unwrap_or(u64::MAX);
         if self.looks.back().is_none_or(|(last, _)| last.add_nanos(step) <= now) {
@@ -34,13 +34,13 @@ impl Garbage {
             self.grown.0 = now;
         }
         self.grown.1 = bytes;
-        // Of a threshold that lags behind, the oldest look still says something.
+        // Keep two TTLs of samples, because the threshold may lag.
         while self.looks.len() > 2 * LOOKS as usize {
             self.looks.pop_front();
         }
     }
 
-    /// Bytes that a collection with this threshold removes, at least.
+    /// Returns a lower bound on the bytes that a collection at `threshold` removes.
     pub(crate) fn below(&self, threshold: Timestamp) -> u64 {
         if self.grown.0 <= threshold {
             return self.grown.1;
@@ -50,7 +50,7 @@ impl Garbage {
         last.map_or(0, |(_, bytes)| *bytes)
     }
 
-    /// Notes that `bytes`, the oldest there were, are gone.
+    /// Records that the oldest `bytes` were removed.
     pub(crate) fn collected(&mut self, bytes: u64) {
         for (_, left) in self.looks.iter_mut().chain([&mut self.grown]) {
             *left = left.saturating_sub(bytes);
@@ -77,7 +77,7 @@ mod tests {
         assert_eq!(garbage.below(at(100)), 0);
         assert_eq!(garbage.below(at(1_500)), 5_000);
         assert_eq!(garbage.below(at(1_509)), 5_000);
-        // That of before 1500 goes; half of what there was at 1990 is left.
+        // Collect the garbage from before 1500, about half of what existed at 1990.
         garbage.collected(5_000);
         assert_eq!(garbage.below(at(1_500)), 0);
         assert_eq!(garbage.below(at(1_600)), 1_000);

@@ -1,8 +1,8 @@
 //! The state of one range's garbage collection: when a sweep is due, and where it continues.
 //!
-//! A range that was swept is left alone until enough of what it holds is garbage that may go, or
-//! the threshold has moved on by a tenth of the time versions are kept; and for good while nothing
-//! is written to it and no record is left in it.
+//! After a sweep, the next one is due when enough of the range is collectable garbage, or when the
+//! threshold has advanced by a tenth of the TTL. None is due while the range has no new writes and
+//! no leftover transaction records.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crdb_raftstore::RangeStatus;
 use super::garbage::Garbage;
 use crate::limits::Limits;
 
-/// The sweep under way in a range, or the last one.
+/// The current or last sweep of a range.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sweep {
     threshold: Timestamp,
@@ -25,12 +25,12 @@ pub(super) struct Sweep {
     /// Bytes of garbage when the sweep began, and bytes that it has removed.
     garbage_at_start: u64,
     removed_bytes: u64,
-    /// The last index applied when the range was looked at, and since when it is that.
+    /// The applied index at the last check, and the time at which it last changed.
     index: u64,
     unchanged_since: Timestamp,
-    /// The sweep left records of transactions that were not old enough to go.
+    /// Whether the sweep left transaction records that were too young to remove.
     records_left: bool,
-    /// The newest write was below the threshold of the last sweep, and it is done.
+    /// Whether the last sweep is complete and its threshold was above the newest write.
     clean: bool,
 }
 
@@ -47,7 +47,8 @@ pub(super) struct Turn {
 }
 
 impl Sweep {
-    /// The next turn, if there is work to do. `threshold` is the highest that is allowed `now`.
+    /// Returns the next turn, if there is work to do. `threshold` is the highest GC threshold
+    /// allowed at `now`.
     pub(super) fn due(
         &mut self,
         range: &RangeStatus,
@@ -62,7 +63,7 @@ impl Sweep {
             self.unchanged_since = now;
             self.clean = false;
         }
-        // Also a sweep under way waits if its threshold is no longer allowed.
+        // Even a running sweep pauses if its threshold is no longer allowed.
         if threshold < self.threshold {
             return None;
         }
@@ -80,14 +81,14 @@ impl Sweep {
             (self.threshold, self.records_left) = (threshold, false);
             (self.garbage_at_start, self.removed_bytes) = (garbage, 0);
         }
-        // At twice the rate of the writers, each sweep takes at most half as long as the last.
+        // Collecting at twice the write rate makes each sweep at most half as long as the last.
         let written = (garbage + self.removed_bytes).saturating_sub(self.garbage_at_start);
         let is_behind = much && written > self.removed_bytes / 2;
         let rest = self.rest.clone();
         Some(Turn { threshold: self.threshold, is_behind, rest, ..Turn::default() })
     }
 
-    /// Records the progress of the turn that [`Self::due`] gave last.
+    /// Records the progress of the turn that [`Self::due`] returned last.
     pub(super) fn finish(&mut self, turn: Turn) {
         self.garbage.collected(turn.removed_bytes);
         self.removed_bytes += turn.removed_bytes;
@@ -103,23 +104,24 @@ impl Sweep {
 pub(super) struct Piece {
     pub(super) start: bytes::Bytes,
     pub(super) end: bytes::Bytes,
-    /// Keys that the command before left as mere deletions.
+    /// Keys of which the previous command left only a tombstone.
     pub(super) bare: Vec<bytes::Bytes>,
 }
 
 impl Piece {
-    /// The part before `end`, where the range ends now; it may have been split.
+    /// Truncates the span to `end`, the current end of a range that may have been split.
     fn before(mut self, end: &bytes::Bytes) -> Option<Self> {
         self.bare.retain(|key| key < end);
         self.end = self.end.min(end.clone());
         (self.start < self.end).then_some(self)
     }
 
-    /// What follows, once `gone` of the records that the command told are gone; `None` at the end.
+    /// Returns the span of the next command, or `None` at the end of the sweep. `gone` is the
+    /// number of the returned transaction records that were removed.
     pub(super) fn next(self, collected: kv::GcResponse, gone: usize) -> Option<Self> {
         let kv::GcResponse { resume, bare, .. } = collected;
         if gone > 0 {
-            // It told no more than so many.
+            // A command returns a limited number of records, so scan the same keys again.
             return Some(Self { bare, ..self });
         }
         match (resume, bare.last()) {
@@ -172,7 +174,8 @@ pub(super) mod tests {
         sweep.due(range, at(threshold), (at(now), TTL), &Limits::default())
     }
 
-    /// The first key and the threshold of the turn that is due at a range that applied `index`.
+    /// Returns the first key and the threshold of the turn due for a range at applied index
+    /// `index`.
     fn due(
         sweep: &mut Sweep,
         index: u64,
@@ -199,9 +202,9 @@ pub(super) mod tests {
         };
         assert!(due(&mut sweep, 0, 100, 200));
         assert!(!due(&mut sweep, 1 << 20, 101, 209));
-        // Time for the next, whatever there is.
+        // The threshold has advanced by a tenth of the TTL, so a sweep is due in any case.
         assert!(due(&mut sweep, 1 << 20, 205, 305));
-        // For all that is known the garbage is of 209.
+        // The garbage was first sampled at 209.
         assert!(!due(&mut sweep, 1 << 20, 208, 308));
         assert!(due(&mut sweep, 1 << 20, 209, 309));
         sweep.garbage.collected(1 << 20);
@@ -214,14 +217,14 @@ pub(super) mod tests {
         let start = |due: Option<(bytes::Bytes, Timestamp)>| due.map(|(start, _)| start);
         assert_eq!(start(due(&mut sweep, 7, 50, 150)), Some("b".into()));
         swept(&mut sweep, Some("c"), false);
-        // The rest, with the threshold of the sweep, unless versions are now kept for longer.
+        // The sweep resumes with its own threshold, unless the TTL was raised.
         assert_eq!(due(&mut sweep, 7, 49, 155), None);
         assert_eq!(due(&mut sweep, 9, 60, 160), Some(("c".into(), at(50))));
         swept(&mut sweep, None, false);
         assert_eq!(due(&mut sweep, 9, 59, 159), None);
         assert_eq!(due(&mut sweep, 9, 61, 161), Some(("b".into(), at(61))));
         swept(&mut sweep, None, false);
-        // What was written since 160 is above the threshold.
+        // The writes since 160 were above the threshold of the last sweep.
         assert_eq!(start(due(&mut sweep, 9, 170, 270)), Some("b".into()));
         swept(&mut sweep, None, false);
         assert_eq!(due(&mut sweep, 9, 900, 1000), None);
@@ -235,9 +238,9 @@ pub(super) mod tests {
         assert_eq!(rest().before(&"b3".into()), None);
     }
 
-    /// Simulates an hour of writers that make `rate` bytes of garbage a second, and a collector
-    /// that removes 1 MiB a second when it is paced and 20 MiB when it is not. Returns the most
-    /// garbage there was, in seconds of writing, and the seconds without pacing.
+    /// Simulates an hour of writers that create `rate` bytes of garbage a second, and a collector
+    /// that removes 1 MiB a second when paced and 20 MiB when not. Returns the peak garbage, in
+    /// seconds of writing, and the seconds without pacing.
     fn simulate(rate: u64) -> (u64, u64) {
         let (mut sweep, mut removed) = (Sweep::default(), 0);
         let (mut most, mut unpaced) = (0, 0);
@@ -287,9 +290,10 @@ pub(super) mod tests {
         assert_eq!(first.clone().next(part.clone(), 16), Some(first.clone()));
         assert_eq!(first.clone().next(part, 0), Some(last.clone()));
         assert_eq!(last.clone().next(end.clone(), 1), Some(last.clone()));
-        // Those that nobody can clean away do not hold up the rest.
+        // Records that cannot be cleaned up do not block the sweep.
         assert_eq!(last.clone().next(end.clone(), 0), None);
-        // Keys of which only a deletion is left go with the next command, if need be one for them.
+        // The next command removes keys with only a tombstone left; at the end, an extra command
+        // does.
         let deleted = kv::GcResponse { bare: vec!["c1".into(), "c2".into()], ..end };
         assert_eq!(last.next(deleted, 0), Some(piece("c2", "c2\0", &["c1", "c2"])));
     }
@@ -299,7 +303,7 @@ pub(super) mod tests {
         let mut sweep = Sweep::default();
         assert!(due(&mut sweep, 7, 0, 100).is_none());
         assert!(due(&mut sweep, 7, 150, 250).is_some());
-        // Its first half has some, its second half none.
+        // The first half of the range has leftover records, the second half has none.
         swept(&mut sweep, Some("c"), true);
         assert!(due(&mut sweep, 7, 151, 251).is_some());
         swept(&mut sweep, None, false);
