@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64};
 use crdb_kv::TxnCounts;
 use crdb_kv::contention::{ContentionCounts, PushOutcome, WAIT_BUCKETS_MS};
 use crdb_proto::kv::CriticalLocality;
-use crdb_storage::RocksMemory;
+use crdb_rocks::RocksMemory;
 use parking_lot::Mutex;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeMetric, MetricEncoder, NoLabelSet};

@@ -4,7 +4,8 @@ use std::ops::ControlFlow;
 use std::path::Path;
 
 use crdb_keys::{Key, Timestamp, layout};
-use crdb_storage::{Error, Family, Reader as _, RocksEngine, mvcc};
+use crdb_rocks::RocksEngine;
+use crdb_storage::{Error, Family, Reader as _, mvcc};
 
 /// One committed version of a row.
 #[derive(Debug)]

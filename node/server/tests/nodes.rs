@@ -10,13 +10,14 @@ use std::time::Duration;
 use crdb_keys::{Timestamp, layout};
 use crdb_proto::admin::{ClusterStatusResponse, NodeStatus};
 use crdb_proto::kv::NodeDescriptor;
+use crdb_rocks::{RocksEngine, RocksOptions};
 use crdb_server::address::{Address, JoinList};
 use crdb_server::store_file::StoreIdent;
 use crdb_server::{
     AllLimits, HttpAddress, Node, NodeConfig, NodeError, StartMode, StartStatus, StoreDir,
 };
 use crdb_settings::Version;
-use crdb_storage::{Durability, Engine as _, RocksEngine, RocksOptions, WriteBatch, mvcc};
+use crdb_storage::{Durability, Engine as _, WriteBatch, mvcc};
 use prost::Message as _;
 use tokio_util::task::TaskTracker;
 

@@ -115,6 +115,3 @@ impl<F: SpanFiles> SpanWriter<F> {
         self.files.finish()
     }
 }
-
-#[cfg(test)]
-mod tests;

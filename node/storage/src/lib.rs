@@ -25,9 +25,6 @@ mod limits;
 pub mod lock;
 mod memory;
 pub mod mvcc;
-mod rocks;
-#[cfg(test)]
-mod scripts;
 mod split_point;
 mod stats;
 
@@ -37,6 +34,5 @@ pub use error::Error;
 pub use ingest::{FamilySpan, SpanFiles, SpanWriter};
 pub use limits::Limits;
 pub use memory::{MemoryEngine, MemoryFiles, MemorySnapshot};
-pub use rocks::{RocksEngine, RocksFiles, RocksMemory, RocksOptions, RocksSnapshot};
 pub use split_point::SplitPoint;
 pub use stats::{MvccStats, SpanCount, count};

@@ -19,6 +19,8 @@ const LAYERS: &[&[&str]] = &[
     &["crdb-value"],
     &["crdb-sql"],
     &["crdb-pgwire"],
+    // Above the layers that must build without C++.
+    &["crdb-rocks"],
     &["crdb-server"],
     &["crdb"],
 ];
@@ -55,7 +57,8 @@ const BESIDE: &[(&str, &[&str])] = &[
 const BINARY_ALSO: &[&str] = &["crdb-balancer", "crdb-shell"];
 /// Which crates may name a dependency of weight.
 const ONLY: &[(&str, &[&str])] = &[
-    ("rocksdb", &["crdb-storage"]),
+    ("rocksdb", &["crdb-rocks"]),
+    ("crdb-rocks", &["crdb-server"]),
     ("raft", &["crdb-raftstore"]),
     ("kube", &["crdb-operator", "crdb-api", "kubectl-crdb", "crdb-e2e"]),
     ("k8s-openapi", &["crdb-operator", "crdb-api", "kubectl-crdb", "crdb-e2e"]),

@@ -128,7 +128,7 @@ fn no_tabs_and_no_trailing_spaces() {
 /// Where the `resume` of an answer may be named: in the code that makes it, continues from it, or
 /// wraps it in a type that has to be looked at.
 const GOES_ON: &[&str] = &[
-    "node/storage/src/",
+    "node/storage/",
     "node/kv/src/split.rs",
     "node/kv/src/look_up.rs",
     "node/kv/src/scripts/",

@@ -13,8 +13,8 @@ use crdb_raftstore::{
     DescriptorChange, Input, Mono, Outputs, RangeCount, SnapshotWork, Store, StoreConfig,
     StoreSettings,
 };
+use crdb_rocks::{RocksEngine, RocksOptions};
 use crdb_sql::{SqlNode, SqlNodeConfig, Timer};
-use crdb_storage::{RocksEngine, RocksOptions};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prost::Message as _;

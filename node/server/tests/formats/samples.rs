@@ -9,10 +9,11 @@ use crdb_concurrency::TimestampCache;
 use crdb_keys::layout::{self, RangeLocal};
 use crdb_keys::{NodeId, RangeId, Span, Timestamp};
 use crdb_liveness::{LivenessRecord, Membership};
+use crdb_rocks::{RocksEngine, RocksOptions};
 use crdb_server::store_file::{Bootstrap, StoreDir, StoreIdent, StoreMembership};
 use crdb_settings::Version;
 use crdb_sql::catalog::{DatabaseDesc, DescState};
-use crdb_storage::{Family, Op, RocksEngine, RocksOptions, WriteBatch, lock, mvcc};
+use crdb_storage::{Family, Op, WriteBatch, lock, mvcc};
 
 use crate::rules::Form;
 

@@ -16,6 +16,7 @@ const ENCODERS: &[&str] = &[
     "node/keys/src/layout",
     "node/liveness/src/",
     "node/raftstore/src/",
+    "node/rocks/src/",
     "node/server/src/peer/",
     "node/sql/src/catalog/",
     "node/sql/src/encoding/",

@@ -20,7 +20,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use crdb_keys::{Span, layout};
 use crdb_raftstore::RangeStatus;
-use crdb_storage::{Engine as _, Error, Family, FamilySpan, RocksEngine, mvcc};
+use crdb_rocks::RocksEngine;
+use crdb_storage::{Engine as _, Error, Family, FamilySpan, mvcc};
 use tracing::{info, warn};
 
 use self::dead_space::{DeadSpace, Usage};

@@ -1,18 +1,19 @@
-//! Golden scripts: the same for the engine in memory and the one on disk.
+//! The runner of the golden scripts, for any engine. The tests of `crdb-rocks` include this module
+//! too.
 //!
-//! | command | does |
+//! | command | effect |
 //! |---|---|
 //! | `write [sync=no] OP...` | writes one batch of `put FAMILY KEY VALUE`, `delete FAMILY KEY`, `delete_range FAMILY START END` |
-//! | `get`, `scan`, `scan_reverse` `[snap=NAME] FAMILY KEY [END]` | reads |
-//! | `version at=TS KEY [VALUE]` | writes one version, without a value a tombstone |
+//! | `get`, `scan`, `scan_reverse` `[snap=NAME] FAMILY KEY [END]` | reads engine keys |
+//! | `version at=TS KEY [VALUE]` | writes one version, or a tombstone if there is no value |
 //! | `mvget`, `mvscan`, `mvscan_reverse` `[snap=NAME] at=TS KEY [END]` | reads versions |
-//! | `txn NAME [anchor=KEY] [min=TS] [since=TS] [ts=TS] [seq=N] [priority=low]` | names a transaction |
-//! | `batch [read=TS] [write=TS] [now=TS] [threshold=TS] [certain=TS] HEADER REQUEST...` | evaluates and writes; `HEADER` is `deadline=TS`, `limit=TS`, `txn=NAME [ts=TS] [seq=N]`, `savepoints=N,...`, `with=OPTION,...` |
-//! | `limit NAME N` | a bound of later batches |
-//! | `floor KEY TS`, `locked KEY...` | what later batches hear of the key from the leaseholder |
-//! | `committed NAME TS` | what they hear of a transaction |
-//! | `locks START END`, `versions START END`, `stats START END` | all there is |
-//! | `snapshot NAME`, `flush`, `crash [keep=N]`, `fail_next_write` | what they say |
+//! | `txn NAME [anchor=KEY] [min=TS] [since=TS] [ts=TS] [seq=N] [priority=low]` | declares a transaction |
+//! | `batch [read=TS] [write=TS] [now=TS] [threshold=TS] [certain=TS] HEADER REQUEST...` | evaluates and applies a batch; `HEADER` is `deadline=TS`, `limit=TS`, `txn=NAME [ts=TS] [seq=N]`, `savepoints=N,...`, `with=OPTION,...` |
+//! | `limit NAME N` | sets a limit for later batches |
+//! | `floor KEY TS`, `locked KEY...` | sets the write floor or the unreplicated locks for later batches |
+//! | `committed NAME TS` | marks a transaction as known to be committed |
+//! | `locks START END`, `versions START END`, `stats START END` | prints the contents of a span |
+//! | `snapshot NAME`, `flush`, `crash [keep=N]`, `fail_next_write` | calls the engine method of that name |
 
 mod requests;
 mod show;
@@ -25,35 +26,23 @@ use std::path::Path;
 
 use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv;
+use crdb_storage::evaluate::{At, EvalArgs, EvalError, Evaluated};
+use crdb_storage::lock::Lock;
+use crdb_storage::mvcc::Direction;
+use crdb_storage::{
+    Durability, Engine, Error, Family, Limits, MemoryEngine, Reader, WriteBatch, evaluate, lock,
+    mvcc,
+};
 use goldenscript::{ArgumentConsumer, Command};
-use test_each_file::test_each_path;
 
 use self::requests::{Txns, timestamp as parse_timestamp};
-use crate::evaluate::{At, EvalArgs, EvalError, Evaluated};
-use crate::lock::Lock;
-use crate::mvcc::Direction;
-use crate::{
-    Durability, Engine, Error, Family, Limits, MemoryEngine, Reader, RocksEngine, RocksOptions,
-    WriteBatch, evaluate, lock, mvcc,
-};
-
-test_each_path! { in "node/storage/src/testscripts/shared" as in_memory => in_memory }
-test_each_path! { in "node/storage/src/testscripts/shared" as on_disk => on_disk }
-test_each_path! { in "node/storage/src/testscripts/memory" as memory => in_memory }
 
 type Outcome = Result<String, Box<dyn StdError>>;
 
-fn in_memory(path: &Path) {
-    let engine = MemoryEngine::new();
-    let mut runner = Runner::new(engine.clone(), Some(engine));
-    goldenscript::run(&mut runner, path).expect("script failed");
-}
-
-fn on_disk(path: &Path) {
-    let directory = tempfile::TempDir::new().unwrap();
-    let engine = RocksEngine::open(directory.path(), &RocksOptions::default()).unwrap();
-    let mut runner = Runner::new(engine, None);
-    goldenscript::run(&mut runner, path).expect("script failed");
+/// Runs the script at `path` against `engine`. The commands that inject faults need `memory`, a
+/// second handle to the same engine.
+pub(crate) fn run(path: &Path, engine: impl Engine, memory: Option<MemoryEngine>) {
+    goldenscript::run(&mut Runner::new(engine, memory), path).expect("script failed");
 }
 
 struct Runner<E: Engine> {
@@ -61,11 +50,11 @@ struct Runner<E: Engine> {
     memory: Option<MemoryEngine>,
     snapshots: Vec<(String, E::Snapshot)>,
     txns: Txns,
-    /// What writes to keys must be above.
+    /// The timestamp that a write must exceed, by key.
     floors: BTreeMap<Vec<u8>, Timestamp>,
-    /// Keys that somebody else has an unreplicated lock on.
+    /// Keys on which another transaction holds an unreplicated lock.
     locked: BTreeSet<Vec<u8>>,
-    /// Ids of transactions that are known to have committed, and when.
+    /// The commit timestamps of the transactions that are known to have committed, by id.
     committed: BTreeMap<Vec<u8>, Timestamp>,
     limits: Limits,
 }
@@ -178,7 +167,7 @@ impl<E: Engine> Runner<E> {
                 _ => return Err(format!("no such write: {op}").into()),
             }
         }
-        // Through the bytes, as a raft command would.
+        // Round-trip the encoding, as a raft command does.
         let batch = WriteBatch::decode(batch.encode())?;
         self.engine.write(&batch, sync)?;
         Ok(String::new())
@@ -193,7 +182,7 @@ impl<E: Engine> Runner<E> {
         Ok(String::new())
     }
 
-    /// Names a transaction, or changes what is said of it.
+    /// Declares a transaction, or changes its metadata.
     fn txn(&mut self, args: &mut ArgumentConsumer<'_>) -> Outcome {
         let name = next(args)?.to_owned();
         let txn = self.txns.entry(name.clone()).or_insert_with(|| kv::TxnMeta {
@@ -320,7 +309,7 @@ impl<E: Engine> Runner<E> {
             if !all {
                 writeln!(out, "wrote {} versions", evaluated.batch.len())?;
             }
-            // Through the bytes, as a raft command would.
+            // Round-trip the encoding, as a raft command does.
             let batch = WriteBatch::decode(evaluated.batch.encode())?;
             self.engine.write(&batch, Durability::Synced)?;
         }
@@ -331,7 +320,7 @@ impl<E: Engine> Runner<E> {
         Ok(())
     }
 
-    /// The intents and records of a span.
+    /// Prints the intents and transaction records of a span.
     fn locks(&self, args: &mut ArgumentConsumer<'_>) -> Outcome {
         let mut out = String::new();
         let span = Span::new(next(args)?.to_owned(), next(args)?.to_owned());
@@ -349,7 +338,7 @@ impl<E: Engine> Runner<E> {
         Ok(out)
     }
 
-    /// All versions of a span.
+    /// Prints all versions of a span.
     fn versions(&self, args: &mut ArgumentConsumer<'_>) -> Outcome {
         let mut out = String::new();
         let span = Span::new(next(args)?.to_owned(), next(args)?.to_owned());
@@ -363,11 +352,11 @@ impl<E: Engine> Runner<E> {
 
     fn stats(&self, args: &mut ArgumentConsumer<'_>) -> Outcome {
         let span = Span::new(next(args)?.to_owned(), next(args)?.to_owned());
-        Ok(format!("{:?}\n", crate::count(&self.engine, &span)?))
+        Ok(format!("{:?}\n", crdb_storage::count(&self.engine, &span)?))
     }
 }
 
-/// Changes what a transaction says of itself from batch to batch.
+/// Applies the options `ts` and `seq`, which change from batch to batch.
 fn change(txn: &mut kv::TxnMeta, args: &mut ArgumentConsumer<'_>) -> Result<(), Box<dyn StdError>> {
     if let Some(ts) = args.take_key("ts") {
         txn.write_timestamp = Some(parse_timestamp(ts)?.into());

@@ -3,40 +3,42 @@
 //! RocksDB compacts a level when writes have made it too large. Deletions are small, so on their
 //! own they never cause the compaction of the files that hold the deleted data.
 
+use crdb_storage::{Error, Family, FamilySpan};
 use rocksdb::{BottommostLevelCompaction, CompactOptions, FlushOptions};
 
-use super::{RocksEngine, read_error};
-use crate::{Error, Family, FamilySpan};
+use crate::engine::RocksEngine;
+use crate::read::read_error;
 
 impl RocksEngine {
-    /// Bytes of the sorted files and blob files of `family`.
+    /// Returns the size of the SST and blob files of `family`.
     pub fn file_bytes(&self, family: Family) -> Result<u64, Error> {
         self.sum_of(family, &["rocksdb.live-sst-files-size", "rocksdb.live-blob-file-size"])
     }
 
     /// Rewrites the files that overlap `span` without their deleted entries, and blocks until that
-    /// is done. Reads and writes go on. Entries that an open snapshot can see are kept.
+    /// is done. Reads and writes continue. Entries that an open snapshot can see are kept.
     pub fn compact(&self, span: &FamilySpan) -> Result<(), Error> {
         self.inner.check_poison()?;
         let db = &self.inner.db;
-        // All families, so that the write-ahead log, which has copies of the entries, goes too. An
-        // error here is one of a cancellation, or fails the next write as well.
+        // Flush all families, so that the write-ahead log, which has copies of the entries, is
+        // deleted too. An error here means a cancellation, or fails the next write as well.
         let families = Family::ALL.map(|family| self.inner.family(family));
         db.flush_cfs_opt(&families.each_ref(), &FlushOptions::default()).map_err(read_error)?;
-        self.inner.spares.outdate();
+        self.inner.pool.invalidate();
         let mut options = CompactOptions::default();
         options.set_exclusive_manual_compaction(false);
-        // A deletion lies in the last level beside its entry if a snapshot once kept them apart.
+        // A tombstone can sit in the bottom level next to its entry if a snapshot once kept both
+        // alive.
         options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         let family = self.inner.family(span.family);
         db.compact_range_cf_opt(family, Some(&span.start), Some(&span.end), &options);
-        // Their iterators keep the old files on the disk.
-        self.inner.spares.outdate();
+        // The iterators of pooled snapshots would keep the old files on disk.
+        self.inner.pool.invalidate();
         Ok(())
     }
 
-    /// Makes [`Self::compact`] return soon. It also ends all flushes and automatic compactions for
-    /// good, so it is only for a store that is about to be closed.
+    /// Makes a running [`Self::compact`] return soon. This also stops all flushes and automatic
+    /// compactions permanently, so call it only just before closing the store.
     pub fn cancel_compactions(&self) {
         self.inner.db.cancel_all_background_work(false);
     }
@@ -48,9 +50,10 @@ mod tests {
     use std::path::Path;
 
     use bytes::Bytes;
+    use crdb_storage::{Durability, Engine as _, Reader as _, WriteBatch};
 
     use super::*;
-    use crate::{Durability, Engine as _, Reader as _, RocksOptions, WriteBatch};
+    use crate::RocksOptions;
 
     const ENTRIES: u32 = 1_000;
     const VALUE_BYTES: u64 = 4_096;
@@ -59,7 +62,7 @@ mod tests {
         format!("key-of-entry-{index:06}").into()
     }
 
-    /// Bytes that do not compress.
+    /// Returns an incompressible value.
     fn value(index: u32) -> Vec<u8> {
         let mut state = u64::from(index) + 1;
         let mut next = || {
@@ -103,7 +106,7 @@ mod tests {
             engine.compact(&FamilySpan { family, start: key(0), end: key(ENTRIES) }).unwrap();
             assert!(engine.file_bytes(family).unwrap() < whole / 100, "{family}");
             assert_eq!(engine.get(family, &key(ENTRIES)).unwrap().unwrap(), "kept");
-            // Closing waits for the files that are unlinked in the background, and flushes nothing.
+            // Closing waits for background file deletions and flushes nothing.
             drop(engine);
             assert!(directory_bytes(directory.path()) < whole / 10, "{family}");
         }

@@ -1,12 +1,12 @@
-//! What the scripts print of answers and state.
+//! Formats responses and stored state for the golden scripts.
 
 use crdb_keys::pretty::Escaped;
 use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv::response::Kind as Answer;
 use crdb_proto::kv::{self, error};
+use crdb_storage::evaluate::{Evaluated, ServedRead};
 
 use super::requests::Txns;
-use crate::evaluate::{Evaluated, ServedRead};
 
 pub(super) fn bytes(bytes: &[u8]) -> String {
     Escaped(bytes).to_string()
@@ -20,7 +20,7 @@ pub(super) fn at(at: Option<kv::Timestamp>) -> String {
     at.map_or("never".to_owned(), |at| short(at.into()))
 }
 
-/// As scripts write a timestamp.
+/// Formats a timestamp in the syntax of the scripts.
 pub(super) fn short(at: Timestamp) -> String {
     const SECOND: u64 = 1_000_000_000;
     let wall = if at.wall_nanos >= SECOND && at.wall_nanos.is_multiple_of(SECOND) {
@@ -169,7 +169,7 @@ pub(super) fn error(error: &error::Kind) -> String {
     }
 }
 
-/// What else the leaseholder hears of a batch.
+/// Formats the side effects that an evaluation reports to the leaseholder.
 pub(super) fn effects(txns: &Txns, evaluated: &Evaluated, read: Timestamp, all: bool) -> String {
     let mut out = Vec::new();
     if evaluated.read_timestamp != read {

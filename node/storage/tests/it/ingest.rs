@@ -1,20 +1,10 @@
-//! The same for the engine in memory and the one on disk.
+//! Ingestion tests for any engine. The tests of `crdb-rocks` include this module too.
 
 use std::ops::ControlFlow;
-use std::path::Path;
 
-use tempfile::TempDir;
+use crdb_storage::{Durability, Engine, Error, Family, FamilySpan, Reader, SpanWriter, WriteBatch};
 
-use super::*;
-use crate::{Durability, MemoryEngine, RocksEngine, RocksOptions, WriteBatch};
-
-/// Makes a file of every few entries.
-fn open(path: &Path) -> RocksEngine {
-    let options = RocksOptions { ingest_file_bytes: 40, ..RocksOptions::default() };
-    RocksEngine::open(path, &options).unwrap()
-}
-
-/// What `replacement` is written for: all from `b` to `d`.
+/// The spans that `replacement` replaces: from `b` to `d` in two families.
 fn spans() -> Vec<FamilySpan> {
     let span = |family| FamilySpan { family, start: "b".into(), end: "d".into() };
     vec![span(Family::State), span(Family::Lock)]
@@ -39,8 +29,8 @@ fn replacement<E: Engine>(engine: &E, id: u64) -> SpanWriter<E::Files> {
     writer
 }
 
-/// Keys of a family with the first letter of their values.
-fn dump(reader: &impl crate::Reader, family: Family) -> String {
+/// Lists the keys of a family with the first letter of their values.
+fn dump(reader: &impl Reader, family: Family) -> String {
     let mut all = Vec::new();
     let mut visit = |key: &[u8], value: &[u8]| {
         let (key, value) = (String::from_utf8_lossy(key), String::from_utf8_lossy(value));
@@ -59,7 +49,7 @@ fn state() -> String {
     format!("a=o {} d=o", new.join(" "))
 }
 
-fn replaces_a_family_at_a_time(engine: &impl Engine) {
+pub(crate) fn replaces_a_family_at_a_time(engine: &impl Engine) {
     fill(engine);
     let before = engine.snapshot();
     replacement(engine, 7).finish().unwrap();
@@ -67,12 +57,12 @@ fn replaces_a_family_at_a_time(engine: &impl Engine) {
     engine.ingest(7, Family::State).unwrap();
     assert_eq!(dump(engine, Family::State), state());
     assert_eq!(dump(engine, Family::Lock), OLD);
-    // Once more, as after a crash.
+    // Repeat the ingestion, as after a crash.
     engine.ingest(7, Family::State).unwrap();
     engine.ingest(7, Family::Lock).unwrap();
     assert_eq!((dump(engine, Family::State), dump(engine, Family::Lock)), (state(), LOCK.into()));
     assert_eq!(dump(&before, Family::State), OLD);
-    // What is written later lies above.
+    // Later writes shadow the ingested entries.
     let mut batch = WriteBatch::new();
     batch.put(Family::State, "c05", "late");
     batch.delete_range(Family::State, "c06", "c2");
@@ -87,18 +77,11 @@ fn replaces_a_family_at_a_time(engine: &impl Engine) {
     assert!(engine.ingest(7, Family::State).is_err());
 }
 
-#[test]
-fn spans_are_replaced_a_family_at_a_time() {
-    replaces_a_family_at_a_time(&MemoryEngine::new());
-    let directory = TempDir::new().unwrap();
-    replaces_a_family_at_a_time(&open(directory.path()));
-}
-
-fn refuses_what_is_out_of_place<E: Engine>(engine: &E) {
+pub(crate) fn rejects_misplaced_entries<E: Engine>(engine: &E) {
     for (family, key) in [
         (Family::State, "a"),
         (Family::State, "d"),
-        // Not behind the last one.
+        // Out of order.
         (Family::State, "c01"),
         (Family::State, "c00"),
         (Family::Local, "c02"),
@@ -113,19 +96,12 @@ fn refuses_what_is_out_of_place<E: Engine>(engine: &E) {
         assert_eq!(engine.files().unwrap(), [0; 0]);
     }
     let mut writer = replacement(engine, 2);
-    // A family does not come back.
+    // A finished family takes no more entries.
     assert!(writer.put(Family::State, &"c9".into(), b"").is_err());
 }
 
-#[test]
-fn entries_out_of_place_are_refused() {
-    refuses_what_is_out_of_place(&MemoryEngine::new());
-    let directory = TempDir::new().unwrap();
-    refuses_what_is_out_of_place(&open(directory.path()));
-}
-
-/// A process dies with files of all kinds; the next finds them, and what it had taken in.
-fn survives<E: Engine>(engine: E, crash: impl Fn(E) -> E) {
+/// Checks that finished files, unfinished files and ingested data survive a crash.
+pub(crate) fn survives_a_crash<E: Engine>(engine: E, crash: impl Fn(E) -> E) {
     fill(&engine);
     replacement(&engine, 3).finish().unwrap();
     std::mem::forget(replacement(&engine, 4));
@@ -148,23 +124,7 @@ fn survives<E: Engine>(engine: E, crash: impl Fn(E) -> E) {
     assert_eq!(engine.files().unwrap(), [0; 0]);
 }
 
-#[test]
-fn files_and_what_was_ingested_survive_a_crash() {
-    survives(MemoryEngine::new(), |engine| {
-        engine.crash(0);
-        engine
-    });
-    let directory = TempDir::new().unwrap();
-    survives(open(directory.path()), |engine| {
-        drop(engine);
-        open(directory.path())
-    });
-}
-
-#[test]
-fn nothing_replaces_all_there_was() {
-    let directory = TempDir::new().unwrap();
-    let engine = open(directory.path());
+pub(crate) fn empty_files_clear_the_span(engine: impl Engine) {
     fill(&engine);
     SpanWriter::create(&engine, 1, spans()).unwrap().finish().unwrap();
     engine.ingest(1, Family::State).unwrap();

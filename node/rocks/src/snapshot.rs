@@ -1,83 +1,84 @@
-//! Snapshots of the store on disk, and their reuse.
+//! RocksDB snapshots, and a pool that reuses them between writes.
 //!
-//! To make and drop an iterator costs about as much as its seek. So a brief snapshot keeps the
-//! iterator of its point reads, and when it is dropped both wait as a spare for the next reader.
-//! This is no cache of rows: each read still seeks.
+//! Creating and dropping an iterator costs about as much as a seek. A short-lived snapshot
+//! therefore keeps the iterator of its point reads, and both go to a pool when it is dropped. The
+//! pool does not cache rows: each read still seeks.
 //!
 //! ```text
-//! brief ── takes a spare, or a new one ─▶ reads ─▶ drop ── no write since ─▶ spares
-//! write, ingest, flush ─▶ outdate: all spares go
+//! short_lived ── pooled or new snapshot ─▶ reads ─▶ drop ── no write since ─▶ pool
+//! write, ingest, flush ─▶ invalidate: the pool is emptied
 //! ```
 //!
 //! Invariants:
-//! 1. A spare has every write that has returned: the count of writes is read before its snapshot is
-//!    taken, and a write raises the count and drops the spares before it returns.
-//! 2. There are no more spares than brief snapshots were held at one time.
-//! 3. A lasting snapshot keeps no iterator, which would hold on to write buffers and files.
+//! 1. A pooled snapshot contains every write that has returned: the write count is read before the
+//!    snapshot is taken, and a write increments the count and empties the pool before it returns.
+//! 2. The pool holds no more snapshots than were in use at one time.
+//! 3. A long-lived snapshot keeps no iterator, which would pin memtables and files.
 
 use std::sync::Arc;
 
+use crdb_storage::{Error, Family};
 use parking_lot::Mutex;
 use rocksdb::{ColumnFamily, DBPinnableSlice, DBRawIterator, ReadOptions, Snapshot};
 
-use super::Inner;
-use super::read::{Found, Source, versions_options};
-use crate::Family;
+use crate::database::Database;
+use crate::read::{EntryResult, Source, impl_reader, versions_options};
 
-/// A frozen state of a [`RocksEngine`](super::RocksEngine), which it keeps open.
+/// A snapshot of a [`RocksEngine`](crate::RocksEngine). It keeps the database open.
 pub struct RocksSnapshot {
-    // Dropped before `inner`, which it refers to. Taken out only by `drop`.
-    frozen: Option<Frozen>,
-    /// Of a brief one: the count of writes before it was taken.
+    // Declared before `inner`, which it borrows from, so that it is dropped first. Only `drop`
+    // takes it out.
+    raw: Option<RawSnapshot>,
+    /// For a short-lived snapshot, the write count just before it was taken.
     writes: Option<u64>,
-    inner: Arc<Inner>,
+    inner: Arc<Database>,
 }
 
-struct Frozen {
-    // Dropped before `snapshot`, which it reads.
+struct RawSnapshot {
+    // Declared before `snapshot`, which it reads, so that it is dropped first.
     versions: Mutex<Option<DBRawIterator<'static>>>,
     snapshot: Snapshot<'static>,
 }
 
-/// The brief snapshots that nobody holds and that are up to date.
+/// The short-lived snapshots that are unused and still up to date.
 #[derive(Default)]
-pub(super) struct Spares(Mutex<Current>);
+pub(crate) struct SnapshotPool(Mutex<PoolState>);
 
 #[derive(Default)]
-struct Current {
-    /// How often the store has changed.
+struct PoolState {
+    /// The number of changes to the store so far.
     writes: u64,
-    spares: Vec<Frozen>,
+    pool: Vec<RawSnapshot>,
 }
 
-impl Spares {
-    /// To be called after each change of the store, before its caller hears of it.
-    pub(super) fn outdate(&self) {
+impl SnapshotPool {
+    /// Empties the pool. Must be called after each change to the store, before the change returns.
+    pub(crate) fn invalidate(&self) {
         let mut current = self.0.lock();
         current.writes += 1;
-        let outdated = std::mem::take(&mut current.spares);
+        let outdated = std::mem::take(&mut current.pool);
         drop(current);
         drop(outdated);
     }
 }
 
-impl Frozen {
-    /// The caller keeps it only in `inner`, or beside an `Arc` of it.
-    fn take(inner: &Arc<Inner>) -> Self {
+impl RawSnapshot {
+    /// Takes a snapshot. The caller must keep it only in `inner`, or next to an `Arc` of `inner`.
+    fn take(inner: &Arc<Database>) -> Self {
         let snapshot: Snapshot<'_> = inner.db.snapshot();
         #[expect(unsafe_code, reason = "a snapshot that owns its store needs a self-reference")]
         // SAFETY: the snapshot refers to the `DB` inside `inner`. It is on the heap behind the
-        // `Arc`, so it does not move. A `Frozen` lies in a `RocksSnapshot` or in the spares, and
-        // the order of fields drops both before the `DB`. The longer lifetime never leaves this
+        // `Arc`, so it does not move. A `RawSnapshot` lives in a `RocksSnapshot` or in the pool,
+        // and the field order drops both before the `DB`. The longer lifetime never leaves this
         // module.
         let snapshot = unsafe { std::mem::transmute::<Snapshot<'_>, Snapshot<'static>>(snapshot) };
         Self { versions: Mutex::new(None), snapshot }
     }
 
-    fn new_versions(&self, inner: &Inner) -> DBRawIterator<'static> {
+    fn new_versions(&self, inner: &Database) -> DBRawIterator<'static> {
         let cf = inner.family(Family::State);
         let versions = self.snapshot.raw_iterator_cf_opt(cf, versions_options());
-        #[expect(unsafe_code, reason = "the iterator lies beside the snapshot that it reads")]
+        #[expect(unsafe_code, reason = "the iterator is stored next to the snapshot that it reads")]
         // SAFETY: the iterator points to RocksDB's own snapshot and store, not into `self`, which
         // may move. It is kept only in `self.versions`, which is dropped before the snapshot.
         unsafe {
@@ -87,35 +88,35 @@ impl Frozen {
 }
 
 impl RocksSnapshot {
-    pub(super) fn lasting(inner: Arc<Inner>) -> Self {
-        Self { frozen: Some(Frozen::take(&inner)), writes: None, inner }
+    pub(crate) fn long_lived(inner: Arc<Database>) -> Self {
+        Self { raw: Some(RawSnapshot::take(&inner)), writes: None, inner }
     }
 
-    pub(super) fn brief(inner: Arc<Inner>) -> Self {
-        let mut current = inner.spares.0.lock();
-        let (writes, spare) = (current.writes, current.spares.pop());
+    pub(crate) fn short_lived(inner: Arc<Database>) -> Self {
+        let mut current = inner.pool.0.lock();
+        let (writes, pooled) = (current.writes, current.pool.pop());
         drop(current);
-        let frozen = spare.unwrap_or_else(|| Frozen::take(&inner));
-        Self { frozen: Some(frozen), writes: Some(writes), inner }
+        let raw = pooled.unwrap_or_else(|| RawSnapshot::take(&inner));
+        Self { raw: Some(raw), writes: Some(writes), inner }
     }
 
-    fn frozen(&self) -> &Frozen {
-        self.frozen.as_ref().expect("only drop takes it out")
+    fn raw(&self) -> &RawSnapshot {
+        self.raw.as_ref().expect("only drop takes it out")
     }
 }
 
 impl Drop for RocksSnapshot {
     fn drop(&mut self) {
-        let mut current = self.inner.spares.0.lock();
+        let mut current = self.inner.pool.0.lock();
         if self.writes == Some(current.writes) {
-            current.spares.extend(self.frozen.take());
+            current.pool.extend(self.raw.take());
         }
     }
 }
 
 impl Source for RocksSnapshot {
-    fn inner(&self) -> &Inner {
-        &self.inner
+    fn family(&self, family: Family) -> &ColumnFamily {
+        self.inner.family(family)
     }
 
     fn value(
@@ -123,35 +124,40 @@ impl Source for RocksSnapshot {
         cf: &ColumnFamily,
         key: &[u8],
     ) -> Result<Option<DBPinnableSlice<'_>>, rocksdb::Error> {
-        self.frozen().snapshot.get_pinned_cf(cf, key)
+        self.raw().snapshot.get_pinned_cf(cf, key)
     }
 
     fn iterator(&self, cf: &ColumnFamily, options: ReadOptions) -> DBRawIterator<'_> {
-        self.frozen().snapshot.raw_iterator_cf_opt(cf, options)
+        self.raw().snapshot.raw_iterator_cf_opt(cf, options)
     }
 
-    fn with_versions(&self, read: impl FnOnce(&mut DBRawIterator<'_>) -> Found) -> Found {
-        let frozen = self.frozen();
-        let kept = frozen.versions.lock().take();
-        let mut versions = kept.unwrap_or_else(|| frozen.new_versions(&self.inner));
+    fn with_versions(
+        &self,
+        read: impl FnOnce(&mut DBRawIterator<'_>) -> EntryResult,
+    ) -> EntryResult {
+        let raw = self.raw();
+        let kept = raw.versions.lock().take();
+        let mut versions = kept.unwrap_or_else(|| raw.new_versions(&self.inner));
         let found = read(&mut versions);
         if self.writes.is_some() && found.is_ok() {
-            *frozen.versions.lock() = Some(versions);
+            *raw.versions.lock() = Some(versions);
         }
         found
     }
 }
+
+impl_reader!(RocksSnapshot);
 
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
     use crdb_keys::{Span, Timestamp};
-
-    use crate::{
-        Durability, Engine as _, Family, FamilySpan, Reader, RocksEngine, RocksOptions, SpanWriter,
-        WriteBatch, mvcc,
+    use crdb_storage::{
+        Durability, Engine as _, Family, FamilySpan, Reader, SpanWriter, WriteBatch, mvcc,
     };
+
+    use crate::{RocksEngine, RocksOptions};
 
     fn open() -> (RocksEngine, tempfile::TempDir) {
         let directory = tempfile::TempDir::new().unwrap();
@@ -170,31 +176,31 @@ mod tests {
         Some(String::from_utf8_lossy(&value).parse().unwrap())
     }
 
-    fn spares(engine: &RocksEngine) -> usize {
-        engine.inner.spares.0.lock().spares.len()
+    fn pool(engine: &RocksEngine) -> usize {
+        engine.inner.pool.0.lock().pool.len()
     }
 
     #[test]
-    fn a_brief_snapshot_is_used_again_until_the_next_write() {
+    fn a_short_lived_snapshot_is_reused_until_the_next_write() {
         let (engine, _directory) = open();
         put(&engine, b"a", 1);
         put(&engine, b"c", 2);
         engine.flush().unwrap();
         for (key, expected) in [(b"c", Some(2)), (b"b", None), (b"a", Some(1)), (b"d", None)] {
             assert_eq!(get(&engine.brief_snapshot(), key), expected);
-            assert_eq!(spares(&engine), 1);
+            assert_eq!(pool(&engine), 1);
         }
         let held = engine.brief_snapshot();
         assert_eq!(get(&engine.brief_snapshot(), b"a"), Some(1));
         put(&engine, b"a", 3);
-        assert_eq!((spares(&engine), get(&held, b"a")), (0, Some(1)));
+        assert_eq!((pool(&engine), get(&held, b"a")), (0, Some(1)));
         drop(held);
-        assert_eq!(spares(&engine), 0, "it lacks a write");
+        assert_eq!(pool(&engine), 0, "it lacks a write");
         assert_eq!(get(&engine.brief_snapshot(), b"a"), Some(3));
     }
 
     #[test]
-    fn a_brief_snapshot_has_the_files_that_were_taken_in() {
+    fn a_short_lived_snapshot_sees_ingested_files() {
         let (engine, _directory) = open();
         put(&engine, b"a", 1);
         let (start, end) = mvcc::engine_span(&Span::point("a"));
@@ -206,21 +212,21 @@ mod tests {
     }
 
     #[test]
-    fn a_lasting_snapshot_keeps_no_iterator_and_a_spare_does_not_keep_the_store_open() {
+    fn a_long_lived_snapshot_keeps_no_iterator_and_the_pool_does_not_keep_the_store_open() {
         let (engine, directory) = open();
         put(&engine, b"a", 1);
         assert_eq!(get(&engine.brief_snapshot(), b"a"), Some(1));
-        let lasting = engine.snapshot();
-        assert_eq!(get(&lasting, b"a"), Some(1));
-        assert!(lasting.frozen().versions.lock().is_none());
-        drop(lasting);
-        assert_eq!(spares(&engine), 1);
+        let long_lived = engine.snapshot();
+        assert_eq!(get(&long_lived, b"a"), Some(1));
+        assert!(long_lived.raw().versions.lock().is_none());
+        drop(long_lived);
+        assert_eq!(pool(&engine), 1);
         drop(engine);
         RocksEngine::open(directory.path(), &RocksOptions::default()).unwrap();
     }
 
     #[test]
-    fn no_brief_snapshot_lacks_a_write_that_has_returned() {
+    fn a_short_lived_snapshot_sees_every_write_that_has_returned() {
         const WRITES: u64 = 20_000;
         let (engine, _directory) = open();
         let written = AtomicU64::new(0);

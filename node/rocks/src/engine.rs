@@ -1,116 +1,46 @@
-//! The engine on disk: one RocksDB with a column family for each [`Family`].
-//!
-//! Every write goes through the write-ahead log.
-//!
-//! Invariants:
-//! 1. The filter of the state family sees a key without its 12 bytes of version, so one look-up
-//!    answers for all versions of a user key. Scans over more than one user key never ask it.
-//! 2. After a failed write or sync the handle refuses writes until the process is gone.
-//! 3. Files of the write-ahead log are not recycled. Recovery takes the stale tail of a recycled
-//!    file for corruption, and replays the next file only if the sequence numbers have no gap. An
-//!    ingestion leaves such a gap, so synced writes would be dropped without an error.
+//! The engine handle: opening, writes, and size and memory statistics.
 
-mod compact;
-mod files;
-mod read;
-mod snapshot;
-
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
+use crdb_storage::{Durability, Engine, Error, Family, WriteBatch};
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBCompressionType,
-    FlushOptions, LogLevel, Options, SliceTransform, WriteOptions,
+    Cache, ColumnFamily, ColumnFamilyDescriptor, DB, DBPinnableSlice, DBRawIterator, FlushOptions,
+    Options, ReadOptions, WriteOptions,
 };
 
-pub use self::files::RocksFiles;
-pub use self::snapshot::RocksSnapshot;
-use self::snapshot::Spares;
-use crate::batch::Op;
-use crate::mvcc::VERSION_LEN;
-use crate::{Durability, Engine, Error, Family, WriteBatch};
+use crate::database::Database;
+use crate::files::RocksFiles;
+use crate::options::{MIB, RocksOptions, db_options, family_options};
+use crate::read::{Source, impl_reader, read_error};
+use crate::snapshot::{RocksSnapshot, SnapshotPool};
 
-const MIB: usize = 1 << 20;
-
-/// Bytes of a block of versions. With RocksDB's 4 KiB a scan asks the cache every 30 small rows,
-/// and each point read searches an index that is four times as large.
-const STATE_BLOCK_BYTES: usize = 16 << 10;
-
-/// Bytes from which on the value of an intent is kept beside the sorted files.
-const LARGE_INTENT: u64 = 1 << 10;
-
-/// A quarter of so many neighbours that are removals is worth a compaction of locks.
-const REMOVALS_WINDOW: usize = 512;
-
-/// Range deletions at which a write buffer is flushed. After each new one, the next read sorts all
-/// of them again.
-const RANGE_DELETIONS_MAX: u32 = 2_000;
-
-/// Files in the first level of a family at which RocksDB slows all writes, the raft log and with it
-/// the leases of all ranges; at twice as many it stops them. Every snapshot adds such a file, so
-/// its default of 20 is reached within seconds of a decommission. Snapshots wait long before this.
-const LEVEL0_SLOWDOWN: i32 = 100;
-
-/// What of the engine a node may set.
-#[derive(Clone, Debug)]
-pub struct RocksOptions {
-    /// Bytes of the cache that all families share.
-    pub cache_bytes: usize,
-    /// Threads that flush and compact.
-    pub background_jobs: i32,
-    /// Bytes of keys and values of a file that is written beside the store; one entry is taken
-    /// whatever its size.
-    pub ingest_file_bytes: usize,
-    /// Table and blob files that are kept open; others are opened when they are read.
-    pub open_files: usize,
-}
-
-impl Default for RocksOptions {
-    fn default() -> Self {
-        Self {
-            cache_bytes: 128 * MIB,
-            background_jobs: 2,
-            ingest_file_bytes: 64 * MIB,
-            open_files: 192,
-        }
-    }
-}
-
-/// A store on disk. Clones share it; it closes with the last of them and of its snapshots.
+/// A store on disk. Clones share the database, which closes when the last clone and the last
+/// snapshot are dropped.
 #[derive(Clone)]
 pub struct RocksEngine {
-    inner: Arc<Inner>,
+    pub(crate) inner: Arc<Database>,
 }
 
-/// What the engine keeps in memory.
+/// The memory usage of a [`RocksEngine`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RocksMemory {
-    /// Bytes of the cache that all families share.
+    /// Bytes used by the block cache.
     pub cache_bytes: u64,
-    /// Bytes of it that are being read, and cannot go.
+    /// Bytes of the block cache that readers have pinned.
     pub pinned_bytes: u64,
-    /// Bytes of writes that no file holds yet, or that somebody still reads.
+    /// Bytes of memtables that are not flushed yet, or that a reader still pins.
     pub write_buffer_bytes: u64,
 }
 
-struct Inner {
-    // Dropped before `db`, which they refer to.
-    spares: Spares,
-    db: DB,
-    cache: Cache,
-    path: PathBuf,
-    ingest_file_bytes: usize,
-    poisoned: OnceLock<String>,
-}
-
 impl RocksEngine {
-    /// Opens the store at `path`, or makes an empty one there.
+    /// Opens the store at `path`, or creates an empty one.
     pub fn open(path: &Path, options: &RocksOptions) -> Result<Self, Error> {
         Self::open_with(path, options, |db, families| DB::open_cf_descriptors(db, path, families))
     }
 
-    /// Opens the store at `path` as it is now, without locking it or changing a file. It may fail
-    /// if another process replaces files meanwhile.
+    /// Opens the store at `path` without locking it or changing a file. May fail if another process
+    /// replaces files at the same time.
     pub fn open_read_only(path: &Path) -> Result<Self, Error> {
         // The library would create a missing directory.
         std::fs::metadata(path).map_err(|error| open_error(path, &error.to_string()))?;
@@ -124,18 +54,18 @@ impl RocksEngine {
         options: &RocksOptions,
         open: impl FnOnce(&Options, Vec<ColumnFamilyDescriptor>) -> Result<DB, rocksdb::Error>,
     ) -> Result<Self, Error> {
-        // The charge 0 lets the cache find the size of its entries by itself.
+        // An estimated entry charge of 0 lets the cache size its table automatically.
         let cache = Cache::new_hyper_clock_cache(options.cache_bytes.max(MIB), 0);
         let families = Family::ALL.map(|family| {
             ColumnFamilyDescriptor::new(family.name(), family_options(family, &cache))
         });
-        // RocksDB opens the family called default whether it is used or not.
+        // RocksDB always opens the column family called `default`, although we do not use it.
         let default = ColumnFamilyDescriptor::new("default", Options::default());
         let all = families.into_iter().chain([default]);
         let db = open(&db_options(options), all.collect())
             .map_err(|error| open_error(path, error.as_ref()))?;
-        let inner = Inner {
-            spares: Spares::default(),
+        let inner = Database {
+            pool: SnapshotPool::default(),
             db,
             cache,
             path: path.to_owned(),
@@ -151,7 +81,7 @@ impl RocksEngine {
         &self.inner.path
     }
 
-    /// Bytes of the files that are in use, without the write-ahead log.
+    /// Returns the size of the live files and memtables, excluding the write-ahead log.
     pub fn disk_bytes(&self) -> Result<u64, Error> {
         self.sum(&[
             "rocksdb.live-sst-files-size",
@@ -160,13 +90,13 @@ impl RocksEngine {
         ])
     }
 
-    /// The files of all families that wait for their first compaction. Each read has to ask them
-    /// all.
+    /// Returns the number of L0 files in all families. Every read has to consult all L0 files of
+    /// its family.
     pub fn level0_files(&self) -> Result<u64, Error> {
         self.sum(&["rocksdb.num-files-at-level0"])
     }
 
-    /// What the engine keeps in memory now.
+    /// Returns the current memory usage.
     pub fn memory(&self) -> Result<RocksMemory, Error> {
         let bytes = |bytes: usize| u64::try_from(bytes).unwrap_or(u64::MAX);
         Ok(RocksMemory {
@@ -176,12 +106,12 @@ impl RocksEngine {
         })
     }
 
-    /// The sum of some properties over all families.
+    /// Sums RocksDB properties over all families.
     fn sum(&self, properties: &[&str]) -> Result<u64, Error> {
         Family::ALL.into_iter().map(|family| self.sum_of(family, properties)).sum()
     }
 
-    fn sum_of(&self, family: Family, properties: &[&str]) -> Result<u64, Error> {
+    pub(crate) fn sum_of(&self, family: Family, properties: &[&str]) -> Result<u64, Error> {
         let mut total = 0;
         for property in properties {
             let value = self.inner.db.property_int_value_cf(self.inner.family(family), *property);
@@ -193,138 +123,11 @@ impl RocksEngine {
 
 fn open_error(path: &Path, message: &str) -> Error {
     let path = path.to_owned();
-    // The lock file is the only thing RocksDB locks; the message is all that tells the cases apart.
+    // Only the message distinguishes a held lock file from other I/O errors.
     if message.contains("lock hold by current process") || message.contains("While lock file") {
         Error::Locked { path }
     } else {
         Error::Open { path, message: message.to_owned() }
-    }
-}
-
-fn db_options(options: &RocksOptions) -> Options {
-    let mut db = Options::default();
-    db.create_if_missing(true);
-    db.create_missing_column_families(true);
-    db.set_max_open_files(i32::try_from(options.open_files).unwrap_or(i32::MAX));
-    // Each shard of the table cache rounds its share up, so the default of 64 exceeds a low limit.
-    db.set_table_cache_num_shard_bits(if options.open_files < 4_096 { 3 } else { 6 });
-    db.set_max_background_jobs(options.background_jobs);
-    // Invariant 3.
-    db.set_recycle_log_file_num(0);
-    // The families that change little would otherwise keep gigabytes of log from being deleted.
-    db.set_max_total_wal_size(160 * MIB as u64);
-    db.set_wal_bytes_per_sync(0);
-    db.set_bytes_per_sync(MIB as u64);
-    db.set_db_write_buffer_size(256 * MIB);
-    db.set_keep_log_file_num(4);
-    db.set_max_log_file_size(16 * MIB);
-    db.set_log_level(LogLevel::Warn);
-    // Neither statistics in the log nor a history of them: nobody reads them there.
-    db.set_stats_dump_period_sec(0);
-    db.set_stats_persist_period_sec(0);
-    db
-}
-
-fn family_options(family: Family, cache: &Cache) -> Options {
-    let mut table = BlockBasedOptions::default();
-    table.set_block_cache(cache);
-    table.set_cache_index_and_filter_blocks(true);
-    table.set_cache_index_and_filter_blocks_with_high_priority(true);
-    table.set_pin_l0_filter_and_index_blocks_in_cache(true);
-    table.set_format_version(6);
-
-    // The library has no setter for this option.
-    let mut cf = Options::default()
-        .get_options_from_string(format!("memtable_max_range_deletions={RANGE_DELETIONS_MAX}"))
-        .expect("RocksDB has this option");
-    // The last level as well: a tighter one there cost a third of all processor time of a large
-    // load, as files had to be written again which could have been moved down as they were.
-    cf.set_compression_type(DBCompressionType::Lz4);
-    cf.set_level_compaction_dynamic_level_bytes(true);
-    cf.set_level_zero_slowdown_writes_trigger(LEVEL0_SLOWDOWN);
-    cf.set_level_zero_stop_writes_trigger(2 * LEVEL0_SLOWDOWN);
-    match family {
-        Family::Raft => {
-            // Entries are written, read back rarely, and deleted soon: most die in memory.
-            cf.set_write_buffer_size(32 * MIB);
-            cf.set_max_write_buffer_number(6);
-        }
-        Family::State => {
-            cf.set_write_buffer_size(64 * MIB);
-            cf.set_max_write_buffer_number(4);
-            cf.set_prefix_extractor(SliceTransform::create(
-                "crdb.user_key",
-                without_version,
-                Some(has_version),
-            ));
-            cf.set_memtable_prefix_bloom_ratio(0.05);
-            table.set_block_size(STATE_BLOCK_BYTES);
-            table.set_bloom_filter(10.0, false);
-            table.set_whole_key_filtering(false);
-        }
-        Family::Lock | Family::Local => {
-            cf.set_write_buffer_size(16 * MIB);
-            // One family that has no buffer left stops the writes of all: the log and with it the
-            // heartbeats of all ranges. The size for all families only begins a flush: a disk that
-            // lags can have all of them full, which are 704 MiB.
-            cf.set_max_write_buffer_number(8);
-            table.set_bloom_filter(10.0, false);
-        }
-    }
-    if family == Family::Lock {
-        // Intents go soon after they came: files of many removals, which reads would step over one
-        // by one, are compacted at once, and only those. Large values stand beside the files, where
-        // compactions leave them alone: they were written seven times otherwise. The file of such
-        // values goes with the last of them; to gather what is left of the oldest files, as RocksDB
-        // can, would write a quarter of a large transaction again with each compaction.
-        cf.add_compact_on_deletion_collector_factory(REMOVALS_WINDOW, REMOVALS_WINDOW / 4, 0.25);
-        cf.set_enable_blob_files(true);
-        cf.set_min_blob_size(LARGE_INTENT);
-        cf.set_blob_compression_type(DBCompressionType::Lz4);
-    }
-    cf.set_block_based_table_factory(&table);
-    cf
-}
-
-fn without_version(key: &[u8]) -> &[u8] {
-    key.split_last_chunk::<VERSION_LEN>().map_or(key, |(user, _)| user)
-}
-
-fn has_version(key: &[u8]) -> bool {
-    key.len() >= VERSION_LEN
-}
-
-impl Inner {
-    fn family(&self, family: Family) -> &ColumnFamily {
-        self.db.cf_handle(family.name()).expect("open creates every family")
-    }
-
-    fn poison(&self, error: &rocksdb::Error) -> Error {
-        let message = self.poisoned.get_or_init(|| error.to_string());
-        tracing::error!(store = %self.path.display(), %message, "write failed, store is closed");
-        Error::Poisoned { message: message.clone() }
-    }
-
-    fn check_poison(&self) -> Result<(), Error> {
-        match self.poisoned.get() {
-            Some(message) => Err(Error::Poisoned { message: message.clone() }),
-            None => Ok(()),
-        }
-    }
-
-    fn encode(&self, batch: &WriteBatch) -> rocksdb::WriteBatch {
-        let mut out = rocksdb::WriteBatch::with_capacity_bytes(batch.byte_size() + 64);
-        for op in batch.ops() {
-            match op {
-                Op::Put { family, key, value } => out.put_cf(self.family(*family), key, value),
-                Op::Delete { family, key } => out.delete_cf(self.family(*family), key),
-                Op::DeleteRange { family, start, end } if start < end => {
-                    out.delete_range_cf(self.family(*family), start, end);
-                }
-                Op::DeleteRange { .. } => {}
-            }
-        }
-        out
     }
 }
 
@@ -333,11 +136,11 @@ impl Engine for RocksEngine {
     type Files = RocksFiles;
 
     fn snapshot(&self) -> RocksSnapshot {
-        RocksSnapshot::lasting(Arc::clone(&self.inner))
+        RocksSnapshot::long_lived(Arc::clone(&self.inner))
     }
 
     fn brief_snapshot(&self) -> RocksSnapshot {
-        RocksSnapshot::brief(Arc::clone(&self.inner))
+        RocksSnapshot::short_lived(Arc::clone(&self.inner))
     }
 
     fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), Error> {
@@ -345,13 +148,13 @@ impl Engine for RocksEngine {
         let mut options = WriteOptions::default();
         options.set_sync(sync == Durability::Synced);
         let encoded = self.inner.encode(batch);
-        // A batch without operations is not written, and so not synced either.
+        // RocksDB skips an empty batch, including its sync.
         let result = match (encoded.is_empty(), sync) {
             (false, _) => self.inner.db.write_opt(encoded, &options),
             (true, Durability::Synced) => self.inner.db.flush_wal(true),
             (true, Durability::Buffered) => Ok(()),
         };
-        self.inner.spares.outdate();
+        self.inner.pool.invalidate();
         result.map_err(|error| self.inner.poison(&error))
     }
 
@@ -365,48 +168,60 @@ impl Engine for RocksEngine {
         self.inner.check_poison()?;
         let families = Family::ALL.map(|family| self.inner.family(family));
         let result = self.inner.db.flush_cfs_opt(&families.each_ref(), &FlushOptions::default());
-        self.inner.spares.outdate();
+        self.inner.pool.invalidate();
         result.map_err(|error| self.inner.poison(&error))
     }
 
     fn create_files(&self, id: u64) -> Result<RocksFiles, Error> {
-        self.begin_files(id)
+        self.inner.begin_files(id)
     }
 
     fn files(&self) -> Result<Vec<u64>, Error> {
-        self.find_files()
+        self.inner.find_files()
     }
 
     fn remove_files(&self, id: u64) -> Result<(), Error> {
-        self.drop_files(id)
+        self.inner.drop_files(id)
     }
 
     fn ingest(&self, id: u64, family: Family) -> Result<(), Error> {
         self.inner.check_poison()?;
-        let result = self.ingest_links(id, family);
-        self.inner.spares.outdate();
+        let result = self.inner.ingest_links(id, family);
+        self.inner.pool.invalidate();
         result
     }
 }
 
-fn read_error(error: rocksdb::Error) -> Error {
-    match error.kind() {
-        rocksdb::ErrorKind::Corruption => {
-            Error::corrupt("a file of the store", error.into_string())
-        }
-        _ => Error::Read { message: error.into_string() },
+impl Source for RocksEngine {
+    fn family(&self, family: Family) -> &ColumnFamily {
+        self.inner.family(family)
+    }
+
+    fn value(
+        &self,
+        cf: &ColumnFamily,
+        key: &[u8],
+    ) -> Result<Option<DBPinnableSlice<'_>>, rocksdb::Error> {
+        self.inner.db.get_pinned_cf(cf, key)
+    }
+
+    fn iterator(&self, cf: &ColumnFamily, options: ReadOptions) -> DBRawIterator<'_> {
+        self.inner.db.raw_iterator_cf_opt(cf, options)
     }
 }
+
+impl_reader!(RocksEngine);
 
 #[cfg(test)]
 mod tests {
     use std::fs;
     use std::ops::ControlFlow;
+    use std::path::PathBuf;
 
     use bytes::Bytes;
+    use crdb_storage::Reader as _;
 
     use super::*;
-    use crate::Reader as _;
 
     fn open(path: &Path) -> Result<RocksEngine, Error> {
         let options =
@@ -421,13 +236,13 @@ mod tests {
     }
 
     #[test]
-    fn a_store_is_found_again_and_only_once_open() {
+    fn a_store_can_be_reopened_but_not_opened_twice() {
         let directory = tempfile::TempDir::new().unwrap();
         let engine = open(directory.path()).unwrap();
         engine.write(&one("a", "1"), Durability::Synced).unwrap();
         let error = open(directory.path()).err().unwrap();
         assert!(matches!(error, Error::Locked { .. }), "{error}");
-        // A snapshot keeps the store open; without it the lock is gone.
+        // A snapshot keeps the store open. Dropping it releases the lock.
         let snapshot = engine.snapshot();
         drop(engine);
         assert!(open(directory.path()).is_err());
@@ -493,11 +308,11 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_lags_behind_stops_no_writes() {
+    fn a_slow_disk_does_not_stall_writes() {
         for family in Family::ALL {
             let directory = tempfile::TempDir::new().unwrap();
             let engine = open(directory.path()).unwrap();
-            // From now on no full buffer goes to the disk.
+            // Stop flushes, so that full memtables pile up.
             engine.inner.db.cancel_all_background_work(true);
             let value = Bytes::from(vec![7; MIB]);
             for at in 0..100_u8 {
@@ -509,10 +324,10 @@ mod tests {
     }
 
     #[test]
-    fn files_that_wait_for_a_compaction_are_counted_and_slow_no_writes() {
+    fn l0_files_are_counted_and_do_not_throttle_writes() {
         let directory = tempfile::TempDir::new().unwrap();
         let engine = open(directory.path()).unwrap();
-        // As if compactions were that far behind.
+        // Simulate a backlog of compactions.
         let family = engine.inner.family(Family::State);
         engine
             .inner

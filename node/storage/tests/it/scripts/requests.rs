@@ -26,7 +26,7 @@ type Parsed<T> = Result<T, Box<dyn StdError>>;
 /// The transactions of a script, by name.
 pub(super) type Txns = BTreeMap<String, kv::TxnMeta>;
 
-/// Words of a request: those that name something, and the options.
+/// The words of a request, separated into positional arguments and options.
 struct Words<'a> {
     names: Vec<&'a str>,
     options: Vec<(&'a str, &'a str)>,
@@ -236,7 +236,7 @@ fn parse_end(words: &mut Words<'_>, how: &str, raise: bool) -> Parsed<kv::EndTxn
     Ok(end)
 }
 
-/// `KEY` or `KEY-END`.
+/// Parses `KEY` or `KEY-END`.
 fn span(text: &str) -> kv::Span {
     let (start, end) = text.split_once('-').unwrap_or((text, ""));
     kv::Span { start: bytes(start), end: bytes(end) }
@@ -246,7 +246,8 @@ pub(super) fn bytes(text: &str) -> Bytes {
     Bytes::copy_from_slice(text.as_bytes())
 }
 
-/// `WALL` or `WALL.LOGICAL`; wall in nanoseconds, or seconds with an `s` behind it.
+/// Parses `WALL` or `WALL.LOGICAL`. The wall time is in nanoseconds, or in seconds with the suffix
+/// `s`.
 pub(super) fn timestamp(text: &str) -> Parsed<Timestamp> {
     let (wall, logical) = text.split_once('.').unwrap_or((text, "0"));
     let wall = match wall.strip_suffix('s') {
