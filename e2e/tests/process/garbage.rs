@@ -30,7 +30,7 @@ async fn statistic(client: &Client, name: &str) -> Result<Vec<u64>> {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_space_comes_back_after_drop_truncate_and_delete() -> Result<()> {
     // A sweep takes a hundred turns, and must not wait between them.
-    let limits = "server.gc_commands=1,storage.gc_looked_at=20,server.gc_pace_max=0,\
+    let limits = "server.gc_commands=1,storage.gc_read_entries=20,server.gc_pace_max=0,\
                   server.compaction_scan_interval=200,server.compaction_dead_min=65536";
     let mut cluster = TestCluster::start_with(1, Some(limits)).await?;
     let node = cluster.node(1)?;

@@ -17,7 +17,7 @@ use crdb_keys::Timestamp;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{self, BatchRequest, LockStrength, Response, Routing};
 use crdb_storage::Engine;
-use crdb_storage::evaluate::{self, At, EvalArgs, EvalError};
+use crdb_storage::evaluate::{self, BatchTimestamps, EvalArgs, EvalError};
 
 use crate::config::PlantedBug;
 use crate::handle::{ReplicaHandle, StoreHandle};
@@ -47,7 +47,10 @@ pub(crate) fn read<E: Engine>(
         certain_above: Timestamp::MAX,
         gc_threshold: replica.history.threshold(),
         limits: config.storage,
-        ..EvalArgs::alone(At { read, write: Timestamp::ZERO }, store.clock().now())
+        ..EvalArgs::standalone(
+            BatchTimestamps { read, write: Timestamp::ZERO },
+            store.clock().now(),
+        )
     };
     let answer = match evaluate::evaluate(&snapshot, request, &args) {
         Ok(evaluated) => Ok(evaluated.responses),

@@ -139,7 +139,7 @@ impl Engine for RocksEngine {
         RocksSnapshot::long_lived(Arc::clone(&self.inner))
     }
 
-    fn brief_snapshot(&self) -> RocksSnapshot {
+    fn short_lived_snapshot(&self) -> RocksSnapshot {
         RocksSnapshot::short_lived(Arc::clone(&self.inner))
     }
 

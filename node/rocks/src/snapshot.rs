@@ -187,16 +187,16 @@ mod tests {
         put(&engine, b"c", 2);
         engine.flush().unwrap();
         for (key, expected) in [(b"c", Some(2)), (b"b", None), (b"a", Some(1)), (b"d", None)] {
-            assert_eq!(get(&engine.brief_snapshot(), key), expected);
+            assert_eq!(get(&engine.short_lived_snapshot(), key), expected);
             assert_eq!(pool(&engine), 1);
         }
-        let held = engine.brief_snapshot();
-        assert_eq!(get(&engine.brief_snapshot(), b"a"), Some(1));
+        let held = engine.short_lived_snapshot();
+        assert_eq!(get(&engine.short_lived_snapshot(), b"a"), Some(1));
         put(&engine, b"a", 3);
         assert_eq!((pool(&engine), get(&held, b"a")), (0, Some(1)));
         drop(held);
         assert_eq!(pool(&engine), 0, "it lacks a write");
-        assert_eq!(get(&engine.brief_snapshot(), b"a"), Some(3));
+        assert_eq!(get(&engine.short_lived_snapshot(), b"a"), Some(3));
     }
 
     #[test]
@@ -206,16 +206,16 @@ mod tests {
         let (start, end) = mvcc::engine_span(&Span::point("a"));
         let spans = vec![FamilySpan { family: Family::State, start, end }];
         SpanWriter::create(&engine, 1, spans).unwrap().finish().unwrap();
-        assert_eq!(get(&engine.brief_snapshot(), b"a"), Some(1));
+        assert_eq!(get(&engine.short_lived_snapshot(), b"a"), Some(1));
         engine.ingest(1, Family::State).unwrap();
-        assert_eq!(get(&engine.brief_snapshot(), b"a"), None);
+        assert_eq!(get(&engine.short_lived_snapshot(), b"a"), None);
     }
 
     #[test]
     fn a_long_lived_snapshot_keeps_no_iterator_and_the_pool_does_not_keep_the_store_open() {
         let (engine, directory) = open();
         put(&engine, b"a", 1);
-        assert_eq!(get(&engine.brief_snapshot(), b"a"), Some(1));
+        assert_eq!(get(&engine.short_lived_snapshot(), b"a"), Some(1));
         let long_lived = engine.snapshot();
         assert_eq!(get(&long_lived, b"a"), Some(1));
         assert!(long_lived.raw().versions.lock().is_none());
@@ -236,7 +236,7 @@ mod tests {
                     let mut least = 0;
                     while least < WRITES {
                         least = written.load(Ordering::SeqCst);
-                        let read = get(&engine.brief_snapshot(), b"a").unwrap_or(0);
+                        let read = get(&engine.short_lived_snapshot(), b"a").unwrap_or(0);
                         assert!(read >= least, "read {read} after write {least}");
                     }
                 });

@@ -160,7 +160,7 @@ pub trait Engine: Reader + Clone + Send + Sync + 'static {
 
     /// The same for a caller that drops it soon, such as the evaluation of one batch. It has all
     /// writes that have returned. It is cheaper, but keeps old write buffers and files alive.
-    fn brief_snapshot(&self) -> Self::Snapshot {
+    fn short_lived_snapshot(&self) -> Self::Snapshot {
         self.snapshot()
     }
 

@@ -14,7 +14,7 @@ crdb_settings::limits! {
         /// Keys that one scan or validation looks at.
         pub scan_keys: u64 = 20_000, min 1;
         /// Intents of others that are reported as being in the way of one batch.
-        pub intents_met: usize = 128, min 1;
+        pub conflicting_intents: usize = 128, min 1;
         /// Intents that a scan has in memory at a time.
         pub intent_page: usize = 256, min 1;
         /// Bytes of intents that the resolutions of one batch, or its reverts, take up.
@@ -31,7 +31,7 @@ crdb_settings::limits! {
         /// Bytes of the keys that one collection deletes or reports.
         pub gc_bytes: usize = 4 << 20, min 1;
         /// Versions that one collection reads, and as many intents and records.
-        pub gc_looked_at: u64 = 50_000, min 1;
+        pub gc_read_entries: u64 = 50_000, min 1;
         /// Bytes of those versions, and as many of intents and records.
         pub gc_read_bytes: usize = 16 << 20, min 1;
         /// Abandoned records that one collection tells: each may list many intents.

@@ -268,7 +268,7 @@ impl<E: Engine> Evaluation<E> {
             Stage::Queued(place) => self.queue(place, now, waker),
             Stage::Unlocked(latch) => self.choose(latch, now, waker),
             Stage::Checked(hold, chosen) => {
-                let snapshot = self.store.shared.engine.brief_snapshot();
+                let snapshot = self.store.shared.engine.short_lived_snapshot();
                 self.stage = Stage::Snapshotted(hold, chosen, snapshot);
                 Progress::Yield(YieldPoint::AfterSnapshot)
             }

@@ -8,7 +8,7 @@ use crdb_proto::CheckKnown as _;
 use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::{self, LockStrength, TxnStatus, request};
 use crdb_storage::Engine;
-use crdb_storage::evaluate::{self, At, EvalArgs, EvalError, Evaluated, ServedRead};
+use crdb_storage::evaluate::{self, BatchTimestamps, EvalArgs, EvalError, Evaluated, ServedRead};
 
 use super::held::Hold;
 use super::wants::{self, Writes};
@@ -116,7 +116,7 @@ impl<E: Engine> Evaluation<E> {
         let skip =
             |key: &[u8], strength: LockStrength| replica.locks.is_locked(key, strength, own_id);
         let args = EvalArgs {
-            at: At { read: chosen.read, write: chosen.write },
+            at: BatchTimestamps { read: chosen.read, write: chosen.write },
             now: self.store.shared.clock.now(),
             // Behind the snapshot, which may lack what was collected up to there.
             gc_threshold: replica.history.threshold(),

@@ -43,7 +43,7 @@ struct ReadBudget {
 
 impl ReadBudget {
     fn new(limits: &Limits) -> Self {
-        Self { entries: limits.gc_looked_at, bytes: limits.gc_read_bytes }
+        Self { entries: limits.gc_read_entries, bytes: limits.gc_read_bytes }
     }
 
     fn spend(&mut self, bytes: usize) {

@@ -63,7 +63,7 @@ const TXN_ID_LEN: usize = 16;
 
 /// When a batch reads and writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct At {
+pub struct BatchTimestamps {
     /// Timestamp of the reads.
     pub read: Timestamp,
     /// Timestamp of the versions written.
@@ -76,7 +76,7 @@ pub struct EvalArgs<'a> {
     /// When the batch reads and writes. `write` is for batches that write versions: those outside
     /// of a transaction and those with `one_phase`. One with `exact_timestamp` takes
     /// `txn.write_timestamp` instead, and so do intents, which are raised as `floor` says.
-    pub at: At,
+    pub at: BatchTimestamps,
     /// The leaseholder's clock, by which records expire.
     pub now: Timestamp,
     /// Reads below see an error: what they would read may be gone.
@@ -100,7 +100,7 @@ pub struct EvalArgs<'a> {
 impl EvalArgs<'_> {
     /// Arguments for the caller that has the state alone: no reads by others, no locks.
     #[must_use]
-    pub fn alone(at: At, now: Timestamp) -> Self {
+    pub fn standalone(at: BatchTimestamps, now: Timestamp) -> Self {
         Self {
             at,
             now,
@@ -341,7 +341,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             })?;
             let response = self.request(index, kind)?;
             self.out.responses.push(kv::Response { kind: Some(response) });
-            if self.blocking.len() >= self.args.limits.intents_met {
+            if self.blocking.len() >= self.args.limits.conflicting_intents {
                 break;
             }
             // A request that has to wait anyway hears of newer versions afterwards, when there may

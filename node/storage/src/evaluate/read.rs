@@ -359,7 +359,7 @@ struct Rows<'a> {
     max_bytes: u64,
     /// Keys it may still look at.
     looks: u64,
-    intents_met: usize,
+    conflicting_intents: usize,
     response: kv::ScanResponse,
     /// The rows of the response, which gets them at the end.
     arena: Arena,
@@ -395,7 +395,7 @@ impl<'a> Rows<'a> {
             max_rows: unless_zero(scan.max_rows),
             max_bytes: unless_zero(scan.max_bytes).min(room),
             looks,
-            intents_met: limits.intents_met,
+            conflicting_intents: limits.conflicting_intents,
             response: kv::ScanResponse::default(),
             arena: Arena::default(),
             bytes: 0,
@@ -437,7 +437,7 @@ impl<'a> Rows<'a> {
         let value = match seen {
             Seen::Foreign(holder) => {
                 self.foreign.insert(Bytes::copy_from_slice(key), (*holder).clone());
-                return if self.foreign.len() < self.intents_met {
+                return if self.foreign.len() < self.conflicting_intents {
                     ControlFlow::Continue(())
                 } else {
                     ControlFlow::Break(())
@@ -468,7 +468,7 @@ impl<'a> Rows<'a> {
     /// Whether it takes no more, or has met enough intents to wait for.
     fn is_full(&self) -> bool {
         let enough = self.response.count >= self.max_rows || self.bytes >= self.max_bytes;
-        enough || self.looks == 0 || self.foreign.len() >= self.intents_met
+        enough || self.looks == 0 || self.foreign.len() >= self.conflicting_intents
     }
 
     /// What of the span of the scan is in its answer.

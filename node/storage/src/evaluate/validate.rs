@@ -128,7 +128,7 @@ impl<R: Reader> Evaluation<'_, R> {
         budget: &mut Budget,
     ) -> Result<Span, EvalError> {
         let mut end = span.end.clone();
-        let most = self.args.limits.intents_met;
+        let most = self.args.limits.conflicting_intents;
         let mut found = BTreeMap::new();
         let mut earliest = None;
         let mut committed = None;

@@ -169,7 +169,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 doomed.push((key, newest, below));
             }
             // More than fits is found out by the writes below.
-            if bytes > limits.command_bytes || foreign.len() >= limits.intents_met {
+            if bytes > limits.command_bytes || foreign.len() >= limits.conflicting_intents {
                 ControlFlow::Break(())
             } else {
                 ControlFlow::Continue(())

@@ -101,13 +101,13 @@ proptest! {
         max_versions in 0..5_u64,
         gc_versions in 1..20_u64,
         gc_range_versions in 2..5_usize,
-        gc_looked_at in 1..40_u64,
+        gc_read_entries in 1..40_u64,
         gc_read_bytes in 1..300_usize,
     ) {
         let limits = Limits {
             gc_versions,
             gc_range_versions,
-            gc_looked_at,
+            gc_read_entries,
             gc_read_bytes,
             ..Limits::default()
         };
@@ -196,7 +196,7 @@ fn the_old_versions_of_a_hot_key_go_by_one_deletion_a_command_and_reads_are_limi
     write(&engine, (1..=5_000).map(|at| (0, at, Some("v"))));
     let few_bytes = Limits { gc_read_bytes: 500, ..Limits::default() };
     assert_eq!(entries_read(&engine, 5_000, few_bytes), 100 + 1);
-    let limits = Limits { gc_looked_at: 3_000, ..Limits::default() };
+    let limits = Limits { gc_read_entries: 3_000, ..Limits::default() };
     let (first, done) = collect(&engine, whole(5_000), limits);
     assert_eq!((first.removed, done.batch.len()), (2_999, 1));
     assert_eq!(first.resume.unwrap().start, key(0));
@@ -226,7 +226,7 @@ fn a_run_of_deleted_keys_goes_by_one_deletion_up_to_a_key_that_was_written_since
 #[test]
 fn a_collection_reads_a_limited_number_of_intents() {
     let engine = many_intents(1_000);
-    let limits = Limits { gc_looked_at: 100, ..Limits::default() };
+    let limits = Limits { gc_read_entries: 100, ..Limits::default() };
     assert_eq!(entries_read(&engine, 5, limits), 100 + 1);
     assert_eq!(collect(&engine, whole(5), limits).0.resume.unwrap().start, key(100));
 }

@@ -59,7 +59,7 @@ fn run(
 }
 
 fn at(read: u64, write: u64) -> EvalArgs<'static> {
-    EvalArgs::alone(At { read: ts(read), write: ts(write) }, ts(read.max(write)))
+    EvalArgs::standalone(BatchTimestamps { read: ts(read), write: ts(write) }, ts(read.max(write)))
 }
 
 /// Intents of transaction 1 on `many` keys.
@@ -106,11 +106,11 @@ fn the_report_of_intents_is_bounded() {
         }
         other => panic!("no intents: {other:?}"),
     };
-    assert_eq!(count(scan(0, false)), Limits::default().intents_met);
+    assert_eq!(count(scan(0, false)), Limits::default().conflicting_intents);
     assert_eq!(count(scan(3, true)), 3);
     assert_eq!(
         count((0..500).map(|index| put(index, "y")).collect()),
-        Limits::default().intents_met
+        Limits::default().conflicting_intents
     );
 }
 

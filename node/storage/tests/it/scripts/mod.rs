@@ -26,7 +26,7 @@ use std::path::Path;
 
 use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv;
-use crdb_storage::evaluate::{At, EvalArgs, EvalError, Evaluated};
+use crdb_storage::evaluate::{BatchTimestamps, EvalArgs, EvalError, Evaluated};
 use crdb_storage::lock::Lock;
 use crdb_storage::mvcc::Direction;
 use crdb_storage::{
@@ -244,7 +244,7 @@ impl<E: Engine> Runner<E> {
     }
 
     fn batch(&self, args: &mut ArgumentConsumer<'_>) -> Outcome {
-        let at = At {
+        let at = BatchTimestamps {
             read: args.take_key("read").map_or(Ok(Timestamp::ZERO), parse_timestamp)?,
             write: args.take_key("write").map_or(Ok(Timestamp::ZERO), parse_timestamp)?,
         };
@@ -273,9 +273,9 @@ impl<E: Engine> Runner<E> {
             skip: &|key, _| self.locked.contains(key),
             committed: &|txn_id| self.committed.get(txn_id).copied(),
             limits: self.limits,
-            ..EvalArgs::alone(at, now)
+            ..EvalArgs::standalone(at, now)
         };
-        match evaluate::evaluate(&self.engine.brief_snapshot(), &batch, &args) {
+        match evaluate::evaluate(&self.engine.short_lived_snapshot(), &batch, &args) {
             Ok(evaluated) => self.show_evaluated(&mut out, &evaluated, at.read, all)?,
             Err(EvalError::Intents(intents)) => {
                 for (key, txn) in intents {
