@@ -34,7 +34,7 @@ use crate::PlantedTxnBug;
 use crate::range_cache::{CachedRange, RangeCache, holds_replica};
 use crate::span::BatchSpan;
 use crate::split::{forget_rest, is_whole};
-use crate::{Life, Limits, SendError, Sender, Transport, TransportError};
+use crate::{LastKeepalive, Limits, SendError, Sender, Transport, TransportError};
 
 /// Time limits of a [`DistSender`].
 #[derive(Debug, Clone, Copy)]
@@ -42,7 +42,7 @@ pub struct DistSenderConfig {
     /// A call gives up after so long without a sign of it.
     pub timeout: Duration,
     /// A call of which there was a sign is not silent for this long.
-    pub sign_lasts: Duration,
+    pub keepalive_timeout: Duration,
     /// Silence after which other replicas are asked.
     pub probe_after: Duration,
     /// Once another node serves the range, the one that has intents of a transaction to lay is
@@ -66,7 +66,7 @@ impl Default for DistSenderConfig {
     fn default() -> Self {
         Self {
             timeout: Duration::from_secs(10),
-            sign_lasts: Duration::from_secs(3),
+            keepalive_timeout: Duration::from_secs(3),
             probe_after: Duration::from_millis(300),
             outcome_wait: Duration::from_secs(5),
             backoff_min: Duration::from_millis(5),
@@ -312,10 +312,10 @@ impl DistSender {
 
     /// Whether a call is not silent: its node said lately that it works on it. Then it is not given
     /// up for a while.
-    fn is_alive(&self, life: &Life, round: &mut Round) -> bool {
-        let Some(last) = life.last() else { return false };
+    fn is_alive(&self, keepalive: &LastKeepalive, round: &mut Round) -> bool {
+        let Some(last) = keepalive.last() else { return false };
         round.give_up = round.give_up.max(last + self.config.timeout);
-        self.transport.elapsed() < last + self.config.sign_lasts
+        self.transport.elapsed() < last + self.config.keepalive_timeout
     }
 
     /// Next replica to ask: the hint, the believed leaseholder, the own node, then the others. If
@@ -347,9 +347,9 @@ impl DistSender {
         round: &mut Round,
     ) -> Option<Verdict> {
         let node = self.candidate(range, round, &[])?;
-        let life = Life::default();
+        let keepalive = LastKeepalive::default();
         let mut flight: InFlight<'_> = FuturesUnordered::new();
-        flight.push(self.send_to(node, batch.clone(), life.clone()));
+        flight.push(self.send_to(node, batch.clone(), keepalive.clone()));
         let mut probes: InFlight<'_> = FuturesUnordered::new();
         let mut timer = None;
         let mut moved_to = None;
@@ -375,7 +375,9 @@ impl DistSender {
                     }
                 }
                 Event::Silence if self.transport.elapsed() < learn_until => timer = None,
-                Event::Silence if moved_to.is_none() && self.is_alive(&life, round) => timer = None,
+                Event::Silence if moved_to.is_none() && self.is_alive(&keepalive, round) => {
+                    timer = None
+                }
                 Event::Silence
                     if moved_to.is_some() || self.transport.elapsed() >= round.give_up =>
                 {
@@ -390,7 +392,11 @@ impl DistSender {
                     probes = FuturesUnordered::new();
                     for other in range.descriptor.replicas.iter().map(|r| NodeId(r.node_id)) {
                         if other != node {
-                            probes.push(self.send_to(other, probe(batch, range), Life::default()));
+                            probes.push(self.send_to(
+                                other,
+                                probe(batch, range),
+                                LastKeepalive::default(),
+                            ));
                         }
                     }
                 }
@@ -430,12 +436,12 @@ impl DistSender {
         let mut flight: InFlight<'_> = FuturesUnordered::new();
         let mut pending: Vec<NodeId> = Vec::new();
         // Of whichever copy it is: they are the same.
-        let life = Life::default();
+        let keepalive = LastKeepalive::default();
         loop {
             match self.candidate(range, round, &pending) {
-                Some(node) if flight.is_empty() || !self.is_alive(&life, round) => {
+                Some(node) if flight.is_empty() || !self.is_alive(&keepalive, round) => {
                     pending.push(node);
-                    flight.push(self.send_to(node, batch.clone(), life.clone()));
+                    flight.push(self.send_to(node, batch.clone(), keepalive.clone()));
                 }
                 None if flight.is_empty() => return None,
                 _ => {}
@@ -452,7 +458,7 @@ impl DistSender {
                         verdict => return Some(verdict),
                     }
                 }
-                None if self.is_alive(&life, round) => {}
+                None if self.is_alive(&keepalive, round) => {}
                 None if self.transport.elapsed() >= round.give_up => {
                     let reason = "no replica answered in time".to_owned();
                     return Some(Verdict::Next { reason, hint: None, rerouted: false });
@@ -552,9 +558,9 @@ impl DistSender {
         &self,
         node: NodeId,
         batch: BatchRequest,
-        life: Life,
+        keepalive: LastKeepalive,
     ) -> BoxFuture<'_, (NodeId, Answer)> {
-        let answer = self.transport.send(node, batch, life);
+        let answer = self.transport.send(node, batch, keepalive);
         Box::pin(async move { (node, answer.await) })
     }
 

@@ -40,15 +40,15 @@ pub use dist_sender::{DistSender, DistSenderConfig};
 pub use error::SendError;
 use futures::future::BoxFuture;
 pub use limits::Limits;
-pub use meta::{ask_range, update_meta};
+pub use meta::{fetch_descriptor, update_meta};
 pub use planted::PlantedTxnBug;
 pub use range_cache::{CachedRange, RangeCache};
-pub use recovery::{clean_up_after, resolve_abandoned};
-pub use rest::Rest;
-pub use transport::{Life, Transport, TransportError};
+pub use recovery::{clean_up_abandoned, resolve_abandoned};
+pub use rest::ResumeSpan;
+pub use transport::{LastKeepalive, Transport, TransportError};
 pub use txn::{
-    AsOf, CommitInfo, CommitKind, CommitOutcome, Lease, ReadOptions, RetryCause, SavepointId,
-    Sleep, Txn, TxnClient, TxnClientConfig, TxnCounts, TxnError, TxnOptions,
+    AsOf, CommitInfo, CommitKind, CommitOutcome, ReadOptions, RetryCause, SavepointId, Sleep, Txn,
+    TxnClient, TxnClientConfig, TxnCounts, TxnDeadline, TxnError, TxnOptions,
 };
 
 /// Executes batches on whichever range holds their keys.

@@ -27,9 +27,9 @@ use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::contention::{self, ContentionCounts, ContentionMetrics, Site};
+use crate::contention::{self, ContentionCounts, ContentionMetrics, EvalHost};
 use crate::{
-    DistSender, DistSenderConfig, Life, Limits, RangeCache, SendError, Sender, Transport,
+    DistSender, DistSenderConfig, LastKeepalive, Limits, RangeCache, SendError, Sender, Transport,
     TransportError, update_meta,
 };
 
@@ -176,7 +176,7 @@ impl Local {
     /// requests say.
     fn step(&self, mut inputs: Vec<Input>) {
         let mut store = self.store.lock();
-        let now = Site::mono(self);
+        let now = EvalHost::mono(self);
         while let Ok(outputs) = store.step(now, &mut inputs) {
             for change in outputs.descriptors {
                 if self.cache.insert(change.descriptor.clone()) {
@@ -198,7 +198,7 @@ impl Local {
     /// Renews the lease of a range if it does not cover the present.
     fn renew(&self, range: RangeId) {
         for _ in 0..LEASE_STEPS {
-            let now = Site::mono(self);
+            let now = EvalHost::mono(self);
             let until = self.clock.now().add_nanos(200_000_000);
             if self.handle.lease_of(range, now).is_some_and(|lease| lease.bound > until) {
                 return;
@@ -208,7 +208,7 @@ impl Local {
     }
 }
 
-impl Site for Local {
+impl EvalHost for Local {
     fn mono(&self) -> Mono {
         Mono(self.mono.load(Ordering::Relaxed))
     }
@@ -219,7 +219,7 @@ impl Site for Local {
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         let me = Weak::clone(&self.me);
-        let until = Site::mono(self).after(duration);
+        let until = EvalHost::mono(self).after(duration);
         Box::pin(async move {
             sleep(duration).await;
             if let Some(local) = me.upgrade() {
@@ -251,7 +251,7 @@ impl Transport for Local {
         &self,
         node: NodeId,
         batch: BatchRequest,
-        _life: Life,
+        _keepalive: LastKeepalive,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
         Box::pin(async move {
             if node != NODE {
@@ -263,7 +263,7 @@ impl Transport for Local {
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        Site::sleep(self, duration)
+        EvalHost::sleep(self, duration)
     }
 
     fn elapsed(&self) -> Duration {

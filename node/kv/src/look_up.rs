@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use crate::dist_sender::DistSender;
 use crate::range_cache::{CachedRange, RangeCache};
-use crate::rest::Rest;
+use crate::rest::ResumeSpan;
 use crate::span::BatchSpan;
 use crate::{SendError, Sender as _};
 
@@ -91,9 +91,9 @@ impl DistSender {
 
     /// Caches the first descriptor of a span of the meta range.
     async fn learn(&self, span: Span) -> Result<(), SendError> {
-        let mut rest = Rest::Of(span.into());
+        let mut rest = ResumeSpan::Of(span.into());
         let row = loop {
-            let Rest::Of(span) = rest else { return Err(unknown("no meta entry covers it")) };
+            let ResumeSpan::Of(span) = rest else { return Err(unknown("no meta entry covers it")) };
             let (start, end) = (span.start, span.end);
             let scan = ScanRequest { start, end, max_rows: 1, ..ScanRequest::default() };
             let request = Request { kind: Some(request::Kind::Scan(scan)) };
@@ -103,7 +103,7 @@ impl DistSender {
             let Some(kv::response::Kind::Scan(mut found)) = found else {
                 return Err(unknown("the meta range gave an answer of another kind"));
             };
-            rest = Rest::take(&mut found.resume);
+            rest = ResumeSpan::take(&mut found.resume);
             if let Some(row) = found.rows.into_iter().next() {
                 break row;
             }

@@ -38,7 +38,10 @@ pub async fn update_meta(
 
 /// The descriptor of the range that holds `key`, by the word of its leaseholder, whom the meta
 /// entry leads to.
-pub async fn ask_range(sender: &dyn Sender, key: &Key) -> Result<RangeDescriptor, SendError> {
+pub async fn fetch_descriptor(
+    sender: &dyn Sender,
+    key: &Key,
+) -> Result<RangeDescriptor, SendError> {
     let status = RangeStatusRequest { key: key.clone(), ..RangeStatusRequest::default() };
     let mut answer = sender.send(batch(request::Kind::RangeStatus(status))).await?;
     match answer.responses.pop().and_then(|response| response.kind) {

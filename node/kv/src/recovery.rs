@@ -114,7 +114,7 @@ pub(crate) async fn outcome(
 /// Cleans up after the transaction of a record that nobody cares for any more, see
 /// [`crdb_storage::evaluate::ABANDONED_AFTER`]. Returns whether the record is gone; it stays if the
 /// transaction moved on.
-pub async fn clean_up_after(
+pub async fn clean_up_abandoned(
     sender: &dyn Sender,
     record: &TxnRecord,
     limits: Limits,

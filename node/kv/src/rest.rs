@@ -9,14 +9,14 @@ use crdb_proto::kv::Span;
 /// the number of rows nor that of bytes says whether something is left: this does.
 #[must_use = "what is left of a request is to be asked for, or left on purpose"]
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Rest {
+pub enum ResumeSpan {
     /// All of the span is done.
     Nothing,
     /// This is left of it.
     Of(Span),
 }
 
-impl Rest {
+impl ResumeSpan {
     /// Moves it out of the `resume` of an answer.
     pub fn take(resume: &mut Option<Span>) -> Self {
         resume.take().map_or(Self::Nothing, Self::Of)

@@ -18,7 +18,8 @@ use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::{
-    DistSender, DistSenderConfig, Life, RangeCache, SendError, Sender, Transport, TransportError,
+    DistSender, DistSenderConfig, LastKeepalive, RangeCache, SendError, Sender, Transport,
+    TransportError,
 };
 
 /// How a scripted node answers.
@@ -79,7 +80,7 @@ impl Transport for Script {
         &self,
         node: NodeId,
         batch: BatchRequest,
-        life: Life,
+        keepalive: LastKeepalive,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
         let write = batch.has_writes();
         self.sent.lock().push((node.get(), write));
@@ -117,7 +118,7 @@ impl Transport for Script {
                 Behaviour::Works(seconds, serves) => {
                     for _ in 0..seconds {
                         tokio::time::sleep(Duration::from_secs(1)).await;
-                        life.seen(self.start.elapsed());
+                        keepalive.record(self.start.elapsed());
                     }
                     if serves {
                         return Ok(served());

@@ -26,11 +26,11 @@ pub enum TransportError {
 /// failure, nor bother other replicas. It does not say so without the lease of the range: cut off
 /// from its quorum it would never come to an end.
 #[derive(Clone, Debug, Default)]
-pub struct Life(Arc<AtomicU64>);
+pub struct LastKeepalive(Arc<AtomicU64>);
 
-impl Life {
+impl LastKeepalive {
     /// The call was worked on at `elapsed` of [`Transport::elapsed`].
-    pub fn seen(&self, elapsed: Duration) {
+    pub fn record(&self, elapsed: Duration) {
         let nanos = crdb_keys::nanos(elapsed);
         self.0.fetch_max(nanos.max(1), Ordering::Relaxed);
     }
@@ -53,13 +53,13 @@ pub trait Transport: Send + Sync + 'static {
     fn shared_tiers(&self, node: NodeId) -> usize;
 
     /// Sends `batch` to the store of `node` and waits for its answer, which may carry an error of
-    /// the range; tells `life` meanwhile when it is known to be worked on. Has no time limit of its
+    /// the range; tells `keepalive` meanwhile when it is known to be worked on. Has no time limit of its
     /// own; dropping the future gives up waiting.
     fn send(
         &self,
         node: NodeId,
         batch: BatchRequest,
-        life: Life,
+        keepalive: LastKeepalive,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>>;
 
     /// Completes after `duration`.

@@ -7,8 +7,8 @@ use std::time::Duration;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, layout, nanos};
 use crdb_kv::{
-    DistSender, DistSenderConfig, Life, Limits, PlantedTxnBug, RangeCache, Sender as _, Sleep,
-    Transport, TransportError, TxnClient, TxnClientConfig, ask_range, update_meta,
+    DistSender, DistSenderConfig, LastKeepalive, Limits, PlantedTxnBug, RangeCache, Sender as _,
+    Sleep, Transport, TransportError, TxnClient, TxnClientConfig, fetch_descriptor, update_meta,
 };
 use crdb_proto::kv::{BatchRequest, BatchResponse, RangeDescriptor};
 use crdb_raftstore::{Input, Lookup, StoreHandle};
@@ -42,7 +42,7 @@ impl Transport for Port {
         &self,
         node: NodeId,
         mut batch: BatchRequest,
-        _life: Life,
+        _life: LastKeepalive,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
         let to = index_of_node(node);
         Box::pin(async move {
@@ -123,7 +123,7 @@ impl Gateway {
         let (txns, hub) = (self.txns.clone(), Arc::clone(&self.hub));
         let sleep: Sleep = Arc::new(move |duration| Box::pin(hub.sleep(nanos(duration))));
         let work = Box::pin(async move {
-            futures::future::join(txns.clean_up(), txns.beat(sleep)).await;
+            futures::future::join(txns.run_cleanup(), txns.run_heartbeats(sleep)).await;
         });
         self.hub.want(Want::Spawn { node: self.node, future: work });
     }
@@ -158,7 +158,7 @@ impl Gateway {
     pub(crate) fn look_up(&self, lookup: Lookup) {
         let (sender, hub, node) = (Arc::clone(&self.sender), Arc::clone(&self.hub), self.node);
         let ask = async move {
-            if let Ok(descriptor) = ask_range(&*sender, &lookup.key).await {
+            if let Ok(descriptor) = fetch_descriptor(&*sender, &lookup.key).await {
                 let input = Box::new(Input::Descriptor(descriptor));
                 hub.want(Want::Give { node, input });
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_keys::{RangeId, Timestamp, nanos};
-use crdb_kv::contention::{Site, Waiter};
+use crdb_kv::contention::{EvalHost, Waiter};
 use crdb_kv::{PlantedTxnBug, Sender, contention};
 use crdb_proto::kv::{BatchRequest, Routing};
 use crdb_proto::{Effect, kv};
@@ -177,7 +177,7 @@ struct Place {
     lease: Mutex<Option<u64>>,
 }
 
-impl Site for Place {
+impl EvalHost for Place {
     fn mono(&self) -> Mono {
         Mono(self.desk.mono_origin + self.desk.hub.now())
     }

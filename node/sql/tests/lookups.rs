@@ -62,7 +62,7 @@ fn with_table(is_remote: bool, create: &[&str], test: impl AsyncFnOnce(&mut Sess
     }
     // Nothing is read ahead unless somebody works in the background.
     let txns = cluster.txns.first().unwrap();
-    block_on(join(txns.clean_up(), async {
+    block_on(join(txns.run_cleanup(), async {
         test(&mut session).await;
         txns.close();
     }));

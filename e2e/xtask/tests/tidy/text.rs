@@ -149,7 +149,7 @@ fn what_an_answer_leaves_is_looked_at_in_few_places() {
             && !GOES_ON.iter().any(|place| path.starts_with(place))
     };
     let offences = lines_that(&files(), chosen, |line| line.contains(".resume"));
-    none("a partial answer is taken apart in few places only (kv::Rest)", &offences);
+    none("a partial answer is taken apart in few places only (kv::ResumeSpan)", &offences);
 }
 
 #[test]

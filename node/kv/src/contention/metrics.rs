@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crdb_raftstore::Mono;
 
-use super::Site;
+use super::EvalHost;
 
 /// Upper bounds of the buckets of wait times in milliseconds; the last bucket has none.
 pub const WAIT_BUCKETS_MS: [u64; 10] = [1, 5, 10, 50, 100, 500, 1_000, 5_000, 10_000, 60_000];
@@ -116,24 +116,24 @@ impl ContentionMetrics {
 
 /// A request that waits for a lock, until this is dropped.
 pub(super) struct Waiting<'a> {
-    site: &'a dyn Site,
+    host: &'a dyn EvalHost,
     since: Mono,
 }
 
 impl<'a> Waiting<'a> {
-    pub(super) fn begin(site: &'a dyn Site) -> Self {
-        if let Some(metrics) = site.metrics() {
+    pub(super) fn begin(host: &'a dyn EvalHost) -> Self {
+        if let Some(metrics) = host.metrics() {
             metrics.waiting.fetch_add(1, Ordering::Relaxed);
         }
-        Self { site, since: site.mono() }
+        Self { host, since: host.mono() }
     }
 }
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        if let Some(metrics) = self.site.metrics() {
+        if let Some(metrics) = self.host.metrics() {
             metrics.waiting.fetch_sub(1, Ordering::Relaxed);
-            metrics.waited(self.site.mono().since(self.since));
+            metrics.waited(self.host.mono().since(self.since));
         }
     }
 }

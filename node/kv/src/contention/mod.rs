@@ -3,7 +3,7 @@
 //! What it is: the driver of an [`Evaluation`], on the node of the leaseholder: it hands proposals
 //! over, waits for what the evaluation waits for, and finds out about transactions whose locks are
 //! in the way. What it is not: it decides nothing about latches, leases or the order of a queue,
-//! and has no clock or network of its own; a [`Site`] lends them.
+//! and has no clock or network of its own; a [`EvalHost`] lends them.
 //!
 //! ```text
 //! drive ─▶ poll ─┬ Yield ─────────▶ poll again, after a pause if the site wants one
@@ -58,7 +58,7 @@ use crate::{Limits, Sender};
 const LEASE_RECHECK: Duration = Duration::from_millis(100);
 
 /// Where an evaluation is driven: the store's node, as far as the driver needs it.
-pub trait Site: Send + Sync {
+pub trait EvalHost: Send + Sync {
     /// The monotonic clock.
     fn mono(&self) -> Mono;
 
@@ -134,7 +134,7 @@ enum Next {
 /// What goes on beside an evaluation that waits.
 struct Beside<'a> {
     waiter: &'a Waiter,
-    site: &'a dyn Site,
+    host: &'a dyn EvalHost,
     recheck: Option<BoxFuture<'static, ()>>,
     /// The latest wait for a lock, and how often its holder was in the way before.
     wait: Option<LockWait>,
@@ -152,24 +152,24 @@ struct Beside<'a> {
 pub async fn serve<E: Engine>(
     store: &StoreHandle<E>,
     batch: BatchRequest,
-    site: &dyn Site,
+    host: &dyn EvalHost,
 ) -> BatchResponse {
     let waiter = Waiter::of(&batch);
-    let mut evaluation = store.evaluate(batch, site.mono());
-    drive(&mut evaluation, &waiter, site).await
+    let mut evaluation = store.evaluate(batch, host.mono());
+    drive(&mut evaluation, &waiter, host).await
 }
 
 /// Drives `evaluation`, which is that of the batch that `waiter` was made of, to its end.
 pub async fn drive<E: Engine>(
     evaluation: &mut Evaluation<E>,
     waiter: &Waiter,
-    site: &dyn Site,
+    host: &dyn EvalHost,
 ) -> BatchResponse {
-    let mut beside = Beside::new(waiter, site);
+    let mut beside = Beside::new(waiter, host);
     loop {
         let next = poll_fn(|cx| {
             loop {
-                let progress = evaluation.poll(site.mono(), cx.waker());
+                let progress = evaluation.poll(host.mono(), cx.waker());
                 // A push is only worth its traffic while the request still waits for that lock.
                 if !matches!(progress, Progress::WaitLock(_)) {
                     beside.push = None;
@@ -177,20 +177,20 @@ pub async fn drive<E: Engine>(
                 }
                 match progress {
                     Progress::Yield(point) => {
-                        if let Some(pause) = site.at(point, evaluation.range_id()) {
+                        if let Some(pause) = host.at(point, evaluation.range_id()) {
                             return Poll::Ready(Next::Pause(pause));
                         }
                     }
-                    Progress::Propose(proposal) => site.propose(proposal),
+                    Progress::Propose(proposal) => host.propose(proposal),
                     Progress::WaitLatch | Progress::WaitProposal => return Poll::Pending,
                     Progress::WaitLease => {
-                        let timer = beside.recheck.insert(site.sleep(LEASE_RECHECK));
+                        let timer = beside.recheck.insert(host.sleep(LEASE_RECHECK));
                         if timer.as_mut().poll(cx).is_pending() {
                             return Poll::Pending;
                         }
                     }
                     Progress::WaitLock(wait) => {
-                        beside.waiting.get_or_insert_with(|| Waiting::begin(site));
+                        beside.waiting.get_or_insert_with(|| Waiting::begin(host));
                         let timer = beside.deadline(evaluation.lock_deadline());
                         if timer.is_some_and(|timer| timer.as_mut().poll(cx).is_ready()) {
                             beside.deadline = None;
@@ -206,7 +206,7 @@ pub async fn drive<E: Engine>(
         .await;
         match next {
             Next::Done(response) if !beside.has_ended(&response).await => return *response,
-            Next::Done(_) => evaluation.again(site.mono()),
+            Next::Done(_) => evaluation.again(host.mono()),
             Next::Pause(pause) => pause.await,
             Next::GiveUp(error) => {
                 return BatchResponse { error: Some(*error), ..BatchResponse::default() };
@@ -216,10 +216,10 @@ pub async fn drive<E: Engine>(
 }
 
 impl<'a> Beside<'a> {
-    fn new(waiter: &'a Waiter, site: &'a dyn Site) -> Self {
+    fn new(waiter: &'a Waiter, host: &'a dyn EvalHost) -> Self {
         Self {
             waiter,
-            site,
+            host,
             recheck: None,
             wait: None,
             met: 0,
@@ -237,11 +237,11 @@ impl<'a> Beside<'a> {
         let Some(kv::error::Kind::LockConflict(conflict)) = &error.kind else { return false };
         if conflict.timed_out
             || self.waiter.writes
-            || self.ended >= self.site.limits().ended_holders
+            || self.ended >= self.host.limits().ended_holders
         {
             return false;
         }
-        let ended = push::has_ended(self.site, self.waiter, conflict, self.ended).await;
+        let ended = push::has_ended(self.host, self.waiter, conflict, self.ended).await;
         self.ended += usize::from(ended);
         ended
     }
@@ -249,8 +249,8 @@ impl<'a> Beside<'a> {
     /// Fires when the evaluation wants to be polled because its wait has been long enough.
     fn deadline(&mut self, at: Option<Mono>) -> Option<&mut BoxFuture<'static, ()>> {
         let at = at?;
-        let site = self.site;
-        Some(self.deadline.get_or_insert_with(|| site.sleep(at.since(site.mono()))))
+        let host = self.host;
+        Some(self.deadline.get_or_insert_with(|| host.sleep(at.since(host.mono()))))
     }
 
     /// The attempt to end a wait; the one under way if it is for the same.
@@ -262,7 +262,7 @@ impl<'a> Beside<'a> {
             self.push = None;
             self.wait = Some(wait.clone());
         }
-        let (waiter, site, met) = (self.waiter, self.site, self.met);
-        self.push.get_or_insert_with(|| Box::pin(push::until_gone(site, waiter, wait, met)))
+        let (waiter, host, met) = (self.waiter, self.host, self.met);
+        self.push.get_or_insert_with(|| Box::pin(push::until_gone(host, waiter, wait, met)))
     }
 }

@@ -12,7 +12,7 @@ use crdb_proto::kv::{
 };
 use crdb_raftstore::LockWait;
 
-use super::{ContentionMetrics, PushOutcome, Site, Waiter};
+use super::{ContentionMetrics, EvalHost, PushOutcome, Waiter};
 use crate::{SendError, Sender, recovery};
 
 /// Most holders are gone before.
@@ -23,12 +23,12 @@ const EVERY: Duration = Duration::from_millis(100);
 /// Pushes the holder until the wait is over, which the caller hears from the lock table. Returns
 /// only if the waiter must not wait any longer: its own transaction was aborted.
 pub(super) async fn until_gone(
-    site: &dyn Site,
+    host: &dyn EvalHost,
     waiter: &Waiter,
     wait: LockWait,
     met: usize,
 ) -> kv::Error {
-    let Some(sender) = site.sender().filter(|_| !wait.holder.anchor.is_empty()) else {
+    let Some(sender) = host.sender().filter(|_| !wait.holder.anchor.is_empty()) else {
         // It ends by itself.
         return pending().await;
     };
@@ -36,21 +36,21 @@ pub(super) async fn until_gone(
     let urgent = own.map_or(1, rank) > rank(&wait.holder);
     // One that was found dead a moment ago has left more than one intent.
     if !urgent && met == 0 {
-        site.sleep(FIRST_AFTER).await;
+        host.sleep(FIRST_AFTER).await;
     }
     loop {
-        match attempt(site, &*sender, waiter, &wait, met).await {
+        match attempt(host, &*sender, waiter, &wait, met).await {
             Ok(None) => {}
             Ok(Some(aborted)) => return aborted,
             Err(error) => tracing::debug!(%error, "the holder of a lock could not be pushed"),
         }
-        site.sleep(EVERY).await;
+        host.sleep(EVERY).await;
     }
 }
 
 /// One look at both transactions; the error if the own one was aborted.
 async fn attempt(
-    site: &dyn Site,
+    host: &dyn EvalHost,
     sender: &dyn Sender,
     waiter: &Waiter,
     wait: &LockWait,
@@ -73,7 +73,7 @@ async fn attempt(
         force: deadlock && own.is_some_and(|own| wins(own, holder)),
         dependents,
     };
-    push_once(site, sender, waiter, wait, push, met).await?;
+    push_once(host, sender, waiter, wait, push, met).await?;
     Ok(None)
 }
 
@@ -81,7 +81,7 @@ async fn attempt(
 /// was heard of its coordinator for too long; then its lock is cleared away. Nobody who is alive is
 /// aborted for it, whatever the priorities.
 pub(super) async fn has_ended(
-    site: &dyn Site,
+    host: &dyn EvalHost,
     waiter: &Waiter,
     conflict: &kv::LockConflict,
     met: usize,
@@ -89,7 +89,7 @@ pub(super) async fn has_ended(
     let Some(holder) = conflict.holder.clone().filter(|holder| !holder.anchor.is_empty()) else {
         return false;
     };
-    let Some(sender) = site.sender() else { return false };
+    let Some(sender) = host.sender() else { return false };
     let pusher = TxnMeta { priority: TxnPriority::PriorityLow.into(), ..TxnMeta::default() };
     let push = PushTxnRequest {
         pushee: Some(holder.clone()),
@@ -100,7 +100,7 @@ pub(super) async fn has_ended(
     // Resolving an intent gives up an unreplicated lock, too.
     let strength = kv::LockStrength::LockExclusive;
     let wait = LockWait { key: conflict.key.clone(), holder, replicated: true, strength };
-    match push_once(site, &*sender, waiter, &wait, push, met).await {
+    match push_once(host, &*sender, waiter, &wait, push, met).await {
         Ok(ended) => ended,
         Err(error) => {
             tracing::debug!(%error, "the holder of a lock could not be pushed");
@@ -111,7 +111,7 @@ pub(super) async fn has_ended(
 
 /// Pushes a holder and clears its lock away if it has ended, which is returned.
 async fn push_once(
-    site: &dyn Site,
+    host: &dyn EvalHost,
     sender: &dyn Sender,
     waiter: &Waiter,
     wait: &LockWait,
@@ -120,11 +120,11 @@ async fn push_once(
 ) -> Result<bool, SendError> {
     let force = push.force;
     let pushed = recovery::push(sender, push).await;
-    let count = |outcome| site.metrics().into_iter().for_each(|metrics| metrics.pushed(outcome));
+    let count = |outcome| host.metrics().into_iter().for_each(|metrics| metrics.pushed(outcome));
     let pushed = pushed.inspect_err(|_| count(PushOutcome::Failed))?;
     let mut record = pushed.record;
     #[cfg(feature = "planted-bugs")]
-    if site.staging_is_aborted()
+    if host.staging_is_aborted()
         && let Some(staging) = record.as_mut().filter(|r| r.status() == TxnStatus::Staging)
     {
         staging.set_status(TxnStatus::Aborted);
@@ -132,7 +132,7 @@ async fn push_once(
     if pushed.recover
         && let Some(staging) = record.as_ref().filter(|r| r.status() == TxnStatus::Staging)
     {
-        record = recovery::recover(sender, staging, &site.limits()).await?;
+        record = recovery::recover(sender, staging, &host.limits()).await?;
         count(PushOutcome::Recovered);
     } else {
         count(match record.as_ref().map(TxnRecord::status) {
@@ -143,9 +143,9 @@ async fn push_once(
     }
     let Some(record) = record else { return Ok(false) };
     if force && record.status() == TxnStatus::Aborted {
-        site.metrics().into_iter().for_each(ContentionMetrics::broke_deadlock);
+        host.metrics().into_iter().for_each(ContentionMetrics::broke_deadlock);
     }
-    let most = site.limits().resolved_in_the_way;
+    let most = host.limits().resolved_in_the_way;
     clear(sender, waiter, wait, &record, (met > 0).then_some(most)).await
 }
 

@@ -183,17 +183,17 @@ impl TxnClient {
     /// client runs it on a task of its own and joins it.
     ///
     /// While nobody does, transactions clean up before they answer.
-    pub async fn clean_up(&self) {
+    pub async fn run_cleanup(&self) {
         self.background().work().await;
     }
 
     /// Says that the transactions that have not ended are alive, until [`TxnClient::close`]. Where
     /// it runs, nothing should keep it for long: others take a transaction that is silent for dead.
-    pub async fn beat(&self, sleep: Sleep) {
-        super::heartbeat::beat(self, sleep).await;
+    pub async fn run_heartbeats(&self, sleep: Sleep) {
+        super::heartbeat::run_heartbeats(self, sleep).await;
     }
 
-    /// Has [`TxnClient::clean_up`] return once what waits is done, and [`TxnClient::beat`] soon.
+    /// Has [`TxnClient::run_cleanup`] return once what waits is done, and [`TxnClient::run_heartbeats`] soon.
     pub fn close(&self) {
         self.background().close();
     }

@@ -71,7 +71,7 @@ impl Txn {
             add(&self.client.metrics().flushes, 1);
             if !self.client.has(PlantedTxnBug::ForgetGivenUp) {
                 self.state =
-                    State::Failed(TxnError::GivenUp { what: "a write of the transaction" });
+                    State::Failed(TxnError::Cancelled { what: "a write of the transaction" });
             }
             let given_up = std::mem::replace(&mut self.unanswered, true);
             let answer = self.client.sender().send(batch).await;
@@ -167,7 +167,7 @@ impl Txn {
             return Ok(());
         }
         // Given up halfway, the transaction must not go on with what it was to take back.
-        self.state = State::Failed(TxnError::GivenUp { what: "a rollback to a savepoint" });
+        self.state = State::Failed(TxnError::Cancelled { what: "a rollback to a savepoint" });
         let limits = *self.client.limits();
         let size = |request: &Request| request.encoded_len();
         for requests in pieces(&reverts, limits.cleanup_requests, limits.cleanup_bytes, size) {

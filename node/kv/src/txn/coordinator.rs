@@ -20,7 +20,7 @@ use super::background::Alive;
 use super::buffer::{WriteBuffer, own};
 use super::client::TxnClient;
 use super::footprint::Footprint;
-use super::lease::{Lease, Leases};
+use super::lease::{TxnDeadline, TxnDeadlines};
 use super::metrics::add;
 use super::open_reads::OpenRead;
 use super::refresh::Refresher;
@@ -60,7 +60,7 @@ pub struct Txn {
     /// How long writes wait for a lock; zero: as long as it takes.
     lock_timeout: Duration,
     /// Deadlines that the caller that gave them moves on while the transaction runs.
-    leases: Leases,
+    leases: TxnDeadlines,
     /// Number of the latest write.
     pub(super) sequence: u32,
     /// Nothing was read at `read_timestamp` yet.
@@ -121,7 +121,7 @@ impl Txn {
             observed: now,
             deadline: None,
             lock_timeout: Duration::ZERO,
-            leases: Leases::default(),
+            leases: TxnDeadlines::default(),
             sequence: 0,
             unread: true,
             ahead: Vec::new(),
@@ -190,7 +190,7 @@ impl Txn {
 
     /// Nothing is read or committed later than `lease` lasts, which is looked at anew for each
     /// batch: a transaction may outlast it as long as it is renewed, and waits for that.
-    pub fn bind_to_lease(&mut self, lease: Arc<dyn Lease>) {
+    pub fn bind_deadline(&mut self, lease: Arc<dyn TxnDeadline>) {
         self.leases.bind(lease);
     }
 

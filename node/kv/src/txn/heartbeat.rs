@@ -31,7 +31,7 @@ const ROUND: Duration = Duration::from_millis(250);
 const INTERVAL_NANOS: u64 = 1_000_000_000;
 
 /// Sends the heartbeats of all transactions until the work is closed.
-pub(super) async fn beat(client: &TxnClient, sleep: Sleep) {
+pub(super) async fn run_heartbeats(client: &TxnClient, sleep: Sleep) {
     let mut beats = FuturesUnordered::new();
     while !client.background().is_closed() {
         let mut round = sleep(ROUND);

@@ -11,26 +11,26 @@ use crate::SendError;
 
 /// A time up to which a transaction may read and commit, which the caller that gives it moves on
 /// while the transaction runs.
-pub trait Lease: Send + Sync + 'static {
+pub trait TxnDeadline: Send + Sync + 'static {
     /// Nothing is read or committed later than this, as of now.
     fn until(&self) -> Timestamp;
 
     /// Waits until it lasts up to `at`, for as long as there is hope for that; whether it does.
-    fn lasts_until(&self, at: Timestamp) -> BoxFuture<'_, bool>;
+    fn wait_for_extension(&self, at: Timestamp) -> BoxFuture<'_, bool>;
 }
 
 /// All that one transaction goes by.
 #[derive(Default)]
-pub(super) struct Leases(Vec<Arc<dyn Lease>>);
+pub(super) struct TxnDeadlines(Vec<Arc<dyn TxnDeadline>>);
 
-impl fmt::Debug for Leases {
+impl fmt::Debug for TxnDeadlines {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_list().entries(self.0.iter().map(|lease| lease.until())).finish()
     }
 }
 
-impl Leases {
-    pub(super) fn bind(&mut self, lease: Arc<dyn Lease>) {
+impl TxnDeadlines {
+    pub(super) fn bind(&mut self, lease: Arc<dyn TxnDeadline>) {
         if !self.0.iter().any(|known| Arc::ptr_eq(known, &lease)) {
             self.0.push(lease);
         }
@@ -44,7 +44,7 @@ impl Leases {
     /// Waits until all of them last up to `at`; whether they do.
     pub(super) async fn last_until(&self, at: Timestamp) -> bool {
         for lease in &self.0 {
-            if lease.until() < at && !lease.lasts_until(at).await {
+            if lease.until() < at && !lease.wait_for_extension(at).await {
                 return false;
             }
         }

@@ -76,7 +76,7 @@ mod types;
 
 pub use client::{Sleep, TxnClient, TxnClientConfig};
 pub use coordinator::Txn;
-pub use lease::Lease;
+pub use lease::TxnDeadline;
 pub use metrics::TxnCounts;
 pub use types::{
     AsOf, CommitInfo, CommitKind, CommitOutcome, ReadOptions, RetryCause, SavepointId, TxnError,

@@ -167,7 +167,7 @@ pub enum TxnError {
     /// A request was dropped before its answer came, so that what the transaction has written is
     /// not known: run it again from its start (SQLSTATE 40001).
     #[error("{what} was given up halfway")]
-    GivenUp {
+    Cancelled {
         /// Which request.
         what: &'static str,
     },
@@ -216,7 +216,7 @@ impl TxnError {
     #[must_use]
     pub fn may_continue(&self) -> bool {
         let aborted = matches!(self, Self::Retry { cause: RetryCause::Aborted(_) });
-        !aborted && !matches!(self, Self::Ambiguous { .. } | Self::GivenUp { .. })
+        !aborted && !matches!(self, Self::Ambiguous { .. } | Self::Cancelled { .. })
     }
 }
 

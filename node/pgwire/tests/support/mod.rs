@@ -164,7 +164,7 @@ pub async fn node_with(config: Config, limits: Limits) -> Node {
     // As on a real node, this gives up the locks of statements that were dropped. Nothing else
     // would: the clock stands still, so no transaction expires.
     let (cleaner, mut tasks) = (txns.clone(), JoinSet::new());
-    let mut cleaning = Box::pin(async move { cleaner.clean_up().await });
+    let mut cleaning = Box::pin(async move { cleaner.run_cleanup().await });
     assert!(futures::poll!(&mut cleaning).is_pending(), "it takes jobs from now on");
     tasks.spawn(cleaning);
     let sql = SqlNode::new(SqlNodeConfig {

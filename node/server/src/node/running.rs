@@ -362,7 +362,7 @@ fn start_loops(shared: &Arc<Shared>) {
 
 /// Says that the node's transactions are alive, until the node stops.
 async fn beat(shared: Arc<Shared>, txns: TxnClient) {
-    let beats = txns.beat(Arc::new(|duration| Box::pin(tokio::time::sleep(duration))));
+    let beats = txns.run_heartbeats(Arc::new(|duration| Box::pin(tokio::time::sleep(duration))));
     tokio::select! {
         () = beats => {}
         () = shared.stop.cancelled() => {}
@@ -372,7 +372,7 @@ async fn beat(shared: Arc<Shared>, txns: TxnClient) {
 /// Cleans up after the node's transactions, until the node stops.
 async fn clean_up(shared: Arc<Shared>, txns: TxnClient) {
     tokio::select! {
-        () = txns.clean_up() => {}
+        () = txns.run_cleanup() => {}
         () = shared.stop.cancelled() => {
             // What waits cannot be done without the store: others will find out.
             txns.close();
@@ -480,7 +480,7 @@ async fn look_up(shared: Arc<Shared>, queue: Arc<LookupQueue>, inbox: Arc<Inbox>
         for (range, key) in waiting {
             let asked = tokio::select! {
                 () = shared.stop.cancelled() => return,
-                asked = crdb_kv::ask_range(running.sender.as_ref(), &key) => asked,
+                asked = crdb_kv::fetch_descriptor(running.sender.as_ref(), &key) => asked,
             };
             match asked {
                 Ok(descriptor) => inbox.push(Input::Descriptor(descriptor)),

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, RangeId, layout};
-use crdb_kv::contention::{self, ContentionCounts, ContentionMetrics, Site};
-use crdb_kv::{DistSender, Life, Sender, Transport, TransportError};
+use crdb_kv::contention::{self, ContentionCounts, ContentionMetrics, EvalHost};
+use crdb_kv::{DistSender, LastKeepalive, Sender, Transport, TransportError};
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use crdb_raftstore::{Input, Mono, Proposal, YieldPoint};
@@ -54,7 +54,7 @@ impl NodeSite {
     }
 }
 
-impl Site for NodeSite {
+impl EvalHost for NodeSite {
     fn mono(&self) -> Mono {
         mono()
     }
@@ -112,12 +112,12 @@ pub(crate) struct NodeTransport {
 
 impl NodeTransport {
     /// Evaluates a batch locally, with the keepalives that a remote node would send.
-    async fn serve(&self, batch: BatchRequest, life: &Life) -> BatchResponse {
+    async fn serve(&self, batch: BatchRequest, life: &LastKeepalive) -> BatchResponse {
         let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
         let served = contention::serve(&self.store, batch, &*self.site);
         signing(served, self.keepalive_interval, || {
             if self.store.holds_lease(range, mono()) {
-                life.seen(elapsed());
+                life.record(elapsed());
             }
         })
         .await
@@ -170,7 +170,7 @@ impl Transport for NodeTransport {
         &self,
         node: NodeId,
         mut batch: BatchRequest,
-        life: Life,
+        life: LastKeepalive,
     ) -> BoxFuture<'_, Result<BatchResponse, TransportError>> {
         Box::pin(async move {
             if node == self.node {
@@ -181,7 +181,7 @@ impl Transport for NodeTransport {
             }
             let kind = if has_rows(&batch) { "rows" } else { "other" };
             self.sent.get_or_create(&Destination { node: node.get(), kind }).inc();
-            let sign = move || life.seen(elapsed());
+            let sign = move || life.record(elapsed());
             let response = self.links.send_batch(node, batch, sign).await?;
             if let Some(now) = response.now
                 && let Err(error) = self.clock.update(now.into())

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use crdb_keys::pretty::{Escaped, Pretty};
 use crdb_keys::{Key, Span, Timestamp, layout};
-use crdb_kv::clean_up_after;
+use crdb_kv::clean_up_abandoned;
 use crdb_proto::kv::{Intent, TxnRecord, TxnStatus};
 use crdb_storage::lock::{self, LockKey};
 use crdb_storage::{Engine as _, Family, Reader as _, mvcc};
@@ -230,7 +230,7 @@ impl World {
             self.trace(|| format!("s{} cleans up after {record:?}", node + 1));
             let work = async move {
                 // What fails is tried again.
-                clean_up_after(&*sender, &record, limits).await.ok();
+                clean_up_abandoned(&*sender, &record, limits).await.ok();
             };
             self.spawn(node, None, Box::pin(work));
         }

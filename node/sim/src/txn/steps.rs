@@ -113,7 +113,7 @@ impl Job {
                 Some(()) => Ok(()),
                 // The statement has failed.
                 None if course.saves.is_empty() => {
-                    Err(Stop::Txn(TxnError::GivenUp { what: "a statement" }))
+                    Err(Stop::Txn(TxnError::Cancelled { what: "a statement" }))
                 }
                 None => self.back(course).await,
             },
@@ -194,7 +194,7 @@ impl Job {
     /// Sends what is buffered; a statement that gives that up has failed.
     async fn flush(&self, course: &mut Course) -> Result<(), Stop> {
         let done = self.unless_given_up(course.txn.flush()).await?;
-        done.ok_or(Stop::Txn(TxnError::GivenUp { what: "a statement" }))
+        done.ok_or(Stop::Txn(TxnError::Cancelled { what: "a statement" }))
     }
 
     async fn insert(&self, course: &mut Course, key: KeyId) -> Result<(), Stop> {
@@ -284,7 +284,7 @@ impl Job {
         };
         let requests = keys.iter().map(get).collect();
         let answer = self.unless_given_up(self.read_now(course, requests, options)).await?;
-        let responses = answer.ok_or(TxnError::GivenUp { what: "a read" })?;
+        let responses = answer.ok_or(TxnError::Cancelled { what: "a read" })?;
         let mut values = Vec::new();
         for (key, response) in keys.iter().zip(responses) {
             let Some(response::Kind::Get(get)) = response.kind else {

@@ -392,7 +392,7 @@ impl Job {
             }
             log(Ending::Open);
             let locked = self.unless_given_up(course.txn.lock_writes()).await?;
-            locked.ok_or(TxnError::GivenUp { what: "a wait for locks" })?;
+            locked.ok_or(TxnError::Cancelled { what: "a wait for locks" })?;
         }
     }
 

@@ -82,12 +82,12 @@ impl Lease {
     }
 }
 
-impl crdb_kv::Lease for Lease {
+impl crdb_kv::TxnDeadline for Lease {
     fn until(&self) -> Timestamp {
         Timestamp::new(self.until.load(Ordering::Acquire), 0)
     }
 
-    fn lasts_until(&self, at: Timestamp) -> BoxFuture<'_, bool> {
+    fn wait_for_extension(&self, at: Timestamp) -> BoxFuture<'_, bool> {
         Box::pin(async move {
             let mut left = self.patience.as_ref().map_or(Duration::ZERO, |patience| patience.wait);
             loop {
@@ -118,7 +118,7 @@ impl State {
         if !Arc::ptr_eq(&current.data, data) || older.any(|old| Arc::ptr_eq(&old.lease, lease)) {
             return false;
         }
-        lease.renew(crdb_kv::Lease::until(&*self.lease));
+        lease.renew(crdb_kv::TxnDeadline::until(&*self.lease));
         self.lease = Arc::clone(lease);
         true
     }

@@ -253,14 +253,14 @@ impl Snapshot {
     }
 
     /// What its deadline is read from; it moves on while the node's liveness record is renewed.
-    pub(crate) fn lease(&self) -> Arc<dyn crdb_kv::Lease> {
+    pub(crate) fn lease(&self) -> Arc<dyn crdb_kv::TxnDeadline> {
         Arc::<Lease>::clone(&self.lease)
     }
 
     /// The time after which nothing may be read or written by this snapshot.
     #[must_use]
     pub fn deadline(&self) -> Timestamp {
-        crdb_kv::Lease::until(&*self.lease)
+        crdb_kv::TxnDeadline::until(&*self.lease)
     }
 }
 

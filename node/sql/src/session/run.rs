@@ -116,7 +116,7 @@ impl Session {
             let (snapshot, plan) = self.plan_of(prepared, cancel, as_of).await?;
             self.check_read_only(&plan.statement, modes.read_only)?;
             let mut kv = self.info.node.txns.begin(modes.options(true));
-            kv.bind_to_lease(snapshot.lease());
+            kv.bind_deadline(snapshot.lease());
             kv.set_lock_timeout(self.write_patience());
             self.seat.alone(modes.info(Some(&kv), self.info.env.statement_micros));
             let run = Run {

@@ -250,14 +250,14 @@ impl Open {
     pub(super) fn txn(&mut self, client: &TxnClient) -> &mut crdb_kv::Txn {
         let options = self.modes.options(!self.explicit);
         let kv = self.kv.get_or_insert_with(|| client.begin(options));
-        self.pins.iter().for_each(|pin| kv.bind_to_lease(pin.lease()));
+        self.pins.iter().for_each(|pin| kv.bind_deadline(pin.lease()));
         kv
     }
 
     /// The same if it has begun.
     pub(super) fn begun(&mut self) -> Option<&mut crdb_kv::Txn> {
         let kv = self.kv.as_mut()?;
-        self.pins.iter().for_each(|pin| kv.bind_to_lease(pin.lease()));
+        self.pins.iter().for_each(|pin| kv.bind_deadline(pin.lease()));
         Some(kv)
     }
 

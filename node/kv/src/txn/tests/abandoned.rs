@@ -6,7 +6,7 @@ use crdb_proto::kv::{
 };
 
 use super::*;
-use crate::{Limits, Sender as _, clean_up_after, recovery, resolve_abandoned};
+use crate::{Limits, Sender as _, clean_up_abandoned, recovery, resolve_abandoned};
 
 const SILENCE: Duration = Duration::from_secs(30);
 
@@ -124,7 +124,7 @@ async fn the_intents_that_an_aborted_record_lists_go_before_it() {
     let mut fixture = Fixture::new().await;
     fixture.end(EndTxnAction::EndAbort).await;
     let record = fixture.record().await;
-    assert!(clean_up_after(&fixture.sender, &record, Limits::default()).await.unwrap());
+    assert!(clean_up_abandoned(&fixture.sender, &record, Limits::default()).await.unwrap());
     assert_eq!(left_behind(&fixture.sender), Vec::<String>::new());
 }
 
@@ -138,7 +138,7 @@ async fn a_pending_record_goes_unless_its_transaction_has_moved_on() {
         if commits {
             fixture.end(EndTxnAction::EndCommit).await;
         }
-        let gone = clean_up_after(&fixture.sender, &pending, Limits::default()).await.unwrap();
+        let gone = clean_up_abandoned(&fixture.sender, &pending, Limits::default()).await.unwrap();
         let record = recovery::query(&fixture.sender, &fixture.txn).await.unwrap().record;
         assert_eq!((gone, record.is_none()), (!commits, !commits));
         assert_eq!(fixture.read("z").await.as_deref(), commits.then_some("1"));

@@ -54,7 +54,7 @@ async fn in_world(test: impl AsyncFnOnce(&World)) {
     });
     let world = World { wall, far, reader, writer };
     // It ends only when no read is under way any more.
-    let mut background = pin!(world.reader.clean_up());
+    let mut background = pin!(world.reader.run_cleanup());
     assert!(futures::poll!(&mut background).is_pending());
     tokio::join!(background, async {
         test(&world).await;

@@ -206,7 +206,7 @@ async fn a_transaction_that_gives_signs_of_life_keeps_its_locks() {
     let quick: Sleep = Arc::new(|_| Box::pin(tokio::time::sleep(Duration::from_millis(1))));
     let work = tokio::task::LocalSet::new();
     let work = work.run_until(async move {
-        let working = futures::future::join(client.clean_up(), client.beat(quick));
+        let working = futures::future::join(client.run_cleanup(), client.run_heartbeats(quick));
         let main = async {
             let mut txn = world.client.begin(TxnOptions::default());
             locked(&mut txn, "a").await.unwrap();
@@ -275,7 +275,9 @@ async fn what_a_dead_coordinator_left_is_cleaned_up_and_the_commit_stays() {
         world.wall.advance(Duration::from_secs(2 * 3600 + 10));
         let [record] = records(&world).try_into().unwrap();
         assert!(
-            crate::clean_up_after(&world.local, &record, crate::Limits::default()).await.unwrap()
+            crate::clean_up_abandoned(&world.local, &record, crate::Limits::default())
+                .await
+                .unwrap()
         );
         assert_eq!(left_behind(&world.local), Vec::<String>::new());
         for name in ["a", "b", "z"] {
@@ -283,7 +285,9 @@ async fn what_a_dead_coordinator_left_is_cleaned_up_and_the_commit_stays() {
         }
         // A second collector finds nothing left to do.
         assert!(
-            crate::clean_up_after(&world.local, &record, crate::Limits::default()).await.unwrap()
+            crate::clean_up_abandoned(&world.local, &record, crate::Limits::default())
+                .await
+                .unwrap()
         );
         assert_eq!(world.read("z").await.as_deref(), there);
     }
@@ -296,11 +300,13 @@ async fn a_record_stays_while_an_intent_cannot_be_resolved() {
     world.wall.advance(Duration::from_secs(2 * 3600 + 10));
     let [record] = records(&world).try_into().unwrap();
     let unreachable = Unreachable(world.local.clone());
-    crate::clean_up_after(&unreachable, &record, crate::Limits::default()).await.unwrap_err();
+    crate::clean_up_abandoned(&unreachable, &record, crate::Limits::default()).await.unwrap_err();
     let [record] = records(&world).try_into().unwrap();
     assert_eq!(record.status(), crdb_proto::kv::TxnStatus::Committed);
     assert_eq!(world.read("z").await.as_deref(), Some("new"));
-    assert!(crate::clean_up_after(&world.local, &record, crate::Limits::default()).await.unwrap());
+    assert!(
+        crate::clean_up_abandoned(&world.local, &record, crate::Limits::default()).await.unwrap()
+    );
     assert_eq!(left_behind(&world.local), Vec::<String>::new());
 }
 
@@ -334,7 +340,9 @@ async fn a_coordinator_that_slept_too_long_does_not_take_a_missing_record_for_an
     let started = world.local.clock().now();
     world.wall.advance(Duration::from_secs(2 * 3600 + 10));
     let [record] = records(&world).try_into().unwrap();
-    assert!(crate::clean_up_after(&world.local, &record, crate::Limits::default()).await.unwrap());
+    assert!(
+        crate::clean_up_abandoned(&world.local, &record, crate::Limits::default()).await.unwrap()
+    );
     assert_eq!(txn.learn(started).await, None);
     // As it would be if its commit had begun just now and were not there.
     assert_eq!(txn.learn(world.local.clock().now()).await, Some(None));

@@ -117,7 +117,7 @@ async fn a_flush_that_was_given_up_cannot_be_taken_back_by_a_savepoint() {
     txn.put(key("a"), "taken back".into()).unwrap();
     assert!(futures::poll!(Box::pin(txn.flush())).is_pending());
     let error = txn.rollback_to(savepoint).await.unwrap_err();
-    assert_eq!(error, TxnError::GivenUp { what: "a write of the transaction" });
+    assert_eq!(error, TxnError::Cancelled { what: "a write of the transaction" });
     assert!(!error.may_continue());
     txn.put(key("b"), "new".into()).unwrap_err();
     txn.commit().await.unwrap_err();
@@ -172,7 +172,7 @@ async fn a_record_out_of_reach_keeps_no_other_transaction_from_saying_that_it_is
         advancing.advance(Duration::from_secs(1));
         Box::pin(tokio::task::yield_now())
     });
-    let mut beats = Box::pin(client.beat(sleep));
+    let mut beats = Box::pin(client.run_heartbeats(sleep));
     for _ in 0..50 {
         assert!(futures::poll!(&mut beats).is_pending());
     }

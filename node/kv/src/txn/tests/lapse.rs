@@ -14,12 +14,12 @@ struct Lapsing {
     renewals: AtomicU64,
 }
 
-impl Lease for Lapsing {
+impl TxnDeadline for Lapsing {
     fn until(&self) -> Timestamp {
         Timestamp::new(self.until.load(Ordering::Relaxed), 0)
     }
 
-    fn lasts_until(&self, at: Timestamp) -> BoxFuture<'_, bool> {
+    fn wait_for_extension(&self, at: Timestamp) -> BoxFuture<'_, bool> {
         let left = self.renewals.load(Ordering::Relaxed);
         if left > 0 {
             self.renewals.store(left - 1, Ordering::Relaxed);
@@ -36,7 +36,7 @@ async fn through_lapses(renewals: u64, flush: bool) -> (Result<CommitInfo, TxnEr
     let lapse = || wall.advance(Duration::from_secs(2));
     let lease = Lapsing { until: AtomicU64::new(1), renewals: AtomicU64::new(renewals) };
     let mut txn = client.begin(TxnOptions::default());
-    txn.bind_to_lease(Arc::new(lease));
+    txn.bind_deadline(Arc::new(lease));
     let outcome: Result<CommitInfo, TxnError> = async {
         value(&mut txn, "b").await?;
         for name in ["a", "z"] {

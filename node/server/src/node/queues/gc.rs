@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use crdb_allocator::SpanConfigs;
 use crdb_keys::{RangeId, Span, Timestamp, layout};
-use crdb_kv::{Sender, clean_up_after, contention};
+use crdb_kv::{Sender, clean_up_abandoned, contention};
 use crdb_proto::kv::{self, BatchHeader, BatchRequest, request, response};
 use crdb_raftstore::RangeStatus;
 use futures::StreamExt as _;
@@ -224,7 +224,7 @@ async fn clean_up(running: &Running, abandoned: &[kv::TxnRecord]) -> usize {
     let mut gone = 0;
     for record in abandoned {
         let sender = running.sender.as_ref() as &dyn Sender;
-        match clean_up_after(sender, record, *running.txns.limits()).await {
+        match clean_up_abandoned(sender, record, *running.txns.limits()).await {
             Ok(true) => {
                 gone += 1;
                 debug!("cleaned up after a transaction whose coordinator is gone");
