@@ -24,7 +24,7 @@ crdb_settings::limits! {
         pub ended_txns_max: usize = 256, min 1;
         /// How long a transaction is known to have ended. By then its node has told that nobody
         /// waits for its request any more, or its connection has ended, and the request with it.
-        pub ended_txn_life: Duration = Duration::from_secs(5), min Duration::from_millis(50);
+        pub ended_txn_ttl: Duration = Duration::from_secs(5), min Duration::from_millis(50);
         /// Transactions known to have committed, whose intents reads need not wait for. The one
         /// heard of longest ago is forgotten for a new one, and found out about again.
         pub committed_txns_max: usize = 1_000, min 1;
@@ -40,7 +40,7 @@ crdb_settings::limits! {
         /// answer tells others.
         pub txn_dependents_max: usize = 256, min 2;
         /// How long a wait is believed after it was told: longer than between two pushes.
-        pub txn_wait_life: Duration = Duration::from_secs(1), min Duration::from_secs(1);
+        pub txn_wait_ttl: Duration = Duration::from_secs(1), min Duration::from_secs(1);
     }
 }
 

@@ -46,13 +46,13 @@ impl State {
 pub enum Sequenced {
     /// Nothing is in its way. If it waited before, its place: those behind it wait until it drops
     /// the guard.
-    Free(Option<LockGuard>),
+    Ready(Option<LockGuard>),
     /// It stands in a queue.
-    Waits(LockGuard),
+    Queued(LockGuard),
     /// It would have to wait, and too many do: see [`Limits::lock_waiters_max`].
-    Crowded,
+    QueueFull,
     /// Its transaction has ended meanwhile, so that nobody would give up what it locked.
-    Ended,
+    TxnEnded,
 }
 
 impl Locks {
@@ -80,11 +80,11 @@ impl Locks {
     ) -> Sequenced {
         self.update(|state| {
             if state.table.is_empty() {
-                return (Sequenced::Free(guard), Vec::new());
+                return (Sequenced::Ready(guard), Vec::new());
             }
             let ticket = guard.as_ref().map(|guard| guard.ticket);
             match state.table.check(request, ticket) {
-                None => (Sequenced::Free(guard), Vec::new()),
+                None => (Sequenced::Ready(guard), Vec::new()),
                 Some((wait, wanted)) => {
                     let place = (wait.key, wanted);
                     self.enqueue(state, request.txn.as_ref(), guard, place, now_nanos)
@@ -120,7 +120,7 @@ impl Locks {
                 free.extend(state.table.add_intent(key, txn, wanted, now_nanos));
             }
             let Some((key, txn)) = intents.first() else {
-                return (Sequenced::Free(guard), free);
+                return (Sequenced::Ready(guard), free);
             };
             let place = (key.clone(), request.wanted_of(key, txn));
             let (queued, more) = self.enqueue(state, request.txn.as_ref(), guard, place, now_nanos);
@@ -139,7 +139,7 @@ impl Locks {
         locks: &[(Key, LockStrength)],
         now_nanos: u64,
     ) -> Sequenced {
-        let Some(holder) = &txn else { return Sequenced::Free(guard) };
+        let Some(holder) = &txn else { return Sequenced::Ready(guard) };
         let locked = self.update(|state| {
             let mut free = Vec::new();
             if state.table.has_ended(&holder.id, now_nanos) {
@@ -162,10 +162,10 @@ impl Locks {
                     }
                 }
             }
-            (Ok(Sequenced::Free(guard)), free)
+            (Ok(Sequenced::Ready(guard)), free)
         });
         // Its place is given up here, where the table is not locked any more.
-        locked.unwrap_or_else(|_place| Sequenced::Ended)
+        locked.unwrap_or_else(|_place| Sequenced::TxnEnded)
     }
 
     /// Removes what a transaction holds in `span`, or in the whole range.
@@ -257,13 +257,13 @@ impl Locks {
         (key, wanted): (Key, LockUse),
         now_nanos: u64,
     ) -> (Sequenced, Vec<LockTicket>) {
-        if guard.is_none() && state.table.is_crowded() {
-            return (Sequenced::Crowded, Vec::new());
+        if guard.is_none() && state.table.is_queue_full() {
+            return (Sequenced::QueueFull, Vec::new());
         }
         let ticket = guard.as_ref().map(|guard| guard.ticket);
         let (ticket, free) = state.table.wait(ticket, txn, &key, wanted, now_nanos);
         let guard = guard.unwrap_or_else(|| LockGuard { locks: Arc::clone(self), ticket });
-        (Sequenced::Waits(guard), free)
+        (Sequenced::Queued(guard), free)
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut State) -> (T, Vec<LockTicket>)) -> T {
@@ -333,10 +333,10 @@ mod tests {
 
     fn waits(sequenced: Sequenced) -> LockGuard {
         match sequenced {
-            Sequenced::Waits(guard) => guard,
-            Sequenced::Free(_) => panic!("nothing is in its way"),
-            Sequenced::Crowded => panic!("too many wait"),
-            Sequenced::Ended => panic!("it has ended"),
+            Sequenced::Queued(guard) => guard,
+            Sequenced::Ready(_) => panic!("nothing is in its way"),
+            Sequenced::QueueFull => panic!("too many wait"),
+            Sequenced::TxnEnded => panic!("it has ended"),
         }
     }
 
@@ -346,15 +346,18 @@ mod tests {
         let locks = Arc::new(Locks::new(&limits));
         let exclusive = [(Key::from("k"), LockStrength::LockExclusive)];
         let (a, b) = (request("a"), request("b"));
-        assert!(matches!(locks.acquire(a.txn.clone(), None, &exclusive, 0), Sequenced::Free(None)));
+        assert!(matches!(
+            locks.acquire(a.txn.clone(), None, &exclusive, 0),
+            Sequenced::Ready(None)
+        ));
         let mut places: Vec<LockGuard> =
             (0..limits.lock_waiters_max).map(|_| waits(locks.sequence(&b, None, 0))).collect();
-        assert!(matches!(locks.sequence(&b, None, 0), Sequenced::Crowded));
+        assert!(matches!(locks.sequence(&b, None, 0), Sequenced::QueueFull));
         let intents = [(Key::from("other"), a.txn.clone().unwrap())];
-        assert!(matches!(locks.discover(&b, None, &intents, 0), Sequenced::Crowded));
+        assert!(matches!(locks.discover(&b, None, &intents, 0), Sequenced::QueueFull));
         // A request that waits already stays, wherever.
         let place = waits(locks.sequence(&b, places.pop(), 0));
-        assert!(matches!(locks.acquire(b.txn.clone(), None, &exclusive, 0), Sequenced::Crowded));
+        assert!(matches!(locks.acquire(b.txn.clone(), None, &exclusive, 0), Sequenced::QueueFull));
         drop(place);
         places.push(waits(locks.sequence(&b, None, 0)));
         locks.clear(None);
@@ -365,20 +368,23 @@ mod tests {
         let locks = Arc::new(Locks::default());
         let exclusive = [(Key::from("k"), LockStrength::LockExclusive)];
         let (a, b) = (request("a"), request("b"));
-        assert!(matches!(locks.acquire(a.txn.clone(), None, &exclusive, 0), Sequenced::Free(None)));
+        assert!(matches!(
+            locks.acquire(a.txn.clone(), None, &exclusive, 0),
+            Sequenced::Ready(None)
+        ));
         let place = waits(locks.sequence(&b, None, 0));
         let b_id = &b.txn.as_ref().unwrap().id;
         locks.release(b_id, None);
         locks.end(b_id, 0);
         locks.release(&a.txn.as_ref().unwrap().id, None);
         // Nobody told its request, which goes on where it waited.
-        let Sequenced::Free(place) = locks.sequence(&b, Some(place), 1) else { panic!("free") };
-        assert!(matches!(locks.acquire(b.txn.clone(), place, &exclusive, 1), Sequenced::Ended));
-        assert!(matches!(locks.acquire(a.txn, None, &exclusive, 1), Sequenced::Free(None)));
+        let Sequenced::Ready(place) = locks.sequence(&b, Some(place), 1) else { panic!("free") };
+        assert!(matches!(locks.acquire(b.txn.clone(), place, &exclusive, 1), Sequenced::TxnEnded));
+        assert!(matches!(locks.acquire(a.txn, None, &exclusive, 1), Sequenced::Ready(None)));
         // By then no request of its own can be left.
         locks.clear(None);
         let later = locks.acquire(b.txn, None, &exclusive, 5_000_000_000);
-        assert!(matches!(later, Sequenced::Free(None)));
+        assert!(matches!(later, Sequenced::Ready(None)));
     }
 
     #[test]
@@ -388,8 +394,11 @@ mod tests {
         let waker = Waker::from(Arc::clone(&count));
         let exclusive = [(Key::from("k"), LockStrength::LockExclusive)];
         let (a, b, c) = (request("a"), request("b"), request("c"));
-        assert!(matches!(locks.sequence(&a, None, 0), Sequenced::Free(None)));
-        assert!(matches!(locks.acquire(a.txn.clone(), None, &exclusive, 0), Sequenced::Free(None)));
+        assert!(matches!(locks.sequence(&a, None, 0), Sequenced::Ready(None)));
+        assert!(matches!(
+            locks.acquire(a.txn.clone(), None, &exclusive, 0),
+            Sequenced::Ready(None)
+        ));
         let second = waits(locks.sequence(&b, None, 0));
         // One that read at the same time as the holder, and was slower.
         let third = waits(locks.acquire(c.txn.clone(), None, &exclusive, 0));
@@ -400,7 +409,7 @@ mod tests {
         assert!(second.blocker(&waker).is_none());
         assert_eq!(third.blocker(&waker).map(|wait| wait.holder), b.txn);
         // It goes away without locking: the third is next.
-        let Sequenced::Free(place) = locks.sequence(&b, Some(second), 0) else { panic!("free") };
+        let Sequenced::Ready(place) = locks.sequence(&b, Some(second), 0) else { panic!("free") };
         drop(place);
         assert_eq!(count.0.load(Ordering::SeqCst), 2);
         assert!(third.blocker(&waker).is_none());

@@ -18,7 +18,7 @@
 //! one in the end, and so a deadlock is found however many wait beside it.
 //!
 //! Invariants:
-//! 1. Nothing is believed longer than [`Limits::txn_wait_life`] after it was last told.
+//! 1. Nothing is believed longer than [`Limits::txn_wait_ttl`] after it was last told.
 //! 2. There are at most [`Limits::txn_waits_max`] waits, each with at most
 //!    [`Limits::txn_dependents_max`] dependents; the one told longest ago makes room.
 //! 3. No wait is left out of all answers while it is believed.
@@ -81,7 +81,7 @@ impl TxnWaits {
     }
 
     fn life_nanos(&self) -> u64 {
-        crdb_keys::nanos(self.limits.txn_wait_life)
+        crdb_keys::nanos(self.limits.txn_wait_ttl)
     }
 
     /// `pusher` waits for `pushee`, and `dependents` wait for `pusher`.

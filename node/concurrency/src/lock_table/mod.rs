@@ -28,7 +28,7 @@
 //! 4. A request waits only while there is somebody to wait for: a request that takes away the last
 //!    thing in its way is told its ticket.
 //! 5. No more than [`Limits::lock_waiters_max`] requests wait: a request that asks first looks at
-//!    [`LockTable::is_crowded`].
+//!    [`LockTable::is_queue_full`].
 //! 6. No more than [`Limits::locks_max`] locks are known. The oldest is forgotten for a new one: an
 //!    unreplicated lock is advisory, an intent is met again.
 
@@ -177,7 +177,7 @@ impl LockTable {
 
     /// Whether no other request may wait.
     #[must_use]
-    pub fn is_crowded(&self) -> bool {
+    pub fn is_queue_full(&self) -> bool {
         self.waiting.len() >= self.limits.lock_waiters_max
     }
 
@@ -293,7 +293,7 @@ impl LockTable {
         if self.ended.len() >= self.limits.ended_txns_max {
             self.ended.pop_front();
         }
-        let life = crdb_keys::nanos(self.limits.ended_txn_life);
+        let life = crdb_keys::nanos(self.limits.ended_txn_ttl);
         let until = now_nanos.saturating_add(life);
         self.ended.push_back((Bytes::copy_from_slice(txn_id), until));
     }

@@ -35,13 +35,13 @@ impl<E: Engine> Evaluation<E> {
                 return done(self.lock_conflict(wait.key, wait.holder, false));
             }
             match replica.locks.sequence(&wants, self.place.take(), now.0) {
-                Sequenced::Free(place) => self.place = place,
-                Sequenced::Waits(place) => {
+                Sequenced::Ready(place) => self.place = place,
+                Sequenced::Queued(place) => {
                     drop(latch);
                     return self.queue(place, now, waker);
                 }
-                Sequenced::Crowded => return done(self.crowded_locks()),
-                Sequenced::Ended => return done(self.ended()),
+                Sequenced::QueueFull => return done(self.crowded_locks()),
+                Sequenced::TxnEnded => return done(self.ended()),
             }
         }
         self.stage = Stage::Unlocked(latch);
@@ -121,14 +121,14 @@ impl<E: Engine> Evaluation<E> {
         }
         let place = self.place.take();
         match replica.locks.discover(&self.wants(), place, &intents, now.0) {
-            Sequenced::Waits(place) => {
+            Sequenced::Queued(place) => {
                 drop(hold);
                 self.queue(place, now, waker)
             }
             // An error that names no intent: there is nothing to wait for.
-            Sequenced::Free(_) => done(self.invalid("nothing is in the way of the request")),
-            Sequenced::Crowded => done(self.crowded_locks()),
-            Sequenced::Ended => done(self.ended()),
+            Sequenced::Ready(_) => done(self.invalid("nothing is in the way of the request")),
+            Sequenced::QueueFull => done(self.crowded_locks()),
+            Sequenced::TxnEnded => done(self.ended()),
         }
     }
 
@@ -147,13 +147,13 @@ impl<E: Engine> Evaluation<E> {
         }
         let txn = self.txn().cloned();
         let place = match replica.locks.acquire(txn, self.place.take(), &changes.locks, now.0) {
-            Sequenced::Free(place) => {
+            Sequenced::Ready(place) => {
                 self.place = place;
                 return Ok(hold);
             }
-            Sequenced::Waits(place) => place,
-            Sequenced::Crowded => return Err(Box::new(done(self.crowded_locks()))),
-            Sequenced::Ended => return Err(Box::new(done(self.ended()))),
+            Sequenced::Queued(place) => place,
+            Sequenced::QueueFull => return Err(Box::new(done(self.crowded_locks()))),
+            Sequenced::TxnEnded => return Err(Box::new(done(self.ended()))),
         };
         Err(Box::new(match (self.wait_policy(), place.blocker(waker)) {
             (WaitPolicy::WaitError, Some(wait)) => {
