@@ -37,9 +37,11 @@ mod zones;
 pub use builtin::{NamedZone, SYSTEM_DATABASE};
 pub use config::{Field, FieldKind, FieldValue, ZoneConfig};
 pub use record::DecodeError;
-pub use report::{Holdings, Observation, ObservedRange, Zone};
+pub use report::{NodeReplicas, Observation, ObservedRange, Zone};
 pub use rules::Rules;
-pub use zones::{Changed, PRIMARY_INDEX_SUBZONE, ZoneChange, ZoneConfigs, ZonePath, split_zone_id};
+pub use zones::{
+    ChangeOutcome, PRIMARY_INDEX_SUBZONE, ZoneChange, ZoneConfigs, ZonePath, split_zone_id,
+};
 
 /// Why a zone configuration is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -35,13 +35,13 @@ pub struct ObservedRange {
 
 /// What a node says of its own store.
 #[derive(Clone, Debug)]
-pub enum Holdings {
+pub enum NodeReplicas {
     /// It holds data of these ranges, in the order of their keys.
     Ranges(Vec<RangeDescriptor>),
     /// It does not answer.
-    Silent,
+    Unreachable,
     /// It was decommissioned and has stopped, so it will never answer.
-    Gone,
+    Decommissioned,
 }
 
 /// One look at the whole cluster.
@@ -52,7 +52,7 @@ pub struct Observation {
     /// All stores.
     pub stores: Vec<StoreInfo>,
     /// What each node holds.
-    pub holdings: BTreeMap<NodeId, Holdings>,
+    pub holdings: BTreeMap<NodeId, NodeReplicas>,
 }
 
 impl Zone {
@@ -75,24 +75,24 @@ impl Zone {
         found
     }
 
-    /// The report without target and history; it names up to `named` ranges for each violation.
+    /// The report without target and history; it names up to `range_ids_max` ranges for each violation.
     #[must_use]
     pub fn report(
         &self,
-        seen: &Observation,
+        observation: &Observation,
         configs: &SpanConfigs,
-        named: usize,
+        range_ids_max: usize,
     ) -> ZoneConformance {
-        let mut ranges = self.overlaps(&seen.ranges, |range| &range.descriptor);
+        let mut ranges = self.overlaps(&observation.ranges, |range| &range.descriptor);
         ranges.dedup_by_key(|(range, _)| range.descriptor.range_id);
         let descriptors = ranges.iter().map(|(range, _)| &range.descriptor);
-        let critical_localities = critical_localities(descriptors, &seen.stores);
+        let critical_localities = critical_localities(descriptors, &observation.stores);
         let (mut counts, mut ranges_to_go) = (RangeCounts::default(), 0);
         let mut violations: BTreeMap<(&str, String), Vec<u64>> = BTreeMap::new();
         for (ObservedRange { descriptor, status }, _) in ranges {
             let holder = status.as_ref().and_then(|status| status.leaseholder);
             let holder = StoreId(holder.map_or(0, |replica| replica.store_id));
-            let found = Conformance::of(descriptor, holder, &seen.stores, &self.config);
+            let found = Conformance::of(descriptor, holder, &observation.stores, &self.config);
             let live = status.as_ref().map_or(0, |status| status.live_voters as usize);
             // A range that still spans two zones has to split before it can obey either.
             let span = Span::new(descriptor.start_key.clone(), descriptor.end_key.clone());
@@ -124,14 +124,14 @@ impl Zone {
             kind: kind.to_owned(),
             constraint,
             ranges: ids.len() as u64,
-            range_ids: ids.into_iter().take(named).collect(),
+            range_ids: ids.into_iter().take(range_ids_max).collect(),
         });
         ZoneConformance {
             zone_id: self.id,
             name: self.name.clone(),
             ranges: Some(counts),
             ranges_to_go,
-            unsatisfiable: unsatisfiable(&seen.stores, &self.config).unwrap_or_default(),
+            unsatisfiable: unsatisfiable(&observation.stores, &self.config).unwrap_or_default(),
             violations: violations.collect(),
             critical_localities,
             ..ZoneConformance::default()

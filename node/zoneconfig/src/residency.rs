@@ -26,7 +26,7 @@ use crdb_allocator::StoreInfo;
 use crdb_keys::{Key, Span};
 use crdb_proto::admin::{Residency, ResidencyEvent, ResidencyVerdict as Verdict};
 
-use crate::{Holdings, Observation, Zone, constraint};
+use crate::{NodeReplicas, Observation, Zone, constraint};
 
 /// How the verdicts are known, for those who read them.
 pub const METHOD: &str = "Each check reads the descriptor of every range from its leaseholder and \
@@ -122,7 +122,7 @@ pub struct Ledger {
 #[derive(Clone, Copy, Debug)]
 pub struct Check<'a> {
     /// What it found.
-    pub seen: &'a Observation,
+    pub observation: &'a Observation,
     /// The version of the catalog that it goes by.
     pub version: u64,
     /// The stored changes up to that version, in order.
@@ -138,7 +138,7 @@ pub struct Check<'a> {
     /// Spans whose replica counters a ledger keeps; further ones are a gap.
     pub marks_max: usize,
     /// Ranges that an event names.
-    pub named: usize,
+    pub range_ids_max: usize,
 }
 
 fn event(kind: &str, node_id: u32, detail: impl Into<String>) -> ResidencyEvent {
@@ -202,7 +202,7 @@ impl Ledger {
             self.check_ranges(zone, check, &mut found);
             self.check_nodes(zone, check, &mut found);
         }
-        self.note_holders(zone, check.seen);
+        self.note_holders(zone, check.observation);
         self.record(found, from.min(check.now), check);
         self.trim(check.events_max);
     }
@@ -274,9 +274,9 @@ impl Ledger {
             event(GAP, 0, "copies may have been outside before the first check of these keys");
         let mut unseen = event(GAP, 0, "a replica came and went between two checks");
         let mut silent = event(GAP, 0, "ranges do not answer, or have replicas on unknown nodes");
-        let stores = &check.seen.stores;
+        let stores = &check.observation.stores;
         let mut marks: Vec<Mark> = Vec::new();
-        for (range, span) in zone.overlaps(&check.seen.ranges, |range| &range.descriptor) {
+        for (range, span) in zone.overlaps(&check.observation.ranges, |range| &range.descriptor) {
             let (id, replicas) = (range.descriptor.range_id, &range.descriptor.replicas);
             let next_replica_id = range.descriptor.next_replica_id;
             let listed = |id| replicas.iter().any(|replica| replica.replica_id == id);
@@ -311,7 +311,7 @@ impl Ledger {
 
     /// Looks for copies on every node that the zone excludes.
     fn check_nodes(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) {
-        let stores = &check.seen.stores;
+        let stores = &check.observation.stores;
         // The node that checks may have just started, and not know all others yet.
         let unknown = |id| id != 0 && !stores.iter().any(|store| store.node_id.get() == id);
         found
@@ -320,22 +320,28 @@ impl Ledger {
         let cleared = std::mem::take(&mut self.cleared);
         for store in stores.iter().filter(|store| !zone.config.allows(store)) {
             let (id, node) = (store.node_id.get(), describe(store));
-            let holdings = check.seen.holdings.get(&store.node_id).unwrap_or(&Holdings::Silent);
-            let range_ids = copies(zone, check.seen, id, holdings);
+            let holdings = check
+                .observation
+                .holdings
+                .get(&store.node_id)
+                .unwrap_or(&NodeReplicas::Unreachable);
+            let range_ids = copies(zone, check.observation, id, holdings);
             let outside =
                 ResidencyEvent { range_ids, ..event(OUTSIDE, id, format!("copies on {node}")) };
 
             match holdings {
                 _ if !outside.range_ids.is_empty() => found.present.push(outside),
-                Holdings::Ranges(_) => self.cleared.push(id),
+                NodeReplicas::Ranges(_) => self.cleared.push(id),
                 _ if cleared.contains(&id) || zone.spans.is_empty() => self.cleared.push(id),
-                Holdings::Silent if self.holders.contains(&id) => found.present.push(outside),
+                NodeReplicas::Unreachable if self.holders.contains(&id) => {
+                    found.present.push(outside)
+                }
                 _ if self.written_off.contains(&id) => {}
-                Holdings::Silent => {
+                NodeReplicas::Unreachable => {
                     let text = format!("{node} does not answer and may hold an old copy");
                     found.present.push(event(GAP, id, text));
                 }
-                Holdings::Gone => {
+                NodeReplicas::Decommissioned => {
                     self.written_off.push(id);
                     let text =
                         format!("{node} left the cluster unchecked: its disk may hold a copy");
@@ -346,12 +352,12 @@ impl Ledger {
     }
 
     /// Remembers who has copies, allowed or not: a node may be silent by the time it is excluded.
-    fn note_holders(&mut self, zone: &Zone, seen: &Observation) {
+    fn note_holders(&mut self, zone: &Zone, observation: &Observation) {
         let mut holders: BTreeSet<u32> = self.holders.iter().copied().collect();
-        for (node, holdings) in &seen.holdings {
-            if !copies(zone, seen, node.get(), holdings).is_empty() {
+        for (node, holdings) in &observation.holdings {
+            if !copies(zone, observation, node.get(), holdings).is_empty() {
                 holders.insert(node.get());
-            } else if !matches!(holdings, Holdings::Silent) {
+            } else if !matches!(holdings, NodeReplicas::Unreachable) {
                 holders.remove(&node.get());
             }
         }
@@ -378,7 +384,7 @@ impl Ledger {
             let old = self.events.iter_mut().rfind(|old| is_same(old, &new) && touches(old));
             let ids: BTreeSet<u64> =
                 old.iter().flat_map(|old| &old.range_ids).chain(&new.range_ids).copied().collect();
-            new.range_ids = ids.into_iter().take(check.named).collect();
+            new.range_ids = ids.into_iter().take(check.range_ids_max).collect();
             match old {
                 Some(old) => (old.range_ids, old.until_nanos) = (new.range_ids, until_nanos),
                 None => self.events.push(ResidencyEvent { from_nanos, until_nanos, ..new }),
@@ -442,13 +448,13 @@ impl Ledger {
 }
 
 /// The ranges of `zone` that have a copy on `node`, by their word or by that of the node.
-fn copies(zone: &Zone, seen: &Observation, node: u32, holdings: &Holdings) -> Vec<u64> {
-    let ranges = zone.overlaps(&seen.ranges, |range| &range.descriptor);
+fn copies(zone: &Zone, observation: &Observation, node: u32, holdings: &NodeReplicas) -> Vec<u64> {
+    let ranges = zone.overlaps(&observation.ranges, |range| &range.descriptor);
     let ranges = ranges.iter().map(|(range, _)| &range.descriptor);
     let listed = ranges.filter(|range| range.replicas.iter().any(|it| it.node_id == node));
     let held = match holdings {
-        Holdings::Ranges(ranges) => zone.overlaps(ranges, |range| range),
-        Holdings::Silent | Holdings::Gone => Vec::new(),
+        NodeReplicas::Ranges(ranges) => zone.overlaps(ranges, |range| range),
+        NodeReplicas::Unreachable | NodeReplicas::Decommissioned => Vec::new(),
     };
     listed.chain(held.iter().map(|(range, _)| *range)).map(|range| range.range_id).collect()
 }

@@ -35,17 +35,17 @@ fn set(fields: &[(&str, &str)]) -> Result<ZoneChange, ZoneError> {
 }
 
 /// Changes the configuration of an object, which must be possible.
-fn change(zones: &mut ZoneConfigs, path: &ZonePath, change: &ZoneChange) -> Changed {
+fn change(zones: &mut ZoneConfigs, path: &ZonePath, change: &ZoneChange) -> ChangeOutcome {
     let changed = zones.change(path, change, &rules()).expect("it is allowed");
     let mut stored: Vec<(u64, ZoneConfig)> =
         zones.stored().map(|(id, own)| (id, own.clone())).collect();
     match &changed {
-        Changed::Nothing(_) => return changed,
-        Changed::Store(config) => {
+        ChangeOutcome::Nothing(_) => return changed,
+        ChangeOutcome::Store(config) => {
             stored.retain(|(id, _)| *id != path.id());
             stored.push((path.id(), config.clone()));
         }
-        Changed::Remove => stored.retain(|(id, _)| *id != path.id()),
+        ChangeOutcome::Remove => stored.retain(|(id, _)| *id != path.id()),
     }
     *zones = stored.into_iter().collect();
     changed
@@ -162,23 +162,23 @@ fn a_field_comes_from_the_nearest_object_that_sets_it() {
     assert_eq!(zones.source(&table()), DATABASE);
     change(&mut zones, &table(), &set(&[("gc.ttlseconds", "60")]).unwrap());
     change(&mut zones, &default, &set(&[("gc.ttlseconds", "90"), ("num_replicas", "7")]).unwrap());
-    let whole = zones.whole(&table());
-    assert_eq!((whole.num_replicas, whole.gc_ttl_seconds), (Some(5), Some(60)));
+    let effective = zones.effective(&table());
+    assert_eq!((effective.num_replicas, effective.gc_ttl_seconds), (Some(5), Some(60)));
     // A copy stays what it was when it was made.
     change(&mut zones, &table(), &set(&[("num_replicas", "parent")]).unwrap());
     change(&mut zones, &database, &ZoneChange::Discard);
-    assert_eq!(zones.whole(&table()).num_replicas, Some(5));
+    assert_eq!(zones.effective(&table()).num_replicas, Some(5));
     change(&mut zones, &table(), &ZoneChange::Default);
     assert_eq!(zones.own(TABLE), Some(ZoneConfig::default()));
-    assert_eq!(zones.whole(&table()).num_replicas, Some(7));
-    assert_eq!(change(&mut zones, &table(), &ZoneChange::Discard), Changed::Remove);
-    assert_eq!(change(&mut zones, &table(), &ZoneChange::Discard), Changed::Nothing(false));
+    assert_eq!(zones.effective(&table()).num_replicas, Some(7));
+    assert_eq!(change(&mut zones, &table(), &ZoneChange::Discard), ChangeOutcome::Remove);
+    assert_eq!(change(&mut zones, &table(), &ZoneChange::Discard), ChangeOutcome::Nothing(false));
     // The zones of the system do not follow, and go back to what they were.
     let meta = ZonePath::named(NamedZone::Meta);
     change(&mut zones, &meta, &set(&[("gc.ttlseconds", "10")]).unwrap());
-    assert_eq!(zones.whole(&meta).num_replicas, Some(5));
+    assert_eq!(zones.effective(&meta).num_replicas, Some(5));
     change(&mut zones, &meta, &ZoneChange::Discard);
-    assert_eq!(zones.whole(&meta).gc_ttl_seconds, Some(3600));
+    assert_eq!(zones.effective(&meta).gc_ttl_seconds, Some(3600));
     zones.change(&default, &ZoneChange::Discard, &rules()).unwrap_err();
 }
 
@@ -200,7 +200,7 @@ fn what_is_printed_is_read_back() {
     config.set_from_yaml(yaml).unwrap();
     config.lease_preferences =
         Some(constraint::parse_preferences("[[+region=eu], [+a=b, -c=d]]").unwrap());
-    let default = ZoneConfigs::default().whole(&ZonePath::named(NamedZone::Default));
+    let default = ZoneConfigs::default().effective(&ZonePath::named(NamedZone::Default));
     let texts = [
         default.to_sql("RANGE default"),
         default.to_yaml(),
@@ -292,7 +292,7 @@ fn a_configuration_is_replaced_whole() {
 
     // What is read back and written again changes nothing.
     let same = change(&mut zones, &table(), &ZoneChange::Replace(own.fields()));
-    assert_eq!(same, Changed::Nothing(true));
+    assert_eq!(same, ChangeOutcome::Nothing(true));
     assert_eq!(ZoneConfig::decode(&own.encode()), Ok(own));
 
     let fields = vec![(Field::NumReplicas, FieldValue::Int(3))];

@@ -91,7 +91,7 @@ pub enum ZoneChange {
 
 /// What comes of a [`ZoneChange`].
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Changed {
+pub enum ChangeOutcome {
     /// Everything is like that already; false if there was nothing to discard.
     Nothing(bool),
     /// This is to be stored.
@@ -140,7 +140,7 @@ impl ZoneConfigs {
 
     /// The whole configuration of an object, with all it inherits.
     #[must_use]
-    pub fn whole(&self, path: &ZonePath) -> ZoneConfig {
+    pub fn effective(&self, path: &ZonePath) -> ZoneConfig {
         self.inherited(&path.0)
     }
 
@@ -165,7 +165,7 @@ impl ZoneConfigs {
         path: &ZonePath,
         change: &ZoneChange,
         rules: &Rules,
-    ) -> Result<Changed, ZoneError> {
+    ) -> Result<ChangeOutcome, ZoneError> {
         let (id, stored) = (path.id(), self.0.get(&path.id()));
         let mut next = stored.cloned().unwrap_or_default();
         match change {
@@ -174,18 +174,22 @@ impl ZoneConfigs {
             }
             ZoneChange::Discard => {
                 return Ok(if stored.is_some() {
-                    Changed::Remove
+                    ChangeOutcome::Remove
                 } else {
-                    Changed::Nothing(false)
+                    ChangeOutcome::Nothing(false)
                 });
             }
             ZoneChange::Default if built_in(id).is_some() => {
-                return Ok(if stored.is_some() { Changed::Remove } else { Changed::Nothing(true) });
+                return Ok(if stored.is_some() {
+                    ChangeOutcome::Remove
+                } else {
+                    ChangeOutcome::Nothing(true)
+                });
             }
             ZoneChange::Default => next = ZoneConfig::default(),
             ZoneChange::Yaml(text) => {
                 next.set_from_yaml(text)?;
-                next.complete(&self.whole(path));
+                next.complete(&self.effective(path));
             }
             ZoneChange::Set(fields) => self.set(&mut next, path, fields)?,
             ZoneChange::Replace(fields) => {
@@ -199,16 +203,16 @@ impl ZoneConfigs {
             return Err(ZoneError::Unsupported("of time series and tenants"));
         }
         if stored == Some(&next) {
-            return Ok(Changed::Nothing(true));
+            return Ok(ChangeOutcome::Nothing(true));
         }
         // Fields that are valid alone may contradict those that the zone inherits.
         let own = built_in(id).map_or_else(|| next.clone(), |first| next.over(&first));
         own.check_own()?;
-        let whole = own.over(&self.inherited(path.parents()));
-        whole.check(rules)?;
-        whole.check_supported()?;
+        let effective = own.over(&self.inherited(path.parents()));
+        effective.check(rules)?;
+        effective.check_supported()?;
         next.check_matches(&stored.cloned().unwrap_or_default(), rules)?;
-        Ok(Changed::Store(next))
+        Ok(ChangeOutcome::Store(next))
     }
 
     fn set(
@@ -255,7 +259,7 @@ impl ZoneConfigs {
         // in.
         let source = path.0.iter().copied().find(|id| asked_for(*id) || built_in(*id).is_some());
         let unasked = source.filter(|id| !asked_for(*id));
-        let config = self.whole(path).span_config(unasked.and_then(lacks_below));
+        let config = self.effective(path).span_config(unasked.and_then(lacks_below));
         SpanConfig { is_system: path.0.iter().copied().any(is_system), ..config }
     }
 }

@@ -93,7 +93,7 @@ impl Placement {
             partition.auto_constraints = before;
             return Vec::new();
         }
-        let inherited = snapshot.zones.whole(&path.parent());
+        let inherited = snapshot.zones.effective(&path.parent());
         let placing =
             [&inherited.constraints, &inherited.voter_constraints, &inherited.lease_preferences];
         let unplaced = placing.into_iter().flatten().all(Vec::is_empty);

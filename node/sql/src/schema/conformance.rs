@@ -22,7 +22,7 @@ use crdb_proto::admin::{Liveness, Membership, NodeStatus, ZoneConformance};
 use crdb_settings::Version;
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::residency::{ChangeRecord, Check, Ledger};
-use crdb_zoneconfig::{Holdings, Observation, ObservedRange, Zone};
+use crdb_zoneconfig::{NodeReplicas, Observation, ObservedRange, Zone};
 use futures::future::join_all;
 use prost::Message;
 
@@ -86,7 +86,7 @@ impl SqlNode {
         known.end = layout::zone_change_key(catalog.version() + 1, 0);
         let changes: Vec<_> = self.records(known).await?.into_iter().map(|(_, it)| it).collect();
         let check = Check {
-            seen: &seen,
+            observation: &seen,
             version: catalog.version(),
             changes: &changes,
             previous: previous.map(decode).transpose()?,
@@ -94,7 +94,7 @@ impl SqlNode {
             max_offset: crdb_keys::nanos(self.clock.max_offset()),
             events_max: self.limits.residency_events,
             marks_max: self.limits.residency_marks,
-            named: self.limits.ranges_named,
+            range_ids_max: self.limits.ranges_named,
         };
         let zones: BTreeMap<_, _> =
             catalog.zones_in_force().into_iter().map(|it| (it.1.id, it)).collect();
@@ -219,12 +219,14 @@ fn advance(
     }
 }
 
-async fn holdings(peers: &dyn SqlPeers, node: NodeStatus) -> (NodeId, Holdings) {
+async fn holdings(peers: &dyn SqlPeers, node: NodeStatus) -> (NodeId, NodeReplicas) {
     let id = NodeId(node.descriptor.as_ref().map_or(0, |descriptor| descriptor.node_id));
     let holdings = match (node.liveness(), node.membership()) {
-        (Liveness::Live, _) => peers.replicas(id).await.map_or(Holdings::Silent, Holdings::Ranges),
-        (_, Membership::Decommissioned) => Holdings::Gone,
-        _ => Holdings::Silent,
+        (Liveness::Live, _) => {
+            peers.replicas(id).await.map_or(NodeReplicas::Unreachable, NodeReplicas::Ranges)
+        }
+        (_, Membership::Decommissioned) => NodeReplicas::Decommissioned,
+        _ => NodeReplicas::Unreachable,
     };
     (id, holdings)
 }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crdb_keys::{Key, Span, layout};
 use crdb_value::{Result, SqlError, SqlState};
 use crdb_zoneconfig::residency::ChangeRecord;
-use crdb_zoneconfig::{Changed, NamedZone, Zone, ZoneConfig};
+use crdb_zoneconfig::{ChangeOutcome, NamedZone, Zone, ZoneConfig};
 use prost::Message as _;
 
 use super::ddl::Change;
@@ -37,8 +37,8 @@ impl<'a> ZoneAuthor<'a> {
         self,
         target: &str,
         stored: Option<&ZoneConfig>,
-        changed: Changed,
-    ) -> Result<Changed> {
+        changed: ChangeOutcome,
+    ) -> Result<ChangeOutcome> {
         let present = stored.and_then(|stored| stored.owner.as_deref());
         let owner = match self {
             Self::User(_) => present,
@@ -56,12 +56,16 @@ impl<'a> ZoneAuthor<'a> {
             }
         };
         let next = match (changed, stored) {
-            (Changed::Store(next), _) => next,
-            (Changed::Nothing(_), Some(stored)) => stored.clone(),
+            (ChangeOutcome::Store(next), _) => next,
+            (ChangeOutcome::Nothing(_), Some(stored)) => stored.clone(),
             (changed, _) => return Ok(changed),
         };
         let next = ZoneConfig { owner: owner.map(str::to_owned), ..next };
-        Ok(if stored == Some(&next) { Changed::Nothing(true) } else { Changed::Store(next) })
+        Ok(if stored == Some(&next) {
+            ChangeOutcome::Nothing(true)
+        } else {
+            ChangeOutcome::Store(next)
+        })
     }
 }
 

@@ -8,7 +8,7 @@ use crdb_keys::layout;
 use crdb_proto::kv::NodeDescriptor;
 use crdb_settings::{CLUSTER_VERSION, Version};
 use crdb_value::{Result, SqlError, SqlState};
-use crdb_zoneconfig::{Changed, Rules, ZoneChange, ZoneConfig};
+use crdb_zoneconfig::{ChangeOutcome, Rules, ZoneChange, ZoneConfig};
 use prost::Message as _;
 
 use super::ZoneAuthor;
@@ -45,7 +45,7 @@ impl SqlNode {
         let report = |name: ZoneName| {
             let object = name.find(&catalog)?;
             let own = catalog.zones.own(object.path().id());
-            let whole = catalog.zones.whole(&object.governing(&catalog).path());
+            let whole = catalog.zones.effective(&object.governing(&catalog).path());
             let stored = catalog.zones.is_stored(object.path().id());
             Ok(ZoneReport { name, own, stored, whole })
         };
@@ -91,9 +91,9 @@ impl SqlNode {
                 let stored = zones.stored().find(|(id, _)| *id == path.id()).map(|(_, it)| it);
                 let changed = zones.change(&path, change, &rules).map_err(zone_error)?;
                 let config = match author.mark(&object.shown(snapshot), stored, changed)? {
-                    Changed::Nothing(known) => return Ok(Decision::Done(known)),
-                    Changed::Store(config) => Some(config),
-                    Changed::Remove => None,
+                    ChangeOutcome::Nothing(known) => return Ok(Decision::Done(known)),
+                    ChangeOutcome::Store(config) => Some(config),
+                    ChangeOutcome::Remove => None,
                 };
                 let mut change = Change::new(snapshot);
                 match &config {
@@ -103,7 +103,7 @@ impl SqlNode {
                 if placement.is_ok() {
                     change.record_zone(snapshot, object, config.as_ref(), author.name(), now);
                 } else if config.is_some_and(|it| {
-                    it.over(&zones.whole(&path.parent())).needs_placement_version()
+                    it.over(&zones.effective(&path.parent())).needs_placement_version()
                 }) {
                     placement.clone()?;
                 }

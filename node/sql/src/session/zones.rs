@@ -91,7 +91,7 @@ impl Session {
             node.configure_zone(&object, &change, ZoneAuthor::User(&self.info.env.user)).await?;
         let tag = format!("CONFIGURE ZONE {}", u8::from(known));
         let shortage = node.catalog().latest().and_then(|catalog| {
-            let whole = catalog.zones.whole(&object.governing(&catalog).path());
+            let whole = catalog.zones.effective(&object.governing(&catalog).path());
             topology.shortage(&object.shown(&catalog), &whole)
         });
         let notices = shortage.into_iter().map(Notice::new).collect();

@@ -37,7 +37,7 @@ pub(super) fn rows(info: &SessionInfo, catalog: &CatalogData, of: &RangesOf) -> 
         for (partition, zone) in table.primary.partitioning.partitions.iter().zip(zones) {
             let parent = partition.parent.and_then(|id| table.primary.partitioning.get(id));
             let own = catalog.zones.own(zone.path().id());
-            let whole = catalog.zones.whole(&zone.governing(catalog).path());
+            let whole = catalog.zones.effective(&zone.governing(catalog).path());
             rows.push(vec![
                 Datum::text(object.database.as_str()),
                 Datum::text(table.name.as_str()),

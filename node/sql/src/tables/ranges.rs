@@ -243,8 +243,8 @@ fn equivalent_query(spans: &[Span], details: bool) -> String {
 fn zone_config(catalog: &CatalogData, zones: &[(Span, ZonePath)], key: &Key) -> Datum {
     let found = zones.get(zones.partition_point(|(span, _)| span.end <= *key));
     let config = match found.filter(|(span, _)| span.contains_key(key)) {
-        Some((_, path)) => catalog.zones.whole(path),
-        None => catalog.zones.whole(&ZonePath::named(NamedZone::Default)),
+        Some((_, path)) => catalog.zones.effective(path),
+        None => catalog.zones.effective(&ZonePath::named(NamedZone::Default)),
     };
     let fields = config.fields().into_iter().map(|(field, value)| {
         let value = match value {

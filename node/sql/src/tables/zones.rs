@@ -94,7 +94,7 @@ pub(super) fn row(info: &SessionInfo, catalog: &CatalogData, target: &ZoneTarget
     let path = governing.path();
     let as_written = path == object.path() && !matches!(object, ZoneObject::Named(_));
     let shown = if as_written { target.to_string() } else { governing.shown(catalog) };
-    let sql = catalog.zones.whole(&path).to_sql(&shown);
+    let sql = catalog.zones.effective(&path).to_sql(&shown);
     Ok(vec![text(shown), text(sql)])
 }
 
@@ -140,7 +140,7 @@ pub(crate) fn internal_rows(info: &SessionInfo) -> Vec<Row> {
     let row = |(object, shown): (ZoneObject, String)| {
         let path = object.path();
         let own = catalog.zones.own(path.id()).unwrap_or_default();
-        let whole = catalog.zones.whole(&path);
+        let whole = catalog.zones.effective(&path);
         let (zone, subzone) = split_zone_id(path.id());
         let int = |id: u64| Datum::Int(id.cast_signed());
         let mut row = vec![int(zone), int(subzone), text(shown.as_str())];

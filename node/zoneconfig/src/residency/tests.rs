@@ -27,7 +27,7 @@ fn run_script(path: &Path) {
 struct World {
     zone: Zone,
     range: RangeDescriptor,
-    seen: Observation,
+    observation: Observation,
     changes: Vec<ChangeRecord>,
     /// Only the stored form outlives a check, as if the node restarted each time.
     stored: Vec<u8>,
@@ -38,12 +38,12 @@ struct World {
 
 impl World {
     fn add_node(&mut self, region: &str) {
-        let id = u32::try_from(self.seen.stores.len()).unwrap() + 1;
-        self.seen.stores.push(StoreInfo {
+        let id = u32::try_from(self.observation.stores.len()).unwrap() + 1;
+        self.observation.stores.push(StoreInfo {
             locality: vec![("region".to_owned(), region.to_owned())],
             ..StoreInfo::empty(NodeId(id))
         });
-        self.seen.holdings.insert(NodeId(id), Holdings::Ranges(Vec::new()));
+        self.observation.holdings.insert(NodeId(id), NodeReplicas::Ranges(Vec::new()));
     }
 
     fn place(&mut self, nodes: &[u32]) {
@@ -60,9 +60,9 @@ impl World {
 
     fn check(&mut self, now: u64, how: &[&str]) -> String {
         let status = (how != ["unavailable"]).then(Default::default);
-        self.seen.ranges = vec![ObservedRange { descriptor: self.range.clone(), status }];
+        self.observation.ranges = vec![ObservedRange { descriptor: self.range.clone(), status }];
         let check = Check {
-            seen: &self.seen,
+            observation: &self.observation,
             version: self.changes.len() as u64,
             changes: &self.changes,
             previous: self.previous.replace(now),
@@ -70,7 +70,7 @@ impl World {
             max_offset: SECOND,
             events_max: self.events_max,
             marks_max: self.marks_max,
-            named: 4,
+            range_ids_max: 4,
         };
         let mut ledger = Ledger::decode(&self.stored[..]).unwrap();
         match how {
@@ -105,13 +105,13 @@ impl goldenscript::Runner for World {
             }
             ("node", [id, state]) => {
                 let holdings = match *state {
-                    "silent" => Holdings::Silent,
-                    "gone" => Holdings::Gone,
-                    "holds" => Holdings::Ranges(vec![self.range.clone()]),
-                    "empty" => Holdings::Ranges(Vec::new()),
+                    "silent" => NodeReplicas::Unreachable,
+                    "gone" => NodeReplicas::Decommissioned,
+                    "holds" => NodeReplicas::Ranges(vec![self.range.clone()]),
+                    "empty" => NodeReplicas::Ranges(Vec::new()),
                     _ => return Err("unknown state".into()),
                 };
-                self.seen.holdings.insert(NodeId(id.parse()?), holdings);
+                self.observation.holdings.insert(NodeId(id.parse()?), holdings);
             }
             ("change", [at, actor, constraints]) => {
                 self.zone.config.constraints = constraint::parse(constraints)?;
