@@ -1,9 +1,9 @@
-//! Figures of three real nodes on this machine: what a statement costs the servers and how long the
-//! cluster is silent after a kill. `cargo xtask bench` builds optimised programs and runs this.
+//! Benchmark of three local nodes: CPU time per statement, and the write outage after a kill.
+//! `cargo xtask bench` builds optimised binaries and runs it.
 //!
-//! It asserts nothing about time: it prints a table for people. Load comes from this process, whose
-//! own processor time is not counted; servers and clients share the machine's processors, so the
-//! rates say less than the CPU-µs per statement.
+//! It prints a table and asserts nothing about time. The load comes from this process, whose own
+//! CPU time is not counted. Servers and clients share the cores, so CPU-µs per statement is more
+//! meaningful than throughput.
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
 use std::sync::Arc;
@@ -16,13 +16,13 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_postgres::{Client, Statement};
 
-/// How long each load runs, after a quarter of it to warm up.
+/// The duration of each load in seconds. A warm-up of a quarter of this precedes it.
 const LOAD_S: u64 = 12;
-/// Clients at once.
+/// The numbers of concurrent clients.
 const CLIENTS: [usize; 3] = [1, 64, 256];
-/// How many rows point reads choose from.
+/// The number of rows that point reads choose from.
 const ROWS: i64 = 10_000;
-/// Bytes of a row's value, as in etcd's benchmark.
+/// The size of a row's value, as in etcd's benchmark.
 const VALUE_BYTES: usize = 256;
 
 #[tokio::main(flavor = "multi_thread", worker_threads = 2)]
@@ -61,7 +61,7 @@ enum Kind {
     PointRead,
 }
 
-/// Processor time and resident memory of the nodes while nobody asks anything.
+/// Prints the CPU time and resident memory of idle nodes.
 async fn idle(cluster: &TestCluster) -> Result<()> {
     let before = cluster.cpu()?;
     let began = Instant::now();
@@ -121,7 +121,8 @@ async fn load(
     Ok(())
 }
 
-/// One client; returns how long each statement took that ended while it counted.
+/// Runs one client, and returns the latencies of the statements that ended while `counting` was
+/// set.
 async fn work(
     client: Client,
     kind: Kind,
@@ -154,7 +155,7 @@ async fn one(client: &Client, statement: &Statement, kind: Kind, next: &AtomicI6
             client.execute(statement, &[&n, &value]).await?;
         }
         Kind::PointRead => {
-            // A stride that is prime to the number of rows visits all of them.
+            // A stride that is coprime to the number of rows visits all of them.
             let key = n.wrapping_mul(7919).rem_euclid(ROWS);
             client.query_one(statement, &[&key]).await?;
         }
@@ -162,7 +163,7 @@ async fn one(client: &Client, statement: &Statement, kind: Kind, next: &AtomicI6
     Ok(())
 }
 
-/// From the start of the process to the first answered statement, for a node that was stopped.
+/// Measures the time from a node's restart to its first successful statement.
 async fn restart(cluster: &mut TestCluster) -> Result<()> {
     let node = cluster.node(2)?;
     node.kill();
@@ -173,7 +174,8 @@ async fn restart(cluster: &mut TestCluster) -> Result<()> {
     cluster.wait_replicated(3).await
 }
 
-/// From `kill -9` of the node with the most leases to the next acknowledged write elsewhere.
+/// Measures the time from `kill -9` of the node with the most leases to the next acknowledged
+/// write.
 async fn gap(cluster: &mut TestCluster, round: u32) -> Result<()> {
     let status = cluster.node(1)?.status().await?;
     let most = status.nodes.iter().max_by_key(|node| node.leases).context("no nodes")?;

@@ -1,12 +1,13 @@
-//! Open-loop load through real connection pools, to see what clients notice of a load balancer.
+//! Open-loop load through real connection pools, to measure how a load balancer affects clients.
 //!
-//! Each kind of client is a small program beside this file. It prints `ready`, then runs the
+//! Each kind of client is a small program next to this file. It prints `ready`, then runs the
 //! statement once for each request number on its input and prints `NUMBER ok` or `NUMBER FAILURE`.
 //! This program keeps the schedule and the counts, so they mean the same for every client.
 //!
 //! Invariants:
-//! 1. Requests are due at a fixed rate whatever the answers do, and latency counts from then.
-//! 2. Every request ends as a success or as a named failure; 57P01 alone is retried.
+//! 1. Requests are due at a fixed rate regardless of the responses, and latency counts from the due
+//!    time.
+//! 2. Every request ends as a success or as a named failure. Only 57P01 is retried.
 
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
@@ -29,7 +30,7 @@ const JAVA_PACKAGES: [&str; 3] = [
     "org.postgresql:postgresql:42.7.15",
     "org.slf4j:slf4j-api:2.0.17",
 ];
-/// How long a client may take to start, and to answer after the last request.
+/// The timeout for a client to start, and to respond after the last request.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Puts steady load on an address and counts every failed or slow statement.
@@ -39,22 +40,22 @@ const PATIENCE: Duration = Duration::from_secs(60);
 struct Options {
     /// HOST:PORT of a node or a load balancer
     address: String,
-    /// The clients, which run at the same time; they need python3, java with mvn, and go
+    /// Clients to run concurrently; they need python3, java with mvn, and go
     #[arg(long, value_delimiter = ',', default_value = "psycopg,per-request,hikari,pgx")]
     clients: Vec<Client>,
-    /// Connections of each client
+    /// Connections per client
     #[arg(long, default_value_t = 50)]
     connections: u32,
-    /// Statements a second of each client
+    /// Statements per second for each client
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     rate: u32,
-    /// How long the load lasts
+    /// Duration of the load, in seconds
     #[arg(long, default_value_t = 60)]
     seconds: u32,
-    /// Milliseconds from which a statement counts as slow
+    /// Latency in milliseconds from which a statement counts as slow
     #[arg(long, default_value_t = 500)]
     slow_ms: u64,
-    /// The statement
+    /// SQL statement to run
     #[arg(long, default_value = "SELECT 1")]
     statement: String,
     /// Passed by `cargo bench`
@@ -71,7 +72,7 @@ enum Client {
 }
 
 impl Client {
-    /// Fetches what the client needs into `dir`, and returns the command that starts it.
+    /// Installs the client's dependencies in `dir`, and returns the command that starts it.
     fn prepare(self, dir: &Path) -> Result<Command> {
         let mut command;
         match self {

@@ -1,8 +1,9 @@
-//! Real drivers and frameworks connect to a real node, and create, read, update and delete rows.
+//! Tests of real drivers and ORMs: each connects to a node and creates, reads, updates and deletes
+//! rows.
 //!
-//! Each directory here holds the programs of one tool chain, with the versions of what they import.
-//! It is copied into the cache and installed there once. A program gets a node of its own with the
-//! empty table `item`, checks its own answers, and says by its exit status how that went.
+//! Each directory here holds the programs of one tool chain and pins their dependencies. It is
+//! copied into the cache and installed there once. Each program gets its own node with the empty
+//! table `item`, checks its own results, and reports through its exit status.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use crdb_workload::process::TestCluster;
 const ITEM: &str = "CREATE TABLE item (id INT8 PRIMARY KEY, name TEXT, price NUMERIC(6, 2), \
                     at TIMESTAMPTZ(3), tags TEXT[], doc JSONB)";
 
-/// A directory with programs, and the shell commands that install and start them.
+/// A directory of client programs, and the shell commands that install and start them.
 struct ToolChain {
     dir: &'static str,
     install: &'static str,
@@ -41,7 +42,7 @@ const JAVA: ToolChain = ToolChain {
 };
 const PRISMA: ToolChain = ToolChain {
     dir: "prisma",
-    // The client needs no engine, but the generator downloads one unless it is shown a file.
+    // The client needs no engine, but the generator downloads one unless the variable names a file.
     install: "npm install --no-audit --ignore-scripts && \
               CHECKPOINT_DISABLE=1 PRISMA_SCHEMA_ENGINE_BINARY=/bin/true npx prisma generate",
     start: "node client.mjs",
@@ -84,7 +85,7 @@ impl ToolChain {
     }
 }
 
-/// A node with the table `item`, and the variables by which clients find it.
+/// Starts a node with the table `item`. Also returns the environment that points clients to it.
 async fn database() -> Result<(TestCluster, Vec<(String, String)>)> {
     let mut cluster = TestCluster::start(1).await?;
     let node = cluster.node(1)?;

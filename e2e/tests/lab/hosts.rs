@@ -1,7 +1,7 @@
-//! The hosts of the lab: network namespaces on one bridge, without a route to anything else.
+//! The hosts of the lab: network namespaces on one bridge, with no route to anything else.
 //!
-//! They share a working directory and a process namespace. Its first process ends when the test
-//! does, however that happens, and the kernel then ends every node and HAProxy with it.
+//! They share a working directory and a PID namespace. The namespace's init process exits when the
+//! test ends for any reason, and the kernel then kills every node and HAProxy.
 
 use std::fmt::Debug;
 use std::io::{BufRead as _, BufReader};
@@ -22,21 +22,22 @@ pub(crate) struct Hosts {
     dir: TempDir,
 }
 
-/// One of the hosts.
+/// A handle for running commands on one host.
 #[derive(Clone, Copy)]
 pub(crate) struct Host<'a> {
     hosts: &'a Hosts,
     name: &'a str,
 }
 
-/// What commands printed.
+/// The output of one or more commands.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
-/// A command in `dir`. Anybody but root needs `user_flags` to get a user namespace.
+/// Builds a command that runs in `dir`. Users other than root need `user_flags` to get a user
+/// namespace.
 fn command(program: &str, user_flags: [&str; 2], dir: &Path) -> Command {
     let mut command = Command::new(program);
     let path = format!("{}/bin:/usr/sbin:/usr/bin:/sbin:/bin", dir.display());
@@ -74,7 +75,7 @@ impl Hosts {
 
 impl Drop for Hosts {
     fn drop(&mut self) {
-        // This closes stdin first.
+        // `wait` closes stdin first, which makes the init process exit.
         drop(self.init.wait());
     }
 }
@@ -98,19 +99,19 @@ impl Host<'_> {
         Ok(Output { stdout, stderr })
     }
 
-    /// Types statements into the SQL shell.
+    /// Pipes statements into the SQL shell.
     pub(crate) async fn sql(self, statements: &str) -> Result<Output> {
         self.run("cockroach sql --insecure", statements).await
     }
 
-    /// The rows of a query, with tabs between the columns.
+    /// Returns the rows of a query, with tabs between the columns.
     pub(crate) async fn rows(self, query: &str) -> Result<Vec<String>> {
         let output = self.sql(&format!("{query};")).await?;
         Ok(output.stdout.lines().skip(1).map(str::to_owned).collect())
     }
 }
 
-/// Polls until `look` finds what is `expected`.
+/// Polls until `check` returns `expected`.
 pub(crate) async fn eventually<T: PartialEq<E> + Debug, E: Debug>(
     expected: E,
     look: impl AsyncFn() -> Result<T>,

@@ -1,6 +1,6 @@
 //! The high-availability lab, run from the text of `docs/lab.md` with its ports and host names.
 //!
-//! `text` reads the steps, `hosts` runs their commands, and `promises` checks each outcome.
+//! `text` parses the steps, `hosts` runs their commands, and `outcomes` checks the result of each.
 
 mod hosts;
 mod promises;
@@ -13,12 +13,12 @@ use hosts::{Hosts, Output};
 use text::{Action, Step};
 use tokio::time::Instant;
 
-/// The host of the steps that need only one.
+/// The host for the single-machine steps.
 const LAPTOP: &str = "laptop";
 const REGIONS: [&str; 3] = ["us-east-1", "us-west-1", "eu-central-1"];
 const REGIONAL_STEPS: [&str; 5] = ["L9", "F2", "L10", "L11", "L12"];
 
-/// Types the commands of a step on `home`, except that a node starts on the host it advertises.
+/// Runs the commands of a step on `home`, except that a node starts on the host it advertises.
 async fn perform(hosts: &Hosts, home: &str, step: &Step) -> Result<Output> {
     let mut all = Output::default();
     for action in &step.actions {
@@ -55,7 +55,7 @@ async fn the_lab_runs_as_written() -> Result<()> {
         let promise = promises::check(name, &hosts, &output).await.with_context(|| {
             format!("step {name} broke its promise after:\n{}{}", output.stdout, output.stderr)
         })?;
-        // Unlike `println!`, this shows when the test passes, too.
+        // Unlike `println!`, this is also shown when the test passes.
         writeln!(std::io::stderr(), "{name:<4}{:>4} s  {promise}", started.elapsed().as_secs())?;
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! What each step of the lab promises. Each check returns a sentence that says what it asserted.
+//! The expected outcome of each lab step. Each check returns a sentence that describes what it
+//! asserted.
 
 use std::collections::BTreeSet;
 
@@ -7,12 +8,13 @@ use anyhow::{Result, bail, ensure};
 use crate::hosts::{Host, Hosts, Output, eventually};
 use crate::{LAPTOP, REGIONAL_STEPS, REGIONS};
 
-/// Asks which node serves the connection.
+/// A query for the id of the node that serves the connection.
 pub(crate) const WHICH_NODE: &str = "SELECT crdb_internal.node_id() AS node;\n";
 
 const ALL_REPLICAS: &str = "SELECT DISTINCT replicas FROM [SHOW CLUSTER RANGES]";
 const DECOMMISSIONED: &str = "No more data reported on target nodes.";
-/// The values of `customers.region`, which also name the stores. Customer `n` is in `n % 3`.
+/// The values of `customers.region`, which are also the store names. Customer `n` is in region `n %
+/// 3`.
 const STORES: [&str; 3] = ["us-east", "us-west", "eu-central"];
 
 impl Output {
@@ -34,7 +36,7 @@ async fn expect_rows(host: Host<'_>, query: &str, expected: &[&str]) -> Result<(
     Ok(())
 }
 
-/// Checks the promise of `step`, whose commands printed `output`.
+/// Checks the outcome of `step`, whose commands printed `output`.
 pub(crate) async fn check(step: &str, hosts: &Hosts, output: &Output) -> Result<&'static str> {
     match step {
         _ if REGIONAL_STEPS.contains(&step) => regions(step, hosts.host(REGIONS[0]), output).await,
@@ -43,7 +45,8 @@ pub(crate) async fn check(step: &str, hosts: &Hosts, output: &Output) -> Result<
     }
 }
 
-/// These checks wait for nothing, so that each command follows the last as fast as in a script.
+/// Checks the replication steps. Nothing here waits, so the commands follow each other as fast as
+/// in a script.
 async fn replication(step: &str, host: Host<'_>, output: &Output) -> Result<&'static str> {
     Ok(match step {
         "L1" => {
@@ -135,7 +138,7 @@ async fn regions(step: &str, host: Host<'_>, output: &Output) -> Result<&'static
     })
 }
 
-/// For each store, how many customers of each region it has in any version, under any key.
+/// Counts, for each store, the customers of each region that it holds in any version under any key.
 async fn stored_customers(host: Host<'_>) -> Result<Vec<[usize; 3]>> {
     let mut counts = Vec::new();
     for store in STORES {
@@ -162,7 +165,8 @@ async fn rows_are_in_their_regions(host: Host<'_>) -> Result<()> {
     zone.says("+region=eu-central-1")?;
     host.run("cockroach zone rm defaultdb.customers@customers_pkey --insecure", "").await?;
 
-    // Fresh writes are in the write-ahead log, uncompressed, so this needs no code of the database.
+    // Fresh writes are uncompressed in the write-ahead log, so `grep` finds them without help from
+    // the database.
     let insert =
         "INSERT INTO customers VALUES (31, 'us-west', 'Hopper'), (32, 'eu-central', 'Noether');";
     host.sql(insert).await?;

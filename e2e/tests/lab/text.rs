@@ -1,24 +1,24 @@
-//! Reads the steps of the lab from its page.
+//! Parser for the steps in `docs/lab.md`.
 
 use anyhow::{Context as _, Result, bail};
 
 const SQL_VERBS: [&str; 5] = ["ALTER", "CREATE", "INSERT", "SELECT", "SHOW"];
 
-/// A section of the page.
+/// One section of the lab page.
 pub(crate) struct Step {
     /// The first word of the heading: `L1`, or `F1` for a fixture.
     pub(crate) name: String,
     pub(crate) actions: Vec<Action>,
 }
 
-/// Something that the reader types.
+/// A command or file that the reader of the lab types.
 pub(crate) enum Action {
     Shell(String),
     Sql(String),
     HaproxyConfig(String),
 }
 
-/// The steps of a page, in order.
+/// Returns the steps of a page, in order.
 pub(crate) fn steps(page: &str) -> Result<Vec<Step>> {
     page.split("\n### ").skip(1).map(step).collect()
 }

@@ -1,9 +1,10 @@
-//! Ranges that depend on a snapshot which outlasts several election timeouts.
+//! Availability of ranges whose quorum depends on a snapshot that outlasts several election
+//! timeouts.
 
 use anyhow::Result;
 use crdb_workload::outage::CutOff;
 
-/// n3 needs a snapshot of four seconds.
+/// Sets up a cluster in which n3 needs a snapshot that takes four seconds.
 async fn cut_off() -> Result<CutOff> {
     CutOff::new(4_200, "1 MiB", Some("raftstore.log_bytes_max=100000")).await
 }

@@ -1,4 +1,4 @@
-//! What a node is told that makes no sense: it says so, and nothing is lost.
+//! Invalid flags, stores and network input: the node reports an error and loses nothing.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::cluster::{Node, PATIENCE, TestCluster, binary, within};
 
-/// Sends bytes and waits until the node closes the connection, which it has to do in time.
+/// Sends bytes and waits until the node closes the connection.
 async fn send_and_wait(port: u16, bytes: &[u8]) -> Result<Vec<u8>> {
     let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
     stream.write_all(bytes).await?;
@@ -75,7 +75,7 @@ fn startup_packet() -> Vec<u8> {
     [&length.to_be_bytes()[..], body].concat()
 }
 
-/// Runs the binary to its end: exit code and stderr.
+/// Runs the binary to completion and returns its exit code and stderr.
 async fn run(args: &[&str]) -> Result<(Option<i32>, String)> {
     let output = Command::new(binary()?).args(args).kill_on_drop(true).output();
     let output = tokio::time::timeout(Duration::from_secs(30), output).await??;
@@ -167,7 +167,7 @@ async fn a_store_of_another_cluster_is_refused_and_kept() -> Result<()> {
     Ok(())
 }
 
-/// Forwards every connection to `to`, as a balancer that picked the wrong node would.
+/// Forwards every connection to the port `to`, like a load balancer that picked the wrong node.
 async fn balancer(listener: TcpListener, to: u16) {
     let mut pipes = tokio::task::JoinSet::new();
     while let Ok((mut client, _)) = listener.accept().await {
@@ -184,7 +184,7 @@ async fn a_balancer_in_a_peers_place_confuses_nobody() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     cluster.node(1)?.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY)").await?;
-    // Node 3 goes, and a proxy to node 2 takes its address.
+    // Node 3 stops, and a proxy to node 2 takes over its address.
     cluster.node(3)?.kill();
     let port = cluster.node(3)?.port;
     let deadline = Instant::now() + Duration::from_secs(10);
@@ -201,7 +201,7 @@ async fn a_balancer_in_a_peers_place_confuses_nobody() -> Result<()> {
         let sql = format!("UPSERT INTO t VALUES ({id})");
         cluster.node(id % 2 + 1)?.execute_retrying(&sql).await?;
     }
-    // Node 2 refuses, as soon as somebody looks for node 3 again.
+    // Node 2 rejects the stream as soon as a peer dials node 3 again.
     let log = cluster.node(2)?.store.join("logs/crdb.log");
     let deadline = Instant::now() + PATIENCE;
     while !std::fs::read_to_string(&log)?.contains("the stream is meant for n3") {

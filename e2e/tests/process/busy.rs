@@ -1,5 +1,5 @@
-//! Statements that compute for minutes: the node serves all others meanwhile, and they stop when
-//! they are told to.
+//! CPU-bound statements: the node keeps serving other sessions, and the statements can be
+//! cancelled.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use tokio_postgres::{CancelToken, Client, NoTls};
 
 use crate::cluster::{Node, PATIENCE, rows, within};
 
-/// Takes hours over the rows of this test: for each row of the join a scan, and for each hundredth
-/// row of that another one.
+/// A query that takes hours on this test's rows: it runs a scan for each row of the join, and
+/// another for every hundredth row of that scan.
 const ENDLESS: &str = "SELECT count(*) FROM ft AS a JOIN ft AS b ON a.b = b.b WHERE EXISTS (\
      SELECT 1 FROM ft AS c WHERE b.b % 100 = c.b % 100 AND NOT EXISTS (\
      SELECT 1 FROM ft AS d WHERE a.b = d.b))";
 const ROWS: usize = 10_000;
-/// As many statements as a small machine has threads several times over.
+/// The number of concurrent statements, several times the threads of a small machine.
 const STATEMENTS: usize = 20;
 
 /// Statements that run until they are stopped.
@@ -28,7 +28,7 @@ struct Running {
 }
 
 impl Running {
-    /// Begins one more; it ends with the code of its error.
+    /// Starts one more statement. Its task returns the SQLSTATE that ends it.
     fn begin(&mut self, client: Client) {
         self.tokens.push(client.cancel_token());
         self.statements.spawn(async move {
@@ -39,7 +39,7 @@ impl Running {
         });
     }
 
-    /// The code with which the next one ends.
+    /// Waits for the next statement to end and returns its SQLSTATE.
     async fn ended(&mut self) -> Result<Option<SqlState>> {
         let ended = tokio::time::timeout(PATIENCE, self.statements.join_next());
         ended.await.context("no statement stopped")?.context("none is left")??

@@ -1,4 +1,5 @@
-//! The commands as a person types them: the three of the lab, the shell, the demo.
+//! The command line as a user types it: the three start commands of the lab, the shell and the
+//! demo.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -13,7 +14,7 @@ use tokio::process::Command;
 
 use crate::cluster::{Node, PATIENCE, binary, until};
 
-/// What a command that ended left behind.
+/// The exit code and output of a finished command.
 #[derive(Debug)]
 pub(crate) struct Ended {
     pub(crate) code: Option<i32>,
@@ -21,7 +22,7 @@ pub(crate) struct Ended {
     pub(crate) stderr: String,
 }
 
-/// Runs the binary in `dir` to its end.
+/// Runs the binary in `dir` to completion.
 pub(crate) async fn run<A: AsRef<OsStr>>(dir: &Path, args: &[A]) -> Result<Ended> {
     let output = Command::new(binary()?)
         .args(args)
@@ -54,7 +55,7 @@ impl Detached {
 impl Drop for Detached {
     fn drop(&mut self) {
         if let Some(pid) = self.pid() {
-            // It may have ended by itself.
+            // It may have exited already.
             kill_process(pid, Signal::KILL).unwrap_or_default();
         }
     }
@@ -67,7 +68,7 @@ const STATUS_HEADER: &str =
 async fn the_three_commands_of_the_lab_form_a_cluster() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let dir = dir.path();
-    // Somebody has the default HTTP port: this test, or whoever it was before.
+    // Make sure that the default HTTP port is taken. If the bind fails, it already is.
     let _taken = std::net::TcpListener::bind("127.0.0.1:8080");
     let ports = [reserve_port()?, reserve_port()?, reserve_port()?];
     let nodes = start_three(dir, ports).await?;
@@ -91,7 +92,7 @@ async fn the_three_commands_of_the_lab_form_a_cluster() -> Result<()> {
     stop(nodes).await
 }
 
-/// Types the three commands, and the first of them once more.
+/// Runs the three start commands, then repeats the first.
 async fn start_three(dir: &Path, ports: [u16; 3]) -> Result<Vec<Detached>> {
     let join = ports.map(|port| format!("localhost:{port}")).join(",");
     let mut nodes = Vec::new();
@@ -120,7 +121,7 @@ async fn start_three(dir: &Path, ports: [u16; 3]) -> Result<Vec<Detached>> {
             ensure!(started.stderr.contains(line), "{line}: {}", started.stderr);
         }
     }
-    // The last command returned when all three served: nothing has to be waited for.
+    // The last command returns only when all three nodes serve, so no wait is needed.
     let host = format!("--host=localhost:{}", ports.first().context("three ports")?);
     let all = run(dir, &["node", "ls", "--insecure", &host]).await?;
     ensure!(all.stdout == "id\n1\n2\n3\n", "{} {}", all.stdout, all.stderr);
@@ -131,7 +132,7 @@ async fn start_three(dir: &Path, ports: [u16; 3]) -> Result<Vec<Detached>> {
     Ok(nodes)
 }
 
-/// Each node has the address it was given, and ids follow the list.
+/// Checks that each node has the address it was given, and that ids follow the order of `--join`.
 async fn status_of_three(dir: &Path, ports: [u16; 3]) -> Result<()> {
     let host = format!("--host=localhost:{}", ports.last().context("three ports")?);
     until("three live nodes", async || {
@@ -164,7 +165,7 @@ async fn client_commands(dir: &Path, ports: [u16; 3]) -> Result<()> {
     Ok(())
 }
 
-/// Ends detached nodes; each takes its pid file with it.
+/// Stops detached nodes and waits until each has removed its pid file.
 async fn stop(nodes: Vec<Detached>) -> Result<()> {
     for node in &nodes {
         kill_process(node.pid().context("no pid file")?, Signal::TERM)?;
@@ -175,7 +176,7 @@ async fn stop(nodes: Vec<Detached>) -> Result<()> {
     Ok(())
 }
 
-/// The shell as scripts use it.
+/// Checks the non-interactive shell.
 async fn shell(dir: &Path, url: &str) -> Result<()> {
     let connect = format!("--url={url}");
     fs::write(dir.join("inner.sql"), "SELECT 'from a file';\n")?;
@@ -251,7 +252,7 @@ async fn a_demo_of_three_nodes_leaves_nothing() -> Result<()> {
     }
     ensure!(fs::read_dir(dir.path())?.next().is_none(), "something is left");
 
-    // Ended from outside while its shell waits for input.
+    // SIGTERM stops the demo while its shell waits for input.
     let mut demo = Command::new(binary()?)
         .arg("demo")
         .env("TMPDIR", dir.path())
@@ -268,7 +269,7 @@ async fn a_demo_of_three_nodes_leaves_nothing() -> Result<()> {
     .await?;
     let pid = demo.id().and_then(|pid| i32::try_from(pid).ok()).and_then(Pid::from_raw);
     kill_process(pid.context("it runs")?, Signal::TERM)?;
-    // Waiting for the process would close its input, which ends the shell as well.
+    // `wait` would close stdin, which also ends the shell.
     let input = demo.stdin.take();
     let status = tokio::time::timeout(PATIENCE, demo.wait()).await??;
     drop(input);

@@ -1,4 +1,4 @@
-//! Real `crdb` processes in a temporary directory, killed when the test lets go of them.
+//! Helpers for querying and polling the `crdb` processes of a test.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ pub(crate) use crdb_workload::process::{Node, PATIENCE, TestCluster, binary, con
 use tokio::time::Instant;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-/// The rows of an answer, columns joined by spaces.
+/// Runs a query and returns its rows, with columns joined by spaces.
 pub(crate) async fn rows(client: &Client, sql: &str) -> Result<Vec<String>> {
     let answer = within(client.simple_query(sql)).await.with_context(|| sql.to_owned())?;
     let row = |message| match message {
@@ -20,7 +20,7 @@ pub(crate) async fn rows(client: &Client, sql: &str) -> Result<Vec<String>> {
     Ok(answer.into_iter().filter_map(row).collect())
 }
 
-/// Looks until `check` finds something; `what` did not come about if that takes too long.
+/// Polls until `check` returns a value. An error ends the wait; `what` names the awaited event.
 pub(crate) async fn until<T>(
     what: &str,
     mut check: impl AsyncFnMut() -> Result<Option<T>>,

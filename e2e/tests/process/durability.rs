@@ -1,4 +1,4 @@
-//! No acknowledged row is lost, and none is written twice, whatever is killed when.
+//! Durability under `kill -9`: no acknowledged row is lost, and none is written twice.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::cluster::{Node, TestCluster, connect, rows, within};
 
-/// Rounds of kills; a soak asks for more.
+/// The number of kill rounds, which a soak run raises.
 fn rounds() -> u32 {
     std::env::var("CRDB_SOAK_ROUNDS").ok().and_then(|n| n.parse().ok()).unwrap_or(3)
 }
@@ -49,7 +49,7 @@ async fn keeps_acknowledged_rows_over_the_kill_of_all_nodes() -> Result<()> {
     let mut random = StdRng::seed_from_u64(seed);
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
-    // Without a primary key of its own, so that a row written twice shows.
+    // No primary key, so that a row written twice is visible.
     cluster.node(1)?.execute_retrying("CREATE TABLE t (id INT)").await?;
     let mut acknowledged = BTreeSet::new();
     for round in 0..rounds() {
@@ -129,15 +129,15 @@ async fn keeps_acknowledged_rows_while_nodes_are_killed_in_turn() -> Result<()> 
     Ok(())
 }
 
-/// A copy knows nothing of what its node promised since it was made. It must not take part for a
-/// moment: the node it is a copy of, which has everything, would be the one to stop.
+/// A copied store lacks the votes and log entries that its node acknowledged since. It must never
+/// join, or the up-to-date original would be the process that stops.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_of_a_store_does_not_start_beside_its_node() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     let client = cluster.node(1)?.connect().await?;
     client.batch_execute("CREATE TABLE t (k INT PRIMARY KEY); INSERT INTO t VALUES (1)").await?;
-    // Made while the node is down, so that nothing is wrong with it but its age.
+    // Copy while the node is down, so that the copy is consistent and only stale.
     cluster.node(2)?.kill();
     let (original, join) = (cluster.node(2)?.store.clone(), cluster.node(1)?.address());
     let dir = tempfile::tempdir()?;
@@ -162,7 +162,7 @@ async fn a_node_whose_store_is_wiped_stops_and_comes_back_as_a_new_one() -> Resu
     cluster.wait_replicated(3).await?;
     let node = cluster.node(3)?;
     node.connect().await?.batch_execute("CREATE TABLE t (k INT); INSERT INTO t VALUES (1)").await?;
-    // In one step, so that the node cannot add a file half-way.
+    // A rename is atomic, so the node cannot add a file half-way through.
     std::fs::rename(&node.store, node.store.with_extension("gone"))?;
     let status = node.exit(Duration::from_secs(60)).await?;
     let told = node.log_line_with("were removed while the node ran");

@@ -1,4 +1,4 @@
-//! Files as people save them, through the real shell and a real node.
+//! Files in unusual encodings, loaded through the real shell into a real node.
 
 use std::fs;
 use std::path::Path;
@@ -8,7 +8,7 @@ use tokio::process::Command;
 
 use crate::cluster::{Node, PATIENCE, binary};
 
-/// Runs a client command in a directory; returns whether it succeeded, and all that it printed.
+/// Runs a client command in `dir`. Returns whether it succeeded, and its combined output.
 async fn crdb(node: &Node, dir: &Path, args: &[&str]) -> Result<(bool, String)> {
     let mut command = Command::new(binary()?);
     command.args(args).args(["--insecure", &format!("--host={}", node.address())]);
@@ -17,7 +17,7 @@ async fn crdb(node: &Node, dir: &Path, args: &[&str]) -> Result<(bool, String)> 
     Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
 }
 
-/// The text in UTF-16 with a byte order mark and CR line ends.
+/// Encodes `text` as UTF-16 with a byte order mark and CR line ends.
 fn unusual(text: &str) -> Vec<u8> {
     let text = format!("\u{feff}{}", text.replace('\n', "\r"));
     text.encode_utf16().flat_map(u16::to_le_bytes).collect()
@@ -40,7 +40,7 @@ async fn scripts_rows_and_zones_load_from_utf16_with_cr() -> Result<()> {
     ensure!(ok && text == "COPY 2\nCOPY 1\nCOPY 3\n", "{text}");
     ensure!(fs::read_to_string(dir.join("out.csv"))? == format!("{rows}3,\n"));
 
-    // The server fails while the shell is still sending; the session goes on, without the rows.
+    // The server fails while the shell is still sending. The session survives, and no row is added.
     let bad = [b"4,ok\n5,caf\xe9\n".as_slice(), &b"6,more\n".repeat(500_000)].concat();
     fs::write(dir.join("bad.csv"), bad)?;
     let (load, count) = ("\\copy t FROM bad.csv CSV", "SELECT count(*) FROM t");

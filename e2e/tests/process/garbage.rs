@@ -1,4 +1,5 @@
-//! Deleted rows and abandoned intents go in the background, and their disk space comes back.
+//! Background removal of deleted rows and abandoned intents, and the reclaiming of their disk
+//! space.
 
 use std::fs;
 use std::path::Path;
@@ -15,13 +16,13 @@ fn load(table: &str) -> String {
 }
 
 fn file_bytes(path: &Path) -> u64 {
-    // Files come and go meanwhile.
+    // Files may be created and deleted during the walk.
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let own = fs::metadata(path).map_or(0, |file| file.len());
     own + entries.map(|entry| file_bytes(&entry.path())).sum::<u64>()
 }
 
-/// One of the statistics of each range of the table `t`. It reads no row.
+/// Returns one statistic for each range of the table `t`, without reading any row.
 async fn statistic(client: &Client, name: &str) -> Result<Vec<u64>> {
     let sql = format!("SELECT span_stats->>'{name}' FROM [SHOW RANGES FROM TABLE t WITH DETAILS]");
     rows(client, &sql).await?.iter().map(|row| Ok(row.parse()?)).collect()
@@ -29,7 +30,7 @@ async fn statistic(client: &Client, name: &str) -> Result<Vec<u64>> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disk_space_comes_back_after_drop_truncate_and_delete() -> Result<()> {
-    // A sweep takes a hundred turns, and must not wait between them.
+    // With these limits a GC pass takes a hundred steps, and must not pause between them.
     let limits = "server.gc_commands=1,storage.gc_read_entries=20,server.gc_pace_max=0,\
                   server.compaction_scan_interval=200,server.compaction_dead_min=65536";
     let mut cluster = TestCluster::start_with(1, Some(limits)).await?;
@@ -45,7 +46,7 @@ async fn disk_space_comes_back_after_drop_truncate_and_delete() -> Result<()> {
     for sql in ["DROP TABLE dropped", "TRUNCATE truncated", "DELETE FROM deleted WHERE k > 1"] {
         within(client.batch_execute(sql)).await?;
     }
-    // The rows compress too well for the files to tell whether all three tables are gone.
+    // The rows compress too well for file sizes to show whether all three tables are gone.
     let versions = "SELECT sum((span_stats->>'val_bytes')::INT8) < 1000000 \
                     FROM [SHOW CLUSTER RANGES WITH DETAILS]";
     until("the collection", async || Ok((rows(&client, versions).await? == ["t"]).then_some(())))
@@ -77,7 +78,7 @@ async fn intents_split_their_range_and_go_unread_once_their_gateway_has_died() -
 
     cluster.node(2)?.kill();
     until("the resolution of the intents", async || {
-        // A range is without a leaseholder for a moment.
+        // The query may fail while a range has no leaseholder.
         let intents = statistic(&observer, "intent_bytes").await;
         Ok(intents.ok().filter(|bytes| bytes.iter().all(|bytes| *bytes == 0)))
     })

@@ -1,5 +1,6 @@
-//! Transactions larger than what one batch, one command or one round of clean-up takes: every row
-//! is there once they are acknowledged, whatever is killed, split or moved right after the COMMIT.
+//! Transactions that exceed one batch, one raft command or one round of intent resolution. Every
+//! row must exist after the COMMIT is acknowledged, whatever is killed, split or moved right after
+//! it.
 
 use std::time::Duration;
 
@@ -19,23 +20,23 @@ use crate::cluster::{Node, PATIENCE, TestCluster, rows, until};
 #[derive(Clone, Copy, Debug)]
 struct Large {
     what: &'static str,
-    /// What comes before it, if anything.
+    /// A statement that prepares the table.
     before: Option<&'static str>,
     how: How,
-    /// Rows that there are in the end.
+    /// The final number of rows.
     count: usize,
-    /// Bytes of each value.
+    /// The size of each value.
     bytes: usize,
 }
 
-/// How it is written; `$t` stands for the table.
+/// The way in which a large transaction writes its rows. `$t` stands for the table.
 #[derive(Clone, Copy, Debug)]
 enum How {
-    /// By one statement.
+    /// One statement.
     Statement(&'static str),
-    /// By COPY FROM STDIN.
+    /// COPY FROM STDIN.
     Copy,
-    /// By BEGIN, an INSERT for each row, COMMIT.
+    /// BEGIN, one INSERT per row, COMMIT.
     SingleRows,
 }
 
@@ -137,7 +138,7 @@ impl Large {
         Ok(())
     }
 
-    /// Reads the rows through each node that runs: all of them, each as it was written.
+    /// Checks the count and total length of the rows through each running node.
     async fn check(&self, cluster: &TestCluster, table: &str, when: &str) -> Result<()> {
         let sql = format!("SELECT count(*), sum(length(v)) FROM {table}");
         let expected = format!("{} {}", self.count, self.count * self.bytes);
@@ -147,7 +148,7 @@ impl Large {
                 let client = node.connect().await?;
                 match rows(&client, &sql).await {
                     Ok(seen) => break seen.concat(),
-                    // A range whose leaseholder was killed is without one for a moment.
+                    // A range has no leaseholder for a moment after a kill.
                     Err(error) => ensure!(Instant::now() < deadline, "{error:#}"),
                 }
                 tokio::time::sleep(Duration::from_millis(50)).await;
@@ -163,11 +164,12 @@ impl Large {
     }
 }
 
-/// Writes in each way; then again in some, and all nodes are killed right after the COMMIT.
+/// Writes in each of the ways in [`LARGE`], then repeats some and kills all nodes right after the
+/// COMMIT.
 async fn keeps_large_transactions(size: usize) -> Result<()> {
     let mut cluster = TestCluster::start(size).await?;
     cluster.wait_replicated(size as u64).await?;
-    // All are tried: which are wrong says where to look.
+    // Collect all failures, because the set of failing cases points to the cause.
     let mut wrong = Vec::new();
     for (n, large) in LARGE.iter().enumerate() {
         let (table, client) = (format!("w{n}"), cluster.node(n % size + 1)?.connect().await?);
@@ -202,18 +204,18 @@ async fn keeps_large_transactions_on_three_nodes() -> Result<()> {
     keeps_large_transactions(3).await
 }
 
-/// What happens to the clean-up behind a COMMIT.
+/// A fault that hits the intent resolution after a COMMIT.
 #[derive(Clone, Copy, Debug)]
 enum Interruption {
-    /// The node that cleans up is killed.
+    /// The gateway, which resolves the intents, is killed.
     KillGateway,
-    /// The node is killed that has the lease of the range with the record.
+    /// The leaseholder of the range with the transaction record is killed.
     KillLeaseholder,
     /// Ranges are split.
     Split,
     /// Leases move.
     MoveLeases,
-    /// A node that was away gets snapshots, and the leases thereafter.
+    /// A node that was down receives snapshots, and then the leases.
     Snapshot,
 }
 
@@ -226,8 +228,8 @@ impl Interruption {
         Interruption::Snapshot,
     ];
 
-    /// What has to be before the rows are written: the node that is to need a snapshot is away, and
-    /// each range of the table, led by the next node, has cut its log beyond what that one has.
+    /// Prepares the snapshot case: stops the node that is to need a snapshot, and waits until each
+    /// range of the table has truncated its log beyond that node's position.
     async fn prepare(self, cluster: &mut TestCluster, gateway: usize, table: &str) -> Result<()> {
         if !matches!(self, Interruption::Snapshot) {
             return Ok(());
@@ -242,7 +244,8 @@ impl Interruption {
         until("cutting the logs that a node needs which is away", is_cut).await
     }
 
-    /// `gateway` is the node, from 1, that committed rows to `table`.
+    /// Injects the fault. `gateway` is the number, from 1, of the node that committed rows to
+    /// `table`.
     async fn strike(self, cluster: &mut TestCluster, gateway: usize, table: &str) -> Result<()> {
         let other = gateway % 3 + 1;
         match self {
@@ -264,7 +267,7 @@ impl Interruption {
         Ok(())
     }
 
-    /// What has to be once all rows were seen.
+    /// Checks, in the snapshot case, that the node really caught up by snapshots.
     async fn conclude(self, cluster: &mut TestCluster, gateway: usize, table: &str) -> Result<()> {
         if !matches!(self, Interruption::Snapshot) {
             return Ok(());
@@ -274,7 +277,7 @@ impl Interruption {
             (node.port, node.store.join("logs/crdb.log"))
         };
         let ranges = ranges_of(port, table).await?;
-        // Only a node that has caught up takes a lease.
+        // Only a node that has caught up can take a lease.
         for (range, _) in &ranges {
             move_lease(port, range, third(gateway)).await?;
         }
@@ -287,22 +290,23 @@ impl Interruption {
     }
 }
 
-/// Beyond it a log is cut although a replica that is away needs it. Each range gets more at a time.
+/// The size above which a raft log is truncated even if a down replica needs it. Each transaction
+/// writes more than this to each range.
 const LOG_BYTES_MAX: u64 = 1_000_000;
 
-/// Bytes of the longest raft log of a node.
+/// Returns the size in bytes of the node's longest raft log.
 async fn longest_log(node: &Node) -> Result<u64> {
     let (_, metrics) = node.http_get("/_status/vars").await?;
     let value = metrics.lines().find_map(|line| line.strip_prefix("raftlog_size_max "));
     Ok(value.context("the metrics tell no size of logs")?.parse()?)
 }
 
-/// Of three nodes the one that neither is `gateway` nor has the leases.
+/// Returns the one of three nodes that is neither `gateway` nor the leaseholder.
 fn third(gateway: usize) -> usize {
     (gateway + 1) % 3 + 1
 }
 
-/// Moves a lease, whatever is in the way for a while.
+/// Moves a lease, retrying on any error.
 async fn move_lease(port: u16, range: &str, to: usize) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     while let Err(error) = relocate(port, range, to).await {
@@ -317,7 +321,7 @@ async fn keeps_large_transactions_whose_clean_up_is_interrupted() -> Result<()> 
     let seed: u64 = seed.unwrap_or_else(rand::random);
     println!("CRDB_SEED={seed}");
     let mut random = StdRng::seed_from_u64(seed);
-    // A clean-up of many steps is interrupted between any two of them.
+    // Small limits split the clean-up into many steps, so that a fault can land between any two.
     let requests = [500, 40].choose(&mut random).context("no bounds")?;
     let bytes = [4 << 20, 100_000].choose(&mut random).context("no bounds")?;
     let limits = format!(

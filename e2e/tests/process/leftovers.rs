@@ -1,4 +1,5 @@
-//! Rows that schema changes leave behind stay in their region, as the files of the stores show.
+//! Residency of the rows that schema changes leave behind: the store files show that they stay in
+//! their region.
 
 use std::path::Path;
 
@@ -15,7 +16,8 @@ const COLUMNS: &str = "id INT NOT NULL, region STRING, tier INT DEFAULT 0, secre
 const SECRET: &str = "secret-of-";
 const TABLES: [&str; 6] = ["a.dropped", "b.t", "truncated", "emptied", "rewritten", "rekeyed"];
 
-/// The stored versions with a secret in them; `None` if the node changed its files meanwhile.
+/// Lists the stored versions that contain a secret. Returns `None` if the node changed its files
+/// during the listing.
 async fn secrets(node: &Node) -> Result<Option<Vec<String>>> {
     let store = node.store.to_string_lossy();
     let keys = run(Path::new("."), &["debug", "keys", &store, "--values"]).await?;
@@ -77,7 +79,7 @@ async fn change_tables(client: &Client, eu: &Node) -> Result<()> {
                     PARTITION eu OF INDEX defaultdb.public.rewritten@rewritten_pkey (old rows) t";
     becomes(client, left, reported).await?;
 
-    // Once the rows are collected, their ranges are free to leave the region.
+    // Once the rows are garbage-collected, their ranges may leave the region.
     rows(client, "ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 1").await?;
     becomes(client, left, "").await?;
     settle(client).await?;
@@ -104,7 +106,7 @@ async fn no_schema_change_lets_a_row_reach_another_region() -> Result<()> {
         error = watch => return Err(error),
     }
     both_hold_none().await?;
-    // The write-ahead log would still show a copy that came and went between two listings.
+    // The write-ahead log would still show a replica that came and went between two listings.
     for (node, expected) in [(&eu, true), (&east, false), (&west, false)] {
         let mut grep = tokio::process::Command::new("grep");
         let found = grep.args(["-rl", SECRET]).arg(&node.store).output().await?.stdout;

@@ -1,7 +1,8 @@
-//! The database as processes: three real nodes on one host, real clients, real kills.
+//! Tests of real `crdb` processes on one host, with real clients and real kills.
 //!
-//! Each test starts its own cluster on free ports in a temporary directory and leaves nothing.
-//! `CRDB_SOAK_ROUNDS=20` makes the rounds of kills as many; seeds are printed.
+//! Each test starts its own cluster on free ports in a temporary directory and leaves nothing
+//! behind. Several tests share the cores, so none may rely on the machine being idle.
+//! `CRDB_SOAK_ROUNDS` sets the number of kill rounds.
 
 mod availability;
 mod bad_input;

@@ -1,4 +1,4 @@
-//! Nodes that leave the cluster and come back, as a person types it.
+//! Decommissioning, recommissioning and draining through the command line.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ const DONE: &str = "\nNo more data reported on target nodes. Please verify clust
 const TWO_OF_THREE: &str = "ranges will run with 2 of 3 replicas";
 const REFUSED: &str = "\nERROR: Cannot decommission nodes.\nFailed running \"node decommission\"\n";
 
-/// Runs a command of `crdb node` on node `at`.
+/// Runs a `crdb node` subcommand against node `at`.
 pub(crate) async fn node(cluster: &mut TestCluster, at: usize, command: &[&str]) -> Result<Ended> {
     let host = format!("--host={}", cluster.node(at)?.address());
     let all: Vec<&str> =
@@ -26,19 +26,19 @@ pub(crate) async fn node(cluster: &mut TestCluster, at: usize, command: &[&str])
     run(Path::new("."), &all).await
 }
 
-/// The same, which must succeed.
+/// Runs a `crdb node` subcommand that must succeed.
 pub(crate) async fn done(cluster: &mut TestCluster, at: usize, command: &[&str]) -> Result<Ended> {
     let ended = node(cluster, at, command).await?;
     ensure!(ended.code == Some(0), "{command:?}: {ended:?}");
     Ok(ended)
 }
 
-/// Where the replicas of each range are, such as `{1,3}`, as SQL tells.
+/// Returns the replica list of each range, such as `{1,3}`.
 async fn replicas(client: &Client) -> Result<Vec<String>> {
     rows(client, "SELECT replicas FROM [SHOW CLUSTER RANGES]").await
 }
 
-/// Checks that the table is there, and whole.
+/// Checks that the table still has all its rows.
 async fn all_there(client: &Client) -> Result<()> {
     let found = rows(client, "SELECT count(*), sum(id) FROM company.employees").await?;
     ensure!(found == ["100 5050"], "{found:?}");
@@ -78,14 +78,14 @@ async fn nodes_leave_and_come_back_as_the_lab_has_it() -> Result<()> {
         Ok(status.stdout.ends_with("\t0\ttrue\tdecommissioned\tfalse\n").then_some(()))
     })
     .await?;
-    // Its process lives on: not for balancers, but for a client that is connected.
+    // The process keeps running. It is not ready for load balancers, but serves direct clients.
     let (code, _) = cluster.node(2)?.http_get("/health?ready=1").await?;
     ensure!(code == 503, "{code}");
     all_there(&cluster.node(2)?.connect().await?).await?;
 
     let back = done(&mut cluster, 1, &["recommission", "2"]).await?;
     ensure!(back.stdout.ends_with("\tfalse\tactive\tfalse\n"), "{back:?}");
-    // Right behind: the last copy but one may be on the node that leaves now.
+    // Decommission another node at once, while it may hold one of a range's only two replicas.
     let left = done(&mut cluster, 1, &["decommission", "3"]).await?;
     ensure!(left.stderr.contains(TWO_OF_THREE) && left.stdout.ends_with(DONE), "{left:?}");
     all_there(&client).await?;
@@ -101,7 +101,7 @@ async fn nodes_leave_and_come_back_as_the_lab_has_it() -> Result<()> {
     ensure!(membership(&mut cluster, 1, 2).await? == Membership::Active);
     cluster.wait_replicated(3).await?;
 
-    // The node that is asked may be the one that leaves.
+    // A node can decommission itself.
     let own = done(&mut cluster, 1, &["decommission", "--self"]).await?;
     ensure!(own.stdout.ends_with(DONE), "{own:?}");
     all_there(&client).await?;
@@ -124,8 +124,8 @@ async fn nodes_leave_and_come_back_as_the_lab_has_it() -> Result<()> {
     Ok(())
 }
 
-/// The change of membership makes the node's next heartbeat fail, so its liveness record tells of
-/// the drain only after the node has been taken back.
+/// The membership change makes the node's next heartbeat fail, so its liveness record shows the
+/// drain only after the node was recommissioned.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_is_taken_back_right_after_its_drain_serves_again() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
@@ -197,7 +197,7 @@ async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
     let generation = Some(generation.await?);
 
     cluster.node(3)?.kill();
-    // The operator's call, which rests on a preflight from before the crash.
+    // The operator's call, based on a preflight from before the crash.
     let target = Membership::Decommissioning.into();
     let call = admin.decommission(DecommissionRequest { nodes: vec![2], target, generation });
     let (call, command) = tokio::join!(call, node(&mut cluster, 1, &["decommission", "2"]));
@@ -215,7 +215,8 @@ async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
 async fn a_recommission_through_another_node_ends_the_command_that_waits() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     let client = company(&mut cluster).await?;
-    // Unchecked, all three may leave. Their replicas have nowhere to go, so the command waits.
+    // With checks skipped, all three may start. Their replicas have no target, so the command
+    // waits.
     let host = format!("--host={}", cluster.node(1)?.address());
     let command = ["node", "decommission", "1", "2", "3", "--checks=skip", "--insecure", &host];
     let recommission = async {
@@ -223,7 +224,7 @@ async fn a_recommission_through_another_node_ends_the_command_that_waits() -> Re
             Ok((membership(&mut cluster, 1, 3).await? != Membership::Active).then_some(()))
         })
         .await?;
-        // Node 2 hears of the change only with its next heartbeat.
+        // Node 2 learns of the change only with its next heartbeat.
         done(&mut cluster, 2, &["recommission", "1", "2", "3"]).await
     };
     let (waited, _) = tokio::try_join!(run(Path::new("."), &command), recommission)?;
@@ -258,7 +259,8 @@ async fn the_node_with_a_range_s_only_replica_drains_and_is_missed() -> Result<(
     expect_unavailable(&mut cluster, other, 0).await
 }
 
-/// Waits until the command, the metric and the admin API of node `at` show that many ranges.
+/// Waits until the command, the metric and the admin API of node `at` all show `count` unavailable
+/// ranges.
 async fn expect_unavailable(cluster: &mut TestCluster, at: usize, count: u64) -> Result<()> {
     until(&format!("{count} unavailable ranges"), async || {
         let address = cluster.node(at)?.address();

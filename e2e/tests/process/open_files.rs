@@ -14,12 +14,13 @@ use tokio_postgres::{Client, Config, NoTls};
 use crate::cluster::{Node, PATIENCE, TestCluster, rows, until, within};
 
 const LIMIT: u64 = 1_024;
-/// Connections of each kind that a flood keeps open. With the sessions they exceed the limit.
+/// The number of connections of each kind that a flood keeps open. Together with the sessions they
+/// exceed [`LIMIT`].
 const FLOOD: usize = 160;
-/// The preface and an empty SETTINGS frame: a gRPC client that makes no call.
+/// The HTTP/2 preface and an empty SETTINGS frame, as sent by an idle gRPC client.
 const IDLE_GRPC: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
-/// The test holds the other end of every connection.
+/// Raises this process's limit of open files, because it holds the client end of every connection.
 fn raise_own_limit() -> Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     Ok(setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?)
@@ -29,7 +30,7 @@ fn sqlstate(error: &anyhow::Error) -> Option<&SqlState> {
     error.downcast_ref::<tokio_postgres::Error>()?.code()
 }
 
-/// Opens sessions until the node refuses one, which it has to do with 53300.
+/// Opens sessions until the node refuses one, which must be with SQLSTATE 53300.
 async fn fill_with_sessions(node: &Node) -> Result<Vec<Client>> {
     let mut sessions = vec![node.connect().await?];
     loop {
@@ -43,7 +44,7 @@ async fn fill_with_sessions(node: &Node) -> Result<Vec<Client>> {
     }
 }
 
-/// Keeps one connection that sends `opening` and nothing more; reconnects when the node closes it.
+/// Holds a connection that sends only `opening`, and reconnects when the node closes it.
 async fn stay_connected(port: u16, opening: &[u8]) -> Result<Infallible> {
     loop {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
@@ -65,7 +66,7 @@ async fn the_soft_limit_is_raised_and_a_hard_limit_that_is_too_low_refused() -> 
     node.limit_open_files(128, LIMIT);
     node.start()?;
     drop(node.connect().await?);
-    // The clients of a burst connect first and speak later. None is cut off while there is room.
+    // In a burst, clients connect first and send later. None may be dropped while there is room.
     let mut burst = Vec::new();
     for _ in 0..400 {
         burst.push(TcpStream::connect(node.address()).await?);
@@ -115,7 +116,7 @@ async fn a_flooded_node_writes_and_lets_peers_and_admin_commands_in() -> Result<
     let connections = kinds.into_iter().flat_map(|kind| [kind; FLOOD]);
     let flood = try_join_all(connections.map(|(port, opening)| stay_connected(port, opening)));
     let work = async {
-        // More than a write buffer of intents, so the store has to create files.
+        // The intents exceed a write buffer, so the store has to create files.
         let large = "INSERT INTO t SELECT g, repeat('x', 1 << 20) FROM generate_series(1, 20) g";
         tokio::time::timeout(PATIENCE, session.batch_execute(large)).await??;
         let open = std::fs::read_dir(format!("/proc/{}/fd", flooded.pid()?))?.count() as u64;
@@ -128,7 +129,7 @@ async fn a_flooded_node_writes_and_lets_peers_and_admin_commands_in() -> Result<
         peer.execute_retrying("UPSERT INTO t VALUES (0, 'through the peer')").await?;
         assert_eq!(rows(session, "SELECT count(*) FROM t").await?, ["21"]);
 
-        // A client that the machine's load delays may be taken for idle, so each gets more tries.
+        // On a loaded machine the node may drop a delayed client as idle, so these are retried.
         let status = async || Ok(flooded.command(&["node", "status"], PATIENCE).await.ok());
         until("node status", status).await?;
         let probe = async || Ok(flooded.http_get("/health").await.ok().filter(|it| it.0 == 200));

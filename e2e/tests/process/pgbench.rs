@@ -1,6 +1,6 @@
-//! The statements of `pgbench -i`, of its start-up, and of its TPC-B-like script, of which the
-//! other two are parts, as PostgreSQL 15's words them. The way of COPY differs: here it is
-//! prepared.
+//! The statements that PostgreSQL 15's `pgbench` sends: initialization (`-i`), start-up, and the
+//! TPC-B-like script, which contains the other two built-in scripts. Unlike in pgbench, the COPY
+//! here is prepared.
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
@@ -9,10 +9,10 @@ use tokio_postgres::Client;
 
 use crate::cluster::{TestCluster, rows, within};
 
-/// Accounts; 100,000 in pgbench.
+/// The number of accounts; pgbench has 100,000.
 const ACCOUNTS: u64 = 1000;
 
-/// By which pgbench finds its tables, and whether they are partitioned.
+/// The query by which pgbench finds its tables and their partitions.
 const PROBE: &str = "select o.n, p.partstrat, pg_catalog.count(i.inhparent) from pg_catalog.pg_class as c join pg_catalog.pg_namespace as n on (n.oid = c.relnamespace) cross join lateral (select pg_catalog.array_position(pg_catalog.current_schemas(true), n.nspname)) as o(n) left join pg_catalog.pg_partitioned_table as p on (p.partrelid = c.oid) left join pg_catalog.pg_inherits as i on (c.oid = i.inhparent) where c.relname = 'pgbench_accounts' and o.n is not null group by 1, 2 order by 1 asc limit 1";
 
 async fn initialize(client: &Client) -> Result<()> {
@@ -53,7 +53,7 @@ async fn initialize(client: &Client) -> Result<()> {
     Ok(())
 }
 
-/// The TPC-B-like script, with the numbers in the text.
+/// Runs the TPC-B-like script with literal values.
 async fn tpc_b_simple(client: &Client, aid: i64, delta: i64) -> Result<()> {
     for sql in [
         "BEGIN;".to_owned(),
@@ -72,7 +72,7 @@ async fn tpc_b_simple(client: &Client, aid: i64, delta: i64) -> Result<()> {
     Ok(())
 }
 
-/// The same with parameters, whose types the server finds.
+/// Runs the TPC-B-like script with parameters, whose types the server infers.
 async fn tpc_b_prepared(client: &Client, aid: i64, delta: i64) -> Result<()> {
     let (tid, bid) = (7_i64, 1_i64);
     within(client.execute("BEGIN;", &[])).await?;
@@ -96,7 +96,7 @@ async fn all_that_pgbench_sends_works() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     let client = cluster.node(2)?.connect().await?;
-    // The second time there is something to drop.
+    // The second round has tables to drop.
     for _ in 0..2 {
         initialize(&client).await?;
     }
@@ -107,7 +107,7 @@ async fn all_that_pgbench_sends_works() -> Result<()> {
     }
     tpc_b_simple(&client, 5, 40).await?;
     tpc_b_prepared(&client, 5, 2).await?;
-    // From another node, the same is there.
+    // Another node sees the same data.
     let other = cluster.node(3)?.connect().await?;
     for (sql, expected) in [
         ("SELECT abalance FROM pgbench_accounts WHERE aid = 5", "42"),

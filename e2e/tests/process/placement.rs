@@ -1,4 +1,4 @@
-//! Replicas that go where somebody wants them, and a statement that is cancelled from elsewhere.
+//! Manual replica placement, and cancelling a statement through another node.
 
 use std::path::Path;
 
@@ -10,7 +10,7 @@ use tokio_postgres::NoTls;
 use crate::cli::run;
 use crate::cluster::{TestCluster, connect, rows, until, within};
 
-/// The nodes in a list such as `{1,2,3}`.
+/// Parses a node list such as `{1,2,3}`.
 fn nodes(list: &str) -> Result<Vec<u32>> {
     let inside = list.trim_matches(['{', '}']).split(',');
     inside.map(|node| node.parse().with_context(|| list.to_owned())).collect()
@@ -23,7 +23,8 @@ async fn replicas_go_where_they_are_sent_and_spread_when_they_are_scattered() ->
     let client = cluster.node(1)?.connect().await?;
     let setup = "CREATE TABLE t (k INT PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 200)";
     client.batch_execute(setup).await?;
-    // Each split waits for an election, and may wait for a move: each gets a deadline of its own.
+    // One statement per split: each waits for an election and perhaps a replica move, so each needs
+    // its own timeout.
     for key in (10..200).step_by(10) {
         rows(&client, &format!("ALTER TABLE t SPLIT AT VALUES ({key})")).await?;
     }
@@ -49,7 +50,7 @@ async fn replicas_go_where_they_are_sent_and_spread_when_they_are_scattered() ->
         let all: Vec<u32> =
             lists.iter().map(|list| nodes(list)).collect::<Result<Vec<_>>>()?.concat();
         let on = |node: u32| all.iter().filter(|other| **other == node).count();
-        // Of 60 replicas, the sixteen of the other ranges count as well.
+        // The table has 60 replicas, but the allocator also counts the 16 of the other ranges.
         Ok((1..=4).all(|node| on(node) >= 8).then_some(()))
     })
     .await?;
@@ -64,7 +65,7 @@ async fn replicas_go_where_they_are_sent_and_spread_when_they_are_scattered() ->
     Ok(())
 }
 
-/// Passes the first connection on to one port, and all others to another, as a balancer may.
+/// Forwards the first connection to one port and all later ones to another, as a load balancer may.
 async fn balance(listener: TcpListener, first: u16, others: u16) -> Result<()> {
     let mut to = first;
     let mut connections = JoinSet::new();
@@ -72,7 +73,7 @@ async fn balance(listener: TcpListener, first: u16, others: u16) -> Result<()> {
         let (mut client, _) = listener.accept().await?;
         let mut server = TcpStream::connect(("127.0.0.1", to)).await?;
         connections.spawn(async move {
-            // The side that closes first ends both.
+            // When one side closes, both are closed.
             drop(tokio::io::copy_bidirectional(&mut client, &mut server).await);
         });
         to = others;
@@ -97,7 +98,7 @@ async fn a_statement_is_cancelled_though_the_request_comes_to_another_node() -> 
     let mut statement = JoinSet::new();
     statement
         .spawn(async move { client.simple_query("SELECT * FROM t WHERE k = 1 FOR UPDATE").await });
-    // A request that comes before the statement cancels nothing.
+    // A cancel request that arrives before the statement has no effect, so repeat it.
     let ended = until("a cancelled statement", async || {
         within(token.cancel_query(NoTls)).await?;
         Ok(statement.try_join_next())

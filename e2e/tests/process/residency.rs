@@ -1,4 +1,4 @@
-//! Placement by region on real nodes, and what the reports and the history say of it.
+//! Placement by region on real nodes, with the conformance reports and the residency history.
 
 use std::path::Path;
 
@@ -18,7 +18,7 @@ use crate::cluster::{Node, TestCluster, rows, until};
 
 const OF_T: &str = "WHERE target = 'TABLE defaultdb.public.t'";
 
-/// One node in each of the regions eu, east and west, with a table `t` on all of them.
+/// Starts one node in each of the regions eu, east and west, with a table `t` replicated to all.
 pub(crate) async fn three_regions(dir: &Path) -> Result<([Node; 3], Client)> {
     let node = |region| Node::new(dir, region, "start", &[&format!("--locality=region={region}")]);
     let mut nodes = [node("eu")?, node("east")?, node("west")?];
@@ -107,7 +107,7 @@ async fn replicas_leases_and_preflight_follow_the_regions() -> Result<()> {
         .await?;
     becomes(&client, shape, "1 2 region=east").await?;
 
-    // An impossible configuration is reported, and stops nothing.
+    // An unsatisfiable configuration is reported and blocks nothing.
     configure(&client, "num_replicas = 3, constraints = '{+region=eu: 2}'").await?;
     let violated = "SELECT type, config, violating_ranges FROM system.replication_constraint_stats";
     becomes(&client, violated, "constraint +region=eu:2 1; lease_preference +region=west 1")
@@ -194,7 +194,7 @@ async fn an_owner_keeps_its_zones_through_drift_and_leaves_the_others_alone() ->
     rows(&client, "ALTER DATABASE defaultdb CONFIGURE ZONE USING DEFAULT").await?;
     let zones = admin.zone_configs(ZoneConfigsRequest { targets: vec![target.clone()] }).await?;
     ensure!(zones.get_ref().zones.iter().any(|it| it.stored && it.owner == "robot"), "{zones:?}");
-    // The second call changes nothing, and leaves no trace.
+    // The second call changes nothing and adds nothing to the history.
     admin.set_zone_config(set(false)).await?;
     admin.set_zone_config(set(false)).await?;
     let request = ConformanceRequest { targets: vec![target.clone()], with_history: true };

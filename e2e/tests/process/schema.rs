@@ -1,4 +1,4 @@
-//! Schema changes race with writes from every gateway.
+//! Schema changes that race with writes from every gateway.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,7 +39,8 @@ async fn write(port: u16, first: i64, stop: Arc<AtomicBool>) -> BTreeMap<i64, Sp
     acknowledged
 }
 
-/// Runs `change` several times among writers and checks every acknowledged row against its span.
+/// Runs `change` several times under concurrent inserts. Rows acknowledged before the last change
+/// must be gone, and rows sent after it must exist.
 async fn race(change: &[&str]) -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
@@ -98,8 +99,8 @@ async fn drop_and_create_racing_inserts_loses_and_revives_nothing() -> Result<()
     race(&["DROP TABLE t", "CREATE TABLE t (id INT PRIMARY KEY)"]).await
 }
 
-/// Nodes look at the catalog so rarely here, and a change waits for them so shortly, that only
-/// those that are told of the change can have it come to its end.
+/// Catalog polls are rarer here than the wait of a schema change, so the change can finish only if
+/// every node is notified of it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_nodes_are_told_of_a_schema_change() -> Result<()> {
     let limits = "server.catalog_poll=60000,sql.schema_change_wait=15000";

@@ -1,4 +1,4 @@
-//! A cluster forms, serves at any node, and goes on without any one of them.
+//! Basic service: a cluster forms, serves SQL at every node, and survives the loss of any one.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ async fn survives_the_kill_of_any_one_node() -> Result<()> {
         cluster.node(victim)?.kill();
         let killed = Instant::now();
         for n in (1..=3).filter(|n| *n != victim) {
-            // The statement may be ambiguous once; the same row again is then a duplicate.
+            // UPSERT, because a retry after an ambiguous result would make an INSERT a duplicate.
             let sql = format!("UPSERT INTO t VALUES ({expected})");
             cluster.node(n)?.execute_retrying(&sql).await?;
             expected += 1;

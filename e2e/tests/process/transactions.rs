@@ -1,4 +1,5 @@
-//! What others see of transactions: their locks, and what is kept because they may read it.
+//! The effects of open transactions on other nodes: visible locks, and old versions protected from
+//! garbage collection.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,7 @@ use tokio_postgres::Client;
 
 use crate::cluster::{PATIENCE, TestCluster, connect, rows, within};
 
-/// Asks again until the rows are those expected.
+/// Repeats a query until it returns the expected rows.
 async fn until(client: &Client, sql: &str, expected: &[&str]) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -57,8 +58,8 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
     Ok(())
 }
 
-/// Waits until every node knows that a transaction of the node at `port` reads at `read`,
-/// nanoseconds since the Unix epoch and a fraction that counts what happened within one.
+/// Waits until every node knows that the node at `port` has a transaction reading at `read`, a
+/// timestamp as `cluster_logical_timestamp()` prints it.
 async fn until_protected(cluster: &TestCluster, port: u16, read: &str) -> Result<()> {
     let read: u64 = read.split('.').next().unwrap_or(read).parse()?;
     let deadline = Instant::now() + PATIENCE;
@@ -81,7 +82,8 @@ async fn until_protected(cluster: &TestCluster, port: u16, read: &str) -> Result
     Ok(())
 }
 
-/// Longer than versions are kept and ranges take to close what is past, by far.
+/// The time that the old transaction stays open: far longer than the GC TTL plus the closed
+/// timestamp lag.
 const HELD: Duration = Duration::from_secs(8);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -99,7 +101,7 @@ async fn old_versions_are_collected_when_no_open_transaction_reads_them() -> Res
     let reader = Arc::new(cluster.node(2)?.connect().await?);
     within(reader.batch_execute(&format!("BEGIN {as_of}"))).await?;
     ensure!(rows(&reader, "SELECT v FROM t").await? == ["0"]);
-    // Before anything is collected, its node has told the others.
+    // The reader's node must publish the read timestamp before garbage collection starts.
     until_protected(&cluster, port, &before).await?;
     let short = "ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 1";
     within(writer.batch_execute(short)).await?;

@@ -1,4 +1,4 @@
-//! The frozen stores of earlier versions, started with the binary under test.
+//! Upgrade tests: the binary under test opens the frozen stores of earlier versions.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,17 +9,17 @@ use tokio::process::Command;
 
 use crate::cluster::{Node, PATIENCE, until, within};
 
-/// Set for a test that runs in its own network namespace.
+/// The environment variable that marks a test process inside its own network namespace.
 const ISOLATED: &str = "CRDB_TEST_ISOLATED";
-/// Nodes check for a version to raise more often than in production.
+/// Makes nodes check for a version upgrade more often than in production.
 const LIMITS: &str = "server.catalog_upkeep=250";
 
 fn stores() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../compat/stores")
 }
 
-/// Runs the calling test again in a new network namespace, and only there awaits `body`. The nodes
-/// dial the addresses that their stores remember, which on this machine may be anybody's.
+/// Reruns the calling test in a new network namespace, and awaits `body` only there. The nodes dial
+/// the addresses recorded in their stores, which may belong to other processes on this machine.
 async fn isolated(body: impl Future<Output = Result<()>>) -> Result<()> {
     if std::env::var_os(ISOLATED).is_some() {
         return body.await;
@@ -33,7 +33,7 @@ async fn isolated(body: impl Future<Output = Result<()>>) -> Result<()> {
     unshare.arg("sh").arg(std::env::current_exe()?).args(["--exact", &test]).env(ISOLATED, "1");
     let output = unshare.output().await.context("run unshare")?;
     let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    // Without the lines of the test harness, which the summary of `make test` would count.
+    // Drop the harness's result lines, which the summary of `make test` would count.
     let failure: Vec<&str> = said.lines().filter(|line| !line.starts_with("test ")).collect();
     ensure!(said.contains("ok. 1 passed"), "{}", failure.join("\n"));
     Ok(())
@@ -57,7 +57,7 @@ async fn check_answers(node: &Node, expected: &BTreeMap<String, String>) -> Resu
     Ok(())
 }
 
-/// Waits until the cluster is at the newest version, and each node has noted that in its store.
+/// Waits until the cluster is at the newest version and each node has recorded that in its store.
 async fn newest_version(nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let client = node.connect().await?;
@@ -72,7 +72,8 @@ async fn newest_version(nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Writes to the old tables without changing their answers, and uses features of later versions.
+/// Writes to the old tables without changing the expected results, and uses features of later
+/// versions.
 async fn write(node: &Node) -> Result<()> {
     let client = node.connect().await?;
     let statements = [
@@ -91,7 +92,7 @@ async fn write(node: &Node) -> Result<()> {
     for statement in statements {
         within(client.batch_execute(statement)).await.context(statement)?;
     }
-    // Ranges of version 0.1 have no statistics until they are counted.
+    // Ranges of version 0.1 have no statistics until they are recomputed.
     let rows = answer(&client, "SELECT count(*) FROM shop.kinds").await?;
     let live = "SELECT sum((span_stats->>'live_count')::INT) >= $ROWS \
                 FROM [SHOW RANGES FROM TABLE shop.kinds WITH DETAILS]";

@@ -1,6 +1,5 @@
-//! The checking workloads for a few seconds each, on one cluster that suffers each kind of fault,
-//! and what a node does whose clock is off. `cargo xtask soak` runs them for longer, each under
-//! each.
+//! Short runs of the consistency workloads under each kind of fault, and the clock offset check.
+//! `cargo xtask soak` runs every workload under every fault, for longer.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +14,7 @@ use crdb_workload::run::{NAMES, Plan, Target, any_level, run};
 use crdb_workload::session::Isolation;
 use tokio::time::Instant;
 
-/// Nodes with clocks that can be set, and with bounds of a seed; three, or one more.
+/// Starts three nodes, or four with `spare`, with adjustable clocks and limits drawn from `seed`.
 async fn with_clocks(seed: u64, spare: bool) -> Result<Cluster> {
     let program = std::env::var_os("CRDB_TEST_CLOCK_BIN").map(PathBuf::from).context(
         "CRDB_TEST_CLOCK_BIN is to name a crdb built with --features test-clock, as \
@@ -35,11 +34,11 @@ async fn with_clocks(seed: u64, spare: bool) -> Result<Cluster> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn workloads_see_what_is_promised_under_each_kind_of_fault() -> Result<()> {
-    // Histories of failures stay beside what cargo builds.
+    // Histories of failed runs are kept in the target directory.
     let keep = Path::new(env!("CARGO_TARGET_TMPDIR")).join("workload");
     let seed = u64::from(rand::random::<u32>());
     println!("seed {seed}");
-    // Each kind and each workload runs at least once; which meet is a matter of the seed.
+    // Each fault and each workload runs at least once. The seed decides how they are paired.
     let faults: Vec<String> = Faults::names().into_iter().filter(|name| name != "none").collect();
     ensure!(faults.len() >= NAMES.len() - 1, "not each workload would be there");
     let first = usize::try_from(seed)?;
@@ -51,7 +50,8 @@ async fn workloads_see_what_is_promised_under_each_kind_of_fault() -> Result<()>
         let plan = Plan {
             nemesis: nemesis.parse()?,
             time: Duration::from_secs(3),
-            // Until each kind of call succeeded and a fault took effect, on a slow machine.
+            // A slow machine needs longer until each kind of call succeeded and a fault took
+            // effect.
             patience: Duration::from_secs(60),
             most_calls: u64::MAX,
             least_calls: 10,
@@ -81,8 +81,8 @@ async fn statements_of_all_sizes_do_what_a_simple_model_does() -> Result<()> {
     let plan = Plan {
         nemesis: "splits+leases".parse()?,
         time: Duration::from_secs(45),
-        // Until each kind of statement committed, on a slow machine, with bounds that make it
-        // slower.
+        // On a slow machine with tiny limits, it takes longer until each kind of statement
+        // committed.
         patience: Duration::from_secs(180),
         most_calls: u64::MAX,
         least_calls: 200,
@@ -98,7 +98,7 @@ async fn statements_of_all_sizes_do_what_a_simple_model_does() -> Result<()> {
     Ok(())
 }
 
-/// The mean offset of the clocks of the others that a node shows, in milliseconds.
+/// Returns the mean offset of the other nodes' clocks as node `n` reports it, in milliseconds.
 async fn mean_offset(cluster: &Cluster, n: usize) -> Result<f64> {
     let node = cluster.nodes().get(n).context("no such node")?;
     let (_, text) = node.http_get("/_status/vars").await?;
@@ -111,7 +111,7 @@ async fn a_node_whose_clock_leaves_the_others_stops_itself_and_says_so() -> Resu
     let mut cluster = with_clocks(0, false).await?;
     let node = cluster.nodes().first().context("no node")?;
     node.execute_retrying("CREATE TABLE t (k INT PRIMARY KEY)").await?;
-    // Within the bound it is shown, and no more: the others are late by this node's clock.
+    // An offset within the limit is only reported. To this node, the other clocks are behind.
     cluster.set_clock(2, 200_000_000)?;
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -122,7 +122,7 @@ async fn a_node_whose_clock_leaves_the_others_stops_itself_and_says_so() -> Resu
         ensure!(Instant::now() < deadline, "the others seem to be off by {offset} ms");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    // Beyond four fifths of --max-offset, 500 ms, it must not serve.
+    // Beyond 80 % of `--max-offset`, which is 500 ms, the node must stop.
     cluster.set_clock(2, 450_000_000)?;
     let (status, text) = cluster.ended(2).await?;
     ensure!(!status.success(), "it ends with {status}:\n{text}");

@@ -1,4 +1,4 @@
-//! Zone configurations: what a person types, and what ranges make of them.
+//! Zone configurations through the CLI, SQL and the admin API, and their effect on ranges.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -18,7 +18,7 @@ use tonic::Code;
 
 use crate::cluster::{Node, PATIENCE, TestCluster, binary, rows, until, within};
 
-/// Runs a command against a node with some input; returns its exit code and what it printed.
+/// Runs a command against a node with `input` on stdin. Returns its exit code, stdout and stderr.
 async fn command(node: &Node, args: &[&str], input: &str) -> Result<(Option<i32>, String, String)> {
     let mut child = Command::new(binary()?)
         .args(args)
@@ -36,7 +36,7 @@ async fn command(node: &Node, args: &[&str], input: &str) -> Result<(Option<i32>
     Ok((output.status.code(), text(output.stdout)?, text(output.stderr)?))
 }
 
-/// How many ranges `crdb node status --ranges` reports as under-replicated.
+/// Returns the number of under-replicated ranges that `crdb node status --ranges` reports.
 async fn under_replicated(node: &Node) -> Result<u64> {
     let (code, out, err) =
         command(node, &["node", "status", "--ranges", "--format=tsv"], "").await?;
@@ -80,7 +80,7 @@ async fn the_lab_asks_for_five_replicas_on_three_nodes() -> Result<()> {
     };
     let (code, out, err) = command(node, &set, "num_replicas: 5\n").await?;
     ensure!(code == Some(0) && out == yaml(5), "{code:?} {out} {err}");
-    // Accepted, and missed.
+    // The setting is accepted, but three nodes cannot satisfy it.
     until("a range that lacks replicas", async || {
         Ok((under_replicated(node).await? > 0).then_some(()))
     })
@@ -112,7 +112,7 @@ async fn the_lab_asks_for_five_replicas_on_three_nodes() -> Result<()> {
     Ok(())
 }
 
-/// The ranges of a table: each begins where the one before ends, and none is there twice.
+/// Counts the ranges of a table, and checks that they are contiguous and distinct.
 async fn ranges(client: &Client, table: &str) -> Result<usize> {
     let sql = format!(
         "SELECT range_id, raw_start_key, raw_end_key FROM [SHOW RANGES FROM TABLE {table} WITH KEYS]"
@@ -139,7 +139,7 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
         "CREATE TABLE beside (id INT PRIMARY KEY)",
         "ALTER TABLE wide CONFIGURE ZONE USING range_min_bytes = 0, range_max_bytes = 65536",
         "ALTER TABLE t CONFIGURE ZONE USING range_min_bytes = 0, range_max_bytes = 65536",
-        // One row is larger than a range of its table may be.
+        // A single row that exceeds the table's maximum range size.
         "INSERT INTO wide VALUES (1, repeat('w', 200000))",
     ] {
         within(writer.batch_execute(sql)).await?;
@@ -162,7 +162,7 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
         done.store(true, Ordering::Relaxed);
         anyhow::Ok(())
     };
-    // Adds up over all ranges, in transactions that the splits cut through.
+    // These transactions span ranges while they split, and keep the sum of `n` at zero.
     let transfer = async {
         while !done.load(Ordering::Relaxed) {
             let transfer = "UPDATE t SET n = n + CASE WHEN id = 1 THEN 1 ELSE -1 END \
@@ -187,14 +187,14 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
         format!("{rows_written} {}", i64::from(rows_written) * (i64::from(rows_written) + 1) / 2);
     ensure!(rows(&reader, "SELECT count(*), sum(id) FROM t").await? == [expected]);
     ensure!(rows(&reader, "SELECT sum(n) FROM t").await? == ["0"]);
-    // The row stays whole, in a range of its own, and has held up nobody.
+    // The oversized row stays in one range, and did not block the splits of the other table.
     ensure!(ranges(&reader, "wide").await? == 1);
     ensure!(rows(&reader, "SELECT length(v) FROM wide").await? == ["200000"]);
     ensure!(ranges(&reader, "beside").await? == 1);
     cluster.wait_replicated(3).await
 }
 
-/// The versions that the range of a table holds.
+/// Returns the number of MVCC versions in the table's range.
 async fn versions(client: &Client, table: &str) -> Result<u64> {
     let sql = format!(
         "SELECT span_stats->>'val_count' FROM [SHOW RANGES FROM TABLE {table} WITH DETAILS]"

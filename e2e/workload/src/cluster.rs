@@ -1,4 +1,4 @@
-//! Three or more nodes to do things to: their processes, the links between them, their clocks.
+//! A cluster for fault injection: three or more processes, with controllable links and clocks.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
@@ -14,34 +14,34 @@ use tokio::time::Instant;
 use crate::links::Links;
 use crate::process::{Node, PATIENCE, binary};
 
-/// The login of the workloads.
+/// The user and database of the workloads, as a connection string.
 pub const LOGIN: &str = "user=root dbname=defaultdb";
 
-/// What a cluster is started with.
+/// Options for [`Cluster::start`].
 #[derive(Clone, Debug, Default)]
 pub struct ClusterOptions {
     /// The program, if another than [`binary`].
     pub program: Option<PathBuf>,
-    /// Whether the nodes' clocks can be set; the binary has to be built with `test-clock`.
+    /// Whether the nodes' clocks can be offset. The binary must be built with `test-clock`.
     pub test_clock: bool,
-    /// A bug to plant; the binary has to be built with `planted-bugs`.
+    /// A bug to plant. The binary must be built with `planted-bugs`.
     pub planted_bug: Option<String>,
-    /// Bounds of the nodes that are not those of production, as `crate.name=number,...`.
+    /// Overrides of the nodes' limits, as `crate.name=number,...`.
     pub limits: Option<String>,
-    /// Nodes beyond three, so that replicas can move.
+    /// The number of nodes beyond three, so that replicas can move.
     pub spares: usize,
-    /// The delay of all links of the last node, each way.
+    /// The one-way delay of all links of the last node.
     pub distance: Duration,
 }
 
-/// A cluster.
+/// A running cluster whose nodes, links and clocks a nemesis can disturb.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<Node>,
     links: Links,
     clocks: Vec<File>,
     limits: Option<String>,
-    /// Held for its drop, which removes the stores after the nodes.
+    /// Declared last, so that the stores are removed after the nodes are killed.
     _dir: TempDir,
 }
 
@@ -50,7 +50,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// They do not serve, or the binary lacks a feature that is asked for.
+    /// A node does not become ready, or the binary lacks a required feature.
     pub async fn start(options: &ClusterOptions) -> Result<Cluster> {
         let program = options.program.clone().map_or_else(binary, Ok)?;
         check_features(options, &program)?;
@@ -96,23 +96,23 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// The SQL ports.
+    /// The SQL port of each node.
     #[must_use]
     pub fn ports(&self) -> Vec<u16> {
         self.nodes.iter().map(|node| node.port).collect()
     }
 
-    /// How many nodes there are.
+    /// The number of nodes.
     #[must_use]
     pub fn size(&self) -> usize {
         self.nodes.len()
     }
 
-    /// Runs a client command of the nodes' program against one of them, to its end.
+    /// Runs a `crdb` client command against node `n` to completion.
     ///
     /// # Errors
     ///
-    /// It does not end in `patience`, or fails; then with what it wrote to stderr.
+    /// The command times out or fails. The error includes its stderr.
     pub async fn command(&self, n: usize, args: &[&str], patience: Duration) -> Result<()> {
         let node = self.nodes.get(n).with_context(|| format!("there is no node {}", n + 1))?;
         node.command(args, patience).await.map(drop)
@@ -124,13 +124,13 @@ impl Cluster {
         &self.nodes
     }
 
-    /// Bounds that are not those of production.
+    /// The overrides of the nodes' limits, or an empty string.
     #[must_use]
     pub fn limits(&self) -> &str {
         self.limits.as_deref().unwrap_or_default()
     }
 
-    /// Whether clocks can be set.
+    /// Whether the nodes' clocks can be offset.
     #[must_use]
     pub fn has_clocks(&self) -> bool {
         !self.clocks.is_empty()
@@ -144,7 +144,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// It cannot be started.
+    /// The process cannot be spawned.
     pub fn start_node(&mut self, n: usize) -> Result<()> {
         let node = self.node(n)?;
         node.start()?;
@@ -163,20 +163,20 @@ impl Cluster {
         Ok(())
     }
 
-    /// Stops a node's process where it is.
+    /// Suspends a node's process with SIGSTOP.
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// The node is not running.
     pub fn pause(&mut self, n: usize) -> Result<()> {
         self.node(n)?.signal(Signal::STOP)
     }
 
-    /// Lets a paused process go on.
+    /// Resumes a suspended process with SIGCONT.
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// The node is not running.
     pub fn resume(&mut self, n: usize) -> Result<()> {
         self.node(n)?.signal(Signal::CONT)
     }
@@ -186,7 +186,7 @@ impl Cluster {
         self.links.cut(from, to);
     }
 
-    /// Makes the way from one node to another take longer, in that direction.
+    /// Adds latency to the link from one node to another, in that direction.
     pub fn delay(&mut self, from: usize, to: usize, delay: Duration) {
         self.links.delay(from, to, delay);
     }
@@ -196,11 +196,11 @@ impl Cluster {
         self.links.heal();
     }
 
-    /// Sets a node's wall clock off by so many nanoseconds; nothing happens without a test clock.
+    /// Offsets a node's wall clock by `offset` nanoseconds. Does nothing without a test clock.
     ///
     /// # Errors
     ///
-    /// The file cannot be written.
+    /// The clock file cannot be written.
     pub fn set_clock(&self, n: usize, offset: i64) -> Result<()> {
         match self.clocks.get(n) {
             Some(file) => Ok(file.write_all_at(&offset.to_le_bytes(), 0)?),
@@ -208,18 +208,18 @@ impl Cluster {
         }
     }
 
-    /// Waits for the process of a node to end by itself; how it did, and what it wrote.
+    /// Waits for a node to exit by itself, and returns its exit status and output.
     ///
     /// # Errors
     ///
-    /// It does not.
+    /// The wait times out.
     pub async fn ended(&mut self, n: usize) -> Result<(ExitStatus, String)> {
         let node = self.node(n)?;
         let status = node.exit(PATIENCE).await?;
         Ok((status, node.output()))
     }
 
-    /// Nodes whose process ended without being killed, and panics, with what they wrote.
+    /// Describes each node that panicked or exited without being killed.
     pub fn complaints(&mut self) -> Vec<String> {
         let mut complaints = Vec::new();
         for (n, node) in self.nodes.iter_mut().enumerate() {
@@ -253,12 +253,12 @@ impl Cluster {
     }
 }
 
-/// Bounds for the nodes of a run, drawn at random, often tiny; in half of the runs none, so that
-/// the nodes have those of production.
+/// Draws random, often tiny, limits for the nodes of a run. Returns `None` for half of the seeds,
+/// which run with the production limits.
 ///
 /// # Errors
 ///
-/// The program draws none.
+/// `crdb limits` fails.
 pub fn drawn_limits(program: &Path, seed: u64) -> Result<Option<String>> {
     if (seed / 4).is_multiple_of(2) {
         return Ok(None);
@@ -267,17 +267,17 @@ pub fn drawn_limits(program: &Path, seed: u64) -> Result<Option<String>> {
     let said = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "{} limits: {said}", program.display());
     let drawn = String::from_utf8(output.stdout)?;
-    // A row of several MiB is read by statements that hold it.
+    // Keep the default memory limit, because statements must hold rows of several MiB.
     let is_kept = |bound: &&str| !bound.starts_with("sql.memory_bytes=");
     let kept: Vec<&str> = drawn.trim().split(',').filter(is_kept).collect();
     Ok(Some(kept.join(",")))
 }
 
-/// The features for tests that a program was built with, as it lists them.
+/// Returns the line of `crdb version` that lists the binary's test features.
 ///
 /// # Errors
 ///
-/// There is no such program.
+/// The binary cannot be run.
 pub fn test_features(program: &Path) -> Result<String> {
     let output = Command::new(program).arg("version").output()?;
     let text = String::from_utf8_lossy(&output.stdout);
@@ -285,7 +285,7 @@ pub fn test_features(program: &Path) -> Result<String> {
     Ok(line.unwrap_or_default().to_owned())
 }
 
-/// Fails early, and with the remedy, when the binary was built without what is needed.
+/// Fails early, naming the remedy, if the binary lacks a required feature.
 fn check_features(options: &ClusterOptions, program: &Path) -> Result<()> {
     let line = test_features(program)?;
     let wanted =

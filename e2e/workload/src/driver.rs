@@ -1,15 +1,16 @@
-//! Runs a workload: clients that call in turn, faults beside them, reads at every node in the end.
+//! The clients of a workload: they make calls while faults are injected, then read at every node.
 //!
 //! ```text
 //! clients   ──call──call──call──┐
-//! nemesis   ────fault────heal───┴─> all healed ─> last reads at every node ─> checker
+//! nemesis   ────fault────heal───┴─> all healed ─> final reads at every node ─> checker
 //! ```
 //!
 //! Invariants:
-//! 1. Nothing is tried again, but the last reads, each attempt of which is a call of its own.
-//! 2. After a call of unknown outcome the client goes on as a new process, on a new connection.
-//! 3. A run in which too few calls succeeded, of any kind that the workload has, or no fault took
-//!    effect, is no evidence: it is reported as unknown.
+//! 1. Only the final reads are retried, and each attempt is recorded as a separate call.
+//! 2. After a call with an unknown outcome, the client continues as a new process on a new
+//!    connection.
+//! 3. A run is reported as unknown if too few calls succeeded, if some kind of call never
+//!    succeeded, or if no fault took effect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -30,25 +31,25 @@ use crate::workload::Workload;
 
 /// How long the last reads are tried for, at each node.
 const PATIENCE: Duration = Duration::from_secs(90);
-/// A client that cannot connect waits so long.
+/// The pause after a failed connection attempt.
 const RECONNECT: Duration = Duration::from_millis(100);
 /// So many attempts of a setup statement.
 const SETUP_ATTEMPTS: usize = 60;
 
-/// Where the nodes answer SQL, and how clients behave.
+/// The connection settings and behaviour of a run's clients.
 #[derive(Clone, Debug)]
 pub struct Clients {
     /// The SQL port of each node.
     pub ports: Vec<u16>,
-    /// User and database, as of a connection string.
+    /// The user and database, as a connection string.
     pub login: String,
-    /// How many clients call at once; each stays with its node.
+    /// The number of concurrent clients. Each stays with one node.
     pub count: usize,
-    /// After so long a call is given up.
+    /// The timeout for one call.
     pub call_timeout: Duration,
-    /// The level that transactions ask for.
+    /// The isolation level of transactions.
     pub isolation: Isolation,
-    /// Where all randomness comes from.
+    /// The seed for all random choices.
     pub seed: u64,
 }
 
@@ -58,12 +59,12 @@ impl Clients {
         Session::connect(&self.login, port, style, self.isolation).await
     }
 
-    /// Runs statements, each until it succeeds, at one node after another: a new cluster may need a
-    /// moment, and a nemesis may have stopped a node.
+    /// Runs each statement until it succeeds, trying one node after another: a new cluster may need
+    /// a moment, and a nemesis may have stopped a node.
     ///
     /// # Errors
     ///
-    /// One does not succeed in the end.
+    /// A statement still fails at the timeout.
     pub async fn set_up(&self, statements: &[String]) -> Result<()> {
         for sql in statements {
             let mut attempts = 0;
@@ -80,7 +81,7 @@ impl Clients {
 
     async fn once(&self, node: usize, sql: &str) -> Result<(), Failure> {
         let mut session = self.connect(node, Style::Simple).await?;
-        // One that was made although its answer was lost is no failure.
+        // A duplicate means that an earlier attempt succeeded and its response was lost.
         match timeout(Duration::from_secs(30), session.execute(sql, &[])).await {
             Ok(Err(Failure::Fail(why))) if why.starts_with("42P07") || why.starts_with("23505") => {
                 Ok(())
@@ -91,24 +92,24 @@ impl Clients {
     }
 }
 
-/// What all clients of a run share.
+/// Runs the clients of one workload, and holds the state that they share.
 #[derive(Debug)]
 pub struct Shared<W> {
     /// The workload.
     pub workload: W,
-    /// The clients' ways.
+    /// The clients' settings.
     pub clients: Clients,
-    /// Numbers and times.
+    /// The source of event numbers and times for the history.
     pub order: Order,
     stop: AtomicBool,
     processes: AtomicU64,
     succeeded: AtomicU64,
-    /// The kinds of calls that were made, and whether any of a kind succeeded.
+    /// The kinds of calls made so far, and whether any call of each kind succeeded.
     kinds: Mutex<BTreeMap<String, bool>>,
 }
 
 impl<W: Workload> Shared<W> {
-    /// For one run.
+    /// Creates the driver for one run.
     #[must_use]
     pub fn new(workload: W, clients: Clients) -> Arc<Self> {
         Arc::new(Shared {
@@ -122,11 +123,11 @@ impl<W: Workload> Shared<W> {
         })
     }
 
-    /// Makes the tables and what has to be in them.
+    /// Creates the tables and their initial rows.
     ///
     /// # Errors
     ///
-    /// The database refuses.
+    /// A statement keeps failing.
     pub async fn set_up(&self) -> Result<()> {
         let tables = self.workload.tables();
         let create = |table: &crate::workload::Table| {
@@ -137,17 +138,17 @@ impl<W: Workload> Shared<W> {
         self.clients.set_up(&statements).await
     }
 
-    /// How many calls succeeded so far.
+    /// The number of successful calls so far.
     pub fn succeeded(&self) -> u64 {
         self.succeeded.load(Ordering::Relaxed)
     }
 
-    /// Whether so many calls succeeded, and of each kind that was made at least one.
+    /// Whether at least `least` calls succeeded, including one of each kind that was tried.
     pub fn shows_enough(&self, least: u64) -> bool {
         self.succeeded() >= least && self.kinds.lock().values().all(|ok| *ok)
     }
 
-    /// Starts the clients. They call until [`Self::stop`], or until so many calls were made.
+    /// Starts the clients. They run until [`Self::stop`], or until `most` calls have succeeded.
     pub fn start(self: &Arc<Self>, most: u64) -> JoinSet<Vec<Call<W::Op>>> {
         let mut clients = JoinSet::new();
         for n in 0..self.clients.count {
@@ -157,7 +158,7 @@ impl<W: Workload> Shared<W> {
         clients
     }
 
-    /// Lets the clients end after the calls they are in.
+    /// Stops the clients after their current calls.
     pub fn stop(&self) {
         self.stop.store(true, Ordering::Release);
     }
@@ -176,7 +177,7 @@ impl<W: Workload> Shared<W> {
         while !self.stop.load(Ordering::Acquire) && self.succeeded() < most {
             let open = match session.take() {
                 Some(open) => open,
-                // Nothing was asked yet, so there is nothing to record.
+                // No call was made yet, so there is nothing to record.
                 None => match self.clients.connect(node, style).await {
                     Ok(open) => open,
                     Err(_) => {
@@ -196,7 +197,7 @@ impl<W: Workload> Shared<W> {
         calls
     }
 
-    /// Makes one call; the session comes back if it can be used again.
+    /// Makes one call. Also returns the session if it can be reused.
     async fn call(
         &self,
         process: u64,
@@ -235,11 +236,11 @@ impl<W: Workload> Shared<W> {
         session.is_clean().then_some(session)
     }
 
-    /// Reads everything through every node, each read until it succeeds.
+    /// Runs the workload's final reads through every node, retrying each until it succeeds.
     ///
     /// # Errors
     ///
-    /// A node does not answer, long after all faults were healed.
+    /// A node still fails long after all faults were healed.
     pub async fn last_reads(&self) -> Result<Vec<Call<W::Op>>> {
         let mut calls = Vec::new();
         for node in 0..self.clients.ports.len() {

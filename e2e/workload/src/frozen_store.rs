@@ -1,7 +1,7 @@
-//! Frozen stores: the data directories of a three-node cluster, as some version left them.
+//! Frozen stores: archived data directories of a three-node cluster, written by an earlier version.
 //!
 //! An archive `compat/stores/VERSION.tar.xz` holds `node1` to `node3`, and `expected.json`, which
-//! maps queries to their answers in the form of `psql -At`. Every archive has the tables `kinds`,
+//! maps queries to their results in the format of `psql -At`. Every archive has the tables `kinds`,
 //! `serial`, `keyless` and `pair` in the database `shop`, with the same columns.
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ const REGIONS: [&str; 3] = ["us", "eu", "ap"];
 const EXPECTED: &str = "expected.json";
 const CONTENT: &str = include_str!("frozen_store.sql");
 
-/// Queries whose answers do not depend on the time, the version or the placement of ranges.
+/// Queries whose results do not depend on the time, the version or the placement of ranges.
 const QUERIES: &[&str] = &[
     "SELECT * FROM shop.kinds ORDER BY k",
     "SELECT * FROM shop.serial ORDER BY id",
@@ -35,7 +35,7 @@ const QUERIES: &[&str] = &[
     "SHOW CLUSTER SETTING server.time_until_store_dead",
 ];
 
-/// The three nodes of the stores in `dir`, not started yet.
+/// Returns the three nodes for the stores in `dir`, not yet started.
 pub fn nodes(dir: &Path) -> Result<[Node; 3]> {
     let node = |n: usize, region: &str| {
         let locality = format!("--locality=region={region},zone={region}-a");
@@ -48,7 +48,7 @@ pub fn nodes(dir: &Path) -> Result<[Node; 3]> {
     Ok(nodes)
 }
 
-/// The answer to a query, as `psql -At` prints it.
+/// Returns the result of a query as `psql -At` prints it.
 pub async fn answer(client: &Client, query: &str) -> Result<String> {
     let messages = within(client.simple_query(query)).await.with_context(|| query.to_owned())?;
     let line = |message: &SimpleQueryMessage| {
@@ -58,10 +58,10 @@ pub async fn answer(client: &Client, query: &str) -> Result<String> {
     Ok(messages.iter().filter_map(line).collect::<Vec<_>>().join("\n"))
 }
 
-/// Unpacks an archive into `dir`, and returns its queries with their answers.
+/// Unpacks an archive into `dir`, and returns its queries with their expected results.
 ///
-/// The stores remember the addresses of the run that wrote them, and their nodes will dial those.
-/// Start them only in a network namespace of their own.
+/// The stores record the addresses of the run that wrote them, and their nodes will dial those.
+/// Start them only in a separate network namespace.
 pub async fn unpack(archive: &Path, dir: &Path) -> Result<BTreeMap<String, String>> {
     run(Command::new("tar").args(["--no-same-owner", "-xf"]).arg(archive).arg("-C").arg(dir))
         .await?;
@@ -92,7 +92,7 @@ pub async fn freeze(stores: &Path, is_released: impl Fn(&str) -> bool) -> Result
     for statement in CONTENT.split_terminator(";\n") {
         within(client.batch_execute(statement)).await.with_context(|| statement.to_owned())?;
     }
-    // A restart turns the log into table files, so that the archive has both.
+    // A restart flushes the write-ahead log to SST files, so that the archive has both.
     second.kill();
     second.start()?;
     second.connect().await?;
@@ -103,8 +103,8 @@ pub async fn freeze(stores: &Path, is_released: impl Fn(&str) -> bool) -> Result
     }
     fs::write(dir.path().join(EXPECTED), serde_json::to_string_pretty(&expected)?)?;
 
-    // The gateway of this transaction dies. It is too large for the gateway's buffer, so it leaves
-    // intents, which must never become visible.
+    // Kill the gateway of a transaction that exceeds its write buffer. That leaves intents, which
+    // must never become visible.
     let doomed = third.connect().await?;
     let insert = "INSERT INTO shop.abandoned \
                   SELECT g, repeat('x', 40000) FROM generate_series(100, 249) g";
@@ -118,7 +118,7 @@ pub async fn freeze(stores: &Path, is_released: impl Fn(&str) -> bool) -> Result
 
     let archive = stores.join(name);
     let mut tar = Command::new("tar");
-    // Logs name paths of this machine.
+    // The logs contain paths of this machine.
     tar.args(["--exclude=logs", "--exclude=LOG*", "--owner=0", "--group=0", "-cJf"]).arg(&archive);
     run(tar.arg("-C").arg(dir.path()).args(["node1", "node2", "node3", EXPECTED])).await?;
     Ok(archive)

@@ -1,10 +1,10 @@
-//! What clients asked and what came back, in an order that agrees with real time.
+//! The history of a run: every call and its result, in an order consistent with real time.
 //!
 //! Invariants:
-//! 1. A number for the invocation is drawn before the first byte is sent, one for the completion
-//!    after the last byte came: if a call completed before another was invoked, its completion has
-//!    the lower number. Nothing else may be concluded from the numbers.
-//! 2. A process does one call after the other, and none after one of unknown outcome.
+//! 1. An invocation is numbered before its first byte is sent, and a completion after its last byte
+//!    arrived. So if a call completed before another was invoked, its completion has the lower
+//!    number. The numbers imply nothing else.
+//! 2. A process makes one call at a time, and none after a call with an unknown outcome.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,14 +13,14 @@ use serde::Serialize;
 use serde_json::json;
 use tokio::time::Instant;
 
-/// How a call ended.
+/// The outcome of a call, in Jepsen's terms.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Outcome {
-    /// It took effect, between its invocation and its completion.
+    /// The call took effect between its invocation and its completion.
     Ok,
-    /// It has no effect, never.
+    /// The call has not taken effect and never will.
     Fail,
-    /// Nobody knows: it may take effect at any time after its invocation.
+    /// The outcome is unknown: the call may take effect at any time after its invocation.
     Info,
 }
 
@@ -37,58 +37,58 @@ impl Outcome {
 /// One call of one process.
 #[derive(Clone, Debug)]
 pub struct Call<O> {
-    /// Which process called.
+    /// The calling process.
     pub process: u64,
-    /// The node that was asked, from 0.
+    /// The index of the gateway node, from 0.
     pub node: usize,
-    /// The number of the invocation.
+    /// The event number of the invocation.
     pub invoked: u64,
-    /// The number of the completion.
+    /// The event number of the completion.
     pub completed: u64,
-    /// Nanoseconds since the start of the run, of both.
+    /// The times of invocation and completion, in nanoseconds since the start of the run.
     pub times: (u64, u64),
-    /// How it ended.
+    /// The outcome.
     pub outcome: Outcome,
-    /// What was asked.
+    /// The operation as requested.
     pub asked: O,
-    /// The same, with the answers if the outcome is `Ok`.
+    /// The operation with its results if the outcome is `Ok`, otherwise as requested.
     pub op: O,
-    /// Why the outcome is not `Ok`.
+    /// The error, if the outcome is not `Ok`.
     pub error: Option<String>,
 }
 
 impl<O> Call<O> {
-    /// Whether it took effect.
+    /// Whether the call certainly took effect.
     #[must_use]
     pub fn is_ok(&self) -> bool {
         self.outcome == Outcome::Ok
     }
 
-    /// Whether it may have taken effect.
+    /// Whether the call may have taken effect.
     #[must_use]
     pub fn may_have_happened(&self) -> bool {
         self.outcome != Outcome::Fail
     }
 
-    /// Whether it ended before `other` began.
+    /// Whether the call succeeded before `other` was invoked.
     #[must_use]
     pub fn precedes<P>(&self, other: &Call<P>) -> bool {
         self.is_ok() && self.completed < other.invoked
     }
 }
 
-/// A fault, as it was injected or healed.
+/// The injection or healing of a fault.
 #[derive(Clone, Debug)]
 pub struct Fault {
-    /// The number at which it was done.
+    /// The event number.
     pub number: u64,
     /// Nanoseconds since the start of the run.
     pub time: u64,
-    /// What was done.
+    /// A description of the event.
     pub text: String,
 }
 
-/// Draws the numbers of a run.
+/// The source of a run's event numbers and times.
 #[derive(Debug)]
 pub struct Order {
     next: AtomicU64,
@@ -102,14 +102,14 @@ impl Default for Order {
 }
 
 impl Order {
-    /// The next number, and the nanoseconds since the start.
+    /// Returns the next event number, and the nanoseconds since the start of the run.
     pub fn stamp(&self) -> (u64, u64) {
         let number = self.next.fetch_add(1, Ordering::SeqCst);
         (number, u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 }
 
-/// The history as JSON lines: one event per line, by number, with the faults among them.
+/// Formats calls and faults as JSON lines, one event per line in event order.
 #[must_use]
 pub fn to_json_lines<O: Serialize>(calls: &[Call<O>], faults: &[Fault]) -> String {
     let mut lines = Vec::with_capacity(calls.len() * 2 + faults.len());
@@ -145,12 +145,12 @@ pub fn to_json_lines<O: Serialize>(calls: &[Call<O>], faults: &[Fault]) -> Strin
     text
 }
 
-/// Histories by hand, for the tests of checkers.
+/// Hand-written histories for the tests of checkers.
 #[cfg(test)]
 pub(crate) mod by_hand {
     use super::{Call, Outcome};
 
-    /// Collects calls that each end before the next begins, unless they are said to overlap.
+    /// A builder of histories. Calls are sequential unless marked as overlapping.
     pub(crate) struct ByHand<O> {
         calls: Vec<Call<O>>,
         next: u64,
@@ -190,7 +190,7 @@ pub(crate) mod by_hand {
             self.push(Outcome::Info, op)
         }
 
-        /// The last `n` calls all began before the first of them ended.
+        /// Makes the last `n` calls concurrent: all begin before the first ends.
         pub(crate) fn overlapping(mut self, n: usize) -> Self {
             let from = self.calls.len() - n;
             let base = self.calls[from].invoked;

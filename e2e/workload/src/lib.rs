@@ -1,22 +1,22 @@
-//! Checking workloads: clients that call a real cluster through SQL while it suffers, and checkers
-//! that say whether what they saw is what the database promises.
+//! Jepsen-style consistency tests: clients run SQL against a real cluster under faults, and
+//! checkers verify the recorded history against the database's guarantees.
 //!
-//! What it promises: every transaction is serializable, each key is linearizable while clocks stay
-//! within the bound, nothing acknowledged is lost, no read is stale, an outcome that nobody knows
-//! is reported as such. Order in real time across keys is not promised.
+//! The guarantees are: every transaction is serializable, each key is linearizable while clocks
+//! stay within the maximum offset, no acknowledged write is lost, no read is stale, and an unknown
+//! outcome is reported as such. Real-time order across keys is not guaranteed.
 //!
 //! ```text
-//! workloads  what is asked, and the checker of its history
-//! oracle     whole statements of all sizes, and the model that says what they do
-//! driver     clients: one call after the other, no hidden retry  <- session, history
-//! nemesis    kills, pauses, cuts, clocks, splits, leases, members <- cluster, links
-//! run        both together, then the verdict                     <- report
+//! workloads  the operations of each workload, and the checker of its history
+//! oracle     random statements of all sizes, compared with a model
+//! driver     clients: one call at a time, no hidden retry           <- session, history
+//! nemesis    kills, pauses, partitions, clocks, splits, leases      <- cluster, links
+//! run        driver and nemesis together, then the verdict          <- plan, report
 //! ```
 //!
 //! Invariants:
 //! 1. A checker is a pure function of a history, and has a test with a bad history that it rejects.
-//! 2. A run that shows too little is not valid but unknown, and fails.
-//! 3. All randomness comes from the seed in the report; what the processes make of it does not.
+//! 2. A run with too little evidence has the verdict unknown, and fails.
+//! 3. All random choices come from the seed in the report. The timing of the processes does not.
 
 pub mod cluster;
 pub mod driver;

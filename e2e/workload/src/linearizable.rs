@@ -1,24 +1,24 @@
-//! Whether the history of one register is linearizable, where each value is written only once.
+//! A linearizability checker for one register in which each value is written only once.
 //!
-//! That needs no search (Gibbons and Korach, "Testing Shared Memories", 1997). A write, the reads
-//! of its value, the swap that found that value, the reads of the swap's value and so on form a
-//! chain, between whose calls no other call can take effect. A history is linearizable if every
-//! call is in a chain, each chain agrees with real time, and of no two chains each has to precede
-//! the other. A longer cycle of chains always contains such a pair.
+//! That case needs no search (Gibbons and Korach, "Testing Shared Memories", 1997). A write, the
+//! reads of its value, the swap that found that value, the reads of the swap's value and so on form
+//! a chain, and no other call can take effect inside a chain. A history is linearizable if every
+//! call is in a chain, each chain agrees with real time, and no two chains must each precede the
+//! other. A longer cycle of chains always contains such a pair.
 //!
-//! Calls of unknown outcome may take effect at any later time or never. One whose value nobody saw
-//! is left out: it can always be placed last.
+//! A call with an unknown outcome may take effect at any later time, or never. It is ignored if no
+//! call observed its value, because it can always be ordered last.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a call did to the register.
+/// The effect of a call on the register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// It read this value.
+    /// A read that returned this value.
     Read(i64),
-    /// It wrote this value.
+    /// A write of this value.
     Write(i64),
-    /// It found the first value and wrote the second.
+    /// A compare-and-swap that found the first value and wrote the second.
     Swap(i64, i64),
 }
 
@@ -41,22 +41,22 @@ impl Action {
 /// A call that took effect, or may have.
 #[derive(Clone, Copy, Debug)]
 pub struct Step {
-    /// What it did.
+    /// The effect on the register.
     pub action: Action,
-    /// The number of its invocation.
+    /// The event number of the invocation.
     pub invoked: u64,
-    /// The number of its completion; `None` if its outcome is unknown.
+    /// The event number of the completion, or `None` if the outcome is unknown.
     pub completed: Option<u64>,
 }
 
-/// Calls that take effect one right after another.
+/// Calls that must take effect consecutively.
 #[derive(Clone, Copy, Debug)]
 struct Chain {
-    /// The value that it begins with.
+    /// The value that starts the chain.
     value: i64,
-    /// The first completion of one of its calls.
+    /// The earliest completion among its calls.
     completed: u64,
-    /// The last invocation.
+    /// The latest invocation among its calls.
     invoked: u64,
 }
 
@@ -78,11 +78,11 @@ impl Chain {
     }
 }
 
-/// Checks the calls of a register that began with the value `initial`.
+/// Checks the calls of a register whose first value was `initial`.
 ///
 /// # Errors
 ///
-/// They have no order; the text says why, by the values involved.
+/// The calls are not linearizable. The message names the values involved.
 pub fn check(initial: i64, steps: &[Step]) -> Result<(), String> {
     let steps = without_unseen(steps);
     let mut seen_by: BTreeMap<i64, Vec<Step>> = BTreeMap::new();
@@ -101,7 +101,7 @@ pub fn check(initial: i64, steps: &[Step]) -> Result<(), String> {
         let Action::Write(value) = step.action else { continue };
         let completed = step.completed.unwrap_or(u64::MAX);
         let new = chain(Chain { value, completed, invoked: step.invoked }, &mut seen_by)?;
-        // The initial value precedes all others without any call.
+        // The initial value precedes all others, although no call wrote it.
         let earlier = chains.iter().filter(|old| old.precedes(&new)).chain([&first]);
         if let Some(old) = earlier.copied().find(|old| new.precedes(old)) {
             return Err(format!("{} has to be both before and after {value}", old.value));
@@ -114,7 +114,7 @@ pub fn check(initial: i64, steps: &[Step]) -> Result<(), String> {
     }
 }
 
-/// Adds to the beginning of a chain all calls that belong to it, and takes them out of `seen_by`.
+/// Extends a chain with all calls that belong to it, and removes them from `seen_by`.
 fn chain(mut chain: Chain, seen_by: &mut BTreeMap<i64, Vec<Step>>) -> Result<Chain, String> {
     let mut next = Some(chain.value);
     while let Some(value) = next {
@@ -131,7 +131,7 @@ fn chain(mut chain: Chain, seen_by: &mut BTreeMap<i64, Vec<Step>>) -> Result<Cha
     Ok(chain)
 }
 
-/// Drops the calls of unknown outcome that changed nothing anybody saw, until none is left.
+/// Repeatedly drops the calls with an unknown outcome whose value no other call observed.
 fn without_unseen(steps: &[Step]) -> Vec<Step> {
     let mut kept = steps.to_vec();
     loop {
@@ -208,7 +208,7 @@ mod tests {
         assert!(!is_linearizable(&twice));
     }
 
-    /// Tries every order, as the definition says.
+    /// Checks linearizability by brute force, trying every order.
     fn has_order(value: i64, steps: &[Step]) -> bool {
         steps.iter().all(|step| step.completed.is_none())
             || steps.iter().enumerate().any(|(n, step)| {
@@ -245,7 +245,8 @@ mod tests {
         assert!((5_000..25_000).contains(&linearizable), "{linearizable}");
     }
 
-    /// A register that takes effect at a random instant within each call.
+    /// Simulates a register on which each call takes effect at a random instant within its
+    /// duration.
     fn random_history(seed: u64, stale: bool) -> Vec<Step> {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut events: Vec<(u64, usize)> = Vec::new();

@@ -1,15 +1,14 @@
-//! The links between nodes of one machine, each of which can be cut, one way or both.
+//! TCP proxies between local nodes, which can cut or delay each link in either direction.
 //!
 //! ```text
-//! node 1 ──connects──> front of node 2 ──> node 2
-//!                       │ who calls? the process that owns the caller's socket
-//!                       └ bytes 1→2 and 2→1 pass while their link is whole
+//! node 1 ──connects──> proxy of node 2 ──> node 2
+//!                      │ the caller is the process that owns the connecting socket
+//!                      └ bytes 1→2 and 2→1 pass unless that direction is cut
 //! ```
 //!
-//! A node advertises its front instead of its own address. A cut link loses nothing and refuses
-//! nothing: bytes, and the end of a connection, are held back until it is healed, as by a network
-//! that drops packets of connections that then send them again. A slow link holds each of them back
-//! for a time, as a long way does: what follows it is not held back for longer.
+//! Each node advertises its proxy's address. A cut link loses nothing and refuses nothing: it holds
+//! back data and connection closes until it is healed, like a network that drops packets which TCP
+//! then retransmits. A slow link adds a fixed latency to each byte without reducing throughput.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -25,33 +24,33 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// So many bytes a slow link holds; more wait where they come from.
+/// The most bytes that a slow link buffers. Beyond it, the sender gets backpressure.
 const MOST_HELD: usize = 1024 * 1024;
 
-/// The length of a link, and what is wrong with it.
+/// The latency and faults of one directed link.
 #[derive(Clone, Copy, Debug, Default)]
 struct Link {
-    /// A delay that healing does not end.
+    /// A permanent delay, which healing does not remove.
     distance: Duration,
     cut: bool,
     delay: Duration,
 }
 
-/// What is wrong with each link: `[from][to]`.
+/// The state of each link, indexed as `[from][to]`.
 type State = Vec<Vec<Link>>;
 
-/// The fronts of all nodes.
+/// The proxies in front of all nodes.
 #[derive(Debug)]
 pub struct Links {
     state: watch::Sender<State>,
     pids: Arc<Mutex<Vec<Option<u32>>>>,
     ports: Vec<u16>,
-    /// Ends with this.
+    /// The proxy tasks, aborted on drop.
     _fronts: JoinSet<()>,
 }
 
 impl Links {
-    /// Opens a front for each of the ports that nodes listen on.
+    /// Starts a proxy for each of the nodes' listening ports.
     ///
     /// # Errors
     ///
@@ -70,13 +69,13 @@ impl Links {
         Ok(Links { state, pids, ports, _fronts: fronts })
     }
 
-    /// The port of the front of a node.
+    /// The port of a node's proxy.
     #[must_use]
     pub fn port(&self, node: usize) -> u16 {
         self.ports.get(node).copied().unwrap_or_default()
     }
 
-    /// Says which process a node is.
+    /// Records a node's process id, by which its outgoing connections are recognized.
     pub fn set_pid(&self, node: usize, pid: u32) {
         if let Some(slot) = self.pids.lock().get_mut(node) {
             *slot = Some(pid);
@@ -88,12 +87,12 @@ impl Links {
         self.change(from, to, |link| link.cut = true);
     }
 
-    /// Makes the way from one node to another take longer, in that direction.
+    /// Adds latency to the link from one node to another, in that direction.
     pub fn delay(&self, from: usize, to: usize, delay: Duration) {
         self.change(from, to, |link| link.delay = delay);
     }
 
-    /// Makes the way between two nodes take `one_way` for good, in both directions.
+    /// Sets a permanent latency between two nodes, in both directions.
     pub fn set_distance(&self, a: usize, b: usize, one_way: Duration) {
         self.change(a, b, |link| link.distance = one_way);
         self.change(b, a, |link| link.distance = one_way);
@@ -114,7 +113,7 @@ impl Links {
     }
 }
 
-/// The front of one node.
+/// The proxy in front of one node.
 struct Front {
     to: usize,
     target: u16,
@@ -128,9 +127,9 @@ impl Front {
         loop {
             tokio::select! {
                 accepted = listener.accept() => {
-                    // One look at the machine's sockets serves all that wait. A look for each falls
-                    // behind when there are many sockets, and callers that time out add to the
-                    // queue.
+                    // Read the socket table once for all pending connections. A read per connection
+                    // is too slow with many sockets, and callers that time out and reconnect
+                    // lengthen the queue.
                     let more = std::iter::from_fn(|| listener.accept().now_or_never()?.ok());
                     let waiting: Vec<_> = accepted.into_iter().chain(more).collect();
                     let Ok(sockets) = std::fs::read_to_string("/proc/self/net/tcp") else { continue };
@@ -144,7 +143,7 @@ impl Front {
         }
     }
 
-    /// The node whose process owns the socket with this port; none for a client.
+    /// Returns the node whose process owns the socket with this local port, or `None` for a client.
     fn caller(&self, sockets: &str, port: u16) -> Option<usize> {
         let socket = socket_of(sockets, port)?;
         let pids = self.pids.lock().clone();
@@ -152,14 +151,14 @@ impl Front {
     }
 }
 
-/// The name, in `/proc`, of the local socket with this port.
+/// Returns the `/proc` link target of the socket with this local port.
 fn socket_of(table: &str, port: u16) -> Option<String> {
     let suffix = format!(":{port:04X}");
     for line in table.lines().skip(1) {
         let mut fields = line.split_whitespace().skip(1);
         let (local, inode) = (fields.next().unwrap_or_default(), fields.nth(7));
-        // The connecting end, not the accepted one, has the port as its own. So may a closed socket
-        // that lingers; it has no inode.
+        // Only the connecting end has this local port. A lingering closed socket may have it too,
+        // but has no inode.
         if let Some(inode) = inode.filter(|inode| *inode != "0" && local.ends_with(&suffix)) {
             return Some(format!("socket:[{inode}]"));
         }
@@ -182,7 +181,7 @@ async fn carry(
     state: watch::Receiver<State>,
 ) -> Result<()> {
     let mut whole = state.clone();
-    // A connection is not even made over a link that is cut.
+    // A cut link does not even let a connection be established.
     passes(&mut whole, from.map(|from| (from, to))).await?;
     passes(&mut whole, from.map(|from| (to, from))).await?;
     let node = TcpStream::connect(("127.0.0.1", target)).await.context("the node is down")?;
@@ -192,7 +191,7 @@ async fn carry(
     let (node_in, node_out) = node.into_split();
     let there = pump(caller_in, node_out, from.map(|from| (from, to)), state.clone());
     let back = pump(node_in, caller_out, from.map(|from| (to, from)), state);
-    // An error on one way, a reset, ends the other.
+    // An error in one direction, such as a reset, also ends the other.
     tokio::try_join!(there, back)?;
     Ok(())
 }
@@ -204,7 +203,7 @@ async fn pump(
     mut state: watch::Receiver<State>,
 ) -> Result<()> {
     let mut buffer = vec![0; 64 * 1024];
-    // What is on its way, and when it is there; nothing at all is the end of the connection.
+    // Delayed chunks with their delivery times. An empty chunk marks the end of the connection.
     let mut held: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
     let (mut bytes, mut ended) = (0, false);
     loop {
@@ -221,7 +220,7 @@ async fn pump(
                     continue;
                 }
                 let due = Instant::now() + delay;
-                // Nothing overtakes what was sent before it.
+                // Preserve the order of the bytes.
                 let due = held.back().map_or(due, |(last, _)| due.max(*last));
                 bytes += read.len();
                 held.push_back((due, read.to_vec()));
@@ -245,7 +244,7 @@ fn link_of(state: &State, link: Option<(usize, usize)>) -> Link {
     found.copied().unwrap_or_default()
 }
 
-/// Waits until a link is whole.
+/// Waits until a link is not cut.
 async fn passes(state: &mut watch::Receiver<State>, link: Option<(usize, usize)>) -> Result<()> {
     if link.is_some() {
         state.wait_for(|state| !link_of(state, link).cut).await?;
@@ -282,7 +281,7 @@ mod tests {
         let port = listener.local_addr().unwrap().port();
         let mut server = JoinSet::new();
         server.spawn(echo(listener));
-        // This process is node 2, and calls node 1.
+        // This process plays node 2 and calls node 1.
         let links = Links::open(&[port, 1]).await.unwrap();
         links.set_pid(1, std::process::id());
         let mut stream = TcpStream::connect(("127.0.0.1", links.port(0))).await.unwrap();
@@ -295,7 +294,7 @@ mod tests {
             links.heal();
             assert!(answers(&mut stream).await, "{from} to {to} is healed");
         }
-        // A slow link brings everything in its order, only later.
+        // A slow link delivers everything in order, only later.
         let delay = Duration::from_millis(400);
         links.delay(1, 0, delay);
         let sent = Instant::now();
@@ -305,7 +304,7 @@ mod tests {
         stream.write_all(b"34").await.unwrap();
         assert!(answers(&mut stream).await && answers(&mut stream).await);
         assert!(sent.elapsed() >= delay, "{:?}", sent.elapsed());
-        // A distance outlasts the healing.
+        // Healing does not remove a distance.
         links.set_distance(0, 1, delay / 2);
         links.heal();
         let sent = Instant::now();
@@ -313,7 +312,7 @@ mod tests {
         stream.read_exact(&mut [0; 2]).await.unwrap();
         assert!(sent.elapsed() >= delay, "{:?}", sent.elapsed());
         links.set_distance(0, 1, Duration::ZERO);
-        // Another's cut does not matter.
+        // A cut of another link has no effect.
         links.cut(0, 0);
         stream.write_all(b"ef").await.unwrap();
         assert!(answers(&mut stream).await);

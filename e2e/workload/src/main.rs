@@ -1,4 +1,5 @@
-//! `crdb-workload`: runs workloads under nemeses and reports; `cargo xtask soak` calls it.
+//! `crdb-workload`: runs workloads under faults and reports the verdicts. `cargo xtask soak` calls
+//! it.
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
 use std::io::Write as _;
@@ -21,9 +22,9 @@ use crdb_workload::workloads::as_of::AsOf;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 enum On {
-    /// Three nodes of crdb: `CRDB_BIN`, or the one beside this program
+    /// Three crdb nodes, from `CRDB_BIN` or the binary next to this one
     Crdb,
-    /// PostgreSQL, as a control of the checkers
+    /// PostgreSQL, as a control for the checkers
     Postgres,
 }
 
@@ -31,7 +32,7 @@ enum On {
 enum Level {
     Serializable,
     ReadCommitted,
-    /// Drawn for each run, of those at which what the workload promises holds
+    /// Chosen at random for each run, among the levels at which the workload's guarantee holds
     Any,
 }
 
@@ -39,42 +40,41 @@ enum Level {
 #[derive(Debug, Parser)]
 #[command(name = "crdb-workload", version)]
 struct Args {
-    /// Workloads, or `all`
+    /// Workloads to run, or `all`
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', default_value = "all")]
     workload: Vec<String>,
-    /// Nemeses, `all`, or several at a time as `leases+skew`
+    /// Faults to inject, or `all`; combine several in one run as `leases+skew`
     #[arg(long, value_name = "NAME,...", value_delimiter = ',', default_value = "none")]
     nemesis: Vec<String>,
-    /// For how long clients call, in each run: 30, or as long as `--transactions` need, at most an
-    /// hour
+    /// Duration of each run in seconds [default: 30, or up to an hour with --transactions]
     #[arg(long, value_name = "N")]
     seconds: Option<u64>,
-    /// End a run after so many calls that succeeded; one that does not get there is no evidence
+    /// End a run after this many successful calls; a run with fewer fails
     #[arg(long, value_name = "N")]
     transactions: Option<u64>,
-    /// Clients at once
+    /// Number of concurrent clients
     #[arg(long, value_name = "N", default_value_t = 30)]
     clients: usize,
-    /// Where all randomness comes from; otherwise drawn, and printed
+    /// Seed for all random choices [default: random, and printed]
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
-    /// What is called
+    /// Database to test
     #[arg(long, value_enum, default_value = "crdb")]
     on: On,
-    /// The isolation level that transactions ask for
+    /// Isolation level of transactions
     #[arg(long, value_enum, default_value = "serializable")]
     level: Level,
-    /// Bounds of the nodes, as `crate.name=number,...`; otherwise those of production, or drawn, by
-    /// seed
+    /// Overrides of the nodes' limits, as `crate.name=number,...` [default: production or random
+    /// limits, by seed]
     #[arg(long, value_name = "LIMITS")]
     limits: Option<String>,
     /// Delay all links of the last node by this many milliseconds, each way
     #[arg(long, value_name = "MS", default_value_t = 0)]
     distance_ms: u64,
-    /// Plant a bug; the crdb has to be built with the feature planted-bugs
+    /// Plant a bug; crdb must be built with the feature planted-bugs
     #[arg(long, value_name = "NAME")]
     planted_bug: Option<String>,
-    /// Look for each bug that can be planted; the crdb has to be built with both features
+    /// Check that each planted bug is found; crdb must be built with test-clock and planted-bugs
     #[arg(long)]
     find_planted: bool,
     /// Rounds after which a planted bug counts as not found
@@ -83,7 +83,7 @@ struct Args {
     /// Expect that each run finds an anomaly
     #[arg(long)]
     expect_anomalies: bool,
-    /// Where reports, and the histories of failed runs, are written
+    /// Directory for reports and for the histories of failed runs
     #[arg(long, value_name = "DIR", default_value = "workload-reports")]
     out: PathBuf,
 }
@@ -92,7 +92,7 @@ struct Args {
 async fn main() -> ExitCode {
     match perform(Args::parse()).await {
         Ok(code) => code,
-        // A typing error needs no backtrace.
+        // A usage error needs no backtrace.
         Err(error) => {
             drop(writeln!(std::io::stderr(), "error: {error:#}"));
             ExitCode::FAILURE
@@ -102,9 +102,9 @@ async fn main() -> ExitCode {
 
 async fn perform(args: Args) -> Result<ExitCode> {
     let mut workloads = chosen(&args.workload, &NAMES)?;
-    // PostgreSQL does not read the past.
+    // PostgreSQL has no AS OF SYSTEM TIME.
     workloads.retain(|name| args.on == On::Crdb || name != AsOf::NAME);
-    // Clocks that can be set, if there are any.
+    // Use adjustable clocks if the binary has them.
     let test_clock = args.on == On::Crdb && test_features(&binary()?)?.contains("test-clock");
     let nemeses = nemeses(&args.nemesis, test_clock)?;
     let seed = args.seed.map_or_else(drawn_seed, Ok)?;
@@ -116,9 +116,9 @@ async fn perform(args: Args) -> Result<ExitCode> {
     println!("{}", head());
     for (m, nemesis) in (0..).zip(nemeses) {
         for (n, workload) in (0..).zip(&workloads) {
-            // What is drawn of it is not the same for a workload under each nemesis.
+            // Vary the seed, so that a workload gets different settings under each nemesis.
             let seed = seed.wrapping_add(n + 101 * m);
-            // A cluster of its own: a failure leaves nothing to the next run.
+            // A new cluster for each run, so that a failure cannot affect the next.
             let mut target = start(&args, &nemesis, test_clock, seed).await?;
             let plan = plan(&args, workload, nemesis.clone(), seed);
             let report = run(workload, &mut target, &plan).await?;
@@ -210,7 +210,7 @@ fn nemeses(wanted: &[String], has_clocks: bool) -> Result<Vec<Faults>> {
         if has_clocks || !faults.needs_clocks() {
             nemeses.push(faults);
         } else {
-            // One that was asked for by its name is no choice of ours to leave out.
+            // A nemesis that was requested by name must not be skipped.
             ensure!(all, "{name} needs a crdb that is built with --features test-clock");
             println!("left out: {name}, which needs a crdb built with --features test-clock");
         }

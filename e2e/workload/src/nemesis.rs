@@ -1,4 +1,4 @@
-//! What is done to a cluster while clients call: faults, and changes that look like faults.
+//! The nemesis: injects faults and disruptive reconfigurations into a cluster while clients run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -21,38 +21,37 @@ use crate::workload::Table;
 mod members;
 mod snapshots;
 
-/// The furthest a clock is set off: two clocks stay below 80 % of the default maximum of 500 ms.
+/// The largest clock offset. It keeps any two clocks within 80 % of the default maximum of 500 ms.
 const MOST_SKEW_NS: i64 = 170_000_000;
-/// By how much a slow link delays, in milliseconds: by less than the time that a lease lasts.
+/// The delay of a slow link in milliseconds, which is shorter than a lease.
 const SLOW_MS: std::ops::Range<u64> = 100..400;
-/// Between attempts to do anything at all, once the time of the run is over.
+/// The pause between attempts to inject a first fault after the run's time is over.
 const AGAIN: Duration = Duration::from_millis(50);
-/// How long a statement of the nemesis may take.
+/// The timeout for a statement of the nemesis.
 const STATEMENT: Duration = Duration::from_secs(5);
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FaultKind {
-    /// `kill -9` of one node, or of all, and a start.
+    /// `kill -9` and restart of one node, or of all.
     Kill,
-    /// SIGSTOP of one node, and SIGCONT.
+    /// SIGSTOP and SIGCONT of one node.
     Pause,
-    /// Links are cut: of one node, one way, or a single one.
+    /// A node is isolated in both directions or in one, or a single link is cut.
     Partition,
-    /// The ways to one node take longer, or the ways from it too.
+    /// Latency is added to a node's incoming links, and sometimes to its outgoing ones.
     Slow,
-    /// Clocks are set apart, within the bound.
+    /// Clocks are offset from each other, within the maximum offset.
     Skew,
-    /// One clock jumps to and fro.
+    /// One clock jumps back and forth.
     Strobe,
-    /// Ranges are split at random keys, and some splits taken back.
+    /// Ranges are split at random keys, and some are unsplit.
     Splits,
     /// Leases are moved to random nodes.
     Leases,
-    /// Replicas are moved to another node; a node leaves the cluster, in part or for good, and is
-    /// taken back.
+    /// A replica is relocated, or a node is partly or fully decommissioned and then recommissioned.
     Members,
-    /// A node returns needing a snapshot that is throttled, and another is killed meanwhile.
+    /// A node restarts and needs a throttled snapshot, while another is killed.
     Snapshots,
 }
 
@@ -91,8 +90,8 @@ impl FaultKind {
     }
 }
 
-/// The kinds of faults that a run mixes: `none`, one, some as `leases+skew`, or `mix`, which is all
-/// that the cluster allows.
+/// The kinds of faults in a run: `none`, one kind, a combination such as `leases+skew`, or `mix`
+/// for all that the cluster supports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Faults {
     name: String,
@@ -100,33 +99,33 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// The kinds as they are run one after the other.
+    /// The names that `all` stands for: `none`, each single kind, and `mix`.
     #[must_use]
     pub fn names() -> Vec<String> {
         let single = FaultKind::ALL.map(FaultKind::name);
         ["none"].into_iter().chain(single).chain(["mix"]).map(str::to_owned).collect()
     }
 
-    /// Whether nothing is done.
+    /// Whether no faults are injected.
     #[must_use]
     pub fn is_none(&self) -> bool {
         self.kinds.is_empty()
     }
 
-    /// Whether none of them lasts: there may be many.
+    /// Whether all kinds are instantaneous, so that a run can have many of them.
     #[must_use]
     pub fn are_brief(&self) -> bool {
         let brief = |kind: &FaultKind| matches!(kind, FaultKind::Splits | FaultKind::Leases);
         self.kinds.iter().all(brief)
     }
 
-    /// Whether the cluster needs a node more than a range has replicas.
+    /// Whether the cluster needs one node more than a range has replicas.
     #[must_use]
     pub fn need_a_spare(&self) -> bool {
         self.kinds.contains(&FaultKind::Members)
     }
 
-    /// Whether the nodes need clocks that can be set.
+    /// Whether the nodes need adjustable clocks.
     #[must_use]
     pub fn needs_clocks(&self) -> bool {
         self.name != "mix" && self.kinds.iter().any(|kind| kind.needs_clocks())
@@ -158,43 +157,43 @@ impl FromStr for Faults {
     }
 }
 
-/// How long faults last, and the quiet between them, in milliseconds.
+/// The durations of faults and of the pauses between them, in milliseconds.
 #[derive(Clone, Debug)]
 pub struct Pace {
-    /// Quiet.
+    /// The pause between two faults.
     pub rest: std::ops::Range<u64>,
-    /// Fault.
+    /// The duration of a fault.
     pub hold: std::ops::Range<u64>,
 }
 
 impl Pace {
-    /// For runs of seconds.
+    /// The timing for runs of seconds.
     #[must_use]
     pub fn short() -> Pace {
         Pace { rest: 200..600, hold: 300..1500 }
     }
 
-    /// For runs of minutes: some faults outlast a lease.
+    /// The timing for runs of minutes, in which some faults outlast a lease.
     #[must_use]
     pub fn long() -> Pace {
         Pace { rest: 1000..4000, hold: 1000..9000 }
     }
 }
 
-/// What a nemesis did.
+/// The record of the faults in a run.
 #[derive(Debug, Default)]
 pub struct Deeds {
-    /// Each deed, for the history.
+    /// Each injection and healing, for the history.
     pub log: Vec<Fault>,
-    /// From which number to which a fault lasted.
+    /// The first and last event number of each fault.
     pub spans: Vec<(u64, u64)>,
-    /// How many of each kind took effect.
+    /// The number of faults of each kind that took effect.
     pub done: BTreeMap<String, u64>,
-    /// What did not, with the first reason.
+    /// The first error for each kind of fault that could not be injected.
     pub refused: BTreeMap<String, String>,
 }
 
-/// Does things to a cluster.
+/// The fault injector for one run.
 #[derive(Debug)]
 pub struct Nemesis<'a> {
     cluster: &'a mut Cluster,
@@ -203,14 +202,14 @@ pub struct Nemesis<'a> {
     rng: StdRng,
     pace: Pace,
     deeds: Deeds,
-    /// Splits that were made: table and key.
+    /// The table and key of each split so far.
     splits: Vec<(String, i64)>,
-    /// Nodes that were asked to leave and not taken back yet, by their ids.
+    /// The ids of nodes that were decommissioned and not yet recommissioned.
     leaving: BTreeSet<usize>,
 }
 
 impl<'a> Nemesis<'a> {
-    /// A nemesis that has done nothing yet.
+    /// Creates a nemesis for `cluster`.
     pub fn new(
         cluster: &'a mut Cluster,
         order: &'a Order,
@@ -223,12 +222,12 @@ impl<'a> Nemesis<'a> {
         Nemesis { cluster, order, tables, rng, pace, deeds, splits, leaving }
     }
 
-    /// Goes on until the time is over and anything was done, or until the clients ended, then heals
-    /// everything.
+    /// Injects faults until the time is over and at least one took effect, or until the clients
+    /// have ended. Then heals everything.
     ///
     /// # Errors
     ///
-    /// A process cannot be started, stopped or signalled, or a node that left is not taken back.
+    /// A process cannot be started, stopped or signalled, or a node cannot be recommissioned.
     pub async fn run(mut self, faults: &Faults, course: &Course) -> Result<Deeds> {
         let mut kinds = faults.kinds.clone();
         ensure!(
@@ -363,7 +362,7 @@ impl<'a> Nemesis<'a> {
 
     async fn skew(&mut self, deadline: Instant) -> Result<()> {
         for n in 0..self.cluster.size() {
-            // As far as they may be, often: that is where the bound matters.
+            // Favour the extremes, where the maximum offset matters.
             let offset = match self.rng.random_range(0..4) {
                 0 => -MOST_SKEW_NS,
                 1 => MOST_SKEW_NS,
@@ -372,7 +371,7 @@ impl<'a> Nemesis<'a> {
             self.cluster.set_clock(n, offset)?;
             self.note(format!("clock of {n} off by {} us", offset / 1000));
         }
-        // The clocks stay apart when the next fault comes, too.
+        // The offsets stay in place during the next fault.
         self.hold(deadline).await;
         Ok(())
     }
@@ -419,7 +418,7 @@ impl<'a> Nemesis<'a> {
         let ranges = timeout(STATEMENT, ranges_of(self.any_port(), &table)).await??;
         let place = self.rng.random_range(0..ranges.len());
         let (range, holder) = ranges.get(place).cloned().context("no ranges")?;
-        // To itself it would be no move.
+        // Choose a node other than the current leaseholder.
         let size = self.cluster.size();
         let from = holder.unwrap_or_else(|| self.any_node() + 1);
         let target = (from - 1 + self.rng.random_range(1..size.max(2))) % size + 1;
@@ -427,7 +426,7 @@ impl<'a> Nemesis<'a> {
         timeout(STATEMENT, relocate(self.any_port(), &range, target)).await?
     }
 
-    /// Runs a statement at any node.
+    /// Runs a statement at a random node.
     async fn statement(&mut self, sql: &str) -> Result<Vec<BTreeMap<String, String>>> {
         let ask = ask(self.any_port(), sql);
         timeout(STATEMENT, ask).await.map_err(|_| anyhow!("no answer in {STATEMENT:?}"))?
@@ -453,8 +452,7 @@ impl<'a> Nemesis<'a> {
     }
 }
 
-/// The ranges of a table, in the order of their keys, and the node with the lease of each, if it
-/// answered.
+/// Returns the ranges of a table in key order, each with its leaseholder if that is known.
 pub async fn ranges_of(port: u16, table: &str) -> Result<Vec<(String, Option<usize>)>> {
     let ranges = ask(port, &format!("SHOW RANGES FROM TABLE {table} WITH DETAILS")).await?;
     let range = |row: &BTreeMap<String, String>| {
@@ -470,7 +468,7 @@ pub async fn ranges_of(port: u16, table: &str) -> Result<Vec<(String, Option<usi
 ///
 /// # Errors
 ///
-/// It stays where it is.
+/// The lease did not move.
 pub async fn relocate(port: u16, range: &str, node: usize) -> Result<()> {
     let moved = ask(port, &format!("ALTER RANGE {range} RELOCATE LEASE TO {node}")).await?;
     let result = moved.first().and_then(|row| row.get("result")).map(String::as_str);
@@ -478,7 +476,7 @@ pub async fn relocate(port: u16, range: &str, node: usize) -> Result<()> {
     Ok(())
 }
 
-/// Asks one node, by the simple protocol; rows by column names.
+/// Runs a simple query on a new connection, and returns each row as a map by column name.
 async fn ask(port: u16, sql: &str) -> Result<Vec<BTreeMap<String, String>>> {
     let target = format!("host=127.0.0.1 port={port} {LOGIN} application_name=nemesis");
     let (client, connection) = tokio_postgres::connect(&target, NoTls).await?;

@@ -1,5 +1,5 @@
-//! Steps of the outages in which a range depends on a slow snapshot. Tests run them small, and the
-//! benchmark `availability` at full size.
+//! The steps of outages in which a range depends on a slow snapshot. Tests run them with little
+//! data, and the benchmark `availability` at full size.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::nemesis::{ranges_of, relocate};
 use crate::process::{PATIENCE, TestCluster};
 
-/// The bytes of a row of the table `t`.
+/// The size of a row of the table `t`.
 pub const ROW_BYTES: u64 = 1_000;
 
 const POLL: Duration = Duration::from_millis(50);
@@ -24,8 +24,8 @@ pub struct CutOff {
 }
 
 impl CutOff {
-    /// Kills n3 and loads `rows` rows, which have to be more than the log that is kept for it.
-    /// Snapshots are then sent at `rate`, such as `1 MiB`.
+    /// Kills n3 and loads `rows` rows, which must exceed the raft log that is kept for it.
+    /// Snapshots are throttled to `rate`, such as `1 MiB`.
     pub async fn new(rows: u64, rate: &str, limits: Option<&str>) -> Result<Self> {
         let mut cluster = TestCluster::start_with(3, limits).await?;
         cluster.wait_replicated(3).await?;
@@ -56,7 +56,7 @@ impl CutOff {
         until("the lease moves", moved).await.map(drop)
     }
 
-    /// Waits until n2 counts all rows; returns how long that took.
+    /// Waits until n2 can count all rows, and returns the time that took.
     pub async fn wait_served(&mut self) -> Result<Duration> {
         let (node, rows) = (&*self.cluster.node(2)?, self.rows.to_string());
         until("t is served", async || {
@@ -78,7 +78,7 @@ impl CutOff {
         until("a snapshot arrives", async || Ok(has_files())).await.map(drop)
     }
 
-    /// Waits until n3 has taken the snapshot of `t` over; returns how long that took.
+    /// Waits until n3 has applied the snapshot of `t`, and returns the time that took.
     pub async fn wait_caught_up(&mut self) -> Result<Duration> {
         let (node, bytes) = (&*self.cluster.node(3)?, self.rows * ROW_BYTES);
         let has_rows = async || {
@@ -93,7 +93,7 @@ impl CutOff {
     }
 }
 
-/// Polls until `done`; returns how long that took.
+/// Polls until `done` returns true, and returns the time that took.
 async fn until(what: &str, mut done: impl AsyncFnMut() -> Result<bool>) -> Result<Duration> {
     let began = Instant::now();
     while !done().await? {

@@ -1,5 +1,5 @@
-//! Bugs planted on purpose, and the workload under which each has to be found: the proof that a run
-//! without findings means something.
+//! Deliberately planted bugs, each with the workload that must detect it. They show that the
+//! checkers can find real anomalies.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -13,16 +13,16 @@ use crate::nemesis::Pace;
 use crate::run::{Plan, Target, run};
 use crate::session::Isolation;
 
-/// A bug, and how it is looked for.
+/// A planted bug, with the workload and faults that expose it.
 #[derive(Clone, Debug)]
 pub struct Hunt {
-    /// The bug, as it is planted.
+    /// The name of the bug, as in `CRDB_PLANTED_BUG`.
     pub bug: &'static str,
-    /// The workload whose checker finds it.
+    /// The workload whose checker detects the bug.
     pub workload: &'static str,
-    /// What makes it likely.
+    /// The faults that make the bug likely to show.
     pub nemesis: &'static str,
-    /// Milliseconds between faults, and of a fault.
+    /// The pause between faults and the duration of a fault, in milliseconds.
     pace: [std::ops::Range<u64>; 2],
     clients: usize,
 }
@@ -37,26 +37,26 @@ const fn hunt_of(
     Hunt { bug, workload, nemesis, pace, clients }
 }
 
-/// One hunt for each bug at least. Every judge of more than one property takes part: that of
-/// list-append, and that of registers.
+/// At least one search for each bug. The two general checkers, for list-append and registers, each
+/// have one too.
 pub const HUNTS: [Hunt; 8] = [
-    // A leaseholder whose clock is late hears of later timestamps late, too: what it reads first
-    // gives a transaction a timestamp below that of what was acknowledged elsewhere. Few clients,
-    // so that little time passes between.
+    // A leaseholder with a slow clock and slow links learns of later timestamps late, so its first
+    // read can give a transaction a timestamp below a write acknowledged elsewhere. Few clients
+    // keep the time between the two short.
     hunt_of("skip-uncertainty-restart", "comments", "leases+skew+slow", [20..100, 500..2000], 9),
     hunt_of("skip-refresh", "monotonic", "none", [200..600, 300..1500], 30),
-    // A lease moves between a read by one of a pair and the write of the other below it.
+    // A lease moves between one transaction's read and the other's write below that read.
     hunt_of("skip-tscache-on-transfer", "g2", "leases", [10..60, 10..60], 30),
     hunt_of("staging-is-aborted", "bank", "splits", [200..600, 300..1500], 30),
     hunt_of("retry-ambiguous", "sets", "kill", [200..600, 300..1500], 30),
-    // A follower that is cut off lacks what was acknowledged meanwhile.
+    // A partitioned follower lacks the writes acknowledged meanwhile.
     hunt_of("follower-read-above-closed", "as-of", "partition", [200..600, 1000..4000], 30),
     hunt_of("skip-refresh", "list-append", "none", [200..600, 300..1500], 30),
-    // A value that is written a second time takes back what came in between.
+    // A write that is applied twice overwrites the writes in between.
     hunt_of("retry-ambiguous", "register", "kill", [200..600, 300..1500], 30),
 ];
 
-/// What became of a hunt.
+/// The result of a search for a planted bug.
 #[derive(Debug)]
 pub struct Hunted {
     bug: &'static str,
@@ -64,7 +64,7 @@ pub struct Hunted {
     nemesis: &'static str,
     took: Duration,
     rounds: u64,
-    /// What showed the bug; `None` if nothing did.
+    /// The finding that exposed the bug, or `None` if it was not found.
     pub finding: Option<String>,
 }
 
@@ -86,8 +86,8 @@ impl fmt::Display for Hunted {
     }
 }
 
-/// Runs rounds of a hunt, each of `seconds` on a cluster of its own, until one finds the bug or
-/// there were `most` of them.
+/// Runs rounds of `seconds` each on a new cluster, until one finds the bug or `most` rounds have
+/// run.
 ///
 /// # Errors
 ///

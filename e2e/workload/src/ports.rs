@@ -1,9 +1,9 @@
-//! Ports for the servers that tests start, which must know them before they listen.
+//! Port reservation for test servers, whose ports must be known before they listen.
 //!
-//! A port asked of the kernel and let go of again can be given to somebody else before the server
-//! listens: to a connection, or to a server of a test that runs at the same time. These ports lie
-//! below those that the kernel gives away, and each is reserved for one process until its end by an
-//! abstract socket, which leaves no file and cannot outlive the process.
+//! A port that is bound and released can be taken before the server listens, by an outgoing
+//! connection or by a concurrent test. So these ports lie below the ephemeral range, and each is
+//! reserved for the life of one process by an abstract Unix socket, which leaves no file and cannot
+//! outlive the process.
 
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener};
@@ -14,17 +14,17 @@ use std::os::unix::net::{SocketAddr, UnixListener};
 use anyhow::{Result, bail};
 use parking_lot::Mutex;
 
-/// Above the ports of well-known services, below those that Kubernetes gives to services (30000)
-/// and the kernel to connections (32768, `net.ipv4.ip_local_port_range`).
+/// Above the well-known ports, and below Kubernetes' node ports (30000) and the kernel's ephemeral
+/// ports (32768, `net.ipv4.ip_local_port_range`).
 const PORTS: Range<u16> = 10_000..30_000;
 
-/// How far apart processes with following ids begin to look.
+/// The distance between the first ports that processes with consecutive ids try.
 const STRIDE: u32 = 128;
 
 /// The reservations of this process.
 static RESERVED: Mutex<Vec<(u16, UnixListener)>> = Mutex::new(Vec::new());
 
-/// A port of 127.0.0.1 where nobody listens, which no other caller gets while this process lives.
+/// Returns a free port of 127.0.0.1, which no other caller gets while this process lives.
 ///
 /// # Errors
 ///
@@ -47,7 +47,7 @@ pub fn reserve_port() -> Result<u16> {
     bail!("no free port from {} to {}: stop some of the servers there", PORTS.start, PORTS.end)
 }
 
-/// Reserves one port, unless somebody has it.
+/// Reserves `port`, or returns `None` if it is already reserved.
 fn reserve(port: u16) -> Result<Option<UnixListener>> {
     let name = SocketAddr::from_abstract_name(format!("crdb-test-port-{port}"))?;
     match UnixListener::bind_addr(&name) {

@@ -1,4 +1,4 @@
-//! PostgreSQL on this machine: a control of the checkers, and the peer of the benchmarks.
+//! A local PostgreSQL server, as a control for the checkers and a baseline for the benchmarks.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt as _, chown};
@@ -15,7 +15,8 @@ use tokio::time::Instant;
 use crate::ports::reserve_port;
 use crate::session::Isolation;
 
-/// The login of the workloads. Statements on their own have the level of transactions, too.
+/// Returns the connection string for the workloads. It sets the default isolation level, so that
+/// implicit transactions use it too.
 #[must_use]
 pub fn login(isolation: Isolation) -> String {
     let level = isolation.sql().to_lowercase().replace(' ', "\\ ");
@@ -43,16 +44,17 @@ struct Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // An immediate shutdown: the processes of a killed postmaster would live on for a moment.
+        // Use an immediate shutdown, because the children of a killed postmaster would live on
+        // briefly.
         let pid = i32::try_from(self.child.id()).ok().and_then(Pid::from_raw);
-        // If it is gone already, there is nothing to end.
+        // It may have exited already.
         pid.and_then(|pid| kill_process(pid, Signal::QUIT).ok());
         self.child.wait().ok();
     }
 }
 
 impl Postgres {
-    /// Starts a primary with so many standbys; with any, a commit waits for one of them.
+    /// Starts a primary and `standbys` standbys. If there are any, a commit waits for one of them.
     ///
     /// # Errors
     ///
@@ -99,7 +101,7 @@ impl Postgres {
         self.servers.first().map(|server| server.port).unwrap_or_default()
     }
 
-    /// The processes of all servers, and theirs.
+    /// The process ids of the postmasters.
     #[must_use]
     pub fn pids(&self) -> Vec<u32> {
         self.servers.iter().map(|server| server.child.id()).collect()
@@ -150,11 +152,11 @@ fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
-/// Where the programs of the newest installed version are.
+/// Returns the binary directory of the newest installed version.
 ///
 /// # Errors
 ///
-/// None is installed.
+/// No version is installed.
 pub fn bin_dir() -> Result<PathBuf> {
     let mut versions: Vec<(u32, PathBuf)> = Vec::new();
     for entry in fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten() {
@@ -170,7 +172,7 @@ pub fn bin_dir() -> Result<PathBuf> {
     Ok(bin)
 }
 
-/// The user and the group of a name: PostgreSQL does not run as root.
+/// Returns the uid and gid of a user. They are needed because PostgreSQL refuses to run as root.
 fn ids_of(name: &str) -> Result<(u32, u32)> {
     let users = fs::read_to_string("/etc/passwd")?;
     for line in users.lines() {

@@ -1,4 +1,4 @@
-//! Real `crdb` processes in a temporary directory, killed when the test lets go of them.
+//! Real `crdb` processes in a temporary directory, killed on drop.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -18,12 +18,12 @@ use crate::ports::reserve_port;
 /// How long a cluster may take for anything the tests wait for.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The binary under test: `CRDB_BIN`, or the one built beside the tests.
+/// Returns the binary under test: `CRDB_BIN`, or the `crdb` in the target directory.
 pub fn binary() -> Result<PathBuf> {
     if let Some(path) = std::env::var_os("CRDB_BIN") {
         return Ok(path.into());
     }
-    // Programs lie in the target folder, tests one folder below.
+    // Binaries are in the profile's directory, and tests one level below it.
     let own = std::env::current_exe()?;
     let path =
         own.ancestors().skip(1).take(2).map(|dir| dir.join("crdb")).find(|path| path.exists());
@@ -32,7 +32,7 @@ pub fn binary() -> Result<PathBuf> {
     })
 }
 
-/// One node: its command line and, while it runs, its process.
+/// A `crdb` node: its command line and, while it runs, its process.
 #[derive(Debug)]
 pub struct Node {
     /// The port for SQL and peers.
@@ -45,13 +45,13 @@ pub struct Node {
     program: PathBuf,
     args: Vec<String>,
     envs: Vec<(String, String)>,
-    /// The soft and the hard limit of open files, if they are not inherited.
+    /// The soft and hard limits of open files, or `None` to inherit them.
     open_files: Option<(u64, u64)>,
     child: Option<Child>,
 }
 
 impl Node {
-    /// A node that is not started yet; `args` beside the store and its addresses.
+    /// Configures a node without starting it. `args` are added to the store and address flags.
     pub fn new(dir: &Path, name: &str, command: &str, args: &[&str]) -> Result<Self> {
         let (port, http_port) = (reserve_port()?, reserve_port()?);
         let store = dir.join(name);
@@ -78,7 +78,7 @@ impl Node {
         })
     }
 
-    /// Where it listens.
+    /// The listening address for SQL and peers.
     #[must_use]
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
@@ -114,12 +114,12 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// There is no such program.
+    /// The binary cannot be run.
     pub fn start(&mut self) -> Result<()> {
         let out = File::options().create(true).append(true).open(&self.log)?;
         let mut command = Command::new(&self.program);
         if let Some((soft, hard)) = self.open_files {
-            // It executes the program in its own place, so the pid is the node's.
+            // `prlimit` execs the binary, so the pid is the node's.
             command = Command::new("prlimit");
             command.arg(format!("--nofile={soft}:{hard}")).arg(&self.program);
         }
@@ -134,7 +134,7 @@ impl Node {
         Ok(())
     }
 
-    /// Runs the node's command to its end, which must come by itself.
+    /// Starts the node and waits for it to exit by itself. Returns its exit status and new output.
     pub async fn run_to_end(&mut self) -> Result<(ExitStatus, String)> {
         let from = fs::read_to_string(&self.log).unwrap_or_default().len();
         self.start()?;
@@ -143,21 +143,21 @@ impl Node {
         Ok((status, text.get(from..).unwrap_or_default().to_owned()))
     }
 
-    /// Whether the process has not ended.
+    /// Whether the process is running.
     pub fn is_running(&mut self) -> bool {
         self.child.as_mut().is_some_and(|child| matches!(child.try_wait(), Ok(None)))
     }
 
-    /// The process.
+    /// The process id.
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// The node is not running.
     pub fn pid(&self) -> Result<u32> {
         Ok(self.child.as_ref().context("the node is not running")?.id())
     }
 
-    /// `kill -9`.
+    /// Kills the process with SIGKILL and reaps it.
     pub fn kill(&mut self) {
         if let Some(mut child) = self.child.take() {
             drop(child.kill());
@@ -169,7 +169,7 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// The node is not running.
     pub fn terminate(&self) -> Result<()> {
         self.signal(Signal::TERM)
     }
@@ -178,14 +178,14 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// The node is not running.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         let pid = i32::try_from(self.pid()?)?;
         let pid = Pid::from_raw(pid).context("no such pid")?;
         Ok(kill_process(pid, signal)?)
     }
 
-    /// Waits for the process to end.
+    /// Waits for the process to exit.
     pub async fn exit(&mut self, patience: Duration) -> Result<ExitStatus> {
         let deadline = Instant::now() + patience;
         loop {
@@ -199,12 +199,12 @@ impl Node {
         }
     }
 
-    /// One SQL connection, or an error at once.
+    /// Makes one attempt to open a SQL connection.
     pub async fn try_connect(&self) -> Result<Client> {
         connect(self.port).await
     }
 
-    /// A SQL connection as soon as the node serves.
+    /// Opens a SQL connection, retrying until the node serves.
     pub async fn connect(&self) -> Result<Client> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -218,7 +218,7 @@ impl Node {
         }
     }
 
-    /// Runs a statement, again and again while it fails with something that may pass.
+    /// Runs a statement on a new connection, retrying on any error.
     pub async fn execute_retrying(&self, sql: &str) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -234,7 +234,7 @@ impl Node {
         }
     }
 
-    /// The first value that a query returns, as text.
+    /// Returns the first value of a query's result, as text.
     pub async fn query_value(&self, sql: &str) -> Result<String> {
         let answer = self.try_connect().await?.simple_query(sql).await;
         let cell = |message: &tokio_postgres::SimpleQueryMessage| match message {
@@ -245,17 +245,17 @@ impl Node {
         answer.iter().find_map(cell).with_context(|| format!("{sql} returns nothing"))
     }
 
-    /// What the node says about the cluster.
+    /// Returns the cluster status from this node's admin API.
     ///
     /// # Errors
     ///
-    /// It does not answer.
+    /// The request fails.
     pub async fn status(&self) -> Result<ClusterStatusResponse> {
         let mut client = AdminClient::connect(format!("http://{}", self.address())).await?;
         Ok(client.cluster_status(ClusterStatusRequest {}).await?.into_inner())
     }
 
-    /// `GET path` on the HTTP port: status line and body.
+    /// Sends `GET path` to the HTTP port, and returns the status code and the body.
     pub async fn http_get(&self, path: &str) -> Result<(u16, String)> {
         use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
         let mut stream = tokio::net::TcpStream::connect(("127.0.0.1", self.http_port)).await?;
@@ -268,7 +268,7 @@ impl Node {
         Ok((code, body.to_owned()))
     }
 
-    /// The sum of the metrics whose name and labels begin with `prefix`.
+    /// Returns the sum of the metrics whose name and labels begin with `prefix`.
     pub async fn metric(&self, prefix: &str) -> Result<u64> {
         let (_, text) = self.http_get("/_status/vars").await?;
         let lines = text.lines().filter(|line| line.starts_with(prefix));
@@ -278,16 +278,16 @@ impl Node {
         Ok(values.iter().sum())
     }
 
-    /// The processor time that the process has used, user and system.
+    /// Returns the user and system CPU time of the process.
     pub fn cpu(&self) -> Result<Duration> {
         let stat = fs::read_to_string(format!("/proc/{}/stat", self.pid()?))?;
-        // Fields 14 and 15, in hundredths of a second; the second field may hold spaces.
+        // Fields 14 and 15, in hundredths of a second. The second field may contain spaces.
         let (_, rest) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
         let ticks = rest.split_whitespace().skip(11).take(2).map(str::parse::<u64>);
         Ok(Duration::from_millis(ticks.sum::<Result<u64, _>>()? * 10))
     }
 
-    /// The peak of the resident memory since the last call, in MiB.
+    /// Returns the peak resident memory since the last call, in MiB.
     pub fn take_peak_mib(&self) -> Result<u64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.pid()?))?;
         let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -297,11 +297,11 @@ impl Node {
         Ok(kib / 1024)
     }
 
-    /// Runs a client command against this node to its end; returns what it wrote to stderr.
+    /// Runs a client command against this node to completion, and returns its stderr.
     ///
     /// # Errors
     ///
-    /// It does not end in `patience`, or fails.
+    /// The command times out or fails.
     pub async fn command(&self, args: &[&str], patience: Duration) -> Result<String> {
         let mut command = tokio::process::Command::new(&self.program);
         command.args(args).arg("--insecure").arg(format!("--host={}", self.address()));
@@ -312,7 +312,7 @@ impl Node {
         Ok(said)
     }
 
-    /// The first line of what the process wrote that contains a word.
+    /// Returns the first line of the node's output or log that contains `word`.
     #[must_use]
     pub fn log_line_with(&self, word: &str) -> Option<String> {
         let own = fs::read_to_string(&self.log).unwrap_or_default();
@@ -321,7 +321,7 @@ impl Node {
         lines.find(|line| line.contains(word)).map(str::to_owned)
     }
 
-    /// The last of what the process wrote, for a failure's message.
+    /// Returns the last lines of the node's output and log, for failure messages.
     pub fn output(&self) -> String {
         let own = fs::read_to_string(&self.log).unwrap_or_default();
         let log = fs::read_to_string(self.store.join("logs/crdb.log")).unwrap_or_default();
@@ -351,7 +351,7 @@ pub async fn connect(port: u16) -> Result<Client> {
     Ok(client)
 }
 
-/// Bounds a statement.
+/// Awaits a statement with a timeout.
 pub async fn within<T>(
     statement: impl Future<Output = Result<T, tokio_postgres::Error>>,
 ) -> Result<T> {
@@ -367,12 +367,12 @@ async fn within_as<T, E: std::error::Error + Send + Sync + 'static>(
     }
 }
 
-/// Several nodes with one join list.
+/// Several nodes that share a join list.
 #[derive(Debug)]
 pub struct TestCluster {
-    /// The nodes, in their order.
+    /// The nodes, in the order of the join list.
     pub nodes: Vec<Node>,
-    /// Dropped after the nodes, which removes their stores.
+    /// Declared last, so that the stores are removed after the nodes are killed.
     dir: TempDir,
 }
 
@@ -382,7 +382,7 @@ impl TestCluster {
         Self::start_with(size, None).await
     }
 
-    /// The same, with bounds that are not those of production, as `crate.name=number,...`.
+    /// Like [`Self::start`], with overrides of the nodes' limits as `crate.name=number,...`.
     pub async fn start_with(size: usize, limits: Option<&str>) -> Result<Self> {
         let dir = tempfile::tempdir()?;
         let mut nodes = Vec::new();
@@ -405,7 +405,7 @@ impl TestCluster {
         Ok(cluster)
     }
 
-    /// Starts one more node, with the bounds of production, and waits until it serves.
+    /// Starts one more node, with the production limits, and waits until it serves.
     pub async fn grow(&mut self) -> Result<()> {
         let join: Vec<String> = self.nodes.iter().map(Node::address).collect();
         let (name, join) =
@@ -417,17 +417,17 @@ impl TestCluster {
         Ok(())
     }
 
-    /// The processor time that all nodes have used.
+    /// Returns the total CPU time of all nodes.
     pub fn cpu(&self) -> Result<Duration> {
         self.nodes.iter().map(Node::cpu).sum()
     }
 
-    /// Node `n`, from 1.
+    /// Returns node `n`, counted from 1.
     pub fn node(&mut self, n: usize) -> Result<&mut Node> {
         self.nodes.get_mut(n - 1).with_context(|| format!("there is no node {n}"))
     }
 
-    /// Waits until every range has `replicas` replicas, by the store counts of the status.
+    /// Waits until the status shows `replicas` replicas per range and no under-replicated range.
     pub async fn wait_replicated(&self, replicas: u64) -> Result<()> {
         let deadline = Instant::now() + PATIENCE;
         loop {

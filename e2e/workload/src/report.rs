@@ -1,4 +1,4 @@
-//! What a run shows, as a person reads it and as JSON.
+//! The report of a run, as a table row and as JSON.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -8,24 +8,24 @@ use serde::Serialize;
 use crate::history::{Call, Outcome};
 use crate::verdict::{Validity, Verdict};
 
-/// A share of calls with unknown outcome above which a run shows too little.
+/// The share of calls with an unknown outcome above which a run is inconclusive.
 const MOST_UNKNOWN: f64 = 0.10;
 
-/// How many calls ended how.
+/// The number of calls by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Tally {
     /// All calls.
     pub attempted: u64,
-    /// Those that took effect.
+    /// The calls that took effect.
     pub ok: u64,
-    /// Those that did not.
+    /// The calls that had no effect.
     pub fail: u64,
-    /// Those that may have.
+    /// The calls with an unknown outcome.
     pub info: u64,
 }
 
 impl Tally {
-    /// Counts a history.
+    /// Counts the calls of a history.
     pub fn of<O>(calls: &[Call<O>]) -> Tally {
         let mut tally = Tally::default();
         for call in calls {
@@ -40,55 +40,55 @@ impl Tally {
     }
 }
 
-/// One run of one workload under one nemesis.
+/// The report for one run of one workload under one nemesis.
 #[derive(Clone, Debug, Serialize)]
 pub struct RunReport {
     /// The workload.
     pub workload: String,
     /// The nemesis.
     pub nemesis: String,
-    /// Seconds for which clients called.
+    /// The time for which the clients ran.
     pub seconds: f64,
-    /// The calls.
+    /// The call counts.
     #[serde(flatten)]
     pub calls: Tally,
-    /// Calls that succeeded while a fault lasted.
+    /// The number of calls that succeeded during a fault.
     pub ok_during_faults: u64,
-    /// Faults injected, by kind.
+    /// The number of injected faults, by kind.
     pub faults: BTreeMap<String, u64>,
-    /// Faults that could not be injected, with the first reason of each kind.
+    /// The first error for each kind of fault that could not be injected.
     pub refused: BTreeMap<String, String>,
-    /// Why calls failed, by the first words, with their numbers.
+    /// The number of failed calls, by the start of their error message.
     pub failures: BTreeMap<String, u64>,
     /// The verdict: `valid`, `INVALID` or `unknown`.
     pub verdict: String,
-    /// What is wrong.
+    /// The anomalies found, or the reasons why the run is inconclusive.
     pub findings: Vec<String>,
-    /// What else is worth saying.
+    /// Observations that do not affect the verdict.
     pub notes: Vec<String>,
-    /// Milliseconds the checker took.
+    /// The checker's running time, in milliseconds.
     pub checker_ms: u128,
-    /// Where the randomness came from.
+    /// The seed of the run.
     pub seed: u64,
-    /// Where the history was kept, if it was.
+    /// The path of the saved history, if the run was not valid.
     pub history: Option<String>,
 }
 
 impl RunReport {
-    /// Whether this run is evidence of a fault-free database.
+    /// Whether the run was conclusive and found no anomaly.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.verdict == "valid"
     }
 
-    /// Whether this run is evidence of a fault.
+    /// Whether the run found an anomaly.
     #[must_use]
     pub fn is_invalid(&self) -> bool {
         self.verdict == "INVALID"
     }
 }
 
-/// The name of a validity in reports.
+/// Returns the name of a verdict in reports.
 #[must_use]
 pub fn verdict_name(verdict: &Verdict) -> &'static str {
     match verdict.validity {
@@ -98,18 +98,18 @@ pub fn verdict_name(verdict: &Verdict) -> &'static str {
     }
 }
 
-/// Why calls did not succeed, by the first words of the reason.
+/// Counts the failed calls by the start of their error message.
 #[must_use]
 pub fn reasons<O>(calls: &[Call<O>]) -> BTreeMap<String, u64> {
     reasons_of(calls.iter().filter_map(|call| call.error.as_deref()))
 }
 
-/// Errors by their first words, with their numbers.
+/// Counts errors by the start of their message.
 #[must_use]
 pub fn reasons_of<'a>(errors: impl Iterator<Item = &'a str>) -> BTreeMap<String, u64> {
     let mut reasons = BTreeMap::new();
     for error in errors {
-        // Without keys and numbers, so that equal reasons are equal.
+        // Drop the digits, so that errors that differ only in keys and ids are grouped.
         let words: String = error.chars().filter(|c| !c.is_ascii_digit()).take(120).collect();
         let state: String = error.chars().take(5).collect();
         let known = state.chars().all(|c| c.is_ascii_alphanumeric());
@@ -123,8 +123,8 @@ pub fn reasons_of<'a>(errors: impl Iterator<Item = &'a str>) -> BTreeMap<String,
     reasons
 }
 
-/// Says why a run shows too little, if it does. Beside a share of all calls, `interrupted` calls
-/// may have an unknown outcome: those that faults cut off.
+/// Returns the reason why a run is inconclusive, if it is. On top of the allowed share,
+/// `interrupted` calls may have an unknown outcome because faults cut them off.
 #[must_use]
 pub fn too_little(
     tally: Tally,
@@ -144,7 +144,7 @@ pub fn too_little(
         .then(|| format!("no call of these kinds succeeded: {}", missing.join(", ")))
 }
 
-/// The kind of a call: the name of the variant.
+/// Returns the kind of a call, which is the name of its enum variant.
 #[must_use]
 pub fn kind<O: Serialize>(op: &O) -> String {
     let value = serde_json::to_value(op).unwrap_or_default();
@@ -154,7 +154,7 @@ pub fn kind<O: Serialize>(op: &O) -> String {
     }
 }
 
-/// Which kinds of calls were made, and whether any of a kind succeeded.
+/// Returns the kinds of calls in a history, and whether any call of each kind succeeded.
 #[must_use]
 pub fn kinds<O: Serialize>(calls: &[Call<O>]) -> BTreeMap<String, bool> {
     let mut kinds = BTreeMap::new();
@@ -164,11 +164,11 @@ pub fn kinds<O: Serialize>(calls: &[Call<O>]) -> BTreeMap<String, bool> {
     kinds
 }
 
-/// The runs as a table.
+/// Displays reports as a table.
 #[derive(Debug)]
 pub struct AsTable<'a>(pub &'a [RunReport]);
 
-/// The head of the table.
+/// Returns the header line of the table.
 #[must_use]
 pub fn head() -> String {
     line([
@@ -194,7 +194,7 @@ fn line<T: fmt::Display>(cells: [T; 11]) -> String {
     )
 }
 
-/// A run as a row of the table.
+/// Displays the report as a table row.
 impl fmt::Display for RunReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&line([

@@ -1,4 +1,4 @@
-//! One run: a workload, a nemesis, a time, a verdict.
+//! Runs one workload under one nemesis, and checks its history.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,20 +32,20 @@ use crate::workloads::register::Register;
 use crate::workloads::sequential::Sequential;
 use crate::workloads::sets::Sets;
 
-/// How often a run whose time is over is looked at.
+/// The interval at which a run in overtime is checked for enough evidence.
 const POLL: Duration = Duration::from_millis(20);
 
-/// What calls are made to.
+/// The database under test.
 #[derive(Debug)]
 pub enum Target {
-    /// Three nodes of ours.
+    /// A crdb cluster.
     Cluster(Cluster),
-    /// A PostgreSQL, to see what the checkers say to it.
+    /// PostgreSQL, as a control for the checkers.
     Postgres(Postgres),
 }
 
 impl Target {
-    /// The SQL port of each node, or of each that stands for one.
+    /// The SQL port of each node. PostgreSQL's port is repeated to stand for three nodes.
     #[must_use]
     pub fn ports(&self) -> Vec<u16> {
         match self {
@@ -54,7 +54,7 @@ impl Target {
         }
     }
 
-    /// User and database, as of a connection string.
+    /// The user and database, as a connection string.
     #[must_use]
     pub fn login(&self, isolation: Isolation) -> String {
         match self {
@@ -64,42 +64,42 @@ impl Target {
     }
 }
 
-/// How a run goes.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The nemesis.
+    /// The faults to inject.
     pub nemesis: Faults,
-    /// For how long clients call.
+    /// The time for which the clients run.
     pub time: Duration,
-    /// How much longer they call while the run does not show enough yet: too few calls succeeded,
-    /// none of some kind, or no fault took effect.
+    /// The extra time that the clients may run while the run is inconclusive: too few calls
+    /// succeeded, none of some kind, or no fault took effect.
     pub patience: Duration,
-    /// After so many calls that succeeded the clients end, too.
+    /// The number of successful calls after which the clients stop early.
     pub most_calls: u64,
-    /// Fewer calls that succeeded are no evidence.
+    /// The number of successful calls that a conclusive run needs.
     pub least_calls: u64,
-    /// How many clients call at once.
+    /// The number of concurrent clients.
     pub clients: usize,
-    /// The level that transactions ask for.
+    /// The isolation level of transactions.
     pub isolation: Isolation,
-    /// How long faults last.
+    /// The durations of faults and of the pauses between them.
     pub pace: Pace,
-    /// Where the randomness comes from.
+    /// The seed for all random choices.
     pub seed: u64,
-    /// Where the history of a run that is not valid is kept.
+    /// The directory for the history of a run that is not valid.
     pub keep: PathBuf,
 }
 
-/// How far a run is.
+/// The progress of a run, shared by the clients and the nemesis.
 #[derive(Debug)]
 pub struct Course {
-    /// When its time is over.
+    /// The planned end of the run.
     pub deadline: Instant,
-    /// When it ends even if it does not show enough.
+    /// The end of the overtime, at which even an inconclusive run stops.
     pub last: Instant,
     /// Whether any fault took effect.
     pub struck: AtomicBool,
-    /// Whether the clients ended.
+    /// Whether the clients have stopped.
     pub ended: AtomicBool,
 }
 
@@ -110,14 +110,14 @@ impl Course {
         Course { deadline, last: deadline + plan.patience, struck, ended: AtomicBool::new(false) }
     }
 
-    /// Whether no more faults are due.
+    /// Whether the nemesis should stop injecting faults.
     #[must_use]
     pub fn is_over_for_faults(&self) -> bool {
         let end = if self.struck.load(Ordering::Acquire) { self.deadline } else { self.last };
         Instant::now() >= end || self.ended.load(Ordering::Acquire)
     }
 
-    /// Waits until clients should end.
+    /// Waits until the clients should stop.
     pub(crate) async fn is_over(&self, shows_enough: impl Fn() -> bool) {
         tokio::time::sleep_until(self.deadline).await;
         while Instant::now() < self.last && !(self.struck.load(Ordering::Acquire) && shows_enough())
@@ -127,7 +127,7 @@ impl Course {
     }
 }
 
-/// The workloads by name.
+/// The names of all workloads.
 pub const NAMES: [&str; 11] = [
     Bank::NAME,
     Sets::NAME,
@@ -142,7 +142,7 @@ pub const NAMES: [&str; 11] = [
     oracle::NAME,
 ];
 
-/// Whether what a workload promises holds at an isolation level.
+/// Whether a workload's guarantee holds at an isolation level.
 #[must_use]
 pub fn holds_at(name: &str, isolation: Isolation) -> bool {
     match name {
@@ -156,12 +156,12 @@ pub fn holds_at(name: &str, isolation: Isolation) -> bool {
         G2::NAME => G2::holds_at(isolation),
         AsOf::NAME => AsOf::holds_at(isolation),
         ListAppend::NAME => ListAppend::holds_at(isolation),
-        // It draws a level for each transaction.
+        // The oracle chooses a level for each transaction.
         name => name == oracle::NAME,
     }
 }
 
-/// A level at which what a workload promises holds; which is a matter of the seed.
+/// Chooses by `seed` an isolation level at which the workload's guarantee holds.
 #[must_use]
 pub fn any_level(name: &str, seed: u64) -> Isolation {
     if seed / 2 % 2 == 1 && holds_at(name, Isolation::ReadCommitted) {
@@ -171,11 +171,12 @@ pub fn any_level(name: &str, seed: u64) -> Isolation {
     }
 }
 
-/// Runs a workload by its name.
+/// Runs the workload called `name`.
 ///
 /// # Errors
 ///
-/// The database could not be set up or did not come back; a verdict is no error.
+/// The database could not be set up or did not recover. An anomaly is reported in the verdict, not
+/// as an error.
 pub async fn run(name: &str, target: &mut Target, plan: &Plan) -> Result<RunReport> {
     match name {
         Bank::NAME => run_one::<Bank>(target, plan).await,
@@ -202,7 +203,7 @@ async fn run_one<W: Workload>(target: &mut Target, plan: &Plan) -> Result<RunRep
         isolation: plan.isolation,
         seed: plan.seed,
     };
-    // A cluster serves several runs, each with tables of its own.
+    // A cluster may serve several runs, so each gets its own tables.
     let prefix = format!("r{}_{}_", std::process::id(), plan.seed);
     let shared = Shared::new(W::new(&prefix), clients);
     shared.set_up().await.with_context(|| format!("set up {}", W::NAME))?;
@@ -228,7 +229,7 @@ async fn run_one<W: Workload>(target: &mut Target, plan: &Plan) -> Result<RunRep
     Ok(conclude(&shared.workload, plan, seconds, &calls, &deeds, verdict))
 }
 
-/// Lets the clients call until the run is over, or until they have made their calls.
+/// Runs the clients until the run is over or they have made enough calls.
 async fn until_ended<W: Workload>(
     shared: &Arc<Shared<W>>,
     plan: &Plan,
@@ -255,7 +256,8 @@ async fn until_ended<W: Workload>(
     Ok(calls)
 }
 
-/// Spreads the tables over the nodes and draws how much a transaction buffers; returns how much.
+/// Spreads the tables over the nodes and chooses the write buffer size by `seed`. Returns a note on
+/// these settings for the report.
 pub(crate) async fn arrange(cluster: &Cluster, tables: &[Table], seed: u64) -> Result<String> {
     spread(cluster, tables).await?;
     let buffer = if seed.is_multiple_of(2) { "4MiB" } else { "1B" };
@@ -264,8 +266,8 @@ pub(crate) async fn arrange(cluster: &Cluster, tables: &[Table], seed: u64) -> R
     Ok(format!("writes buffered up to {buffer}, bounds {:?}", cluster.limits()))
 }
 
-/// Gives each table ranges of its own, and the nodes their leases in turn: transactions are those
-/// of several ranges, and of several leaseholders, from the start.
+/// Splits each table and assigns the leases round-robin, so that transactions span several ranges
+/// and leaseholders from the start.
 async fn spread(cluster: &Cluster, tables: &[Table]) -> Result<()> {
     let node = cluster.nodes().first().context("there are no nodes")?;
     let mut to = 0;
@@ -273,13 +275,13 @@ async fn spread(cluster: &Cluster, tables: &[Table]) -> Result<()> {
         let middle = keys.start.midpoint(keys.end);
         let split = format!("ALTER TABLE {name} SPLIT AT VALUES ({}), ({middle})", keys.start);
         node.execute_retrying(&split).await?;
-        // What lies before the first key may be of another table.
+        // The first range may belong to another table.
         for (range, _) in ranges_of(node.port, name).await?.into_iter().skip(1) {
             let deadline = Instant::now() + PATIENCE;
             while let Err(error) = relocate(node.port, &range, to % cluster.size() + 1).await {
                 ensure!(Instant::now() < deadline, "{error:#}");
                 tokio::time::sleep(Duration::from_millis(50)).await;
-                // That one may have no replica of it.
+                // The target may have no replica of this range, so try the next node.
                 to += 1;
             }
             to += 1;
@@ -288,7 +290,7 @@ async fn spread(cluster: &Cluster, tables: &[Table]) -> Result<()> {
     Ok(())
 }
 
-/// Lets the nemesis loose on a cluster until the course is over.
+/// Injects the plan's faults until the run is over. Does nothing to PostgreSQL.
 pub(crate) async fn suffer(
     order: &Order,
     tables: Vec<Table>,
@@ -302,7 +304,7 @@ pub(crate) async fn suffer(
     nemesis.run(&plan.nemesis, course).await
 }
 
-/// Judges a history and sums the run up.
+/// Checks a history and builds the report.
 fn conclude<W: Workload>(
     workload: &W,
     plan: &Plan,
@@ -351,7 +353,7 @@ fn conclude<W: Workload>(
     }
 }
 
-/// Writes a history that somebody has to look at.
+/// Saves the history of a run that is not valid, and returns the file's path.
 fn keep<O: serde::Serialize>(
     plan: &Plan,
     name: &str,

@@ -1,4 +1,5 @@
-//! One SQL connection of one client, which knows how certain the outcome of each request is.
+//! A client's SQL connection, which classifies each error as a definite failure or an unknown
+//! outcome.
 //!
 //! ```text
 //! Single ── begin ──> Open ── commit sent ──> Ending ── answered ──> Single
@@ -6,10 +7,9 @@
 //!
 //! Invariants:
 //! 1. Nothing is sent twice.
-//! 2. A transaction whose COMMIT was never sent has failed, whatever became of the connection.
-//!    After the COMMIT was sent, and for a statement on its own, only an error by which the server
-//!    says that nothing happened is a failure; a broken connection, a time-out and every other
-//!    error leave the outcome open.
+//! 2. A transaction whose COMMIT was never sent has failed, whatever happened to the connection.
+//!    For a COMMIT or an implicit transaction, only an error that rules out any effect is a
+//!    failure. A broken connection, a timeout and every other error leave the outcome unknown.
 
 use std::collections::HashMap;
 use std::io::Cursor;
@@ -20,24 +20,24 @@ use tokio::task::JoinSet;
 use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage, Statement};
 
-/// How long a connection may take.
+/// The timeout for opening a connection.
 const CONNECT: Duration = Duration::from_secs(3);
-/// Bytes of COPY that are sent at a time.
+/// The size of each COPY data message.
 const COPY_FRAME: usize = 100_000;
 
-/// Why a request did not succeed.
+/// The error for a request that did not succeed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Failure {
-    /// It has no effect.
+    /// The request had no effect.
     #[error("{0}")]
     Fail(String),
-    /// It may have an effect.
+    /// The request may have taken effect.
     #[error("{0}")]
     Info(String),
 }
 
 impl Failure {
-    /// The SQLSTATE that the server gave, if it gave one.
+    /// The SQLSTATE, if the server sent one.
     #[must_use]
     pub fn state(&self) -> Option<&str> {
         let (Failure::Fail(why) | Failure::Info(why)) = self;
@@ -48,7 +48,7 @@ impl Failure {
     }
 }
 
-/// A parameter or a column.
+/// A statement parameter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
     /// INT8.
@@ -85,49 +85,49 @@ impl From<&str> for Value {
     }
 }
 
-/// A row of an answer, its columns as text.
+/// A result row, with its columns as text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row(Vec<Option<String>>);
 
 impl Row {
-    /// A column as a number; it has to be one.
+    /// Parses a column as an integer.
     ///
     /// # Errors
     ///
-    /// The server sent something else.
+    /// The column is not an integer.
     pub fn int(&self, column: usize) -> Result<i64, Failure> {
         self.text(column)
             .parse()
             .map_err(|_| Failure::Info(format!("column {column} of {:?} is not a number", self.0)))
     }
 
-    /// A column as text; NULL is empty.
+    /// Returns a column as text. NULL becomes the empty string.
     #[must_use]
     pub fn text(&self, column: usize) -> &str {
         self.0.get(column).and_then(Option::as_deref).unwrap_or_default()
     }
 }
 
-/// How statements are sent.
+/// The protocol by which statements are sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Style {
-    /// As text, in the simple protocol.
+    /// The simple protocol, with parameters interpolated.
     Simple,
-    /// Prepared once for each connection, in the extended protocol.
+    /// The extended protocol, with each statement prepared once per connection.
     Prepared,
 }
 
-/// The isolation level that transactions ask for.
+/// The isolation level of transactions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
-    /// What the checkers judge by.
+    /// The level that the checkers assume.
     Serializable,
-    /// Too weak on purpose: a control of the checkers.
+    /// Too weak for most workloads, which makes it a control for their checkers.
     ReadCommitted,
 }
 
 impl Isolation {
-    /// As SQL spells it.
+    /// The name of the level in SQL.
     #[must_use]
     pub fn sql(self) -> &'static str {
         match self {
@@ -144,11 +144,11 @@ enum Stage {
     Ending,
 }
 
-/// A connection.
+/// A SQL connection that tracks the stage of its transaction.
 #[derive(Debug)]
 pub struct Session {
     client: Client,
-    /// Drives the connection; ends with this.
+    /// The task that drives the connection, aborted on drop.
     _connection: JoinSet<()>,
     style: Style,
     isolation: Isolation,
@@ -157,11 +157,11 @@ pub struct Session {
 }
 
 impl Session {
-    /// Connects to a port of this machine.
+    /// Connects to a local port.
     ///
     /// # Errors
     ///
-    /// The node does not answer.
+    /// The connection fails or times out.
     pub async fn connect(
         login: &str,
         port: u16,
@@ -188,7 +188,7 @@ impl Session {
         })
     }
 
-    /// What an interruption at this moment leaves.
+    /// Returns the failure for a request that is abandoned at the current stage.
     #[must_use]
     pub fn interrupted(&self, why: &str) -> Failure {
         match self.stage {
@@ -197,26 +197,26 @@ impl Session {
         }
     }
 
-    /// Whether a transaction is open, or the connection is of no more use.
+    /// Whether the connection is open and outside a transaction.
     #[must_use]
     pub fn is_clean(&self) -> bool {
         self.stage == Stage::Single && !self.client.is_closed()
     }
 
-    /// Opens a transaction at the level of the connection.
+    /// Begins a transaction at the session's isolation level.
     ///
     /// # Errors
     ///
-    /// `Fail`.
+    /// Always [`Failure::Fail`].
     pub async fn begin(&mut self) -> Result<(), Failure> {
         self.begin_at(self.isolation).await
     }
 
-    /// Opens a transaction at a level of its own.
+    /// Begins a transaction at `isolation`.
     ///
     /// # Errors
     ///
-    /// `Fail`.
+    /// Always [`Failure::Fail`].
     pub async fn begin_at(&mut self, isolation: Isolation) -> Result<(), Failure> {
         self.stage = Stage::Open;
         let sql = format!("BEGIN ISOLATION LEVEL {}", isolation.sql());
@@ -227,21 +227,21 @@ impl Session {
     ///
     /// # Errors
     ///
-    /// As of the invariants.
+    /// [`Failure::Info`] unless the error rules out a commit.
     pub async fn commit(&mut self) -> Result<(), Failure> {
         self.stage = Stage::Ending;
-        // The COMMIT of an aborted transaction would be answered as a success, by the tag ROLLBACK.
-        // It is never sent: the failure of a statement goes to the caller, which rolls back.
+        // The COMMIT of an aborted transaction would succeed with the tag ROLLBACK. It is never
+        // sent, because the caller rolls back after any failed statement.
         self.client.batch_execute("COMMIT").await.map_err(|error| self.judge(&error))?;
         self.stage = Stage::Single;
         Ok(())
     }
 
-    /// Takes back the open transaction.
+    /// Rolls back the open transaction.
     ///
     /// # Errors
     ///
-    /// The connection is of no more use.
+    /// The connection is no longer usable.
     pub async fn rollback(&mut self) -> Result<(), Failure> {
         let outcome = self.client.batch_execute("ROLLBACK").await;
         outcome.map_err(|error| Failure::Fail(describe(&error)))?;
@@ -249,40 +249,40 @@ impl Session {
         Ok(())
     }
 
-    /// Runs a statement; `$1` and so on stand for the parameters.
+    /// Runs a query with the parameters `$1`, `$2` and so on, and returns its rows.
     ///
     /// # Errors
     ///
-    /// As of the invariants.
+    /// The statement fails, classified by invariant 2.
     pub async fn rows(&mut self, sql: &str, parameters: &[Value]) -> Result<Vec<Row>, Failure> {
         Ok(self.run(sql, parameters).await?.0)
     }
 
-    /// Runs a statement whose text is of this moment only: it is not prepared.
+    /// Runs a one-off query without preparing it, and returns its rows.
     ///
     /// # Errors
     ///
-    /// As of the invariants.
+    /// The statement fails, classified by invariant 2.
     pub async fn rows_of_text(&mut self, sql: &str) -> Result<Vec<Row>, Failure> {
         let outcome = self.run_simple(sql, &[]).await;
         Ok(outcome.map_err(|error| self.judge(&error))?.0)
     }
 
-    /// Runs a statement whose text is of this moment only, and returns how many rows it changed.
+    /// Runs a one-off statement without preparing it, and returns the number of changed rows.
     ///
     /// # Errors
     ///
-    /// As of the invariants.
+    /// The statement fails, classified by invariant 2.
     pub async fn execute_text(&mut self, sql: &str) -> Result<u64, Failure> {
         let outcome = self.run_simple(sql, &[]).await;
         Ok(outcome.map_err(|error| self.judge(&error))?.1)
     }
 
-    /// Runs a COPY FROM STDIN with its data, and returns how many rows it added.
+    /// Runs a COPY FROM STDIN with `data`, and returns the number of added rows.
     ///
     /// # Errors
     ///
-    /// As of the invariants.
+    /// The statement fails, classified by invariant 2.
     pub async fn copy(&mut self, sql: &str, data: Vec<u8>) -> Result<u64, Failure> {
         let outcome = self.run_copy(sql, data).await;
         outcome.map_err(|error| self.judge(&error))
@@ -291,18 +291,18 @@ impl Session {
     async fn run_copy(&mut self, sql: &str, data: Vec<u8>) -> Result<u64, tokio_postgres::Error> {
         let sink = self.client.copy_in(sql).await?;
         futures::pin_mut!(sink);
-        // Frames end where they happen to, within rows and values.
+        // Messages end at arbitrary points, inside rows and values.
         for frame in data.chunks(COPY_FRAME) {
             sink.send(Cursor::new(frame.to_vec())).await?;
         }
         sink.finish().await
     }
 
-    /// Runs a statement and returns how many rows it changed.
+    /// Runs a statement and returns the number of changed rows.
     ///
     /// # Errors
     ///
-    /// As of the invariants.
+    /// The statement fails, classified by invariant 2.
     pub async fn execute(&mut self, sql: &str, parameters: &[Value]) -> Result<u64, Failure> {
         Ok(self.run(sql, parameters).await?.1)
     }
@@ -378,7 +378,7 @@ impl Session {
     }
 }
 
-/// The statement with the parameters in it.
+/// Replaces the placeholders in `sql` by literals.
 fn interpolate(sql: &str, parameters: &[Value]) -> String {
     let mut parts = sql.split('$');
     let mut text = parts.next().unwrap_or_default().to_owned();
@@ -398,12 +398,13 @@ fn interpolate(sql: &str, parameters: &[Value]) -> String {
     text
 }
 
-/// Whether the server says that nothing happened.
+/// Whether the error's SQLSTATE guarantees that the request had no effect.
 fn means_no_effect(error: &tokio_postgres::Error) -> bool {
     let Some(state) = error.code() else { return false };
     match state.code() {
         "40003" => false,
-        // Not supported, data, constraint, transaction state, rollback, syntax, limit, lock.
+        // The classes: not supported, data, constraint, transaction state, rollback, syntax, limit,
+        // lock.
         code => {
             ["0A", "22", "23", "25", "40", "42", "54", "55"].contains(&code.get(..2).unwrap_or(""))
         }

@@ -1,31 +1,31 @@
-//! What a checker says about a history.
+//! A checker's verdict on a history.
 
 use std::fmt::Display;
 
-/// At most so many findings are kept; the rest is counted.
+/// The most anomalies that are listed. Further ones are only counted.
 const MOST: usize = 20;
 
-/// What a checker says.
+/// The outcome of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Validity {
-    /// The history is allowed.
+    /// The history satisfies the guarantee.
     Valid,
-    /// It is not.
+    /// The history has an anomaly.
     Invalid,
-    /// The checker could not tell; it counts as a failure.
+    /// The check was inconclusive, which counts as a failure.
     Unknown,
 }
 
 /// A verdict with its reasons.
 #[derive(Clone, Debug)]
 pub struct Verdict {
-    /// What it says.
+    /// The outcome.
     pub validity: Validity,
-    /// What is wrong, the first few.
+    /// The first few anomalies, or the reasons why the check was inconclusive.
     pub findings: Vec<String>,
-    /// How many findings there are.
+    /// The total number of findings.
     pub count: usize,
-    /// What is worth saying and no fault.
+    /// Observations that do not affect the outcome.
     pub notes: Vec<String>,
 }
 
@@ -37,19 +37,19 @@ impl Default for Verdict {
 }
 
 impl Verdict {
-    /// Nothing is wrong so far.
+    /// Creates a verdict with no findings.
     #[must_use]
     pub fn valid() -> Self {
         Self::default()
     }
 
-    /// Whether nothing is wrong.
+    /// Whether there are no findings.
     #[must_use]
     pub fn is_valid(&self) -> bool {
         self.validity == Validity::Valid
     }
 
-    /// Something is wrong.
+    /// Records an anomaly.
     pub fn find(&mut self, finding: impl Display) {
         self.validity = Validity::Invalid;
         self.count += 1;
@@ -58,7 +58,7 @@ impl Verdict {
         }
     }
 
-    /// Nothing can be said, unless something is wrong for certain.
+    /// Marks the check as inconclusive, unless an anomaly was already found.
     pub fn unknown(&mut self, why: impl Display) {
         if self.validity == Validity::Valid {
             self.validity = Validity::Unknown;
@@ -67,7 +67,7 @@ impl Verdict {
         self.findings.push(why.to_string());
     }
 
-    /// Something is worth saying.
+    /// Adds a note.
     pub fn note(&mut self, note: impl Display) {
         self.notes.push(note.to_string());
     }

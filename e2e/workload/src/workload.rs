@@ -1,4 +1,4 @@
-//! What a workload is: tables, calls drawn at random, and a checker of their history.
+//! The `Workload` trait: tables, random operations, and a checker for their history.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -14,66 +14,66 @@ use crate::verdict::Verdict;
 /// A table of a workload. Its primary key begins with an INT8 column.
 #[derive(Clone, Debug)]
 pub struct Table {
-    /// Its name.
+    /// The table's name.
     pub name: String,
-    /// Its columns and its primary key, as in CREATE TABLE.
+    /// The columns and the primary key, as in CREATE TABLE.
     pub columns: &'static str,
-    /// Values of the first key column: where ranges can be split.
+    /// The values of the first key column at which ranges may be split.
     pub keys: std::ops::Range<i64>,
 }
 
-/// A kind of load with a promise that its history shows.
+/// A kind of load, with a checker for the guarantee that it tests.
 pub trait Workload: Send + Sync + 'static {
-    /// What is asked and, once it is answered, the answer.
+    /// An operation, including its results once it has succeeded.
     type Op: Clone + std::fmt::Debug + Serialize + Send + Sync + 'static;
 
-    /// What people call it.
+    /// The name of the workload on the command line.
     const NAME: &'static str;
 
-    /// After so long a call is given up.
+    /// The timeout for one call.
     const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-    /// Whether what is promised holds at an isolation level.
+    /// Whether the guarantee holds at an isolation level.
     fn holds_at(isolation: Isolation) -> bool {
         isolation == Isolation::Serializable
     }
 
-    /// A new one, whose tables bear names that begin with `prefix`.
+    /// Creates the workload, with table names that begin with `prefix`.
     fn new(prefix: &str) -> Self;
 
-    /// The tables, which the driver makes.
+    /// The tables that the driver creates.
     fn tables(&self) -> Vec<Table>;
 
-    /// The rows that have to be there first, as statements.
+    /// The statements that insert the initial rows.
     fn preload(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// The next call of a client.
+    /// Generates a client's next operation.
     fn next(&self, rng: &mut StdRng) -> Self::Op;
 
-    /// Whether the call changes nothing, so that its outcome is never open.
+    /// Whether the operation is read-only, so that its outcome is never unknown.
     fn is_read(op: &Self::Op) -> bool;
 
-    /// Makes a call and returns it with its answers.
+    /// Performs an operation and returns it with its results.
     fn perform(
         &self,
         session: &mut Session,
         op: Self::Op,
     ) -> impl Future<Output = Result<Self::Op, Failure>> + Send;
 
-    /// The reads that every node answers in the end, when all faults are healed.
+    /// The final reads, which run at every node after all faults are healed.
     fn last(&self) -> Vec<Self::Op>;
 
-    /// What the history shows. Calls come in the order of their completion at each client.
+    /// Checks the history. Each client's calls are in the order of their completion.
     fn check(&self, calls: &[Call<Self::Op>]) -> Verdict;
 }
 
-/// Bytes of all padding of a run; then it is short.
+/// The total padding of a run, after which all padding is short.
 const PADDING_BYTES: i64 = 256 << 20;
 
-/// Values that take room and say nothing, so that transactions of a few rows reach the bounds of
-/// the database: most of a few bytes, some of kB, one of hundreds of several MiB.
+/// Filler values that make transactions of a few rows reach the database's size limits. Most have a
+/// few bytes, some have kilobytes, and one in several hundred has megabytes.
 #[derive(Debug)]
 pub struct Padding {
     left: AtomicI64,
@@ -86,7 +86,7 @@ impl Default for Padding {
 }
 
 impl Padding {
-    /// The value of a column; its size follows from a number that comes once in a run.
+    /// Returns a filler value. Its size is derived from `number`, which is unique within a run.
     pub fn of(&self, number: i64) -> Value {
         let mut rng = StdRng::seed_from_u64(number.unsigned_abs());
         let mut length = match rng.random_range(0..1000) {

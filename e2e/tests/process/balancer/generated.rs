@@ -1,4 +1,4 @@
-//! The configurations of `crdb gen`, and one as people write it by hand.
+//! Load balancers configured by `crdb gen`, and one HAProxy with a hand-written configuration.
 
 use std::fs;
 use std::process::Command;
@@ -23,7 +23,7 @@ async fn sessions_spread_and_avoid_a_draining_node() -> Result<()> {
         ensure!(output.status.success(), "{output:?}");
         validate(program, dir.path())?;
     }
-    // The proxies of a test listen on loopback only.
+    // Test proxies must listen on loopback only.
     for (file, any, local) in
         [("haproxy.cfg", "bind :", "bind 127.0.0.1:"), ("envoy.yaml", "0.0.0.0", "127.0.0.1")]
     {

@@ -1,4 +1,4 @@
-//! The proxies as the operator's pods run them, under `crdb-operator proxy`.
+//! Proxies supervised by `crdb-operator proxy`, as in the operator's pods.
 
 use std::fs;
 use std::process::Command;
@@ -26,7 +26,8 @@ struct Proxy {
     health: u16,
 }
 
-/// The endpoints file for nodes in these places, each `region/zone`, or empty if it is not listed.
+/// Builds the endpoints file. Each of `places` is a node's `region/zone`, or empty to omit the
+/// node.
 fn endpoints(nodes: &[Node], places: [&str; 3]) -> String {
     let listed = nodes.iter().zip(places).filter_map(|(node, place)| {
         let (region, zone) = place.split_once('/')?;
@@ -91,7 +92,7 @@ async fn serves(program: &str, metrics: &str) -> Result<()> {
     proxy.list(&cluster.nodes, ["east/a", "", ""]).await?;
     validate(program, proxy.dir.path())?;
 
-    // A proxy is ready only once the nodes trust it.
+    // A proxy becomes ready only once the nodes trust it.
     let first = &*cluster.node(1)?;
     until("a refusal of the proxy", async || {
         answers(proxy.health, "GET /readyz", 503).await?;
@@ -142,12 +143,13 @@ async fn a_killed_node_is_avoided(proxy: &Proxy, cluster: &mut TestCluster) -> R
 async fn the_nearest_ready_node_serves(proxy: &Proxy, cluster: &mut TestCluster) -> Result<()> {
     proxy.list(&cluster.nodes, ["west/a", "east/b", "east/a"]).await?;
     spreads(proxy.sql, [0, 0, 20]).await?;
-    // The only node of the zone dies: the very next connection has to be retried in the region.
+    // The zone's only node dies, so the very next connection must be retried elsewhere in the
+    // region.
     cluster.node(3)?.kill();
     spreads(proxy.sql, [0, 20, 0]).await?;
     cluster.node(3)?.start()?;
     let mut sessions = spreads(proxy.sql, [0, 0, 20]).await?;
-    // These nodes stay in the first phase of their drain: not ready, and still serving.
+    // These nodes stay in the first phase of their drain: not ready, but still serving.
     set(&cluster.nodes, "server.shutdown.initial_wait", "10m").await?;
     for (node, spread) in [(3, [0, 20, 0]), (2, [20, 0, 0])] {
         cluster.node(node)?.terminate()?;
@@ -169,7 +171,7 @@ async fn a_drain_lets_transactions_finish(mut proxy: Proxy, node: &Node) -> Resu
     answers(proxy.health, "GET /readyz", 503).await?;
     until("the node hears of the drain", async || Ok(node.log_line_with("a proxy is stopping")))
         .await?;
-    // Longer than a proxy without sessions stays.
+    // Keep the transaction open for longer than an idle proxy takes to exit.
     let begun = Instant::now();
     until("a long transaction", async || {
         rows(&session.client, "SELECT 1").await?;

@@ -1,5 +1,5 @@
-//! Real Envoy and HAProxy in front of real nodes. Both programs have to be in `PATH`, which
-//! `cargo xtask test process` sees to.
+//! Real Envoy and HAProxy in front of real nodes. Both binaries must be in `PATH`; `cargo xtask
+//! test process` puts them there.
 
 #![expect(clippy::print_stderr, reason = "measurements and logs are shown with a test")]
 
@@ -22,7 +22,7 @@ use crate::cluster::{Node, connect, rows, until};
 
 const TRUSTED: &str = "server.proxy_protocol.trusted_cidrs";
 
-/// A proxy's processes, which end with this.
+/// The process group of a proxy, killed on drop.
 struct Running {
     child: Child,
     log: PathBuf,
@@ -48,7 +48,7 @@ impl Drop for Running {
     }
 }
 
-/// Has the real program check its configuration in `dir`; a warning is a failure too.
+/// Validates the configuration in `dir` with the real binary. A warning counts as a failure.
 fn validate(program: &str, dir: &Path) -> Result<()> {
     let args = match program {
         "envoy" => "--mode validate --log-level warn -c envoy.yaml",
@@ -61,7 +61,7 @@ fn validate(program: &str, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Changes a cluster setting and waits until all the nodes follow it.
+/// Changes a cluster setting and waits until every node has the new value.
 async fn set(nodes: &[Node], name: &str, value: &str) -> Result<()> {
     for node in nodes {
         node.execute_retrying(&format!("SET CLUSTER SETTING {name} = '{value}'")).await?;
@@ -69,7 +69,7 @@ async fn set(nodes: &[Node], name: &str, value: &str) -> Result<()> {
     Ok(())
 }
 
-/// A column of a client's own session.
+/// Returns a column of the client's own row in `node_sessions`.
 async fn own(client: &Client, column: &str) -> Result<String> {
     let sql = format!(
         "SELECT {column} FROM crdb_internal.node_sessions WHERE active_queries LIKE '%node_sessions%'"
@@ -77,7 +77,8 @@ async fn own(client: &Client, column: &str) -> Result<String> {
     rows(client, &sql).await?.pop().context("the session is not listed")
 }
 
-/// Opens sessions, all of which must succeed; returns how many each of three nodes got.
+/// Opens `count` sessions, all of which must succeed. Also returns how many each of three nodes
+/// got.
 async fn open(port: u16, count: usize) -> Result<([usize; 3], Vec<Client>)> {
     let (mut spread, mut clients) = ([0; 3], Vec::new());
     for _ in 0..count {
@@ -89,7 +90,7 @@ async fn open(port: u16, count: usize) -> Result<([usize; 3], Vec<Client>)> {
     Ok((spread, clients))
 }
 
-/// Waits until new sessions are spread in a way; none may fail meanwhile.
+/// Waits until new sessions are distributed as `wanted`. No connection may fail meanwhile.
 async fn spreads(port: u16, wanted: [usize; 3]) -> Result<Vec<Client>> {
     let mut last = [0; 3];
     let what = format!("a spread of {wanted:?}");
@@ -109,7 +110,7 @@ async fn ready(nodes: &[Node]) -> Result<()> {
     Ok(())
 }
 
-/// Repeats an HTTP request until it is answered with a status; returns the answer.
+/// Repeats an HTTP request until the response has `status`, and returns that response.
 async fn answers(port: u16, request: &str, status: u16) -> Result<String> {
     let ask = async || -> Result<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;

@@ -1,4 +1,4 @@
-//! What a node does for load balancers: the PROXY protocol and the maximum age of connections.
+//! The node's support for load balancers: the PROXY protocol and the maximum connection age.
 
 use std::slice;
 
@@ -15,11 +15,11 @@ use tokio_postgres::{Client, Config, NoTls};
 use super::{TRUSTED, own, set};
 use crate::cluster::{Node, PATIENCE, rows, until, within};
 
-/// A header for a client at 192.0.2.7:12345.
+/// A PROXY protocol v2 header for a client at 192.0.2.7:12345.
 const HEADER: &[u8] =
     b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xc0\0\x02\x07\x7f\0\0\x01\x30\x39\x66\x91";
 
-/// A session whose end can be looked at.
+/// A session that keeps the error with which its connection closed.
 pub(super) struct Session {
     pub(super) client: Client,
     connection: JoinSet<Result<(), tokio_postgres::Error>>,
@@ -49,7 +49,8 @@ async fn say(node: &Node, bytes: &[u8]) -> Result<TcpStream> {
     Ok(stream)
 }
 
-/// The node closes the connection without an answer and logs why; returns that line.
+/// Checks that the node closes the connection without a response and logs why. Returns the log
+/// line.
 async fn refuses(node: &Node, bytes: &[u8], logged: &str) -> Result<String> {
     let answer = timeout(PATIENCE, say(node, bytes).await?.read_u8()).await?;
     ensure!(answer.is_err(), "{bytes:?} was answered");

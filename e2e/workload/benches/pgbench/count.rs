@@ -1,5 +1,5 @@
-//! How many commands and synced writes of the log a transaction of each kind takes, all nodes
-//! together: one client, one transaction after the other, less what idle nodes do meanwhile.
+//! Counts the raft commands and log syncs per kind of transaction, summed over all nodes. One
+//! client runs the transactions serially, and the background rate of idle nodes is subtracted.
 
 use std::time::Duration;
 
@@ -10,12 +10,12 @@ use tokio_postgres::Client;
 
 use crate::server::Servers;
 
-/// Transactions of each kind.
+/// The number of transactions of each kind.
 const TIMES: u32 = 300;
-/// How long idle nodes are watched.
+/// The time over which the background rate is measured.
 const IDLE: Duration = Duration::from_secs(10);
 
-/// The kinds: a name and the statements, of which each `?` is replaced by the number of the round.
+/// The name and statements of each kind of transaction. `?` is replaced by the round number.
 const KINDS: &[(&str, &[&str])] = &[
     (
         "single-range autocommit write",
@@ -69,7 +69,7 @@ const KINDS: &[(&str, &[&str])] = &[
     ),
 ];
 
-/// What the nodes did so far.
+/// A reading of the nodes' counters.
 #[derive(Clone, Copy, Debug)]
 struct Counters {
     commands: f64,
@@ -94,7 +94,7 @@ impl Counters {
         Ok(Counters { commands, syncs, at: Instant::now() })
     }
 
-    /// Commands, syncs and seconds since.
+    /// Returns the commands, syncs and seconds since this reading.
     async fn since(self, cluster: &TestCluster) -> Result<(f64, f64, f64)> {
         let now = Counters::read(cluster).await?;
         let took = now.at.duration_since(self.at).as_secs_f64();
@@ -125,7 +125,7 @@ pub(crate) async fn all(servers: &Servers) -> Result<()> {
         "one client, one after the other", "commands", "syncs, three", "p50 ms", "p99 ms"
     );
     for (name, statements) in KINDS {
-        // A failure leaves its connection within a transaction.
+        // Reconnect, because a failure leaves its connection inside a transaction.
         let (client, _tasks) = servers.connect(port).await?;
         let before = Counters::read(cluster).await?;
         let mut times = match run(&client, statements).await {
@@ -135,7 +135,7 @@ pub(crate) async fn all(servers: &Servers) -> Result<()> {
                 continue;
             }
         };
-        // What a commit leaves to be done after the answer belongs to it.
+        // Include the asynchronous work that follows a commit.
         tokio::time::sleep(Duration::from_millis(500)).await;
         let (commands, syncs, took) = before.since(cluster).await?;
         times.sort_unstable();

@@ -1,4 +1,4 @@
-//! One measurement: `pgbench` for a while, and what the servers used meanwhile.
+//! One measurement: a timed `pgbench` run, and the servers' CPU time during it.
 
 use std::io::Write as _;
 use std::process::Stdio;
@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 
 use crate::server::{Place, Servers};
 
-/// A script of `pgbench`, with the statements of the built-in one of that name.
+/// A `pgbench` script with the statements of the built-in script of that name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Script {
     Tpcb,
@@ -30,7 +30,8 @@ impl Script {
         }
     }
 
-    /// As files, since `pgbench` looks at its tables before a script of its own.
+    /// Returns the script for `--file`. Built-in scripts are avoided because `pgbench` inspects its
+    /// tables before it runs one.
     fn text(self) -> String {
         let aid = "\\set aid random(1, 100000 * :scale)\n";
         let others = "\\set bid random(1, 1 * :scale)\n\
@@ -55,7 +56,7 @@ impl Script {
     }
 }
 
-/// A protocol of `pgbench`.
+/// A query protocol of `pgbench`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Mode {
     Simple,
@@ -73,7 +74,7 @@ impl Mode {
     }
 }
 
-/// What is run.
+/// The parameters of one measurement.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Run {
     pub(crate) script: Script,
@@ -83,7 +84,7 @@ pub(crate) struct Run {
     pub(crate) scale: u32,
 }
 
-/// What came out.
+/// The result of one measurement.
 #[derive(Clone, Debug, Serialize)]
 pub(crate) struct Measured {
     pub(crate) system: &'static str,
@@ -96,7 +97,7 @@ pub(crate) struct Measured {
     latency_ms: f64,
     failed: u64,
     retries: u64,
-    /// Of the servers, for each transaction.
+    /// The servers' CPU time per transaction.
     pub(crate) cpu_us: f64,
 }
 
@@ -118,7 +119,7 @@ pub(crate) fn heading() -> String {
 }
 
 impl Measured {
-    /// The line of a table; `peer` is the processor time of PostgreSQL for the same.
+    /// Formats a table row. `peer` is PostgreSQL's CPU time for the same measurement.
     pub(crate) fn line(&self, peer: Option<f64>) -> String {
         let ratio = peer.map_or("-".to_owned(), |peer| format!("{:.2}", self.cpu_us / peer));
         format!(
@@ -147,7 +148,7 @@ pub(crate) async fn measure(servers: &Servers, place: Place, run: &Run) -> Resul
     let mut running = JoinSet::new();
     let nodes = u32::try_from(ports.len())?;
     for (n, port) in (0..).zip(ports) {
-        // The first nodes get what is left over.
+        // The first nodes get the remainder.
         let clients = run.clients / nodes + u32::from(n < run.clients % nodes);
         if clients > 0 {
             let command = command(servers, port, clients, run, &file.path().display().to_string());
@@ -158,7 +159,7 @@ pub(crate) async fn measure(servers: &Servers, place: Place, run: &Run) -> Resul
     while let Some(printed) = running.join_next().await {
         sum.add(&printed??);
     }
-    // PostgreSQL sums up a connection's process when it has ended.
+    // The CPU time of a PostgreSQL backend is added to its parent's only after it has exited.
     tokio::time::sleep(Duration::from_millis(200)).await;
     let used = servers.cpu()?.saturating_sub(before);
     ensure!(sum.transactions > 0, "no transaction of {run:?} ended");
@@ -202,7 +203,7 @@ async fn pgbench(mut command: Command) -> Result<Printed> {
     Printed::parse(&text).with_context(|| format!("pgbench printed {text}"))
 }
 
-/// What `pgbench` prints in the end.
+/// The summary that `pgbench` prints at the end.
 #[derive(Debug, Default)]
 struct Printed {
     transactions: u64,

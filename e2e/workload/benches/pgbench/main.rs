@@ -1,11 +1,11 @@
-//! `pgbench` on three nodes beside PostgreSQL with two standbys, and what a transaction costs in
-//! rounds of consensus and syncs. `cargo xtask bench --pgbench` builds optimised programs and runs
-//! it.
+//! Compares three nodes with PostgreSQL and two standbys under `pgbench`, and counts the consensus
+//! rounds and syncs per transaction. `cargo xtask bench --pgbench` builds optimised binaries and
+//! runs it.
 //!
-//! Both systems run on this machine, one measured after the other, in turns; the other one is idle
-//! meanwhile. Servers and clients share the processors, so transactions per second say less than
-//! the processor time of the servers for each transaction. A commit of PostgreSQL waits for one of
-//! its standbys, as a commit of ours waits for one of two followers; nothing is unsynced in either.
+//! Both systems run on this machine and are measured in turns while the other is idle. Servers and
+//! clients share the cores, so server CPU time per transaction is more meaningful than throughput.
+//! A PostgreSQL commit waits for one of its standbys, as ours waits for one of two followers. Both
+//! systems sync every commit.
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
 mod count;
@@ -18,19 +18,19 @@ use clap::Parser;
 use crate::load::{Measured, Mode, Script};
 use crate::server::{Place, Servers};
 
-/// What is measured.
+/// Compares crdb with PostgreSQL under pgbench
 #[derive(Debug, Parser)]
 struct Args {
-    /// Seconds of each measurement
+    /// Duration of each measurement, in seconds
     #[arg(long, default_value_t = 60)]
     seconds: u32,
     /// Size of the tables, in branches of 100,000 accounts
     #[arg(long, default_value_t = 10)]
     scale: u32,
-    /// Clients at once
+    /// Numbers of concurrent clients
     #[arg(long, value_delimiter = ',', default_value = "1,8,32")]
     clients: Vec<u32>,
-    /// Scripts
+    /// pgbench scripts to run
     #[arg(
         long,
         value_delimiter = ',',
@@ -38,19 +38,19 @@ struct Args {
         default_value = "tpcb,simple-update,select-only"
     )]
     scripts: Vec<Script>,
-    /// Protocols
+    /// Query protocols to use
     #[arg(long, value_delimiter = ',', value_enum, default_value = "simple,extended,prepared")]
     modes: Vec<Mode>,
-    /// How often all is measured, in turns
+    /// Number of times to repeat all measurements
     #[arg(long, default_value_t = 1)]
     rounds: u32,
-    /// Only count rounds of consensus and syncs
+    /// Only count consensus rounds and syncs
     #[arg(long)]
     count_only: bool,
-    /// Write the figures as JSON, too
+    /// Also write the results to this file as JSON
     #[arg(long)]
     json: Option<std::path::PathBuf>,
-    /// What cargo says to a benchmark
+    /// Passed by `cargo bench`
     #[arg(long, hide = true)]
     bench: bool,
 }
@@ -82,7 +82,7 @@ async fn main() -> Result<()> {
                         seconds: args.seconds,
                         scale: args.scale,
                     };
-                    // A B B A over the rounds.
+                    // Alternate the order between rounds (A B B A), to cancel out drift.
                     let mut turns =
                         [(&theirs, Place::First), (&ours, Place::First), (&ours, Place::Spread)];
                     if round % 2 == 1 {

@@ -1,4 +1,4 @@
-//! The two systems, alike: ports, processes, tables.
+//! A common interface to the two systems under test: ports, processes and tables.
 
 use std::fs;
 use std::time::Duration;
@@ -10,21 +10,21 @@ use crdb_workload::session::Isolation;
 use tokio::task::JoinSet;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 
-/// Clock ticks of `/proc` in a second on Linux.
+/// The clock ticks per second in `/proc` on Linux.
 const TICKS_PER_S: u64 = 100;
-/// Rows that are inserted by one statement.
+/// The number of rows per INSERT.
 const BATCH: u32 = 1_000;
 
-/// Where clients go.
+/// The nodes to which clients connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// All to the first node, which has the leases, or the primary.
+    /// Only the first node, which holds the leases, or PostgreSQL's primary.
     First,
-    /// Evenly to all nodes.
+    /// All nodes, evenly.
     Spread,
 }
 
-/// A running system.
+/// A running system under test.
 pub(crate) enum Servers {
     Crdb(TestCluster),
     Postgres(Postgres),
@@ -58,7 +58,7 @@ impl Servers {
         }
     }
 
-    /// User and database.
+    /// Returns the user and the database.
     pub(crate) fn login(&self) -> (&'static str, &'static str) {
         match self {
             Servers::Crdb(_) => ("root", "defaultdb"),
@@ -89,7 +89,7 @@ impl Servers {
         self.connect(self.ports(Place::First).first().copied().context("no port")?).await
     }
 
-    /// Makes the tables of `pgbench -i`, by statements that both systems take.
+    /// Creates and fills the tables of `pgbench -i`, with statements that both systems accept.
     pub(crate) async fn fill(&self, scale: u32) -> Result<()> {
         let (client, _tasks) = self.first().await?;
         for sql in [
@@ -159,7 +159,7 @@ impl Servers {
         Ok(())
     }
 
-    /// Processor time that the servers used so far, user and system, ended children included.
+    /// Returns the servers' user and system CPU time so far, including exited children.
     pub(crate) fn cpu(&self) -> Result<Duration> {
         let roots = match self {
             Servers::Crdb(cluster) => {
@@ -171,14 +171,14 @@ impl Servers {
         for entry in fs::read_dir("/proc")?.flatten() {
             let Ok(pid) = entry.file_name().to_string_lossy().parse::<u32>() else { continue };
             let Ok(stat) = fs::read_to_string(format!("/proc/{pid}/stat")) else { continue };
-            // The second field is a name in parentheses that may hold spaces.
+            // The second field is a name in parentheses that may contain spaces.
             let (_, rest) = stat.rsplit_once(')').context("no name in /proc/PID/stat")?;
             let fields: Vec<&str> = rest.split_whitespace().collect();
             let field = |n: usize| fields.get(n).and_then(|field| field.parse::<u64>().ok());
             let parent = field(1).unwrap_or(0);
             let own = field(11).unwrap_or(0) + field(12).unwrap_or(0);
             if roots.contains(&pid) {
-                // Children that have ended are in the parent's sum.
+                // Exited children are included in the parent's totals.
                 ticks += own + field(13).unwrap_or(0) + field(14).unwrap_or(0);
             } else if roots.iter().any(|root| u64::from(*root) == parent) {
                 ticks += own;

@@ -1,4 +1,4 @@
-//! Ranges that depend on a slow snapshot, or on a node that is far away.
+//! Availability of ranges that depend on a slow snapshot or on a distant node.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -16,7 +16,7 @@ const ROWS: u64 = 120_000;
 const RATE_MIB: u64 = 32;
 const INSERTS_PER_SECOND: u32 = 2_000;
 const CLIENTS: u32 = 100;
-/// The delay of the distant node's links, each way.
+/// The one-way delay of the distant node's links.
 const DISTANCE: Duration = Duration::from_millis(100);
 
 pub(crate) async fn run() -> Result<()> {
@@ -45,7 +45,8 @@ pub(crate) async fn run() -> Result<()> {
     decommission_to_distant_node().await
 }
 
-/// Five nodes, and a busy range whose only place for a third replica is the distant one.
+/// Measures a decommission on five nodes, where only the distant node can take a busy range's third
+/// replica.
 async fn decommission_to_distant_node() -> Result<()> {
     let options = ClusterOptions { spares: 2, distance: DISTANCE, ..ClusterOptions::default() };
     let cluster = Cluster::start(&options).await?;
@@ -58,7 +59,7 @@ async fn decommission_to_distant_node() -> Result<()> {
         let list = first.query_value("SELECT replicas FROM [SHOW RANGES FROM TABLE t]").await?;
         anyhow::Ok(list.trim_matches(['{', '}']).split(',').map(str::to_owned).collect::<Vec<_>>())
     };
-    // The range starts on three near nodes; the fourth leaves together with one of them.
+    // The range starts on three near nodes. The fourth is decommissioned together with one of them.
     let near: Vec<String> = (1..=5).map(|id| id.to_string()).filter(|id| *id != distant).collect();
     until("the range is on near nodes", async || {
         let held = replicas().await?;

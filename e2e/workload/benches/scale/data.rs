@@ -1,4 +1,4 @@
-//! The table of all suites: rows of 4 KiB that do not compress.
+//! The table that all suites use: incompressible rows of 4 KiB.
 
 use std::io::{Cursor, Write as _};
 use std::ops::Range;
@@ -14,15 +14,16 @@ use tokio_postgres::Client;
 
 pub(crate) const VALUE_BYTES: i64 = 4096;
 
-/// Loaded rows have `writer` 0; each statement of the traffic has a number of its own there.
+/// Loaded rows have `writer` 0. Each statement of the background traffic writes a unique number
+/// there.
 pub(crate) const CREATE: &str =
     "CREATE TABLE data (k INT, writer INT, n INT, v STRING, PRIMARY KEY (k, writer))";
 
-/// The values in turn. They repeat too far apart for a compressor to notice.
+/// The bytes that values cycle through. They repeat too far apart for a compressor to notice.
 static VALUES: LazyLock<Vec<u8>> =
     LazyLock::new(|| StdRng::seed_from_u64(0).sample_iter(Alphanumeric).take(2 << 20).collect());
 
-/// Loads the rows with these keys by one COPY; `n` is the key.
+/// Loads the rows with these keys in one COPY, with `n` equal to the key.
 pub(crate) async fn copy(client: &Client, keys: Range<i64>) -> Result<()> {
     let mut sink = pin!(client.copy_in("COPY data FROM STDIN").await?);
     let mut lines = Vec::new();
@@ -39,7 +40,7 @@ pub(crate) async fn copy(client: &Client, keys: Range<i64>) -> Result<()> {
     Ok(())
 }
 
-/// Checks count and sums: `rows` were loaded, and `added` was added to each `n`.
+/// Checks the count and sums, given that `rows` rows were loaded and `added` was added to each `n`.
 pub(crate) async fn check(client: &Client, rows: i64, added: i64) -> Result<()> {
     let sums = "SELECT count(*), coalesce(sum(n), 0)::INT8, coalesce(sum(length(v)), 0)::INT8
                 FROM data WHERE writer = 0";

@@ -1,4 +1,4 @@
-//! Garbage collection under a hot row, and the disk space that comes back after a table is removed.
+//! Garbage collection under a hot row, and the disk space reclaimed after a table is removed.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use tokio_postgres::Client;
 
 use crate::data;
 
-/// Sessions that update the hot row, so that one is always waiting for its turn.
+/// The number of sessions that update the hot row, so that one is always waiting for the lock.
 const WRITERS: usize = 4;
-/// Pause between two updates of the session that measures latency during a removal.
+/// The pause between updates in the session that measures latency during a removal.
 const PROBE_PAUSE: Duration = Duration::from_millis(20);
-/// The time after the TTL for which a removal is watched, and the time between two of its lines.
+/// The time after the TTL for which a removal is watched.
 const WATCHED: Duration = Duration::from_secs(120);
 const WATCH_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -30,10 +30,10 @@ pub(crate) struct Options {
     /// gc.ttlseconds of the table
     #[arg(long, default_value_t = 60)]
     ttl: u64,
-    /// Seconds for which the hot row is updated
+    /// Duration of the hot-row part, in seconds
     #[arg(long, default_value_t = 900)]
     seconds: u64,
-    /// Seconds between two lines about the hot row
+    /// Seconds between report lines in the hot-row part
     #[arg(long, default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..))]
     every: u64,
 }
@@ -114,7 +114,8 @@ async fn remove(
     data::copy(client, 0..rows).await?;
     data::check(client, rows, 0).await?;
     let loaded = disk_bytes(cluster);
-    // Logs and intents of the load are on the disks too. They must go, but are not the table.
+    // The disks also hold the load's logs and intents. They must be reclaimed too, but do not count
+    // as the table.
     let copies = u64::try_from(rows * data::VALUE_BYTES)? * cluster.nodes.len() as u64;
     let table = loaded.saturating_sub(empty).clamp(1, copies.max(1));
     let began = Instant::now();
@@ -176,11 +177,11 @@ fn mib(bytes: u64) -> f64 {
     bytes as f64 / f64::from(1 << 20)
 }
 
-/// The bytes in the files of all stores. Space that is only reserved for the write-ahead log is
-/// left out: it varies, and would hide what is left of a table.
+/// Returns the total file size of all stores. Space preallocated for the write-ahead log is
+/// excluded, because it varies and would hide the remains of a table.
 fn disk_bytes(cluster: &TestCluster) -> u64 {
     fn file_bytes(path: &Path) -> u64 {
-        // Files come and go meanwhile.
+        // Files may be created and deleted during the walk.
         let entries = fs::read_dir(path).into_iter().flatten().flatten();
         let own = fs::metadata(path).map_or(0, |file| file.len());
         own + entries.map(|entry| file_bytes(&entry.path())).sum::<u64>()

@@ -1,4 +1,4 @@
-//! What ranges cost while nobody uses them.
+//! The CPU, memory and failover cost of idle ranges.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use crate::data;
 use crate::membership::until;
 
-/// For how long processor time is counted.
+/// The period over which CPU time is measured.
 const WINDOW: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run() -> Result<()> {
@@ -26,7 +26,7 @@ pub(crate) async fn run() -> Result<()> {
         let percent = (cluster.cpu()? - before).div_duration_f64(WINDOW) * 100.0 / 3.0;
         let node = cluster.node(1)?;
         let (ranges, mib) = (node.metric("replicas ").await?, node.metric("sys_rss ").await? >> 20);
-        // The row that is written next lies in r4, which has to lose its leaseholder.
+        // The next write goes to r4, so its leaseholder must be the node that is killed.
         relocate(node.port, "4", 1).await?;
         node.kill();
         let killed = Instant::now();

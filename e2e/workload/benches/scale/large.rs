@@ -1,4 +1,4 @@
-//! Statements over a table far larger than any bound.
+//! Statements over a table far larger than any batch or memory limit.
 
 use std::ops::Range;
 use std::pin::pin;
@@ -58,7 +58,7 @@ pub(crate) async fn concurrent_copies(rows: i64) -> Result<()> {
     measure(&cluster, "  count and sums", check(&client, rows, 0)).await
 }
 
-/// Repeats a COPY that failed without effect, and says so.
+/// Runs a COPY, and retries it with a message if it failed without effect.
 async fn copy_patiently(client: &Client, keys: Range<i64>) -> Result<()> {
     let repeatable = [SqlState::T_R_SERIALIZATION_FAILURE, SqlState::CANNOT_CONNECT_NOW];
     for _ in 0..2 {
@@ -90,12 +90,12 @@ async fn portal(client: &mut Client) -> Result<usize> {
 }
 
 async fn copy_out(client: &Client) -> Result<usize> {
-    // The protocol has a message for each row.
+    // The protocol sends one message per row.
     let lines = client.copy_out("COPY data TO STDOUT").await?;
     Ok(lines.try_fold(0, async |rows, _| Ok(rows + 1)).await?)
 }
 
-/// Sorts the table, which may be more than a statement may hold.
+/// Sorts the table, which may exceed a statement's memory limit.
 async fn sort(client: &Client) -> Result<()> {
     let sort = "SELECT count(v) FROM (SELECT v FROM data ORDER BY v OFFSET 1) AS sorted";
     match client.batch_execute(sort).await {

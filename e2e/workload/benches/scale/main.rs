@@ -1,8 +1,8 @@
-//! Real nodes under size, load and failure. `cargo xtask bench --scale -- SUITE` builds optimised
-//! programs and runs this.
+//! Benchmarks of real nodes under size, load and failure. `cargo xtask bench --scale -- SUITE`
+//! builds optimised binaries and runs them.
 //!
-//! It prints times and memory for people and asserts nothing about them. It does fail when a row is
-//! lost or wrong.
+//! They print times and memory use and assert nothing about them, but fail if a row is lost or
+//! wrong.
 #![expect(clippy::print_stdout, reason = "the report is the purpose of this program")]
 
 mod availability;
@@ -21,10 +21,10 @@ use clap::{Parser, ValueEnum};
 #[derive(Debug, Parser)]
 struct Args {
     suite: Suite,
-    /// Size of the table
+    /// Size of the table, in MiB
     #[arg(long, default_value_t = 2048)]
     mib: i64,
-    /// Of the suite membership, only these scenarios
+    /// Run only these scenarios of the membership suite
     #[arg(long, value_delimiter = ',')]
     only: Vec<membership::Scenario>,
     /// Passed by cargo
@@ -40,13 +40,14 @@ enum Suite {
     Large,
     /// Three nodes: the table is loaded by 100 concurrent COPYs, and read
     Copies,
-    /// Five nodes under load: nodes leave, join, stop and die
+    /// Five nodes under load: nodes are decommissioned, added, stopped and killed
     Membership,
     /// Ranges that depend on a slow snapshot, or on a distant node
     Availability,
     /// Three nodes with up to 5,000 idle ranges
     Idle,
-    /// Three nodes: a short statement beside long ones, and a large answer at another gateway
+    /// Three nodes: a short statement concurrent with long ones, and a large result at a remote
+    /// gateway
     Neighbours,
     /// Three nodes: garbage collection under a hot row, and disk space after a table is removed
     Garbage,

@@ -1,6 +1,8 @@
-//! Five nodes with a hundred ranges under constant load, while nodes leave, join, stop and die.
+//! Five nodes with a hundred ranges under constant load, while nodes are decommissioned, added,
+//! stopped and killed.
 //!
-//! Node 1 is never harmed, so that it can be asked. The scenarios run in the order of [`Scenario`].
+//! Node 1 is never disturbed, so that it can answer status requests. The scenarios run in the order
+//! of [`Scenario`].
 
 use std::time::Duration;
 
@@ -18,12 +20,12 @@ use crate::traffic::Traffic;
 const RANGES: i64 = 100;
 const PATIENCE: Duration = Duration::from_secs(600);
 const KILLS: usize = 20;
-/// For how long the clients are watched after a node stopped.
+/// The time for which client latency is recorded after a node stops.
 const AFTERMATH: Duration = Duration::from_millis(2_500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scenario {
-    /// Nothing happens
+    /// No fault, as a baseline
     Quiet,
     /// Only the ranges of one leaseholder are read
     HotRanges,
@@ -31,21 +33,22 @@ pub(crate) enum Scenario {
     Terminate,
     /// A leaseholder gets SIGKILL, twenty times
     Kill,
-    /// A node with the leases of the system ranges decommissions itself, twice, and comes back
+    /// The leaseholder of the system ranges decommissions itself, twice, and is recommissioned
     Leave,
     /// A decommission is cancelled half-way
     Cancel,
     /// A sixth node joins
     Join,
-    /// Two nodes leave at once; one of them, then a third, is killed and restarted meanwhile
+    /// Two nodes are decommissioned at once; one of them, then a third node, is killed and
+    /// restarted meanwhile
     TwoLeave,
     /// A node is killed, then decommissioned
     DeadLeaves,
-    /// A node is killed and left alone
+    /// A node is killed and stays down
     Repair,
 }
 
-/// Polls until `done`; returns how long that took.
+/// Polls until `done` returns true, and returns the time that took.
 pub(crate) async fn until(
     what: &str,
     mut done: impl AsyncFnMut() -> Result<bool>,
@@ -83,7 +86,7 @@ struct Bench {
 
 impl Bench {
     async fn start(rows: i64) -> Result<Self> {
-        // One after the other, so that node n has the id n.
+        // Start them one at a time, so that node n gets the id n.
         let mut cluster = TestCluster::start(1).await?;
         for _ in 2..=5 {
             cluster.grow().await?;
@@ -153,7 +156,7 @@ impl Bench {
         Ok(self.status(n).await?.sums.unwrap_or_default().val_bytes as f64 / f64::from(1 << 30))
     }
 
-    /// A metric of each node that runs.
+    /// Returns a metric of each running node.
     async fn metrics(&self, name: &str) -> Result<Vec<u64>> {
         let running = self.cluster.nodes.iter().filter(|node| node.pid().is_ok());
         futures::future::try_join_all(running.map(|node| node.metric(name))).await
@@ -172,7 +175,7 @@ impl Bench {
         .await
     }
 
-    /// Waits until every member has its share of replicas and leases, give or take a tenth.
+    /// Waits until every member has its share of replicas and leases, within 10 %.
     async fn level(&self) -> Result<()> {
         let added = async || -> Result<u64> {
             Ok(self.metrics("queue_replicate_addreplica ").await?.iter().sum())
@@ -201,7 +204,8 @@ impl Bench {
         Ok(())
     }
 
-    /// Returns when a quarter of the replicas has left the first of the nodes.
+    /// Starts to decommission `nodes`, and waits until the first has lost a quarter of its
+    /// replicas.
     async fn begin_to_leave(&self, nodes: &[usize]) -> Result<()> {
         let first = *nodes.first().context("no node")?;
         let before = self.status(first).await?.replicas;
@@ -223,7 +227,7 @@ impl Bench {
         node.connect().await.map(drop)
     }
 
-    /// Moves the leases of those ranges to node `n` that have a replica there and meet `condition`.
+    /// Moves to node `n` the leases of the ranges that have a replica there and meet `condition`.
     async fn give_leases(&self, n: usize, condition: &str) -> Result<()> {
         let ranges = format!(
             "SELECT range_id FROM crdb_internal.ranges_no_leases
@@ -256,7 +260,7 @@ impl Bench {
         self.come_back(&[4, 5]).await
     }
 
-    /// The node with the most leases, other than the first.
+    /// Returns the node with the most leases, other than node 1.
     async fn leaseholder(&self) -> Result<usize> {
         let leases = (1..).zip(self.metrics("replicas_leaseholders ").await?).skip(1);
         Ok(leases.max_by_key(|(_, leases)| *leases).context("no nodes")?.0)
@@ -281,7 +285,7 @@ impl Bench {
         let mut gaps = Vec::new();
         for _ in 0..KILLS {
             let victim = self.leaseholder().await?;
-            // Leases gather on the node that is never killed.
+            // Otherwise the leases would collect on the node that is never killed.
             self.give_leases(victim, "range_id % 4 = 0").await?;
             self.traffic.take();
             self.cluster.node(victim)?.kill();
@@ -342,7 +346,7 @@ async fn read_steadily(client: Client, key: i64) -> Result<()> {
     }
 }
 
-/// Whether all counts are within `percent` of their mean, rounded up to whole ones.
+/// Whether all counts are within `percent` of their mean, with the tolerance rounded up.
 fn is_level(counts: &[u64], percent: u32) -> bool {
     let mean = counts.iter().sum::<u64>() as f64 / counts.len() as f64;
     let slack = (mean * f64::from(percent) / 100.0).ceil();

@@ -1,7 +1,8 @@
-//! What long statements cost the short ones beside them, and large answers those who ask from afar.
+//! The effect of long statements on concurrent short ones, and the cost of a large result at a
+//! remote gateway.
 //!
-//! The short statement is sent by a new `psql` each time, as a person would try it. The long ones
-//! keep their sessions: six loops of `psql` alone would take both processors of a small machine.
+//! Each short statement is sent by a new `psql`, as a user would try it. The long ones keep their
+//! sessions, because six `psql` loops alone would use both cores of a small machine.
 
 use std::io::Cursor;
 use std::pin::pin;
@@ -18,13 +19,13 @@ use tokio::time::{Instant, sleep};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, NoTls};
 
-/// For how long the short statement is repeated beside each load.
+/// The time for which the short statement is repeated under each load.
 const WINDOW: Duration = Duration::from_secs(5);
 const TIME_LIMIT: Duration = Duration::from_secs(3);
 const SHORT: &str = "UPDATE one SET v = v + 1 WHERE k = 1";
 const FAT_ROWS: i64 = 600;
 const FAT_BYTES: i64 = 200_000;
-/// Runs for minutes without a row to send.
+/// A query that runs for minutes without producing a row.
 const ENDLESS: &str = "SELECT count(*) FROM ft a JOIN ft b ON a.b = b.b WHERE EXISTS (
     SELECT 1 FROM ft c WHERE b.b % 100 = c.b % 100
     AND NOT EXISTS (SELECT 1 FROM ft d WHERE a.b = d.b))";
@@ -34,7 +35,7 @@ enum Load {
     Statement(&'static str),
     /// COPY of a million rows.
     Copy,
-    /// 2 GiB to a client that takes 10 MB a second.
+    /// A result of 2 GiB for a client that reads 10 MB per second.
     SlowClient,
 }
 
@@ -71,7 +72,7 @@ pub(crate) async fn run() -> Result<()> {
     Ok(())
 }
 
-/// Makes the tables, with their leases at node 1.
+/// Creates the tables and moves their leases to node 1.
 async fn fill(node: &Node) -> Result<()> {
     let client = node.connect().await?;
     let mut statements = vec![
@@ -102,7 +103,7 @@ async fn fill(node: &Node) -> Result<()> {
     Ok(())
 }
 
-/// Reads 120 MB by their keys, in turns at the leaseholder and at another gateway.
+/// Reads 120 MB by key, alternately at the leaseholder and at another gateway.
 async fn fat_answer(near: &Node, far: &Node) -> Result<()> {
     let keys: Vec<String> = (0..FAT_ROWS).map(|key| key.to_string()).collect();
     let sql = format!("SELECT count(*), sum(length(v)) FROM fat WHERE k IN ({})", keys.join(", "));
@@ -121,7 +122,7 @@ async fn fat_answer(near: &Node, far: &Node) -> Result<()> {
     Ok(())
 }
 
-/// How late statements that never wait see their time limit, and a cancel request.
+/// Measures how quickly CPU-bound statements react to a timeout and to a cancel request.
 async fn stop_endless(node: &Node, sessions: usize) -> Result<()> {
     let late = async |cancels: bool| -> Result<Duration> {
         let client = node.connect().await?;
@@ -147,7 +148,7 @@ async fn stop_endless(node: &Node, sessions: usize) -> Result<()> {
     Ok(())
 }
 
-/// The times of the short statement while so many sessions repeat a load.
+/// Returns the latencies of the short statement while `sessions` sessions repeat `load`.
 async fn beside(node: &Node, sessions: usize, load: Load) -> Result<Vec<Duration>> {
     let clients = try_join_all((0..sessions).map(|_| node.connect())).await?;
     let short = async {
@@ -167,7 +168,7 @@ async fn beside(node: &Node, sessions: usize, load: Load) -> Result<Vec<Duration
     times
 }
 
-/// Ends only with an error.
+/// Repeats `load` until it fails.
 async fn repeat(client: &Client, load: Load) -> Result<()> {
     loop {
         match load {
@@ -190,7 +191,7 @@ async fn repeat(client: &Client, load: Load) -> Result<()> {
     }
 }
 
-/// How long `psql` takes from its start to its end, if it prints what is `expected`.
+/// Returns the wall time of one `psql` run, which must print `expected`.
 async fn psql(node: &Node, sql: &str, expected: &str) -> Result<Duration> {
     let url = format!("postgresql://root@{}/defaultdb?sslmode=disable", node.address());
     let began = Instant::now();

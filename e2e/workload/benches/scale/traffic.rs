@@ -1,7 +1,7 @@
-//! Clients at all gateways that insert rows on a fixed schedule.
+//! Background traffic: clients at all gateways insert rows on a fixed schedule.
 //!
-//! The load is an open loop: a statement's latency counts from the moment when it was due, so a
-//! stall is not hidden by clients that wait. A client whose session ends goes on at the next node.
+//! The load is open-loop: latency counts from the time at which a statement was due, so waiting
+//! clients do not hide a stall. A client whose session ends reconnects to the next node.
 
 use std::collections::{BTreeMap, HashSet};
 use std::fmt;
@@ -16,14 +16,14 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, NoTls};
 
 const CLIENTS: u32 = 20;
-/// Each client's pace: 100 statements a second in all.
+/// The interval between a client's statements, for 100 statements per second in total.
 const PACE: Duration = Duration::from_millis(200);
 
-/// What the clients saw during one stretch.
+/// The clients' latencies and failures during one period.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
     latencies: Vec<Duration>,
-    /// By SQLSTATE; 57P01 is no failure.
+    /// Failure counts by SQLSTATE. 57P01 does not count as a failure.
     failures: BTreeMap<String, u32>,
 }
 
@@ -55,7 +55,7 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// Starts clients that write next to the keys below `rows`.
+    /// Starts clients that insert rows among the keys below `rows`.
     pub(crate) fn start(ports: &[u16], rows: i64) -> Self {
         let (log, mut clients, mut ports) = (Arc::default(), JoinSet::new(), ports.to_vec());
         for n in 0..CLIENTS {
@@ -66,14 +66,15 @@ impl Traffic {
         Self { log, clients }
     }
 
-    /// What was seen since the last call.
+    /// Returns the statistics since the last call.
     pub(crate) fn take(&self) -> Seen {
         let mut seen = std::mem::take(&mut self.log.lock().seen);
         seen.latencies.sort_unstable();
         seen
     }
 
-    /// Stops, and checks that every acknowledged row is there; returns their number.
+    /// Stops the clients, checks that every acknowledged row exists, and returns the number of
+    /// those rows.
     pub(crate) async fn stop_and_check(mut self, client: &Client) -> Result<usize> {
         self.clients.shutdown().await;
         let rows = client.query("SELECT writer FROM data WHERE writer > 0", &[]).await?;
@@ -91,7 +92,7 @@ async fn client(ports: Vec<u16>, rows: i64, mut schedule: Interval, log: Arc<Mut
         let Ok((client, connection)) = tokio_postgres::connect(&target, NoTls).await else {
             continue;
         };
-        // The error goes to the statement if one is under way, and to the connection otherwise.
+        // The error goes to the statement if one is in flight, and to the connection otherwise.
         let (failed, ended) = tokio::join!(insert(client, rows, &mut schedule, &log), connection);
         let state = failed.code().or(ended.as_ref().err().and_then(|error| error.code()));
         if state != Some(&SqlState::ADMIN_SHUTDOWN) {
@@ -115,7 +116,7 @@ async fn insert(
             log.last_number += 1;
             log.last_number
         };
-        // A stride of the golden ratio spreads neighbours over all ranges.
+        // A golden-ratio stride spreads consecutive inserts over all ranges.
         let key = number * (rows * 618 / 1000 + 1) % rows;
         let sql = format!("INSERT INTO data VALUES ({key}, {number}, 0, '')");
         if let Err(error) = client.batch_execute(&sql).await {

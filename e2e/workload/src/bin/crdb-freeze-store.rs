@@ -1,4 +1,5 @@
-//! Freezes the stores of a cluster of `CRDB_BIN`; `cargo xtask freeze store` calls it.
+//! Archives the stores of a new cluster of `CRDB_BIN` for upgrade tests. `cargo xtask freeze store`
+//! calls it.
 #![expect(clippy::print_stdout, reason = "it names the file that it wrote")]
 
 use std::path::PathBuf;
@@ -7,10 +8,10 @@ use anyhow::Result;
 use clap::Parser;
 use crdb_workload::frozen_store::freeze;
 
-/// Writes stores/VERSION.tar.xz with the stores of three new nodes and their expected answers.
+/// Writes stores/VERSION.tar.xz with the stores of three new nodes and the expected query results.
 #[derive(Debug, Parser)]
 struct Args {
-    /// The directory `compat` of the repository
+    /// The repository's `compat` directory
     compat: PathBuf,
 }
 

@@ -1,4 +1,4 @@
-//! Replicas that move, nodes that leave the cluster and come back.
+//! Membership faults: replica relocation, decommissioning and recommissioning.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::time::{Instant, timeout};
 use super::{AGAIN, Nemesis, STATEMENT, ask};
 use crate::process::PATIENCE;
 
-/// How long replicas may take to leave a node, before it is taken back all the same.
+/// The timeout for replicas to move off a node. The node is recommissioned afterwards in any case.
 const LEAVE: Duration = Duration::from_secs(20);
 
 impl Nemesis<'_> {
@@ -39,8 +39,8 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    /// Has a node leave and takes it back: half-way, at times after another node was killed, or
-    /// when it is decommissioned.
+    /// Decommissions a node and recommissions it, either after completion or half-way, sometimes
+    /// with a kill in between.
     pub(super) async fn depart(&mut self, deadline: Instant) -> Result<()> {
         let (id, asked) = (self.any_node() + 1, self.any_node());
         let whole = self.rng.random_bool(0.5);
@@ -49,7 +49,7 @@ impl Nemesis<'_> {
         self.leaving.insert(id);
         let command = ["node", "decommission", &id.to_string(), wait];
         let left = self.cluster.command(asked, &command, LEAVE).await;
-        // A node that is decommissioned and restarts never returns, so none is killed then.
+        // A fully decommissioned node cannot restart, so kill only during a partial decommission.
         if !whole && left.is_ok() && self.rng.random_bool(0.5) {
             self.kill_one(deadline).await?;
         } else {
@@ -69,7 +69,7 @@ impl Nemesis<'_> {
         Ok(())
     }
 
-    /// Takes all back that were asked to leave, whatever became of that.
+    /// Recommissions every node whose decommission was attempted, whatever the outcome.
     pub(super) async fn take_back_all(&mut self) -> Result<()> {
         let last = Instant::now() + PATIENCE;
         while let Some(id) = self.leaving.first().copied() {
@@ -77,7 +77,7 @@ impl Nemesis<'_> {
             let command = ["node", "recommission", &id.to_string()];
             match self.cluster.command(asked, &command, STATEMENT).await {
                 Ok(()) => self.note(format!("recommission n{id} at {asked}")),
-                // It was refused to leave, or an answer got lost.
+                // The decommission was refused, or the response to an earlier attempt was lost.
                 Err(error) if format!("{error:#}").contains("found to be active") => {}
                 Err(error) if Instant::now() > last => return Err(error),
                 Err(_) => {

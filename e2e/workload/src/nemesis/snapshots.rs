@@ -1,7 +1,7 @@
-//! A slow snapshot that a range needs for its quorum.
+//! The snapshot fault: a range's quorum depends on a slow snapshot.
 //!
-//! The tables of the workloads are too small for that. A ballast table is created behind them, and
-//! so shares the last of their ranges.
+//! The workloads' tables are too small for that, so a ballast table is created after them, which
+//! shares the last of their ranges.
 
 use std::time::Duration;
 
@@ -21,7 +21,8 @@ const SILENCE_MS: std::ops::Range<u64> = 2_200..2_500;
 const SECOND_OUTAGE: Duration = Duration::from_secs(4);
 
 impl Nemesis<'_> {
-    /// Keeps a node down until the log is cut, and kills another as it returns.
+    /// Keeps a node down until the raft log is truncated, and kills another node as the first
+    /// restarts.
     pub(super) async fn throttle_snapshot(&mut self, deadline: Instant) -> Result<()> {
         let (size, absent) = (self.cluster.size(), self.any_node());
         let (second, asked) = ((absent + 1) % size, (absent + 2) % size);
@@ -41,7 +42,8 @@ impl Nemesis<'_> {
         self.note(format!("kill {absent} until it needs a snapshot"));
         self.cluster.kill(absent)?;
         self.wait(SILENCE_MS, Instant::now() + PATIENCE).await;
-        // More than the 16 MiB of log that are kept for it, and nothing that stays in the range.
+        // Write more than the 16 MiB of log that are kept for the node, and roll back to keep the
+        // range small.
         let filled = run(&format!("BEGIN; {}; ROLLBACK", rows(9, 104))).await;
         self.cluster.start_node(absent)?;
         self.note(format!("start {absent}, kill {second}"));

@@ -1,6 +1,4 @@
-//! Compares what a database shows with what the model holds.
-//!
-//! Pure: a bad answer given by hand is rejected in the tests.
+//! Pure comparison of a database's query results with the model.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -10,23 +8,23 @@ use parking_lot::Mutex;
 use super::model::{Row, Summary, Table};
 use super::statement::Keys;
 
-/// So many rows that differ are shown.
+/// The most differing rows that a finding lists.
 const MOST_SHOWN: usize = 5;
 
-/// A row as a database shows it.
+/// A row as the database returned it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Seen {
-    /// Its number.
+    /// The integer key.
     pub(super) k: i64,
-    /// The text in its key, if keys have one.
+    /// The text part of the key, or empty for short keys.
     pub(super) t: String,
-    /// Its number to sum.
+    /// The integer column that is summed.
     pub(super) n: i64,
-    /// Its value.
+    /// The text value.
     pub(super) v: String,
 }
 
-/// A row, short enough for a person.
+/// An abbreviated row, for messages.
 struct Shown<'a>(i64, &'a str);
 
 impl fmt::Display for Shown<'_> {
@@ -40,8 +38,7 @@ impl fmt::Display for Shown<'_> {
     }
 }
 
-/// The rows that differ, the first few, and how many there are; nothing if all are as they should
-/// be.
+/// Describes the first few differing rows and their total number. Returns `None` if all rows match.
 pub(super) fn differences(expected: &Table, keys: Keys, seen: &[Seen]) -> Option<String> {
     let mut differences = Vec::new();
     let mut found: BTreeMap<i64, &Seen> = BTreeMap::new();
@@ -74,61 +71,60 @@ pub(super) fn differences(expected: &Table, keys: Keys, seen: &[Seen]) -> Option
     Some(format!("{total} of {} rows differ: {}", expected.rows().len(), differences.join("; ")))
 }
 
-/// The states that a table was in, to judge a reader that runs beside the stream: it sees
-/// a state whole, and none older than what was acknowledged before he began.
+/// The successive states of a table, for checking a concurrent reader. The reader must see one
+/// complete state, and none older than the last acknowledged before it began.
 #[derive(Debug, Default)]
 pub(super) struct States(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
-    /// The table.
     table: String,
-    /// In the order of their transactions; none where a transaction failed.
+    /// The state after each transaction, or `None` for a transaction that failed.
     states: Vec<Option<Summary>>,
-    /// The last that was acknowledged.
+    /// The index of the last acknowledged state.
     acknowledged: usize,
 }
 
-/// The moment at which a read began.
+/// The oldest state that a read may see, taken when the read begins.
 #[derive(Clone, Debug)]
 pub(super) struct Since {
-    /// The table that is to be read.
+    /// The table to read.
     pub(super) table: String,
     state: usize,
 }
 
 impl States {
-    /// A new, empty table.
+    /// Starts over with a new, empty table.
     pub(super) fn restart(&self, table: &str) {
         let (table, states) = (table.to_owned(), vec![Some(Summary::default())]);
         *self.0.lock() = Inner { table, states, acknowledged: 0 };
     }
 
-    /// A transaction begins that will leave such a state.
+    /// Records the state that the next transaction will produce.
     pub(super) fn propose(&self, after: Summary) {
         self.0.lock().states.push(Some(after));
     }
 
-    /// It is committed.
+    /// Marks the last proposed state as committed.
     pub(super) fn acknowledge(&self) {
         let mut inner = self.0.lock();
         inner.acknowledged = inner.states.len() - 1;
     }
 
-    /// It has failed for certain.
+    /// Marks the last proposed state as certainly not committed.
     pub(super) fn withdraw(&self) {
         if let Some(last) = self.0.lock().states.last_mut() {
             *last = None;
         }
     }
 
-    /// What is to be seen at least by a read that begins now.
+    /// Returns the oldest state that a read beginning now may see.
     pub(super) fn now(&self) -> Since {
         let inner = self.0.lock();
         Since { table: inner.table.clone(), state: inner.acknowledged }
     }
 
-    /// Judges what a read saw, as soon as it has ended.
+    /// Checks the result of a read that has just ended, and describes the anomaly if there is one.
     pub(super) fn judge(&self, since: &Since, seen: Summary) -> Option<String> {
         let inner = self.0.lock();
         if inner.table != since.table {

@@ -1,13 +1,12 @@
-//! Draws the transactions of a stream: what is done depends on the seed and on what the table
-//! holds.
+//! Random transactions for a stream, determined by the seed and the table's contents.
 //!
-//! Sizes are drawn by scale, so that each run crosses the bounds of the database from both sides:
-//! few short rows, thousands of them, megabytes of middling values, single rows of several MiB,
-//! many statements of one row each.
+//! Sizes are drawn from several scales, so that each run falls on both sides of the database's
+//! limits: a few short rows, thousands of them, megabytes of medium values, single rows of several
+//! MiB, and many single-row statements.
 //!
 //! Invariants:
-//! 1. After a statement that has to fail comes ROLLBACK or ROLLBACK TO SAVEPOINT.
-//! 2. No table grows beyond [`TABLE_BYTES`] by much: a run has to stay fast.
+//! 1. A statement that must fail is followed by ROLLBACK or ROLLBACK TO SAVEPOINT.
+//! 2. No table grows much beyond [`TABLE_BYTES`], so that a run stays fast.
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
@@ -19,34 +18,31 @@ use super::statement::{
 };
 use crate::session::Isolation;
 
-/// Numbers of rows are below this.
+/// The exclusive upper limit of row keys.
 pub(super) const NUMBERS: i64 = 8000;
-/// A table of more bytes is made smaller before anything else.
+/// The size above which the next statement shrinks the table.
 pub(super) const TABLE_BYTES: usize = 24 << 20;
-/// Rows of one statement.
+/// The most rows that one statement writes.
 const MOST_ROWS: usize = 5000;
 
-/// A statement, and what it has to answer.
+/// A statement and its expected result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Step {
-    /// The statement.
     pub(super) statement: Statement,
-    /// What it has to answer.
     pub(super) expected: Expected,
 }
 
-/// A transaction as it is to go.
+/// A generated transaction with its expected effect.
 #[derive(Clone, Debug)]
 pub(super) struct Script {
-    /// The level of an explicit transaction; a statement on its own has none.
+    /// The isolation level of an explicit transaction, or `None` for an implicit one.
     pub(super) isolation: Option<Isolation>,
-    /// The statements.
     pub(super) steps: Vec<Step>,
-    /// Whether it is committed; otherwise it is rolled back, or its only statement fails.
+    /// Whether the transaction commits. Otherwise it is rolled back, or its only statement fails.
     pub(super) commits: bool,
-    /// What the table holds then.
+    /// The table's contents afterwards.
     pub(super) after: Table,
-    /// Bytes of the values that its statements write.
+    /// The total size of the values that the statements write.
     pub(super) bytes: usize,
 }
 
@@ -64,48 +60,47 @@ impl Script {
     }
 }
 
-/// How much a statement writes.
+/// The size class of a statement's writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scale {
     /// Few rows.
     Few,
     /// Many short rows.
     Many,
-    /// Some MiB in middling rows.
+    /// Several MiB in medium rows.
     Wide,
-    /// A row or two of some MiB.
+    /// One or two rows of several MiB.
     Huge,
 }
 
-/// Draws transactions.
+/// A seeded generator of transactions.
 #[derive(Debug)]
 pub(super) struct Generator {
     rng: StdRng,
     keys: Keys,
-    /// Whether values that are too large have to be refused.
+    /// Whether the database must reject oversized values.
     refuses: bool,
-    /// What rows and bytes of large statements are divided by.
+    /// The divisor for the row counts and sizes of large statements.
     part: usize,
     savepoints: u32,
 }
 
 impl Generator {
-    /// For a table with such keys; `refuses`: the database refuses values beyond its bound.
+    /// Creates a generator. `refuses` says whether the database rejects oversized values.
     pub(super) fn new(seed: u64, keys: Keys, refuses: bool) -> Generator {
         Generator { rng: StdRng::seed_from_u64(seed), keys, refuses, part: 1, savepoints: 0 }
     }
 
-    /// Writes a part of that: enough where the bounds are small, and slow beyond them.
+    /// Scales large statements down by `part`. Under tiny limits, full sizes only make a run slow.
     pub(super) fn divided_by(self, part: usize) -> Generator {
         Generator { part, ..self }
     }
 
-    /// How the rows are keyed.
     pub(super) fn keys(&self) -> Keys {
         self.keys
     }
 
-    /// The next transaction on a table.
+    /// Generates the next transaction on `table`.
     pub(super) fn next(&mut self, table: &Table) -> Script {
         if self.rng.random_bool(0.45) {
             return self.alone(table);
@@ -131,8 +126,8 @@ impl Generator {
         Script::new(Some(isolation), steps, commits, table, open)
     }
 
-    /// A small transaction with a statement of each kind. Tiny bounds on a slow machine allow only
-    /// dozens of transactions in a run, too few for chance to bring up every kind.
+    /// Generates a small transaction with one statement of each kind. With tiny limits on a slow
+    /// machine a run has only dozens of transactions, too few to cover every kind by chance.
     pub(super) fn tour(&mut self, table: &Table) -> Script {
         let (n, fill) = (self.number(), self.fill(100));
         let series = |to, conflict| Statement::Series {
@@ -162,7 +157,7 @@ impl Generator {
         Script::new(Some(Isolation::Serializable), steps.into(), true, table, open)
     }
 
-    /// A statement on its own.
+    /// Generates an implicit transaction.
     fn alone(&mut self, table: &Table) -> Script {
         let mut open = Transaction::begin(table);
         let statement = self.change(&open);
@@ -171,7 +166,7 @@ impl Generator {
         Script::new(None, vec![Step { statement, expected }], commits, table, open)
     }
 
-    /// Goes back to a savepoint after a failure, if there is one.
+    /// Rolls back to a savepoint after a failure. Returns false if there is none.
     fn recover(&mut self, open: &mut Transaction, steps: &mut Vec<Step>) -> bool {
         let savepoints: Vec<u32> = open.savepoints().collect();
         let Some(name) = savepoints.choose(&mut self.rng) else { return false };
@@ -181,7 +176,7 @@ impl Generator {
         true
     }
 
-    /// Many INSERTs of one row each, together beyond the bounds of a batch.
+    /// Generates many single-row INSERTs, which together exceed the limits of a batch.
     fn row_by_row(&mut self, open: &mut Transaction, steps: &mut Vec<Step>) {
         let (count, bytes) = *[(300, 20_000), (600, 8_000), (1500, 30)]
             .choose(&mut self.rng)
@@ -198,7 +193,7 @@ impl Generator {
         }
     }
 
-    /// A statement of a transaction.
+    /// Generates a statement for an explicit transaction.
     fn statement(&mut self, open: &Transaction) -> Statement {
         let savepoints: Vec<u32> = open.savepoints().collect();
         match self.rng.random_range(0..100) {
@@ -222,7 +217,7 @@ impl Generator {
         self.change(open)
     }
 
-    /// A statement that changes rows.
+    /// Generates a statement that changes rows.
     fn change(&mut self, open: &Transaction) -> Statement {
         let bytes = open.table().bytes();
         if bytes > TABLE_BYTES {
@@ -262,7 +257,7 @@ impl Generator {
         }
     }
 
-    /// Rows and bytes of each.
+    /// Draws a row count and a value size.
     fn size(&mut self) -> (usize, usize) {
         match self.scale() {
             Scale::Few => (self.rng.random_range(1..=10), self.spread(1, 4000)),
@@ -278,7 +273,7 @@ impl Generator {
         }
     }
 
-    /// A number between two, each order of magnitude as often.
+    /// Draws a number from a log-uniform distribution.
     fn spread(&mut self, from: usize, to: usize) -> usize {
         let (low, high) = ((from as f64).ln(), (to as f64).ln());
         let drawn = self.rng.random_range(low..=high).exp();
@@ -291,9 +286,9 @@ impl Generator {
         drawn.clamp(from, to)
     }
 
-    /// A fill of about so many bytes, no more.
+    /// Draws a value pattern of at most about `bytes` bytes.
     fn fill(&mut self, bytes: usize) -> Fill {
-        // Most values are not the same in each row; the number takes up to four characters.
+        // Most patterns include the key, which takes up to four characters.
         let numbered = bytes >= 64 && self.rng.random_bool(0.8);
         let most = (bytes / 8).clamp(1, 12);
         let unit: String = (0..self.rng.random_range(1..=most))
@@ -303,7 +298,8 @@ impl Generator {
         Fill { times: (bytes / width).max(1), unit, numbered }
     }
 
-    /// A fill for rows that are there, so that they get about so many bytes together at most.
+    /// Draws a value pattern for existing rows, so that together they get at most about `most`
+    /// bytes.
     fn fill_of_rows(&mut self, open: &Transaction, rows: Rows, most: usize) -> Fill {
         let count = open.table().rows().keys().filter(|k| rows.has(**k)).count().max(1);
         let (_, bytes) = self.size();
@@ -319,20 +315,20 @@ impl Generator {
         *all.choose(&mut self.rng).unwrap_or(&Conflict::Upsert)
     }
 
-    /// Different numbers, near each other or far apart.
+    /// Draws distinct keys, either close together or far apart.
     fn some_keys(&mut self, count: usize) -> Vec<i64> {
         let first = self.rng.random_range(0..NUMBERS);
         let step = *[1, 1, 3, 7, 501].choose(&mut self.rng).unwrap_or(&1);
-        // The steps are prime to the number of numbers: none comes twice in one round of them.
+        // The steps are coprime to `NUMBERS`, so no key repeats.
         (0..NUMBERS).take(count).map(|n| (first + n * step) % NUMBERS).collect()
     }
 
     fn insert(&mut self) -> Statement {
         let (count, bytes) = self.size();
-        // The text of a statement is bounded, too.
+        // The length of a statement is limited, too.
         let count = count.min(300);
         let (n, fill, conflict) = (self.number(), self.fill(bytes), self.conflict());
-        // Written out, what travels is bounded as a value is.
+        // Literal values count towards the size limit of the message.
         let written_out = count * bytes < VALUE_BYTES_TAKEN / 2 && self.rng.random_bool(0.5);
         Statement::Insert { keys: self.some_keys(count), n, fill, conflict, written_out }
     }
@@ -347,7 +343,7 @@ impl Generator {
         Statement::Series { from, to, step, n, fill, conflict }
     }
 
-    /// COPY mostly of rows that are not there: with one that is, all of it fails.
+    /// Generates a COPY, usually of new keys only, because one duplicate fails the whole statement.
     fn copy(&mut self, open: &Transaction) -> Statement {
         let (count, bytes) = self.size();
         let mut keys = self.some_keys(count);
@@ -400,14 +396,14 @@ impl Generator {
 
     fn delete(&mut self, open: &Transaction) -> Statement {
         let rows = self.rows(open);
-        // All at once is for tables that are full, or nothing would be.
+        // Usually delete only half, or tables would never grow large.
         if rows == Rows::All && self.rng.random_bool(0.6) {
             return Statement::Delete(Rows::Every(2, self.rng.random_range(0..2)));
         }
         Statement::Delete(rows)
     }
 
-    /// A value beyond what a row may hold.
+    /// Generates an INSERT of a value that exceeds the row size limit.
     fn beyond(&mut self, open: &Transaction) -> Statement {
         let fill = Fill {
             unit: "0123456789".to_owned(),
@@ -432,7 +428,7 @@ mod tests {
     use super::super::statement::KINDS;
     use super::*;
 
-    /// Runs so many transactions on the model alone.
+    /// Generates `count` transactions against the model alone.
     fn scripts(seed: u64, count: usize) -> Vec<Script> {
         let mut generator = Generator::new(seed, Keys::Long, true);
         let (mut table, mut scripts) = (Table::default(), Vec::new());

@@ -1,23 +1,23 @@
-//! An oracle for whole statements: streams of random transactions, run against a database and
-//! against a simple model of one, which have to agree after each.
+//! A model-based test of whole statements: streams of random transactions run against both the
+//! database and a simple model, which must agree after each transaction.
 //!
-//! What it is not: a checker of histories. A stream owns its table, so that its transactions come
-//! one after the other and there is one right answer to each; what concurrent transactions may see
-//! of each other is for the other workloads to say. Beside the streams a reader at any node sees
-//! each of their states whole, and none that is older than what was acknowledged.
+//! This is not a history checker. Each stream owns its table, so its transactions are serial and
+//! each has one correct result; isolation between concurrent transactions is for the other
+//! workloads. A concurrent reader at a random node must see only complete states, none older than
+//! the last acknowledged one.
 //!
 //! ```text
-//! generate   transactions by seed, sizes across the bounds     statement   what is asked, and its SQL
-//! model      what they answer and leave                        compare     what differs
-//! stream     runs them, learns what became of them, compares
+//! generate   random transactions of all sizes      statement   statements and their SQL
+//! model      their expected results and effects    compare     differences from the model
+//! stream     runs them and checks each outcome     shared      the state of the whole run
 //! ```
 //!
 //! Invariants:
-//! 1. What is run depends on the seed and on what the table holds, on nothing else.
-//! 2. A transaction fails as a whole, and only for a reason that a fault explains; one of unknown
-//!    outcome is there as a whole or not at all.
-//! 3. A run in which too few transactions ended, or none had a statement of some kind, is no
-//!    evidence.
+//! 1. The generated transactions depend only on the seed and the table's contents.
+//! 2. A transaction fails atomically, and only with an error that a fault explains. One with an
+//!    unknown outcome is applied entirely or not at all.
+//! 3. A run has the verdict unknown if too few transactions ended, or if some kind of statement
+//!    never committed.
 
 mod compare;
 mod generate;
@@ -48,33 +48,33 @@ use crate::session::{Failure, Row, Session, Style};
 use crate::verdict::Verdict;
 use crate::workload;
 
-/// What people call it.
+/// The name of this workload on the command line.
 pub const NAME: &str = "oracle";
 
-/// Streams at once, at most.
+/// The most concurrent streams.
 const STREAMS: usize = 4;
-/// What rows and bytes of large statements are divided by where the bounds are small.
+/// The divisor for the sizes of large statements when the nodes have tiny limits.
 const SMALL_PART: usize = 16;
-/// A transaction here is worth so many calls of another workload.
+/// The number of calls of another workload that one transaction here counts as.
 const WORTH: u64 = 10;
 
-/// SQLSTATEs that a run may meet.
+/// The SQLSTATEs that a run may encounter.
 struct SqlState;
 
 impl SqlState {
-    /// The transaction is to be run again.
+    /// The transaction must be retried.
     const RESTART: &str = "40001";
-    /// Its outcome is unknown.
+    /// The outcome of the transaction is unknown.
     const UNKNOWN: &str = "40003";
-    /// What nodes say that are killed, cut off or paused, or that are too small: no range, no node,
-    /// no time, no memory, no agreement on a table.
+    /// The errors that killed, partitioned, paused or tightly limited nodes return: shutdown,
+    /// unavailable range or node, timeout, out of memory, or an unavailable table.
     const FAULTY: [&str; 7] = ["57P01", "57P03", "57014", "58000", "08006", "53200", "55P03"];
 }
 
-/// What a run did.
+/// The counters of an oracle run.
 #[derive(Debug, Default)]
 struct Tally {
-    /// Transactions that ended as they should, by commit or otherwise.
+    /// The transactions that committed or rolled back as expected.
     ended: u64,
     committed: u64,
     statements: u64,
@@ -83,7 +83,7 @@ struct Tally {
     observations: u64,
     restarts: u64,
     splits: u64,
-    /// Failures, those of readers among them.
+    /// All errors, including those of reads.
     failures: Vec<String>,
     failed: u64,
     unknown: u64,
@@ -102,15 +102,15 @@ impl Tally {
     }
 }
 
-/// What the tasks of a run share.
+/// The state that the tasks of an oracle run share.
 #[derive(Debug)]
 struct Shared {
     ports: Vec<u16>,
     clients: Clients,
     dialect: Dialect,
-    /// Whether statements may fail because of faults, or of bounds.
+    /// Whether faults or tiny limits may make statements fail.
     is_harsh: bool,
-    /// What rows and bytes of large statements are divided by.
+    /// The divisor for the row counts and sizes of large statements.
     part: usize,
     stop: AtomicBool,
     tally: Mutex<Tally>,
@@ -124,11 +124,11 @@ impl Shared {
 
     fn find(&self, finding: String, log: &[String]) {
         self.findings.lock().push((finding, log.to_vec()));
-        // What comes after it means nothing.
+        // After an anomaly, later results are meaningless.
         self.stop.store(true, Ordering::Release);
     }
 
-    /// Whether a fault explains a failure, or another transaction does.
+    /// Whether an injected fault or a conflicting transaction explains a failure.
     fn allows(&self, failure: &Failure) -> bool {
         match failure.state() {
             Some(SqlState::RESTART | SqlState::UNKNOWN) => true,
@@ -142,17 +142,17 @@ impl Shared {
         Session::connect(&self.clients.login, port, style, self.clients.isolation).await
     }
 
-    /// Reads at a node.
+    /// Runs a query at `node` on a new connection.
     async fn ask(&self, node: usize, sql: &str) -> Result<Vec<Row>, Failure> {
         self.connect(node, Style::Simple).await?.rows_of_text(sql).await
     }
 }
 
-/// Runs the oracle.
+/// Runs the oracle workload.
 ///
 /// # Errors
 ///
-/// The database could not be set up; a verdict is no error.
+/// The database could not be set up. An anomaly is reported in the verdict, not as an error.
 pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
     let clients = Clients {
         ports: target.ports(),
@@ -191,7 +191,8 @@ pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
     if let Target::Cluster(cluster) = target {
         verdict.note(arrange(cluster, &tables, plan.seed).await?);
     } else {
-        // A TRUNCATE of PostgreSQL is seen by readers that began before it.
+        // No concurrent readers: PostgreSQL's TRUNCATE is visible to transactions that began before
+        // it.
         states.clear();
     }
     let (began, course, order) = (Instant::now(), Course::new(plan), Order::default());
@@ -206,7 +207,7 @@ pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
     Ok(sum_up(&shared, plan, seconds, deeds, verdict))
 }
 
-/// Lets the streams run until the run is over, or something was found.
+/// Runs the streams until the run is over or an anomaly is found.
 async fn until_ended(
     shared: &Arc<Shared>,
     streams: Vec<Stream>,
@@ -241,7 +242,7 @@ async fn until_ended(
     Ok(())
 }
 
-/// The kinds of statements, and whether a transaction with one committed.
+/// Returns each kind of statement, and whether a transaction with one committed.
 fn kinds(tally: &Tally) -> BTreeMap<String, bool> {
     let kind = |kind: &&'static str| ((*kind).to_owned(), tally.kinds.contains(kind));
     statement::KINDS.iter().map(kind).collect()
@@ -269,7 +270,7 @@ fn sum_up(
         fail: tally.failed,
         info: tally.unknown,
     };
-    // Each fault may cost every stream a call, which says nothing against the database.
+    // Each fault may leave one call of every stream with an unknown outcome, which is expected.
     let interrupted = STREAMS as u64 * deeds.done.values().sum::<u64>();
     if let Some(why) = too_little(calls, plan.least_calls / WORTH, interrupted, &kinds(&tally)) {
         verdict.unknown(why);
@@ -306,7 +307,7 @@ fn sum_up(
     }
 }
 
-/// Writes what was run on a table that somebody has to look at.
+/// Saves the statements that ran on a table with an anomaly, and returns the file's path.
 fn keep(plan: &Plan, log: &[String]) -> Option<String> {
     let path = plan.keep.join(format!("{NAME}-{}-{}.sql", plan.nemesis, plan.seed));
     std::fs::create_dir_all(&plan.keep).ok()?;
@@ -321,8 +322,8 @@ mod tests {
     use super::model::Table;
     use super::statement::Keys;
 
-    /// What a database shows after a transaction that took it from one table to another, if it
-    /// writes no more than so many bytes of it.
+    /// Simulates a database that drops a transaction's writes beyond `most` bytes, and returns its
+    /// rows.
     fn lossy(before: &Table, after: &Table, most: usize) -> Vec<Seen> {
         let mut rows = before.rows().clone();
         rows.retain(|k, _| after.rows().contains_key(k));
@@ -340,7 +341,7 @@ mod tests {
         seen.collect()
     }
 
-    /// How many of so many transactions do not show what the model does.
+    /// Counts the transactions, of 200, after which such a lossy database differs from the model.
     fn found(most: usize) -> usize {
         let (mut generator, mut table) = (Generator::new(5, Keys::Long, true), Table::default());
         let mut found = 0;

@@ -1,64 +1,59 @@
-//! What a table holds after statements: the database that the real one is compared with.
+//! The reference model of a table, with which the database is compared.
 //!
-//! Pure and simple on purpose: a map, a copy of it for each savepoint, no sharing between
-//! transactions. One stream owns a table, so its transactions come one after the other.
+//! It is deliberately simple: a map, copied for each savepoint, with nothing shared between
+//! transactions. One stream owns a table, so its transactions are serial.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::statement::{Change, Conflict, Fill, Rows, Statement, VALUE_BYTES_TAKEN};
 
-/// SQLSTATE: a key exists already.
+/// The SQLSTATE for a duplicate key.
 pub(super) const UNIQUE_VIOLATION: &str = "23505";
-/// SQLSTATE: a bound of the program was reached.
+/// The SQLSTATE for an exceeded limit.
 pub(super) const PROGRAM_LIMIT: &str = "54000";
 
-/// A row but its key.
+/// The non-key columns of a row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Row {
-    /// Its number.
     pub(super) n: i64,
-    /// Its value.
     pub(super) v: Arc<str>,
 }
 
-/// What is compared after each commit.
+/// The aggregates of a table that are compared after each commit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Summary {
-    /// Rows.
     pub(super) count: u64,
-    /// The sum of their numbers.
+    /// The sum of the column `n`.
     pub(super) numbers: i64,
-    /// The sum of the lengths of their values.
+    /// The sum of the lengths of the column `v`.
     pub(super) lengths: u64,
 }
 
-/// How much a statement changed.
+/// The size of a statement's changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Changed {
     rows: u64,
-    /// Of the values that were written.
+    /// The total size of the values written.
     bytes: usize,
 }
 
-/// The rows of a table by their number.
+/// The rows of a table by key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Table {
     rows: BTreeMap<i64, Row>,
 }
 
 impl Table {
-    /// The rows by their number.
     pub(super) fn rows(&self) -> &BTreeMap<i64, Row> {
         &self.rows
     }
 
-    /// The bytes of all values.
+    /// The total size of all values.
     pub(super) fn bytes(&self) -> usize {
         self.rows.values().map(|row| row.v.len()).sum()
     }
 
-    /// What is compared after each commit.
     pub(super) fn summary(&self) -> Summary {
         let mut summary = Summary::default();
         for row in self.rows.values() {
@@ -70,11 +65,11 @@ impl Table {
         summary
     }
 
-    /// Changes the table as a statement does. One that fails changes nothing.
+    /// Applies a statement. A failed statement changes nothing.
     ///
     /// # Errors
     ///
-    /// The SQLSTATE with which it fails.
+    /// The SQLSTATE with which the statement must fail.
     fn change(&mut self, statement: &Statement) -> Result<Changed, &'static str> {
         match statement {
             Statement::Insert { keys, n, fill, conflict, .. } => {
@@ -104,7 +99,7 @@ impl Table {
         }
     }
 
-    /// No key comes twice.
+    /// Inserts rows. The keys must be distinct.
     fn insert(
         &mut self,
         keys: impl Iterator<Item = i64>,
@@ -155,20 +150,20 @@ impl Table {
     }
 }
 
-/// What a statement has to answer.
+/// The expected result of a statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Expected {
-    /// So many rows changed.
+    /// This many rows changed.
     Changed(u64),
-    /// It fails with a SQLSTATE.
+    /// The statement fails with this SQLSTATE.
     Refused(&'static str),
-    /// What a summary shows.
+    /// The query returns this summary.
     Summary(Summary),
-    /// Success.
+    /// The statement succeeds, with nothing to compare.
     Done,
 }
 
-/// A transaction that is open.
+/// An open transaction in the model.
 #[derive(Clone, Debug)]
 pub(super) struct Transaction {
     table: Table,
@@ -178,27 +173,26 @@ pub(super) struct Transaction {
 }
 
 impl Transaction {
-    /// One that has done nothing yet.
     pub(super) fn begin(table: &Table) -> Transaction {
         Transaction { table: table.clone(), savepoints: Vec::new(), failed: false, written: 0 }
     }
 
-    /// What it sees.
+    /// The table as this transaction sees it.
     pub(super) fn table(&self) -> &Table {
         &self.table
     }
 
-    /// Whether a statement failed, so that nothing but a rollback may follow.
+    /// Whether a statement failed, so that only a rollback may follow.
     pub(super) fn has_failed(&self) -> bool {
         self.failed
     }
 
-    /// Bytes of the values that were written, also of those that were written over since.
+    /// The total size of the values written, including those overwritten since.
     pub(super) fn written(&self) -> usize {
         self.written
     }
 
-    /// The savepoints that are there, the oldest first.
+    /// The active savepoints, oldest first.
     pub(super) fn savepoints(&self) -> impl Iterator<Item = u32> {
         self.savepoints.iter().map(|(name, _)| *name)
     }
@@ -239,7 +233,7 @@ impl Transaction {
         Expected::Done
     }
 
-    /// The table once it is committed.
+    /// Commits, and returns the resulting table.
     pub(super) fn commit(self) -> Table {
         self.table
     }
@@ -321,7 +315,7 @@ mod tests {
         open.perform(&insert(&[2], 0, Conflict::Fail));
         open.perform(&Statement::RollbackTo(2));
         assert_eq!(count(&open), 1);
-        // It is there still, and what it kept is that of then.
+        // The savepoint still exists, with its original contents.
         open.perform(&Statement::Truncate);
         open.perform(&Statement::RollbackTo(2));
         assert_eq!(count(&open), 1);

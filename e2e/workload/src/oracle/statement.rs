@@ -1,31 +1,29 @@
-//! The statements of a stream, and what they are in SQL.
-//!
-//! What it is not: their meaning, which the model has, and their choice, which the generator has.
+//! The oracle's statements and their SQL text. `model` defines their effect, and `generate` chooses
+//! them.
 
 use std::fmt;
 
 use crate::session::Value;
 
-/// The most bytes of a value that a database of ours has to take.
+/// The largest value that crdb must accept.
 pub(super) const VALUE_BYTES_TAKEN: usize = 15 << 20;
-/// A value of so many bytes it has to refuse.
+/// A value size that crdb must reject.
 pub(super) const VALUE_BYTES_REFUSED: usize = 17 << 20;
 
-/// Whose SQL is spoken.
+/// The SQL dialect of the database under test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dialect {
-    /// Ours.
     Crdb,
-    /// That of PostgreSQL, which has no UPSERT.
+    /// PostgreSQL has no UPSERT.
     Postgres,
 }
 
-/// How the rows of a table are keyed. The number of a row, `k`, is unique by itself in both.
+/// The shape of a table's primary key. The integer column `k` is unique in both shapes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Keys {
-    /// By their number.
+    /// Only `k`.
     Short,
-    /// By their number and a text that follows from it, of up to some kB.
+    /// `k` and a text of up to a few kB that is derived from it.
     Long,
 }
 
@@ -46,7 +44,7 @@ impl Keys {
         }
     }
 
-    /// The text in the key of a row; nothing if there is none.
+    /// Returns the text part of row `k`'s key, which is empty for short keys.
     pub(super) fn text(self, k: i64) -> String {
         match self {
             Keys::Short => String::new(),
@@ -54,7 +52,7 @@ impl Keys {
         }
     }
 
-    /// The columns of the key of row `k`, as expressions.
+    /// Returns the key columns of row `k` as SQL expressions.
     fn expression(self, k: impl fmt::Display) -> String {
         match self {
             Keys::Short => k.to_string(),
@@ -63,14 +61,12 @@ impl Keys {
     }
 }
 
-/// The value of a row: a text, so many times; the number of the row leads the text if `numbered`.
+/// A pattern for row values: `unit` repeated `times` times.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Fill {
-    /// The text.
     pub(super) unit: String,
-    /// How often it is there.
     pub(super) times: usize,
-    /// Whether each row has another value.
+    /// Whether each unit is prefixed with the row's key, so that the values differ.
     pub(super) numbered: bool,
 }
 
@@ -80,7 +76,7 @@ impl Fill {
         self.unit_of(k).repeat(self.times)
     }
 
-    /// The bytes of the value of row `k`.
+    /// The size of the value of row `k`.
     pub(super) fn bytes(&self, k: i64) -> usize {
         self.unit_of(k).len() * self.times
     }
@@ -99,16 +95,16 @@ impl Fill {
     }
 }
 
-/// What an INSERT does with a key that exists.
+/// The behaviour of an INSERT on a duplicate key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Conflict {
-    /// It fails.
+    /// The statement fails.
     Fail,
     /// ON CONFLICT DO NOTHING.
     Nothing,
-    /// ON CONFLICT DO UPDATE: adds the numbers, takes the new value.
+    /// ON CONFLICT DO UPDATE, which adds to `n` and replaces `v`.
     Update,
-    /// UPSERT: takes the new row.
+    /// UPSERT, which replaces the row.
     Upsert,
 }
 
@@ -133,21 +129,19 @@ impl Conflict {
     }
 }
 
-/// Which rows a statement takes.
+/// The row filter of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Rows {
-    /// All.
     All,
-    /// One.
     One(i64),
-    /// From one up to another, without that.
+    /// The keys in a half-open range.
     Range(i64, i64),
-    /// Those whose number leaves a remainder.
+    /// The keys with a given divisor and remainder.
     Every(i64, i64),
 }
 
 impl Rows {
-    /// Whether row `k` is one of them.
+    /// Whether row `k` matches.
     pub(super) fn has(self, k: i64) -> bool {
         match self {
             Rows::All => true,
@@ -167,16 +161,16 @@ impl Rows {
     }
 }
 
-/// What an UPDATE writes.
+/// The assignment of an UPDATE.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Change {
-    /// A number and a value.
+    /// Sets `n` and `v`.
     Fill(i64, Fill),
-    /// Adds to the number, leaves the value.
+    /// Adds to `n`.
     Add(i64),
-    /// Adds to the end of the value.
+    /// Appends a repeated text to `v`.
     Append(String, usize),
-    /// Keeps so many characters of the value.
+    /// Truncates `v` to this length.
     Cut(usize),
 }
 
@@ -191,13 +185,13 @@ impl Change {
     }
 }
 
-/// One statement.
+/// A statement of the oracle workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Statement {
-    /// INSERT or UPSERT of rows that are listed. `written_out`: the values themselves travel,
-    /// otherwise what makes them.
+    /// INSERT or UPSERT of listed rows. With `written_out` the values are sent in full, otherwise
+    /// as expressions.
     Insert { keys: Vec<i64>, n: i64, fill: Fill, conflict: Conflict, written_out: bool },
-    /// INSERT or UPSERT of a series, each row at `step` from the one before.
+    /// INSERT or UPSERT of the keys from `generate_series`.
     Series { from: i64, to: i64, step: i64, n: i64, fill: Fill, conflict: Conflict },
     /// COPY FROM STDIN.
     Copy { keys: Vec<i64>, n: i64, fill: Fill },
@@ -217,28 +211,28 @@ pub(super) enum Statement {
     Read,
 }
 
-/// A statement as it is sent.
+/// A statement in the form in which it is sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Sql {
-    /// A text of this moment.
+    /// A one-off statement without parameters.
     Text(String),
-    /// One that comes again, with parameters.
+    /// A reusable statement with its parameters.
     Parameters(String, Vec<Value>),
-    /// COPY, and its data.
+    /// A COPY with its data.
     Copy(String, Vec<u8>),
 }
 
-/// Reads count, sum of numbers, and sum of lengths.
+/// Returns the query for a table's row count, sum of `n` and total value length.
 pub(super) fn summary_of(table: &str) -> String {
     format!("SELECT count(*), coalesce(sum(n), 0), coalesce(sum(length(v)), 0) FROM {table}")
 }
 
-/// Reads all rows.
+/// Returns the query for all rows of a table.
 pub(super) fn contents_of(table: &str, keys: Keys) -> String {
     format!("SELECT {}, n, v FROM {table}", keys.names())
 }
 
-/// The kinds that a run has to show.
+/// The kinds of statements that a valid run must commit.
 pub(super) const KINDS: [&str; 11] = [
     "insert",
     "insert-or-nothing",
@@ -254,7 +248,7 @@ pub(super) const KINDS: [&str; 11] = [
 ];
 
 impl Statement {
-    /// The kind, for a count of kinds.
+    /// The kind of the statement, for coverage.
     pub(super) fn kind(&self) -> &'static str {
         match self {
             Statement::Insert { conflict, .. } | Statement::Series { conflict, .. } => {
@@ -276,7 +270,7 @@ impl Statement {
         }
     }
 
-    /// The statement for a table.
+    /// Renders the statement for `table`.
     pub(super) fn sql(&self, table: &str, keys: Keys, dialect: Dialect) -> Sql {
         let columns = format!("{table} ({}, n, v)", keys.names());
         let insert = |conflict: Conflict, rows: &str| {
@@ -336,7 +330,7 @@ impl Statement {
         })
     }
 
-    /// The statement for a person, with what travels as data in short.
+    /// Renders the statement for a log, with bulk data abbreviated.
     pub(super) fn shown(&self, table: &str, keys: Keys) -> String {
         match self {
             Statement::Insert { keys: ks, n, fill, conflict, written_out: true } => {

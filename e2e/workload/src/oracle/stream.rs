@@ -1,12 +1,12 @@
-//! One stream: a session that runs the transactions of a generator on a table of its own, and
-//! compares the table with the model after each.
+//! A stream: one session that runs generated transactions on its own table, and compares the table
+//! with the model after each.
 //!
 //! ```text
 //! script ──> attempt ──> committed / rolled back ──> compare ──> next
-//!               │  ├───> 40001: the whole transaction again
-//!               │  └───> failed for certain: compare with what was before
-//!               └──────> unknown: read it. All of it is there, or nothing: then it may still come,
-//!                        and the stream goes on with another table
+//!               │  ├───> 40001: retry the whole transaction
+//!               │  └───> definite failure: compare with the previous state
+//!               └──────> unknown outcome: read the table. Either all of it is applied, or none;
+//!                        then it may still commit, so the stream moves to a new table
 //! ```
 
 use std::collections::VecDeque;
@@ -27,31 +27,31 @@ use crate::session::{Failure, Row, Session, Style};
 /// A transaction that has not ended by then is given up. It writes thousands of rows, in half of
 /// the runs each by itself, and the machine may be busy with other tests.
 const ATTEMPT: Duration = Duration::from_secs(300);
-/// So often a transaction is run that has to be run again.
+/// The most attempts for a transaction that keeps getting retry errors.
 const ATTEMPTS: u32 = 12;
 /// What is read after a transaction is tried for so long, at one node after the other.
 const PATIENCE: Duration = Duration::from_secs(90);
-/// A client that cannot connect, or has to begin again, waits so long.
+/// The pause before reconnecting or retrying a transaction.
 const AGAIN: Duration = Duration::from_millis(100);
-/// The contents are compared after so many transactions, otherwise the summary.
+/// The number of transactions between full comparisons. In between, only the summary is compared.
 const CONTENTS_EVERY: u64 = 8;
-/// So many transactions are shown with a finding.
+/// The number of recent transactions shown with a finding.
 const SHOWN: usize = 4;
-/// Of one with more statements than twice this the first and the last are shown.
+/// The number of lines shown from each end of a long transaction.
 const SHOWN_LINES: usize = 6;
 
-/// How a transaction ended.
+/// The outcome of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Ended {
-    /// Its COMMIT was acknowledged.
+    /// The COMMIT was acknowledged.
     Committed,
-    /// It was taken back, or refused, as it should be.
+    /// The transaction was rolled back or rejected, as expected.
     RolledBack,
-    /// It has failed for certain.
+    /// The transaction certainly failed.
     Failed(Failure),
-    /// Nobody knows.
+    /// The transaction may have committed.
     Unknown(Failure),
-    /// An answer was wrong.
+    /// A result differed from the model.
     Wrong(String),
 }
 
@@ -64,14 +64,14 @@ impl From<Failure> for Ended {
     }
 }
 
-/// What came back for a statement.
+/// The result of a statement.
 #[derive(Clone, Debug)]
 enum Answer {
     Changed(u64),
     Rows(Vec<Row>),
 }
 
-/// Whether an answer is that of the model.
+/// Compares a statement's result with the model's.
 fn judge(step: &Step, answer: Result<Answer, Failure>) -> Result<(), Ended> {
     let wrong = |what: String| Err(Ended::Wrong(what));
     match (&step.expected, answer) {
@@ -95,7 +95,7 @@ fn judge(step: &Step, answer: Result<Answer, Failure>) -> Result<(), Ended> {
     }
 }
 
-/// Reads the row of a summary.
+/// Parses the result of a summary query.
 pub(super) fn summary(rows: &[Row]) -> Result<Summary, Failure> {
     let row = rows.first().ok_or_else(|| Failure::Info("a count without a row".to_owned()))?;
     let number = |column| u64::try_from(row.int(column)?).map_err(|_| negative(row));
@@ -117,27 +117,27 @@ fn contents(rows: &[Row], keys: Keys) -> Result<Vec<Seen>, Failure> {
     rows.iter().map(seen).collect()
 }
 
-/// A stream.
+/// A session that runs generated transactions on its own table.
 #[derive(Debug)]
 pub(super) struct Stream {
     shared: Arc<Shared>,
     states: Arc<States>,
     generator: Generator,
-    /// Which node is asked, and how.
+    /// Chooses the gateway and the session's settings.
     rng: StdRng,
     name: String,
-    /// How many tables were given up.
+    /// The number of tables abandoned after an unknown outcome.
     abandoned: u32,
     table: String,
     held: Table,
     transactions: u64,
-    /// Everything that was run on the table.
+    /// Every statement that ran on the current table.
     log: Vec<String>,
     recent: VecDeque<String>,
 }
 
 impl Stream {
-    /// A stream whose first table, `name`, is there and empty.
+    /// Creates a stream. Its first table, `name`, must exist and be empty.
     pub(super) fn new(shared: Arc<Shared>, states: Arc<States>, name: &str, seed: u64) -> Stream {
         let mut rng = StdRng::seed_from_u64(seed);
         let keys = if rng.random_bool(0.5) { Keys::Short } else { Keys::Long };
@@ -159,12 +159,11 @@ impl Stream {
         }
     }
 
-    /// How its rows are keyed.
     pub(super) fn keys(&self) -> Keys {
         self.generator.keys()
     }
 
-    /// Runs until the run is over or something is wrong.
+    /// Runs transactions until the run is over or an anomaly is found.
     pub(super) async fn run(mut self) {
         let mut session: Option<Session> = None;
         while !self.shared.is_over() {
@@ -184,7 +183,7 @@ impl Stream {
         }
     }
 
-    /// A session that can be used, now and then another.
+    /// Returns a usable session, occasionally replacing a good one with a new connection.
     async fn ready(&mut self, session: Option<Session>) -> Option<Session> {
         if let Some(session) = session.filter(Session::is_clean)
             && !self.rng.random_bool(0.02)
@@ -209,7 +208,7 @@ impl Stream {
         }
     }
 
-    /// Runs the next transaction to its end and compares.
+    /// Runs the next transaction and compares the table with the model.
     async fn transaction(&mut self, session: Session) -> (Option<Session>, Result<(), String>) {
         let mut session = Some(session);
         if self.shared.dialect == Dialect::Crdb && self.rng.random_bool(0.05) {
@@ -227,7 +226,7 @@ impl Stream {
         (session, self.conclude(script, ended).await)
     }
 
-    /// Compares after a transaction.
+    /// Updates the model by the transaction's outcome, and compares the table with it.
     async fn conclude(&mut self, script: Script, ended: Ended) -> Result<(), String> {
         match ended {
             Ended::Committed => {
@@ -259,7 +258,7 @@ impl Stream {
         }
     }
 
-    /// Runs a transaction, and again as long as it has to be.
+    /// Runs a transaction, retrying it on 40001.
     async fn repeat(&mut self, session: &mut Option<Session>, script: &Script) -> Ended {
         let mut attempts = 0;
         let deadline = Instant::now() + PATIENCE;
@@ -327,7 +326,7 @@ impl Stream {
         }
     }
 
-    /// Splits the table somewhere. It does not matter whether that succeeds.
+    /// Splits the table at a random key, ignoring failure.
     async fn split(&mut self, session: &mut Option<Session>) {
         let Some(mut open) = session.take() else { return };
         let (table, k) = (&self.table, self.rng.random_range(0..NUMBERS));
@@ -339,7 +338,7 @@ impl Stream {
         }
     }
 
-    /// A transaction of unknown outcome is there as a whole or not at all.
+    /// Checks that a transaction with an unknown outcome was applied entirely or not at all.
     async fn learn(&mut self, after: Table, failure: &Failure) -> Result<(), String> {
         let seen = self.read_contents(None).await?;
         let keys = self.generator.keys();
@@ -355,7 +354,7 @@ impl Stream {
                 self.states.acknowledge();
                 Ok(())
             }
-            // It may still come, whenever it likes.
+            // The transaction may still commit at any time.
             (None, _) => self.abandon().await,
         }
     }
@@ -400,7 +399,7 @@ impl Stream {
         contents(&rows, keys).map_err(|error| error.to_string())
     }
 
-    /// Reads at a node, or at any, until one answers.
+    /// Runs a query at `node`, or at random nodes, until it succeeds.
     async fn ask(&mut self, node: Option<usize>, sql: &str) -> Result<Vec<Row>, String> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -419,7 +418,7 @@ impl Stream {
         }
     }
 
-    /// Whether a failure may be; it is counted.
+    /// Records a failure, and returns an error if no fault explains it.
     fn allow(&self, failure: &Failure) -> Result<(), String> {
         self.shared.tally.lock().failures.push(failure.to_string());
         if self.shared.allows(failure) {
@@ -469,12 +468,12 @@ impl Stream {
     }
 }
 
-/// Whether an open transaction could be taken back.
+/// Rolls back the open transaction, and returns whether that succeeded.
 async fn rolled_back(session: &mut Session) -> bool {
     matches!(timeout(ATTEMPT, session.rollback()).await, Ok(Ok(())))
 }
 
-/// Reads the table of a stream now and then, until the run is over.
+/// Reads a stream's table at random intervals until the run is over, and checks each result.
 pub(super) async fn observe(shared: Arc<Shared>, states: Arc<States>, seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
     while !shared.is_over() {
@@ -482,7 +481,7 @@ pub(super) async fn observe(shared: Arc<Shared>, states: Arc<States>, seed: u64)
         let since = states.now();
         let sql = summary_of(&since.table);
         let asked = shared.ask(rng.random_range(0..shared.ports.len()), &sql);
-        // What a fault cuts off shows nothing; the streams say which failures may be.
+        // Ignore failed reads. The streams check which errors are allowed.
         let Ok(Ok(rows)) = timeout(ATTEMPT, asked).await else { continue };
         shared.tally.lock().observations += 1;
         let seen = match summary(&rows) {

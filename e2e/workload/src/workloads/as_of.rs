@@ -1,12 +1,12 @@
-//! Elements added, and read as of times in the past, through any node: also by followers.
+//! The as-of workload: adds elements to sets, and reads them at past timestamps through any node,
+//! including followers.
 //!
-//! Times are exact, or bounds that leave the time to the server; such a read may be served by any
-//! replica that has enough, however close to the present the bound is.
+//! A read has an exact timestamp, or a minimum that lets the server choose. Any replica that is
+//! recent enough may serve the latter, however close to the present the minimum is.
 //!
-//! Checked: reads of a set as of one timestamp all see the same; a later timestamp sees no less;
-//! what was acknowledged before a timestamp is seen there, and what was asked for only after it is
-//! not, save for the largest difference that clocks may have. The server reads as of the time that
-//! was asked for, or no earlier than the bound.
+//! Checked: reads of a set at one timestamp agree, and a later timestamp sees a superset. Within
+//! the maximum clock offset, a read sees the writes acknowledged before its timestamp and none sent
+//! after it. The server reads at the exact timestamp, or not below the minimum.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -22,14 +22,14 @@ use crate::session::{Failure, Isolation, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
-/// A set gets the elements of a second.
+/// Each set holds the elements added during one second.
 const SET_NS: i64 = 1_000_000_000;
-/// Timestamps are multiples of this, so that many reads are as of the same one.
+/// Read timestamps are multiples of this, so that many reads share one.
 const GRID_NS: i64 = 250_000_000;
-/// Clocks differ by this at most.
+/// The maximum clock offset between nodes.
 const MAX_OFFSET_NS: i64 = 500_000_000;
 
-/// A call.
+/// An operation of the as-of workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Op {
@@ -39,27 +39,27 @@ pub enum Op {
         set: i64,
         /// The element.
         element: i64,
-        /// The clock of this machine before it was sent.
+        /// The local time before the request was sent.
         from: i64,
-        /// And after the answer came.
+        /// The local time after the response arrived.
         until: i64,
     },
-    /// Reads a set as of a time.
+    /// Reads a set at a past timestamp.
     Read {
         /// The set.
         set: i64,
-        /// The time that was asked for.
+        /// The requested timestamp.
         asked: i64,
-        /// The time that the server chose.
+        /// The timestamp at which the server read.
         at: i64,
-        /// Whether the server may choose a later one.
+        /// Whether the server may choose a later timestamp.
         bounded: bool,
-        /// What was there.
+        /// The elements returned.
         seen: BTreeSet<i64>,
     },
 }
 
-/// The workload.
+/// The as-of workload.
 #[derive(Debug)]
 pub struct AsOf {
     table: String,
@@ -76,12 +76,13 @@ impl Workload for AsOf {
     type Op = Op;
     const NAME: &'static str = "as-of";
 
-    // A statement sees what was acknowledged before it at either level.
+    // At either level, a statement sees the writes acknowledged before it.
     fn holds_at(_: Isolation) -> bool {
         true
     }
 
-    /// A client at a node that cannot write reads on soon: what it reads may be stale.
+    /// Short, so that a client at a node that cannot write soon reads again, where staleness may
+    /// show.
     const CALL_TIMEOUT: Duration = Duration::from_secs(2);
 
     fn new(prefix: &str) -> Self {
@@ -96,8 +97,8 @@ impl Workload for AsOf {
 
     fn next(&self, rng: &mut StdRng) -> Op {
         if rng.random_bool(0.4) {
-            // What is older than about five seconds, any replica may answer; what is younger, any
-            // that has it. The set was filled at that time, or shortly before.
+            // Any replica may serve a read older than about five seconds, and a caught-up replica a
+            // more recent one. Choose a set that was filled at or shortly before that time.
             let bounded = rng.random_bool(0.5);
             let back = if bounded { rng.random_range(0..4) } else { rng.random_range(1..30) };
             let at = (now() - back * GRID_NS) / GRID_NS * GRID_NS;
@@ -130,7 +131,8 @@ impl Workload for AsOf {
                      WHERE bucket = {set}",
                     self.table
                 );
-                // A set that was empty later was empty at the time asked for, too.
+                // An empty result has no timestamp, but the set was then also empty at the
+                // requested time.
                 let (mut seen, mut at) = (BTreeSet::new(), asked);
                 for row in session.rows_of_text(&sql).await? {
                     seen.insert(row.int(0)?);
@@ -154,13 +156,13 @@ impl Workload for AsOf {
     }
 }
 
-/// The nanoseconds of a timestamp as `cluster_logical_timestamp()` shows it.
+/// Parses the wall time in nanoseconds from a result of `cluster_logical_timestamp()`.
 fn nanos(timestamp: &str) -> Result<i64, Failure> {
     let wall = timestamp.split('.').next().unwrap_or_default();
     wall.parse().map_err(|_| Failure::Info(format!("{timestamp:?} is no timestamp")))
 }
 
-/// By set and timestamp: what the first read saw, and its call.
+/// The first read of each set and timestamp: its result and its call.
 type First<'a> = BTreeMap<(i64, i64), (&'a BTreeSet<i64>, &'a Call<Op>)>;
 
 fn check(calls: &[Call<Op>]) -> Verdict {
@@ -196,7 +198,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
             _ => {}
         }
     }
-    // Elements are only added, so a later reading of a set holds all of an earlier one.
+    // Elements are only added, so a later read of a set must include an earlier one.
     let mut before: Option<(i64, i64, &BTreeSet<i64>)> = None;
     for ((set, at), (seen, call)) in &reads {
         if let Some((_, earlier, less)) = before.filter(|(of, ..)| of == set)

@@ -1,8 +1,8 @@
-//! Transfers between accounts in several ranges.
+//! The bank workload: transfers between accounts in several ranges.
 //!
-//! Checked: every read sees all accounts, none in debt, with the same sum; and in the end each
-//! account that no transfer of unknown outcome touched holds exactly what the transfers made of it,
-//! so that a transfer applied twice, or half, is found although the sum is right.
+//! Checked: every read sees all accounts, with no negative balance and a constant sum. In the end,
+//! each account that no transfer of unknown outcome touched has exactly the balance that its
+//! transfers imply. That detects a lost or duplicated transfer, which keeps the sum intact.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -19,31 +19,30 @@ use crate::workload::{Padding, Table, Workload};
 const ACCOUNTS: i64 = 12;
 const EACH: i64 = 100;
 
-/// Transfers of this amount lock the payer first, all others the account with the lower number:
-/// some run into a deadlock, but its resolution is not all that a run shows.
+/// Transfers of this amount lock the payer first. All others lock in key order, so that deadlocks
+/// occur but do not dominate a run.
 const DISORDERLY: i64 = 1;
 
-/// A call.
+/// An operation of the bank workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Op {
     /// Reads all accounts.
     Read(BTreeMap<i64, i64>),
-    /// Moves an amount from the first account to the second; `relative` by adding in the database,
-    /// otherwise by writing the new balances.
+    /// Moves an amount from one account to another.
     Transfer {
         /// The account that pays.
         from: i64,
-        /// The account that gets.
+        /// The account that receives.
         to: i64,
-        /// How much.
+        /// The amount.
         amount: i64,
-        /// How it is written.
+        /// Whether the UPDATE adds to the stored balance, instead of writing a computed one.
         relative: bool,
     },
 }
 
-/// The workload.
+/// The bank workload.
 #[derive(Debug)]
 pub struct Bank {
     table: String,

@@ -1,9 +1,11 @@
-//! Rows written by many processes, read together in one transaction.
+//! The comments workload: many clients insert rows, and readers read them together in one
+//! transaction.
 //!
-//! Looked for: a read that sees a row but not another one that was acknowledged before the first
-//! was begun. Serializability does not forbid it, only strict serializability across keys would,
-//! which is not promised: the number of such inversions is information, not a verdict. What is
-//! checked is that a read misses nothing that was acknowledged before the read itself began.
+//! Checked: a read misses no row that was acknowledged before the read began.
+//!
+//! It also counts reads that see a row but miss one acknowledged before that row's write began.
+//! Only strict serializability forbids this, and the database does not guarantee it, so the count
+//! is a note and not a finding.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -17,12 +19,12 @@ use crate::session::{Failure, Isolation, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
-/// Over so many tables the rows of a thread are spread.
+/// The number of tables over which a thread's rows are spread.
 const TABLES: i64 = 4;
-/// Rows of a thread.
+/// The number of rows in a comment thread.
 const SIZE: i64 = 80;
 
-/// A call.
+/// An operation of the comments workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Op {
@@ -32,12 +34,12 @@ pub enum Op {
     Read(i64, BTreeSet<i64>),
 }
 
-/// The workload.
+/// The comments workload.
 #[derive(Debug)]
 pub struct Comments {
     prefix: String,
     next: AtomicI64,
-    /// Counts reads, so that each table is the first of some.
+    /// A counter that rotates the table which is read first.
     reads: AtomicI64,
     padding: Padding,
 }
@@ -50,7 +52,7 @@ impl Workload for Comments {
     type Op = Op;
     const NAME: &'static str = "comments";
 
-    // A statement sees what was acknowledged before it at either level.
+    // At either level, a statement sees the writes acknowledged before it.
     fn holds_at(_: Isolation) -> bool {
         true
     }

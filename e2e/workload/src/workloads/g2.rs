@@ -1,9 +1,9 @@
-//! Pairs of transactions that each look for any row of a pair and insert one if there is none.
+//! The G2 workload: each of two transactions checks that their pair has no row, then inserts one.
 //!
-//! Checked: of each pair one commits at most: the other would have seen its row (anomaly G2 of
-//! Adya, write skew over predicates). One row of the pair is in one table, the other in another.
-//! Both of every other pair write a row to a third table as well, so that they commit over several
-//! ranges; it is there if and only if the row of the pair is.
+//! Checked: at most one of a pair commits, because the other would have seen its row (Adya's
+//! anomaly G2, write skew over predicates). The two rows of a pair go to different tables. In every
+//! other pair, both transactions also write to a third table, so that they commit across ranges;
+//! that row must exist if and only if the main row does.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -16,32 +16,32 @@ use crate::session::{Failure, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
-/// The third table.
+/// The index of the third table.
 const ALSO: i64 = 2;
 
-/// A call.
+/// An operation of the G2 workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Op {
-    /// Inserts a row of a pair unless one is there.
+    /// Inserts a row of a pair unless the pair has one.
     Insert {
         /// The pair.
         pair: i64,
-        /// The key of the row; even ones go into the first table.
+        /// The key of the row. Even keys go into the first table.
         id: i64,
     },
     /// Reads the rows of a pair.
     Read {
         /// The pair.
         pair: i64,
-        /// Those of the first two tables.
+        /// The keys found in the first two tables.
         seen: Vec<i64>,
-        /// Those of the third.
+        /// The keys found in the third table.
         also: Vec<i64>,
     },
 }
 
-/// The workload.
+/// The G2 workload.
 #[derive(Debug)]
 pub struct G2 {
     prefix: String,
@@ -117,7 +117,7 @@ impl G2 {
         format!("{}{n}", self.prefix)
     }
 
-    /// The rows of a pair, by tables.
+    /// Returns the keys of a pair's rows in each of `tables`.
     async fn rows(
         &self,
         session: &mut Session,

@@ -1,14 +1,16 @@
-//! Random transactions that append unique elements to lists and read lists, judged by `adya`.
+//! The list-append workload: random transactions append unique elements to lists and read lists.
+//! The crate `adya` checks the history.
 //!
-//! The dependencies of the transactions are inferred from the lists that were read; a history is
-//! serializable if they have no cycle. Whether it is strictly serializable is told as information.
+//! The dependencies between transactions are inferred from the lists that were read, and the
+//! history is serializable if they have no cycle. Strict serializability is only reported as a
+//! note.
 //!
-//! Some appends are taken back by a savepoint before the transaction goes on, some of them after
-//! they were cancelled while they waited. Nobody may ever read them.
+//! Some appends are rolled back to a savepoint, some of them after being cancelled in a lock wait.
+//! No read may ever see them.
 //!
-//! Lists are few, so that most transactions conflict. An append locks its list until the
-//! transaction ends: most transactions take their locks in one order, because a deadlock stops all
-//! that wait for its lists until it is found, and a run would show little else.
+//! There are few lists, so most transactions conflict. An append locks its list until the
+//! transaction ends. Most transactions lock in a fixed order, because a deadlock blocks every
+//! waiter on its lists until it is detected, and deadlocks would dominate the run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -25,20 +27,20 @@ use crate::session::{Failure, Row, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
-/// Lists in use at a time.
+/// The number of lists in use at a time.
 const ACTIVE: usize = 10;
-/// Elements of a list; then the next one takes its place.
+/// The number of elements after which a list is replaced by a new one.
 const SIZE: i64 = 40;
-/// Over so many tables the lists are spread.
+/// The number of tables over which the lists are spread.
 const TABLES: i64 = 3;
 
-/// What no list ever holds but for a moment.
+/// A marker element that is always rolled back.
 const OVERWRITTEN: i64 = 0;
-/// The share of appends that are taken back.
+/// The share of appends that are rolled back.
 const TAKEN_BACK: f64 = 0.15;
-/// The share of transactions that take locks in any order.
+/// The share of transactions that take locks in random order.
 const DISORDERLY: f64 = 0.02;
-/// How long the search for cycles may take, in each component of the graph of dependencies.
+/// The timeout for the cycle search in each component of the dependency graph.
 const SEARCH: Duration = Duration::from_secs(60);
 
 /// A step of a transaction.
@@ -46,9 +48,9 @@ const SEARCH: Duration = Duration::from_secs(60);
 pub enum Step {
     /// Appends an element to a list.
     Append(i64, i64),
-    /// Reads a list; `None` until it was read.
+    /// Reads a list. The result is `None` until the read has succeeded.
     Read(i64, Option<Vec<i64>>),
-    /// Appends an element to a list, and takes it back.
+    /// Appends an element to a list, and rolls back to a savepoint.
     TakenBack(i64, i64),
 }
 
@@ -64,12 +66,12 @@ impl Step {
     }
 }
 
-/// As the checker reads it.
+/// Serializes a step in the checker's input format.
 impl Serialize for Step {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self {
             Step::Append(list, element) => json!(["append", list, element]),
-            // For a person who reads a history that was kept: the checker is not shown it.
+            // Only in saved histories. The checker never gets these steps.
             Step::TakenBack(list, element) => json!(["taken back", list, element]),
             Step::Read(list, seen) => json!(["r", list, seen]),
         }
@@ -80,7 +82,7 @@ impl Serialize for Step {
 /// A transaction.
 pub type Op = Vec<Step>;
 
-/// The workload.
+/// The list-append workload.
 #[derive(Debug)]
 pub struct ListAppend {
     prefix: String,
@@ -88,7 +90,7 @@ pub struct ListAppend {
     padding: Padding,
 }
 
-/// Which lists are in use, and the next element of each.
+/// The lists in use, each with its next element.
 #[derive(Debug)]
 struct Lists {
     active: Vec<(i64, i64)>,
@@ -130,7 +132,7 @@ impl Workload for ListAppend {
     }
 
     async fn perform(&self, session: &mut Session, op: Op) -> Result<Op, Failure> {
-        // A single step is a statement on its own.
+        // A single step runs as an implicit transaction.
         let transaction = op.len() > 1 || op.iter().any(|s| matches!(s, Step::TakenBack(..)));
         if transaction {
             session.begin().await?;
@@ -147,7 +149,8 @@ impl Workload for ListAppend {
 
     fn last(&self) -> Vec<Op> {
         let lists = self.state.lock();
-        // The newest lists in one transaction; older ones were read again and again.
+        // Read only the newest lists, in one transaction. Older ones were read many times during
+        // the run.
         let first = (lists.next - 3 * ACTIVE as i64).max(0);
         vec![(first..lists.next).map(|list| Step::Read(list, None)).collect()]
     }
@@ -157,7 +160,7 @@ impl Workload for ListAppend {
     }
 }
 
-/// Lets the appends change places so that their lists ascend; reads stay where they are.
+/// Sorts the appends by list, leaving the reads in place.
 fn order_appends(steps: &mut [Step]) {
     let mut appends: Vec<Step> = steps.iter().filter(|step| step.locks()).cloned().collect();
     appends.sort_by_key(Step::list);
@@ -210,7 +213,7 @@ impl ListAppend {
                 } else {
                     self.append(session, list, element).await
                 };
-                // Where that failed, going back to the savepoint helps, or says that it does not.
+                // After a failure, ROLLBACK TO SAVEPOINT either recovers or fails itself.
                 match outcome {
                     Ok(()) | Err(Failure::Fail(_)) => {}
                     Err(unknown) => return Err(unknown),
@@ -222,9 +225,9 @@ impl ListAppend {
         }
     }
 
-    /// Replaces a list and another one without a look at them, unless that has to wait for long. In
-    /// one statement, so that the first is sent before the transaction commits where little is
-    /// buffered. PostgreSQL, where it is an error, is none the worse for it.
+    /// Blindly overwrites two lists, with a short timeout for lock waits. It is one statement, so
+    /// that with a small write buffer the first write is sent before the commit. On PostgreSQL the
+    /// UPSERT fails, which is harmless.
     async fn overwrite(
         &self,
         session: &mut Session,
@@ -274,7 +277,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
     verdict
 }
 
-/// Finds reads of what was taken back, within its transaction or outside.
+/// Finds reads of rolled-back elements, inside or outside their transaction.
 fn find_taken_back(calls: &[Call<Op>], verdict: &mut Verdict) {
     let taken_back: BTreeSet<(i64, i64)> = calls
         .iter()

@@ -1,7 +1,8 @@
-//! Independent single writes, and readers of small groups of them.
+//! The long-fork workload: independent single-row writes, and transactions that read small groups
+//! of them.
 //!
-//! Checked: of two reads of a group, one has seen all that the other has: no reader sees write A
-//! without B while another sees B without A. And a read misses no acknowledged write.
+//! Checked: of any two reads of a group, one sees a superset of the other. So no reader sees write
+//! A without B while another sees B without A. Also, no read misses an acknowledged write.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -15,7 +16,7 @@ use crate::session::{Failure, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
-/// Keys of a group, each in a table of its own.
+/// The number of keys in a group, each in its own table.
 const GROUP: i64 = 3;
 
 /// A call.
@@ -28,7 +29,7 @@ pub enum Op {
     Read(i64, Vec<bool>),
 }
 
-/// The workload.
+/// The long-fork workload.
 #[derive(Debug)]
 pub struct LongFork {
     prefix: String,

@@ -1,16 +1,17 @@
-//! The workloads, each with its checker: what CockroachDB and its peers were tested with.
+//! The workloads and their checkers, modelled on the Jepsen tests of CockroachDB and similar
+//! databases.
 //!
-//! | name | promise |
+//! | name | guarantee |
 //! |---|---|
-//! | bank | transfers keep the sum, and each account holds what its transfers say |
-//! | sets | what was acknowledged is there, at once and for good; what failed is not |
+//! | bank | transfers keep the sum, and each balance matches the account's transfers |
+//! | sets | an acknowledged element is visible at once and forever, and a failed one never |
 //! | register | each key is linearizable |
-//! | monotonic | `max + 1` under concurrency counts without gap or repetition, in real time |
-//! | sequential | a reader that sees a later write of a process sees its earlier ones |
-//! | comments | information: how often a later write is seen without an earlier one of another process |
+//! | monotonic | concurrent `max + 1` inserts count without gaps or duplicates, in real-time order |
+//! | sequential | a reader that sees a later write of a process also sees its earlier ones |
+//! | comments | a read misses no acknowledged write; real-time inversions are only counted |
 //! | long-fork | no two readers see two writes in opposite orders |
-//! | g2 | of two transactions that each look for the other's row, one commits at most |
-//! | as-of | reads as of a time agree, at leaseholders and followers |
+//! | g2 | of two transactions that each check for the other's row, at most one commits |
+//! | as-of | reads at one timestamp agree, at leaseholders and followers |
 //! | list-append | the dependencies of random transactions have no cycle (crate `adya`) |
 
 pub mod as_of;

@@ -1,9 +1,10 @@
-//! Counters that clients advance: read the highest value, insert the next.
+//! The monotonic workload: clients advance counters by reading the highest value and inserting the
+//! next.
 //!
-//! Checked for each counter: committed values are 1, 2, 3 and so on, none twice; what was
-//! acknowledged is there in the end and what failed is not; an addition that began after another
-//! was acknowledged got a higher value. Rows have keys of their own, so only isolation, no
-//! constraint, prevents a value from coming twice.
+//! Checked for each counter: the committed values are 1, 2, 3 and so on without duplicates;
+//! acknowledged rows exist in the end and failed ones do not; an increment that began after another
+//! was acknowledged gets a higher value. Rows have independent keys, so only isolation prevents a
+//! duplicate value, not a constraint.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -17,12 +18,12 @@ use crate::session::{Failure, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
-/// Counters in use at a time.
+/// The number of counters in use at a time.
 const ACTIVE: i64 = 4;
-/// Attempts to advance a counter.
+/// The average number of increments attempted on a counter before it is replaced.
 const ATTEMPTS: i64 = 60;
 
-/// A call.
+/// An operation of the monotonic workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Op {
@@ -32,14 +33,14 @@ pub enum Op {
         counter: i64,
         /// The key of the row.
         id: i64,
-        /// The value it got.
+        /// The value that was inserted.
         value: i64,
     },
-    /// Reads the rows of a counter: key and value.
+    /// Reads the rows of a counter as pairs of key and value.
     Read(i64, Vec<(i64, i64)>),
 }
 
-/// The workload.
+/// The monotonic workload.
 #[derive(Debug)]
 pub struct Monotonic {
     table: String,
@@ -62,7 +63,8 @@ impl Workload for Monotonic {
     }
 
     fn next(&self, rng: &mut StdRng) -> Op {
-        // A row's key is random within its counter, so that neighbours are written in no order.
+        // Keys are random within a counter, so that adjacent rows are written in no particular
+        // order.
         let attempt = self.attempts.fetch_add(1, Ordering::Relaxed);
         let generation = attempt / (ATTEMPTS * ACTIVE);
         let counter = generation * ACTIVE + rng.random_range(0..ACTIVE);
@@ -116,7 +118,8 @@ impl Workload for Monotonic {
 
 fn check(calls: &[Call<Op>]) -> Verdict {
     let mut verdict = Verdict::valid();
-    // By counter: (invoked, completed, value) of what was acknowledged, and the fate of each row.
+    // The (invoked, completed, value) of acknowledged increments by counter, and the call for each
+    // row.
     let mut added: BTreeMap<i64, Vec<(u64, u64, i64)>> = BTreeMap::new();
     let mut rows: BTreeMap<i64, &Call<Op>> = BTreeMap::new();
     for call in calls {
@@ -157,7 +160,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
     verdict
 }
 
-/// Values have to count from 1.
+/// Checks that the values count up from 1 without gaps or duplicates.
 fn counted(verdict: &mut Verdict, counter: i64, seen: &[(i64, i64)]) {
     let mut values: Vec<i64> = seen.iter().map(|(_, value)| *value).collect();
     values.sort_unstable();
@@ -167,7 +170,7 @@ fn counted(verdict: &mut Verdict, counter: i64, seen: &[(i64, i64)]) {
 }
 
 fn in_real_time(verdict: &mut Verdict, counter: i64, list: &mut [(u64, u64, i64)]) {
-    // The highest value acknowledged so far, going by invocation.
+    // Walk the calls by invocation, tracking the highest value acknowledged before each.
     list.sort_unstable();
     let mut ended: Vec<(u64, i64)> = list.iter().map(|(_, end, value)| (*end, *value)).collect();
     ended.sort_unstable();

@@ -1,7 +1,8 @@
-//! Reads, writes and compare-and-swaps of single keys, each key on its own linearizable.
+//! The register workload: reads, writes and compare-and-swaps of single keys, each of which must be
+//! linearizable.
 //!
-//! Written values are unique for each key. A key is used for a while only: its check compares each
-//! write with each other.
+//! Written values are unique. A key is used only for a while, because the check is quadratic in its
+//! writes.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -16,14 +17,14 @@ use crate::session::{Failure, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
-/// Keys in use at a time.
+/// The number of keys in use at a time.
 const ACTIVE: i64 = 10;
-/// Calls of a key.
+/// The average number of calls on a key before it is replaced.
 const CALLS: i64 = 120;
-/// Keys that exist.
+/// The number of keys in the table.
 const KEYS: i64 = 2_000;
 
-/// A call.
+/// An operation of the register workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Op {
@@ -31,31 +32,30 @@ pub enum Op {
     Read {
         /// The key.
         key: i64,
-        /// What it held.
+        /// The value read.
         value: i64,
     },
     /// Writes a key, blindly.
     Write {
         /// The key.
         key: i64,
-        /// What it holds now.
+        /// The value written.
         value: i64,
     },
-    /// Reads a key in a transaction, and writes it if it holds what the client guessed; otherwise
-    /// this is a read.
+    /// Reads a key and, if `written` is set, overwrites it in the same transaction.
     Swap {
         /// The key.
         key: i64,
-        /// What it held.
+        /// The value read.
         old: i64,
-        /// What it holds now, if it was written.
+        /// The value to write.
         new: i64,
-        /// Whether it was.
+        /// Whether the transaction writes. Otherwise it is only a read.
         written: bool,
     },
 }
 
-/// The workload.
+/// The register workload.
 #[derive(Debug)]
 pub struct Register {
     table: String,
@@ -158,7 +158,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
             Op::Read { key, value } => (key, Action::Read(value)),
             Op::Write { key, value } => (key, Action::Write(value)),
             Op::Swap { key, old, written: false, .. } => (key, Action::Read(old)),
-            // What it found is unknown with its outcome.
+            // With an unknown outcome, the value that the swap read is unknown too.
             Op::Swap { key, new, .. } if !call.is_ok() => (key, Action::Write(new)),
             Op::Swap { key, old, new, .. } => (key, Action::Swap(old, new)),
         };

@@ -1,7 +1,7 @@
-//! A process writes rows one after the other into several tables; a reader looks for the last
-//! first.
+//! The sequential workload: a client writes a chain of rows to several tables in order, and readers
+//! read the chain in reverse.
 //!
-//! Checked: a reader that sees a row sees, later, the rows that the same process wrote before it.
+//! Checked: a reader that sees a row then also sees the rows that the same client wrote before it.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -14,7 +14,7 @@ use crate::session::{Failure, Isolation, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
-/// How many rows make a chain, each in a table of its own.
+/// The number of rows in a chain, each in its own table.
 const LINKS: usize = 4;
 
 /// A call.
@@ -27,7 +27,7 @@ pub enum Op {
     Read(i64, Vec<bool>),
 }
 
-/// The workload.
+/// The sequential workload.
 #[derive(Debug)]
 pub struct Sequential {
     prefix: String,
@@ -39,7 +39,7 @@ impl Workload for Sequential {
     type Op = Op;
     const NAME: &'static str = "sequential";
 
-    // A statement sees what was acknowledged before it at either level.
+    // At either level, a statement sees the writes acknowledged before it.
     fn holds_at(_: Isolation) -> bool {
         true
     }
@@ -59,7 +59,7 @@ impl Workload for Sequential {
         if rng.random_bool(0.4) {
             return Op::Write(self.next.fetch_add(1, Ordering::Relaxed));
         }
-        // A chain that is just being written, most likely.
+        // Prefer a chain that is still being written.
         let newest = self.next.load(Ordering::Relaxed);
         Op::Read((newest - rng.random_range(1..12)).max(0), Vec::new())
     }
@@ -75,7 +75,7 @@ impl Workload for Sequential {
                     let sql = format!("INSERT INTO {} (k, pad) VALUES ($1, $2)", self.table(link));
                     let row = [chain.into(), self.padding.of(number)];
                     let outcome = session.execute(&sql, &row).await;
-                    // The links before are there.
+                    // The earlier links were written, so the call had some effect.
                     outcome.map_err(|failure| match failure {
                         Failure::Fail(why) if link > 0 => Failure::Info(why),
                         other => other,

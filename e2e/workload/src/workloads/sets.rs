@@ -1,7 +1,7 @@
-//! Elements added to sets, once each, and read back.
+//! The sets workload: each element is added to a set once, and the sets are read back.
 //!
-//! Checked: a read sees every element whose addition was acknowledged, or which another read saw,
-//! before it began; no read sees an element that failed, that nobody added, or twice.
+//! Checked: a read sees every element that was acknowledged, or seen by another read, before it
+//! began. No read sees a duplicate, or an element whose addition failed or was never attempted.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -15,25 +15,25 @@ use crate::session::{Failure, Isolation, Session};
 use crate::verdict::Verdict;
 use crate::workload::{Padding, Table, Workload};
 
-/// Elements of a set; then the next set is filled.
+/// The number of elements after which the next set is filled.
 const SIZE: i64 = 100;
 
-/// A call.
+/// An operation of the sets workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Op {
-    /// Adds an element by a statement on its own, or within a transaction that looks first.
+    /// Adds an element, in an implicit transaction or in an explicit one that first checks for it.
     Add {
         /// The element.
         element: i64,
-        /// Whether it is done within a transaction.
+        /// Whether the transaction is explicit.
         transaction: bool,
     },
     /// Reads a set.
     Read(i64, Vec<i64>),
 }
 
-/// The workload.
+/// The sets workload.
 #[derive(Debug)]
 pub struct Sets {
     table: String,
@@ -49,7 +49,7 @@ impl Workload for Sets {
     type Op = Op;
     const NAME: &'static str = "sets";
 
-    // A statement sees what was acknowledged before it at either level.
+    // At either level, a statement sees the writes acknowledged before it.
     fn holds_at(_: Isolation) -> bool {
         true
     }
@@ -123,7 +123,7 @@ impl Workload for Sets {
 fn check(calls: &[Call<Op>]) -> Verdict {
     let mut verdict = Verdict::valid();
     let mut added: BTreeMap<i64, Outcome> = BTreeMap::new();
-    // From which number on a read of a set has to see an element.
+    // For each set, its elements with the event number from which a read must see them.
     let mut due: BTreeMap<i64, Vec<(u64, i64)>> = BTreeMap::new();
     for call in calls {
         match &call.op {
@@ -152,7 +152,6 @@ fn check(calls: &[Call<Op>]) -> Verdict {
         for element in &unique {
             match added.get(element) {
                 Some(Outcome::Ok | Outcome::Info) => {}
-                // Still under way when the run ended, or never.
                 Some(Outcome::Fail) => {
                     verdict.find(format!("{element} was refused and is in set {set}"));
                 }
@@ -173,7 +172,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
     verdict
 }
 
-/// Keeps the first number of each element.
+/// Keeps only the earliest event number of each element.
 fn earliest(list: &mut Vec<(u64, i64)>) {
     let mut first = BTreeMap::new();
     for (number, element) in list.iter() {
