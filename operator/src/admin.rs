@@ -1,9 +1,9 @@
-//! Asks database nodes through their admin API.
+//! The client for the admin API of database nodes.
 //!
-//! Every call is bounded in time and opens its own connection: passes are seconds apart, and a
-//! restarted node has a new address. Nodes are called at the address of their pod, not by name:
-//! names are cached for longer than a pod takes to restart. Addresses are used again, so the caller
-//! that answers must say that it is the node that was meant.
+//! Every call has a timeout and opens its own connection: reconciles are seconds apart, and a
+//! restarted node has a new address. Nodes are called by pod IP, because DNS names are cached for
+//! longer than a pod takes to restart. Pod IPs are reused, so each connection first verifies that
+//! the intended node responds.
 
 mod settings;
 pub(crate) mod zones;
@@ -35,29 +35,30 @@ const INIT_TIMEOUT: Duration = Duration::from_secs(30);
 const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(10);
 /// After so long without a renewal a node that rests serves again.
 const DRAIN_SECONDS: u64 = 60;
-/// Messages about one node that are kept.
+/// The maximum number of messages kept per node.
 const MESSAGES_MAX: usize = 5;
 
-/// Where nodes are found unless the command line says otherwise.
+/// Returns the default of `--node-address`.
 pub(crate) fn default_address_template() -> String {
     format!("{{podIP}}:{RPC_PORT}")
 }
 
-/// The node in a slot: where it is called, and the address by which it knows itself.
+/// The address to dial for a slot's node, and the address that the node must advertise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Target {
     address: String,
     advertised: String,
 }
 
-/// A client of every node's admin API.
+/// The admin API client for all nodes.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeAdmin {
-    /// Address of a node; `{pod}`, `{cluster}`, `{namespace}` and `{podIP}` are replaced.
+    /// The address template, in which `{pod}`, `{cluster}`, `{namespace}` and `{podIP}` are
+    /// replaced.
     template: String,
 }
 
-/// A call that came to nothing.
+/// The error for an admin call that failed or timed out.
 #[derive(Debug, thiserror::Error)]
 #[error("{call} of {address}: {message}")]
 pub(crate) struct CallError {
@@ -71,7 +72,7 @@ impl NodeAdmin {
         NodeAdmin { template }
     }
 
-    /// The node in a slot.
+    /// Returns the address of the node in `slot`, whose pod has the IP address `ip`.
     pub(crate) fn target(&self, namespace: &str, slot: &SlotName, ip: &str) -> Target {
         let ip = if ip.contains(':') { format!("[{ip}]") } else { ip.to_owned() };
         let address = self
@@ -104,7 +105,7 @@ impl NodeAdmin {
         }
     }
 
-    /// Asks a node what it is and how it sees the cluster.
+    /// Requests a node's identity and its view of the cluster.
     pub(crate) async fn ask(&self, target: &Target) -> Answer {
         let answer = async {
             let mut client = NodeAdmin::connect(ASK, &target.address, ASK_TIMEOUT).await?;
@@ -119,8 +120,8 @@ impl NodeAdmin {
         }
     }
 
-    /// Initializes the cluster on a node, if it still has the store that was chosen. The same id
-    /// again succeeds.
+    /// Initializes the cluster on a node, provided that the node still has the store `store_uuid`.
+    /// Repeating the call with the same cluster id succeeds.
     pub(crate) async fn init(
         &self,
         target: &Target,
@@ -145,7 +146,7 @@ impl NodeAdmin {
         }
     }
 
-    /// Asks whether a node could leave.
+    /// Runs the decommission preflight check for `node`.
     pub(crate) async fn preflight(&self, target: &Target, node: u32) -> Result<Removal, CallError> {
         let asked = DecommissionPreflightRequest { nodes: vec![node], strict: false };
         let call = |mut client: AdminClient<Channel>| async move {
@@ -154,7 +155,7 @@ impl NodeAdmin {
         Ok(judged(&departure_call("DecommissionPreflight", target, call).await?))
     }
 
-    /// Asks how far a node is on its way out; with its membership, as it is stored now.
+    /// Returns the stored membership of `node` and the progress of its decommission.
     pub(crate) async fn progress(
         &self,
         target: &Target,
@@ -174,8 +175,8 @@ impl NodeAdmin {
         Ok((membership(found.membership()), departure(&found)))
     }
 
-    /// Changes the membership of a node; with a generation, only if no other node left or came back
-    /// since then.
+    /// Changes the membership of `node`. If `generation` is set, fails if any membership has
+    /// changed since that generation.
     pub(crate) async fn change_membership(
         &self,
         target: &Target,
@@ -195,7 +196,7 @@ impl NodeAdmin {
         Ok(())
     }
 
-    /// Has a node give its leases and clients away, for a minute from now on.
+    /// Drains the leases and SQL clients of `node`. The drain expires unless it is renewed.
     pub(crate) async fn drain(&self, target: &Target, node: u32) -> Result<(), CallError> {
         let order = DrainRequest {
             node,
@@ -208,7 +209,7 @@ impl NodeAdmin {
         Ok(())
     }
 
-    /// Has a node serve again.
+    /// Ends the drain of `node`.
     pub(crate) async fn undrain(&self, target: &Target, node: u32) -> Result<(), CallError> {
         let order = UndrainRequest { node, ..UndrainRequest::default() };
         let call = |mut client: AdminClient<Channel>| async move { client.undrain(order).await };
@@ -216,14 +217,14 @@ impl NodeAdmin {
         Ok(())
     }
 
-    /// The nodes as the node in a slot knows them now.
+    /// Returns all nodes that the target node currently knows.
     pub(crate) async fn members(&self, target: &Target) -> Result<Vec<MemberView>, CallError> {
         let mut client = NodeAdmin::connect(ASK, &target.address, ASK_TIMEOUT).await?;
         Ok(members(status(&mut client, target).await?.nodes))
     }
 }
 
-/// One call about the departure of nodes, to the node that was meant.
+/// Connects, verifies the node's identity, and makes one call with a timeout.
 async fn departure_call<T, F, A>(
     call: &'static str,
     target: &Target,
@@ -252,7 +253,7 @@ fn judged(found: &DecommissionPreflightResponse) -> Removal {
         DecommissionVerdict::Ready => (RemovalVerdict::Ready, found.warnings.clone()),
         DecommissionVerdict::Degraded => (RemovalVerdict::Degraded, found.warnings.clone()),
         DecommissionVerdict::Refused => (RemovalVerdict::Refused, blockers.collect()),
-        // Of a newer node: what is not understood is no permission.
+        // An unknown verdict, from a newer node, counts as a refusal.
         DecommissionVerdict::VerdictUnknown => {
             (RemovalVerdict::Refused, vec!["the database gives no known verdict".to_owned()])
         }
@@ -285,7 +286,7 @@ fn departure(found: &NodeDeparture) -> Progress {
     }
 }
 
-/// What is in the way of ranges, some of them by name.
+/// Formats the reason that blocks some ranges, with the first few range ids.
 fn in_words(reason: &str, ranges: u64, some: &[u64]) -> String {
     let named: Vec<String> = some.iter().take(3).map(|range| format!("r{range}")).collect();
     let more = if ranges > 3 { ", ..." } else { "" };
@@ -301,10 +302,10 @@ fn membership(membership: admin::Membership) -> Membership {
     }
 }
 
-/// The name of the question that every pass asks.
+/// The name of the status RPC, for error messages.
 const ASK: &str = "ClusterStatus";
 
-/// Asks over an open connection, and checks which node answers.
+/// Requests the cluster status over an open connection and verifies the responder's identity.
 async fn status(
     client: &mut AdminClient<Channel>,
     target: &Target,
@@ -320,7 +321,7 @@ async fn status(
     }
 }
 
-/// The answer, if it comes from the node that was meant.
+/// Rejects a response that does not come from the intended node.
 fn meant(
     response: ClusterStatusResponse,
     target: &Target,
@@ -338,7 +339,7 @@ fn refused(call: &'static str, address: &str, status: &tonic::Status) -> CallErr
     CallError { call, address: address.to_owned(), message }
 }
 
-/// An error with its causes, which hold the useful part.
+/// Formats an error with its chain of sources, which holds the useful part.
 fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
@@ -369,12 +370,12 @@ fn interpret(response: ClusterStatusResponse) -> Answer {
     }
 }
 
-/// The counts of ranges, without what nodes said last that are not alive any more.
+/// Returns the range counts, ignoring the stale last reports of nodes that are not live.
 fn counts(told: &admin::RangeCounts, nodes: &[admin::NodeStatus]) -> RangeCounts {
     let live = || nodes.iter().filter(|node| node.liveness() == admin::Liveness::Live);
-    // Where nobody counts as alive, the database lacks a quorum itself.
+    // If no node counts as live, the database itself has lost quorum.
     let unavailable = live().map(|node| node.ranges_unavailable).max();
-    // The node that answers may not have heard of every range yet.
+    // The responding node may not know every range yet.
     let held = live().map(|node| node.replicas).max().unwrap_or(0);
     RangeCounts {
         total: told.total.max(held),
@@ -384,8 +385,8 @@ fn counts(told: &admin::RangeCounts, nodes: &[admin::NodeStatus]) -> RangeCounts
     }
 }
 
-/// The nodes of an answer. For how long one has been away is counted until the last sign of life of
-/// any: the clock of the operator may be far off.
+/// Converts the nodes of a response. Downtime is measured up to the latest heartbeat of any node,
+/// because the operator's clock may be far off.
 fn members(nodes: Vec<admin::NodeStatus>) -> Vec<MemberView> {
     let now = nodes.iter().map(|node| node.updated_at_nanos).max().unwrap_or(0);
     nodes.into_iter().filter_map(|node| member(node, now)).collect()
@@ -396,7 +397,7 @@ fn member(node: admin::NodeStatus, now: u64) -> Option<MemberView> {
     let alive = liveness == admin::Liveness::Live;
     let descriptor = node.descriptor?;
     let away = match node.expires_at_nanos {
-        // Of a node whose record was never read nothing can be said.
+        // The liveness record was never read, so the downtime is unknown.
         0 => Duration::ZERO,
         _ if alive => Duration::ZERO,
         at => Duration::from_nanos(now.saturating_sub(at)),
@@ -416,7 +417,7 @@ fn member(node: admin::NodeStatus, now: u64) -> Option<MemberView> {
         membership,
         draining: node.draining,
         replicas: node.replicas,
-        // A node that is not alive holds none, whatever it said last.
+        // A node that is not live holds no leases, whatever it last reported.
         leases: if alive { node.leases } else { 0 },
         used_bytes: node.used_bytes,
     })
@@ -456,7 +457,7 @@ mod tests {
         });
         assert_eq!(found.blockers, ["2 ranges (r7, r9): full", "1 range (r10): no zone"]);
         assert_eq!((found.replicas, found.stalled_since), (4, Some(5)));
-        // A verdict that this version does not know is no permission.
+        // A verdict that this version does not know counts as a refusal.
         let unknown = judged(&DecommissionPreflightResponse::default());
         assert_eq!(unknown.status.verdict, RemovalVerdict::Refused);
     }
@@ -490,7 +491,7 @@ mod tests {
         use admin::Liveness::{Live, Suspect};
         let found = answer(vec![node(1, Live, 0), node(2, Suspect, 3)]);
         assert_eq!(found, (vec![(4, 0), (0, 3)], 4, 0));
-        // Where nobody lives, nobody knows what time it is.
+        // Without a live node there is no current time to measure downtime against.
         let found = answer(vec![node(1, Suspect, 1), node(2, Suspect, 3)]);
         assert_eq!(found, (vec![(0, 0), (0, 0)], 3, 3));
     }

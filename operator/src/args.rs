@@ -1,4 +1,4 @@
-//! The command line; every option can be given by an environment variable too.
+//! The command line. Most options can also be set by an environment variable.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,10 +11,10 @@ use crate::fault::FaultPoint;
 #[derive(Debug, Parser)]
 #[command(name = "crdb-operator", version = concat!("v", env!("CARGO_PKG_VERSION")))]
 pub(crate) struct Args {
-    /// What is logged, such as `info` or `crdb_operator=debug,kube=warn`.
+    /// Log filter, such as `info` or `crdb_operator=debug,kube=warn`.
     #[arg(long, env = "CRDB_OPERATOR_LOG", default_value = "info", global = true)]
     pub(crate) log: String,
-    /// Logs one JSON object a line.
+    /// Logs one JSON object per line.
     #[arg(long, env = "CRDB_OPERATOR_LOG_JSON", global = true)]
     pub(crate) log_json: bool,
     #[command(subcommand)]
@@ -25,59 +25,60 @@ pub(crate) struct Args {
 pub(crate) enum Command {
     /// Runs the operator.
     Run(RunOptions),
-    /// Makes a one-node cluster, runs SQL on it, removes it and checks that nothing is left.
+    /// Creates a one-node cluster, runs SQL on it, deletes it and checks that nothing is left.
     SmokeTest(SmokeTestOptions),
-    /// Runs Envoy or HAProxy in front of the nodes that a file lists.
+    /// Runs Envoy or HAProxy in front of the nodes listed in a file.
     Proxy(crate::proxy::Options),
 }
 
 #[derive(Clone, Debug, ClapArgs)]
 pub(crate) struct RunOptions {
-    /// Namespace to work in; can be repeated. Without it, all namespaces.
+    /// Namespace to watch; can be repeated. Default: all namespaces.
     #[arg(long = "watch-namespace", env = "CRDB_OPERATOR_WATCH_NAMESPACES", value_delimiter = ',')]
     pub(crate) watch_namespaces: Vec<String>,
-    /// Where health and metrics are served.
+    /// Listen address for health checks and metrics.
     #[arg(long, env = "CRDB_OPERATOR_HTTP_ADDR", default_value = "0.0.0.0:8080")]
     pub(crate) http_addr: SocketAddr,
-    /// Namespace of this process: of its Lease, and of the pods that may reach nodes.
+    /// The operator's own namespace. It holds the leader election Lease, and network policies admit
+    /// operator pods from it.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub(crate) namespace: String,
-    /// Name of this process in the leader election; left out, a random one.
+    /// Identity of this process in the leader election. Default: a random one.
     #[arg(long, env = "POD_NAME")]
     pub(crate) identity: Option<String>,
-    /// Name of the Lease of the leader election.
+    /// Name of the leader election Lease.
     #[arg(long, env = "CRDB_OPERATOR_LEASE", default_value = "crdb-operator")]
     pub(crate) lease: String,
-    /// Where a node's admin API is reached: `{pod}`, `{cluster}`, `{namespace}` and `{podIP}` are
-    /// replaced. Needed only where pods are not reached at their addresses, as outside Kubernetes.
+    /// Address template for a node's admin API; `{pod}`, `{cluster}`, `{namespace}` and `{podIP}`
+    /// are replaced. Needed only where pod IPs are unreachable, such as outside Kubernetes.
     #[arg(
         long,
         env = "CRDB_OPERATOR_NODE_ADDRESS",
         default_value_t = crate::admin::default_address_template()
     )]
     pub(crate) node_address: String,
-    /// Image of the proxies of type Envoy, unless a cluster names another.
+    /// Default image for Envoy proxies.
     #[arg(long, env = "CRDB_OPERATOR_ENVOY_IMAGE")]
     #[arg(default_value = concat!("crdb-envoy:v", env!("CARGO_PKG_VERSION")))]
     pub(crate) envoy_image: String,
-    /// Image of the proxies of type HAProxy, unless a cluster names another.
+    /// Default image for HAProxy proxies.
     #[arg(long, env = "CRDB_OPERATOR_HAPROXY_IMAGE")]
     #[arg(default_value = concat!("crdb-haproxy:v", env!("CARGO_PKG_VERSION")))]
     pub(crate) haproxy_image: String,
-    /// Ends the process at a point of a pass, for tests.
+    /// Exits at this point of a reconcile, for tests.
     #[arg(long, env = "CRDB_OPERATOR_EXIT_AT", value_enum, hide = true)]
     pub(crate) exit_at: Option<FaultPoint>,
 }
 
 #[derive(Clone, Debug, ClapArgs)]
 pub(crate) struct SmokeTestOptions {
-    /// Namespace in which the cluster is made.
+    /// Namespace in which to create the cluster.
     #[arg(long, env = "POD_NAMESPACE", default_value = "default")]
     pub(crate) namespace: String,
     /// Name of the cluster.
     #[arg(long, default_value = "crdb-smoke-test")]
     pub(crate) name: String,
-    /// Version of the node.
+    /// Database version to run.
     #[arg(long, env = "CRDB_NODE_VERSION")]
     pub(crate) node_version: String,
     /// Repository of the node's image.
@@ -89,7 +90,7 @@ pub(crate) struct SmokeTestOptions {
     /// Secret with credentials for the node's image; can be repeated.
     #[arg(long = "node-pull-secret")]
     pub(crate) node_pull_secrets: Vec<String>,
-    /// Longest time for each part, in seconds.
+    /// Timeout for each phase, in seconds.
     #[arg(long, default_value = "180", value_parser = seconds)]
     pub(crate) timeout: Duration,
 }

@@ -1,24 +1,25 @@
-//! Points at which a test may end the process, to show that every state left behind converges.
+//! Fault injection: points at which a test can make the process exit, to show that the operator
+//! recovers from every intermediate state.
 
 use std::fmt;
 
 use clap::ValueEnum;
 
-/// Exit status of a process that ended at a fault point.
+/// The exit status at a fault point.
 const EXIT_STATUS: i32 = 86;
 
-/// A point of a pass.
+/// A point in a reconcile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum FaultPoint {
-    /// Everything was read, nothing was written.
+    /// After observing the cluster.
     Observed,
-    /// The objects were written.
+    /// After applying the objects.
     Applied,
-    /// A step was recorded and not done.
+    /// After recording a step and before executing it.
     Recorded,
-    /// A step was done and its outcome not written.
+    /// After executing a step and before writing the status.
     Executed,
-    /// The status was written.
+    /// After writing the status.
     StatusWritten,
 }
 
@@ -37,7 +38,7 @@ impl FaultPoints {
         FaultPoints(point)
     }
 
-    /// Ends the process here if it was asked for, with nothing cleaned up.
+    /// Exits without cleaning up if `point` is the configured fault point.
     pub(crate) fn hit(self, point: FaultPoint) {
         if self.0 == Some(point) {
             tracing::warn!(%point, "ending at a fault point");

@@ -1,4 +1,4 @@
-//! `/livez`, `/readyz` and `/metrics`.
+//! The HTTP server for `/livez`, `/readyz` and `/metrics`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,10 +16,10 @@ use crate::telemetry::Metrics;
 
 const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
-/// What the pages show.
+/// The state that the HTTP handlers read.
 #[derive(Clone)]
 pub(crate) struct Pages {
-    /// Whether the custom resources are served; being the leader is not asked for.
+    /// Whether the API server serves the CRDs. Readiness does not depend on leadership.
     pub(crate) ready: Arc<AtomicBool>,
     pub(crate) metrics: Metrics,
 }

@@ -1,15 +1,15 @@
-//! Leader election over a Lease.
+//! Leader election over a Kubernetes Lease.
 //!
-//! `step` decides, purely, from what was seen of the Lease and how long it has not changed;
-//! `Election` reads and writes; `Claim` tells, before an act that cannot be taken back, whether
-//! this process still leads. The Lease is advisory: passes are idempotent and their writes carry
-//! preconditions, which makes a short overlap harmless.
+//! [`next_action`] is the pure decision, [`Election`] reads and writes the Lease, and
+//! [`Leadership`] confirms the leader before an irreversible action. The Lease is advisory:
+//! reconciles are idempotent and their writes carry preconditions, so a short overlap of two
+//! leaders is harmless.
 //!
 //! Invariants:
-//! 1. expiry is judged by how long this process has seen the record unchanged, on a monotonic
-//!    clock, never by comparing its time with the local wall clock;
-//! 2. every write replaces exactly the record that was read (resourceVersion);
-//! 3. a process that could not renew within the deadline ends the process.
+//! 1. Expiry is measured on a monotonic clock, as the time for which this process has seen the
+//!    record unchanged. The record's timestamps are never compared with the local wall clock.
+//! 2. Every write is conditional on the resourceVersion that was read.
+//! 3. A leader that cannot renew within the deadline exits.
 
 use std::time::Duration;
 
@@ -28,27 +28,27 @@ const RENEW_DEADLINE: Duration = Duration::from_secs(10);
 /// Time between two looks.
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
-/// What is seen of the Lease.
+/// The observed state of the Lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Seen {
     holder: Option<String>,
     duration: Duration,
-    /// How long the record has not changed, by this process' clock.
+    /// The time for which this process has seen the record unchanged.
     unchanged: Duration,
 }
 
-/// What to do.
+/// The next action in the election.
 #[derive(Debug, PartialEq, Eq)]
 enum Move {
-    /// Write the record anew: it is ours.
+    /// Renew the Lease, which this process holds.
     Renew,
-    /// Write the record with this process as its holder.
+    /// Take the Lease.
     Acquire,
-    /// Look again later.
+    /// Check again later.
     Wait,
 }
 
-/// Decides what to do about the Lease; `None` when there is none yet.
+/// Chooses the next action. `seen` is `None` if the Lease does not exist.
 fn step(seen: Option<&Seen>, me: &str) -> Move {
     let Some(seen) = seen else { return Move::Acquire };
     match seen.holder.as_deref() {
@@ -59,7 +59,7 @@ fn step(seen: Option<&Seen>, me: &str) -> Move {
     }
 }
 
-/// What an act that cannot be taken back asks before it is done.
+/// A handle for confirming leadership before an irreversible action.
 pub(crate) struct Claim {
     api: Api<Lease>,
     name: String,
@@ -67,8 +67,8 @@ pub(crate) struct Claim {
 }
 
 impl Claim {
-    /// Whether the Lease still names this process; read anew, for this process may have stood
-    /// still for longer than the Lease lasts.
+    /// Whether the Lease still names this process. Reads it afresh, because the process may have
+    /// been paused for longer than the lease duration.
     pub(crate) async fn holds(&self) -> Result<bool, kube::Error> {
         let lease = self.api.get_opt(&self.name).await?;
         let holder = lease.and_then(|lease| lease.spec).and_then(|spec| spec.holder_identity);
@@ -76,12 +76,12 @@ impl Claim {
     }
 }
 
-/// The part of one process in the election.
+/// One process's participation in the election.
 pub(crate) struct Election {
     api: Api<Lease>,
     name: String,
     me: String,
-    /// The record as it was seen last, and when it was first seen so.
+    /// The last observed resourceVersion, and the time it was first observed.
     last: Option<(String, Instant)>,
 }
 
@@ -91,12 +91,12 @@ impl Election {
         Election { api, name: name.to_owned(), me, last: None }
     }
 
-    /// What the work of this process asks before its acts.
+    /// Returns a handle with which reconciles confirm leadership.
     pub(crate) fn claim(&self) -> Claim {
         Claim { api: self.api.clone(), name: self.name.clone(), me: self.me.clone() }
     }
 
-    /// Waits until this process leads. False: `stop` came first.
+    /// Waits until this process is the leader. Returns false if `stop` is cancelled first.
     pub(crate) async fn acquire(&mut self, stop: &CancellationToken) -> bool {
         loop {
             match tokio::time::timeout(RENEW_DEADLINE, self.attempt()).await {
@@ -112,7 +112,7 @@ impl Election {
         }
     }
 
-    /// Renews until `stop`. An error means that somebody else may lead now.
+    /// Renews the Lease until `stop`. An error means that another process may be the leader.
     pub(crate) async fn hold(&mut self, stop: &CancellationToken) -> anyhow::Result<()> {
         let mut renewed = Instant::now();
         loop {
@@ -133,7 +133,7 @@ impl Election {
         }
     }
 
-    /// Gives the Lease up, so that the next process need not wait for it to run out.
+    /// Releases the Lease, so that the next leader need not wait for it to expire.
     pub(crate) async fn release(&mut self) -> anyhow::Result<()> {
         let released = tokio::time::timeout(RENEW_DEADLINE, self.clear_holder()).await;
         released.context("the API server does not answer")?
@@ -149,7 +149,7 @@ impl Election {
         Ok(())
     }
 
-    /// One look, and one write if it is our turn. True: this process leads.
+    /// Tries once to acquire or renew the Lease. Returns whether this process is the leader.
     async fn attempt(&mut self) -> anyhow::Result<bool> {
         let found = self.api.get_opt(&self.name).await.context("reading the lease")?;
         let seen = found.as_ref().map(|lease| self.look(lease));
@@ -182,7 +182,7 @@ impl Election {
         };
         match written {
             Ok(_) => Ok(true),
-            // Somebody was faster; the next look tells who.
+            // Another process wrote first; the next attempt shows which.
             Err(kube::Error::Api(status)) if status.is_conflict() || status.is_already_exists() => {
                 if acquired {
                     Ok(false)
@@ -226,7 +226,7 @@ mod tests {
         }
     }
 
-    /// A claim on a lease that the API server shows so.
+    /// Returns a handle whose API server responds with `code` and `lease`.
     fn claim(code: u16, lease: &serde_json::Value) -> Claim {
         let body = lease.to_string();
         let service = tower::service_fn(move |_: http::Request<kube::client::Body>| {

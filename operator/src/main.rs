@@ -1,8 +1,10 @@
-//! The operator: brings clusters about as CrdbCluster objects declare them.
+//! The Kubernetes operator, which runs database clusters as CrdbCluster objects declare them.
 //!
-//! `run` is the operator itself: health and metrics on every process, passes on the leader only.
-//! `smoke-test` proves on a live cluster that the operator works; the Helm test runs it.
-//! `proxy` is the main process of the pods that run Envoy or HAProxy.
+//! This crate does the I/O; the decisions are in `crdb-operator-core`. It has three subcommands:
+//! - `run` is the operator. Every process serves health and metrics, and only the leader
+//!   reconciles.
+//! - `smoke-test` checks an installation by creating a cluster. The Helm test runs it.
+//! - `proxy` is the main process of the pods that run Envoy or HAProxy.
 
 mod admin;
 mod args;

@@ -1,6 +1,6 @@
-//! Kubernetes quantities as bytes.
+//! Parses Kubernetes quantities as byte counts.
 
-/// Reads a quantity such as `512Mi`, `2G` or `1073741824`; `None` for anything else.
+/// Parses a quantity such as `512Mi`, `2G` or `1073741824`. Returns `None` for anything else.
 pub(crate) fn bytes(text: &str) -> Option<u64> {
     let text = text.trim();
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());

@@ -1,4 +1,5 @@
-//! Wires the operator's parts together and ends them in order.
+//! The `run` subcommand: starts the HTTP server, the leader election and the controllers, and shuts
+//! them down in order.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -25,7 +26,7 @@ const CRD_POLL: Duration = Duration::from_secs(2);
 /// How long one such look may take.
 const CRD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs until a signal comes or an essential part ends.
+/// Runs until a signal arrives or one of the parts fails.
 pub(crate) async fn run(options: RunOptions) -> anyhow::Result<()> {
     let stop = CancellationToken::new();
     let client = Client::try_default().await.context("no access to the Kubernetes API")?;
@@ -34,7 +35,7 @@ pub(crate) async fn run(options: RunOptions) -> anyhow::Result<()> {
     let pages = Pages { ready: ready.clone(), metrics: metrics.clone() };
     let served = async {
         let result = http::serve(options.http_addr, pages, stop.clone()).await;
-        // Without health the kubelet would end the process soon: end it in order.
+        // Without health checks the kubelet would soon kill the process, so shut down cleanly.
         stop.cancel();
         result
     };
@@ -63,7 +64,7 @@ async fn wait_for_signal(stop: &CancellationToken) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Waits for the definitions and for the Lease, then works until `stop`.
+/// Waits for the CRDs and for leadership, then runs the controllers until `stop`.
 async fn lead(
     options: &RunOptions,
     client: Client,
@@ -120,14 +121,14 @@ async fn lead(
             return Ok(());
         }
     };
-    // Without the Lease nothing more may be done; the process ends with this error.
+    // After losing the Lease, exit at once without finishing the running reconciles.
     held?;
     passes.await;
     metrics.set_leader(false);
     election.release().await
 }
 
-/// What the objects of every cluster depend on.
+/// Collects the facts about this installation that the built objects depend on.
 async fn identity(options: &RunOptions, client: &Client) -> anyhow::Result<OperatorIdentity> {
     let asked = tokio::time::timeout(CRD_TIMEOUT, client.apiserver_version()).await;
     let unknown = "the API server does not tell its version";
@@ -141,7 +142,7 @@ async fn identity(options: &RunOptions, client: &Client) -> anyhow::Result<Opera
     })
 }
 
-/// Waits until the API server serves our resources. False: `stop` came first.
+/// Waits until the API server serves the CRDs. Returns false if `stop` is cancelled first.
 async fn wait_for_definitions(client: &Client, stop: &CancellationToken) -> bool {
     let group = format!("{}/{}", crdb_api::GROUP, crdb_api::VERSION);
     let mut told = false;
@@ -152,7 +153,7 @@ async fn wait_for_definitions(client: &Client, stop: &CancellationToken) -> bool
                 return true;
             }
             Ok(Ok(_)) => {}
-            // The answer to a path that nothing serves is no typed status: only its code tells.
+            // The response for an unserved path is not a typed Status, so only its code is usable.
             Ok(Err(kube::Error::Api(status))) if status.code == 404 => {}
             Ok(Err(error)) => tracing::warn!(%error, "the API server does not answer"),
             Err(error) => tracing::warn!(%error, "the API server does not answer"),

@@ -1,6 +1,8 @@
-//! Proves on a live Kubernetes that the operator works: makes a one-node cluster, runs SQL on it,
-//! removes it, and checks that nothing is left. A run that fails or is told to stop removes its
-//! cluster too; a cluster that a killed run left is removed by the next one.
+//! The `smoke-test` subcommand: creates a one-node cluster, runs SQL on it, deletes it and checks
+//! that nothing is left.
+//!
+//! A run that fails or receives a signal also deletes its cluster. The cluster of a killed run is
+//! deleted by the next run.
 
 use std::time::Duration;
 
@@ -138,7 +140,7 @@ impl SmokeTest {
         Ok(ended?)
     }
 
-    /// Deletes the cluster and waits until everything of it is gone.
+    /// Deletes the cluster and waits until all its objects are gone.
     async fn remove(&self) -> anyhow::Result<()> {
         let name = &self.options.name;
         match self.clusters().delete(name, &DeleteParams::foreground()).await {

@@ -15,7 +15,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
 use tracing_subscriber::EnvFilter;
 
-/// Conditions that are exported, one series each for a cluster.
+/// The conditions that are exported as metrics, with one series per cluster.
 const EXPORTED: [&str; 5] = [
     conditions::READY,
     conditions::AVAILABLE,
@@ -24,7 +24,7 @@ const EXPORTED: [&str; 5] = [
     conditions::FULLY_REPLICATED,
 ];
 
-/// Starts logging to standard error: text for people, or one JSON object a line.
+/// Starts logging to standard error, as text or as one JSON object per line.
 pub(crate) fn start_logs(filter: &str, json: bool) -> anyhow::Result<()> {
     let filter = EnvFilter::try_new(filter)?;
     let logs = tracing_subscriber::fmt()
@@ -76,7 +76,7 @@ impl Metrics {
         Metrics { registry: Arc::new(registry), passes, duration, failures, leader, conditions }
     }
 
-    /// Notes a pass and, if it failed, why.
+    /// Records a reconcile and, if it failed, the reason.
     pub(crate) fn observe_pass(&self, took: Duration, failure: Option<&'static str>) {
         self.passes.inc();
         self.duration.observe(took.as_secs_f64());
@@ -85,12 +85,12 @@ impl Metrics {
         }
     }
 
-    /// Notes whether this process is the leader.
+    /// Records whether this process is the leader.
     pub(crate) fn set_leader(&self, leads: bool) {
         self.leader.set(i64::from(leads));
     }
 
-    /// Notes the conditions of a cluster.
+    /// Records the conditions of a cluster.
     pub(crate) fn observe_conditions(&self, namespace: &str, name: &str, list: &[Condition]) {
         for type_ in EXPORTED {
             let Some(condition) = conditions::find(list, type_) else { continue };
@@ -103,14 +103,14 @@ impl Metrics {
         }
     }
 
-    /// Drops the series of a cluster that is gone.
+    /// Removes the series of a deleted cluster.
     pub(crate) fn forget(&self, namespace: &str, name: &str) {
         for type_ in EXPORTED {
             self.conditions.remove(&condition_labels(namespace, name, type_));
         }
     }
 
-    /// The metrics in the OpenMetrics text format.
+    /// Encodes the metrics in the OpenMetrics text format.
     pub(crate) fn encode(&self) -> Result<String, std::fmt::Error> {
         let mut text = String::new();
         prometheus_client::encoding::text::encode(&mut text, &self.registry)?;

@@ -1,6 +1,6 @@
-//! What helm makes of the charts. `UPDATE_EXPECT=1` rewrites `deploy/install.yaml`.
+//! Tests of the rendered Helm charts. `UPDATE_EXPECT=1` rewrites `deploy/install.yaml`.
 //!
-//! Needs helm: the one that `CRDB_E2E_HELM` names, or the one on the search path.
+//! They need helm, from `CRDB_E2E_HELM` or the search path.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -36,7 +36,7 @@ fn install_yaml_is_the_rendered_charts() {
         "# Everything of both charts with their default values, for kubectl apply --server-side.\n\
          # Made by `cargo xtask manifests`.\n---\n{namespace}{definitions}{operator}"
     );
-    // Lines that hold nothing but the indentation of a template say nothing.
+    // Templates leave trailing whitespace behind.
     let all: String = all.lines().map(|line| format!("{}\n", line.trim_end())).collect();
     expect_test::expect_file![root().join("deploy/install.yaml")].assert_eq(&all);
 }
@@ -54,7 +54,7 @@ fn the_rendered_definition_is_the_generated_one_and_is_kept() {
     assert!(same(&rendered, &generated), "the chart changes the definition");
 }
 
-/// Equality of values, in which 1 and 1.0 are one number: helm writes limits without a point.
+/// Compares JSON values, treating 1 and 1.0 as equal: helm writes numbers without a decimal point.
 fn same(left: &serde_json::Value, right: &serde_json::Value) -> bool {
     use serde_json::Value::{Array, Number, Object};
     match (left, right) {
@@ -89,7 +89,7 @@ fn watched_namespaces_need_no_rights_elsewhere() {
     }
 }
 
-/// The Helm test works where the operator does, with rights there alone, and leaves nothing.
+/// The Helm test runs in a watched namespace, has permissions only there, and cleans up.
 #[test]
 fn the_helm_test_runs_in_a_watched_namespace() {
     let shown = ["--show-only", "templates/tests/smoke-test.yaml"];

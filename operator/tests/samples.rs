@@ -1,5 +1,5 @@
-//! The sample clusters decode and keep every rule of the schema; the chart of definitions holds
-//! exactly the generated ones. `UPDATE_EXPECT=1` renews the chart's copy.
+//! Checks that the sample clusters decode and satisfy the schema, and that the CRD chart contains
+//! exactly the generated CRDs. `UPDATE_EXPECT=1` updates the chart's copy.
 
 use std::path::{Path, PathBuf};
 
@@ -29,14 +29,14 @@ fn samples_are_valid() {
         let cluster: CrdbCluster =
             serde_yaml::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));
         validate_cel(&cluster).unwrap_or_else(|error| panic!("{name}: {error}"));
-        // A misspelled field would be dropped without a word.
+        // Decoding would silently drop a misspelled field.
         let written: serde_json::Value = serde_yaml::from_str(&text).expect("just parsed");
         let known = serde_json::to_value(&cluster).expect("serializes");
         assert_contains(&known, &written, &name);
     }
 }
 
-/// Every value of `part` is in `whole`.
+/// Asserts that every value of `part` is in `whole`.
 fn assert_contains(whole: &serde_json::Value, part: &serde_json::Value, path: &str) {
     match (whole, part) {
         (serde_json::Value::Object(whole), serde_json::Value::Object(part)) => {

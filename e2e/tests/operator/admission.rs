@@ -1,4 +1,4 @@
-//! What the real API server refuses: the rules of the definition and of the admission policies.
+//! Requests that the API server rejects, by the CRD's validation rules or the admission policies.
 
 use anyhow::{Context as _, Result};
 use crdb_api::conditions;
@@ -33,7 +33,7 @@ fn flag(flag: &str) -> Value {
     json!({"extraArgs": {"set": [flag]}})
 }
 
-/// Each rule that can be broken at creation, with the words that the user reads.
+/// Breaks each rule that applies at creation, and checks the message that the user sees.
 #[tokio::test]
 async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
     let bench = Bench::new("refused-at-creation").await?;
@@ -83,7 +83,7 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
         refused(bench.create("c", spec).await, text);
     }
     refused(bench.create(&"n".repeat(25), spec(&[("a", 1)])).await, "no longer than 24");
-    // Without the profile the strict one is meant, and refused by name.
+    // The default profile is Production, which is rejected too.
     let mut silent = spec(&[("a", 1)]);
     silent.as_object_mut().expect("an object").remove("profile");
     refused(bench.create("c", silent).await, "only profile Dev is accepted");
@@ -91,7 +91,7 @@ async fn a_spec_that_breaks_a_rule_is_refused_with_the_reason() -> Result<()> {
     Ok(())
 }
 
-/// Changes that come with later versions are refused and change nothing.
+/// Changes that the operator does not support yet are rejected and have no effect.
 #[tokio::test]
 async fn a_change_that_is_not_possible_yet_is_refused() -> Result<()> {
     let bench = Bench::new("refused-changes").await?;
@@ -140,7 +140,7 @@ async fn deletion_is_protected() -> Result<()> {
     let dry_run = DeleteParams::default().dry_run();
     let definitions = Api::<CustomResourceDefinition>::all(bench.client.clone());
     refused(definitions.delete("crdbclusters.crdb.dev", &dry_run).await, "stops every database");
-    // The API server reads the clusters of a namespace from a cache.
+    // The admission policy reads a namespace's clusters from a cache.
     let namespaces = Api::<Namespace>::all(bench.client.clone());
     let refusal = eventually(async || {
         let outcome = namespaces.delete(&bench.namespace, &dry_run).await;
@@ -153,7 +153,7 @@ async fn deletion_is_protected() -> Result<()> {
     Ok(())
 }
 
-/// What users may set and what belongs to the operator are all the flags that a node has.
+/// Every flag of `crdb start` is either allowed in `extraArgs` or reserved for the operator.
 #[test]
 fn every_flag_of_a_node_is_free_or_reserved() -> Result<()> {
     let program = crate::bench::program("crdb")?;

@@ -1,4 +1,4 @@
-//! What one test works with: a namespace, its kubelet, its databases, its operator.
+//! The test fixture: a namespace with its own fake kubelet, fake database and operator process.
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
@@ -30,7 +30,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
 static BLOCKS: AtomicU8 = AtomicU8::new(64);
 
-/// One test's surroundings.
+/// The environment of one test.
 pub(crate) struct Bench {
     pub(crate) client: Client,
     pub(crate) namespace: String,
@@ -39,18 +39,18 @@ pub(crate) struct Bench {
     node_port: u16,
     operator: Option<Process>,
     operator_http: u16,
-    /// How the operator reaches the API server.
+    /// The kubeconfig with which the operator is started.
     kubeconfig: PathBuf,
     pub(crate) tasks: JoinSet<()>,
 }
 
 impl Bench {
-    /// Makes the namespace and starts its kubelet; the operator is started by [`Bench::run`].
+    /// Creates the namespace and starts its kubelet. [`Bench::run`] starts the operator.
     pub(crate) async fn new(name: &str) -> Result<Bench> {
         let plane = control_plane::running().await?;
         let client = plane.admin().await?;
         let block = BLOCKS.fetch_add(1, Ordering::Relaxed);
-        // A port that is free on this block; the kernel gives another test another one.
+        // Pick a port that is free in this test's block of loopback addresses.
         let probe = TcpListener::bind((Ipv4Addr::new(127, block, 0, 1), 0))?;
         let node_port = probe.local_addr()?.port();
         drop(probe);
@@ -74,7 +74,7 @@ impl Bench {
         })
     }
 
-    /// From its next start on the operator can be stopped at the points of this test's database.
+    /// Routes the operator's API requests through the crash point proxy, from its next start on.
     pub(crate) async fn stop_at_points(&mut self) -> Result<()> {
         let (client, points) = (self.plane.operator().await?, self.database.points.clone());
         let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
@@ -89,7 +89,7 @@ impl Bench {
         Ok(())
     }
 
-    /// Starts the operator with more arguments, in place of the one that runs.
+    /// Starts or restarts the operator, with additional arguments.
     pub(crate) fn run(&mut self, more: &[&str]) -> Result<()> {
         self.operator = None;
         self.operator_http = reserve_port()?;
@@ -98,7 +98,7 @@ impl Bench {
             format!("--watch-namespace={}", self.namespace),
             format!("--namespace={}", self.namespace),
             "--lease=operator".to_owned(),
-            // The same name again takes its own lease over at once after a kill.
+            // With the same identity, a restarted operator takes over its Lease at once.
             "--identity=e2e".to_owned(),
             format!("--http-addr=127.0.0.1:{}", self.operator_http),
             format!("--node-address={{podIP}}:{}", self.node_port),
@@ -110,12 +110,12 @@ impl Bench {
         Ok(())
     }
 
-    /// Kills the operator, as a lost machine would.
+    /// Kills the operator with SIGKILL.
     pub(crate) fn kill_operator(&mut self) {
         self.operator = None;
     }
 
-    /// Waits until the operator ends by itself; its exit status.
+    /// Waits until the operator exits, and returns its exit status.
     pub(crate) async fn operator_exit(&mut self) -> Result<Option<i32>> {
         let deadline = Instant::now() + PATIENCE;
         loop {
@@ -139,7 +139,7 @@ impl Bench {
         crdb_kind::command::tail(&log)
     }
 
-    /// Passes that the running operator has done.
+    /// Returns the number of reconciles that the running operator has finished.
     pub(crate) async fn passes(&self) -> Result<u64> {
         let text = http_get(self.operator_http, "/metrics").await?;
         let line = text.lines().find(|line| line.starts_with("crdb_operator_reconcile_total "));
@@ -147,8 +147,8 @@ impl Bench {
         Ok(number.context("the counter is exported")?.parse()?)
     }
 
-    /// Runs the kubectl plugin in this namespace, without a terminal; its exit status and all it
-    /// says.
+    /// Runs the kubectl plugin in this namespace without a terminal. Returns its exit status and
+    /// output.
     pub(crate) async fn plugin(&self, args: &[&str]) -> Result<(Option<i32>, String)> {
         let mut command = tokio::process::Command::new(program("kubectl-crdb")?);
         command.args(args).args(["--namespace", &self.namespace]).kill_on_drop(true);
@@ -160,7 +160,7 @@ impl Bench {
         Ok((output.status.code(), String::from_utf8_lossy(&text).into_owned()))
     }
 
-    /// An API of this namespace.
+    /// Returns an API client for this namespace.
     pub(crate) fn api<K>(&self) -> Api<K>
     where
         K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>,
@@ -195,7 +195,7 @@ impl Bench {
         self.api::<CrdbCluster>().patch(name, &params, &Patch::Merge(&patch)).await
     }
 
-    /// Waits until a cluster's status satisfies a question.
+    /// Waits until a cluster's status satisfies `holds`.
     pub(crate) async fn wait(
         &self,
         name: &str,
@@ -217,12 +217,12 @@ impl Bench {
         }
     }
 
-    /// Waits until a cluster is Available, all its nodes are ready and nothing is under way.
+    /// Waits until a cluster's status satisfies [`is_settled`].
     pub(crate) async fn settled(&self, name: &str) -> Result<CrdbClusterStatus> {
         self.wait(name, "settled", is_settled).await
     }
 
-    /// Waits until a condition has a reason.
+    /// Waits until a condition has the given reason.
     pub(crate) async fn reason(
         &self,
         name: &str,
@@ -235,7 +235,7 @@ impl Bench {
         .await
     }
 
-    /// Name and resourceVersion of every object of the namespace that belongs to clusters.
+    /// Returns the name and resourceVersion of every cluster-related object in the namespace.
     pub(crate) async fn versions(&self) -> Result<Vec<(String, String)>> {
         let mut all = self.versions_of::<CrdbCluster>().await?;
         all.extend(self.versions_of::<StatefulSet>().await?);
@@ -248,7 +248,7 @@ impl Bench {
         Ok(all)
     }
 
-    /// The same of one kind.
+    /// Returns the name and resourceVersion of every object of one kind.
     pub(crate) async fn versions_of<K>(&self) -> Result<Vec<(String, String)>>
     where
         K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
@@ -279,7 +279,7 @@ pub(crate) async fn eventually<T>(look: impl AsyncFn() -> Result<T>) -> Result<T
     }
 }
 
-/// Whether a cluster is Available, all its nodes are ready and nothing is under way.
+/// Whether a cluster is Available, all its nodes are ready and no operation is running.
 pub(crate) fn is_settled(status: &CrdbClusterStatus) -> bool {
     let holds = |type_| conditions::is_true(&status.conditions, type_);
     let progress = conditions::find(&status.conditions, conditions::PROGRESSING);
@@ -288,14 +288,15 @@ pub(crate) fn is_settled(status: &CrdbClusterStatus) -> bool {
         && progress.is_some_and(|condition| condition.reason == "Idle")
 }
 
-/// A spec of profile Dev with the given pools, as `name:nodes`.
+/// Returns a spec with profile Dev and the given pools, as pairs of name and node count.
 pub(crate) fn spec(pools: &[(&str, u32)]) -> Value {
     let pools: Vec<Value> =
         pools.iter().map(|(name, nodes)| json!({"name": name, "nodes": nodes})).collect();
     json!({"version": "v0.1.0", "profile": "Dev", "tls": {"mode": "Disabled"}, "pools": pools})
 }
 
-/// The operator's own rights are on its Lease in its namespace; here that is the test's.
+/// Lets the operator use a Lease in `namespace`. The chart grants this only in the operator's own
+/// namespace.
 pub(crate) async fn lease_rights(client: &Client, namespace: &str) -> Result<()> {
     let metadata = json!({"name": "lease", "namespace": namespace});
     let objects = [
@@ -323,7 +324,7 @@ pub(crate) async fn lease_rights(client: &Client, namespace: &str) -> Result<()>
     Ok(())
 }
 
-/// A program that was built with this test.
+/// Returns the path of a binary in this test's target directory.
 pub(crate) fn program(name: &str) -> Result<PathBuf> {
     let test = std::env::current_exe()?;
     let dir = test.parent().and_then(|deps| deps.parent()).context("a target directory")?;

@@ -1,4 +1,4 @@
-//! A Kubernetes control plane of plain processes, one for all tests of this program.
+//! A Kubernetes control plane of plain processes, shared by all tests of this binary.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::process::Process;
 
-/// The account that the chart gives to the operator.
+/// The operator's service account in the chart.
 const OPERATOR_ACCOUNT: &str = "system:serviceaccount:crdb-operator:crdb-operator";
 
 /// The running control plane.
@@ -28,34 +28,34 @@ pub(crate) struct Running {
 
 static RUNNING: OnceCell<Running> = OnceCell::const_new();
 
-/// The control plane with the definitions and the operator's rights installed; started by the
-/// first test that asks.
+/// Returns the control plane, with the CRDs and the operator's RBAC installed. The first caller
+/// starts it.
 pub(crate) async fn running() -> Result<&'static Running> {
     RUNNING.get_or_try_init(start).await
 }
 
 impl Running {
-    /// A client with all rights.
+    /// Returns a client with all permissions.
     pub(crate) async fn admin(&self) -> Result<Client> {
         client(&self.kubeconfig("admin")).await
     }
 
-    /// A client with the rights of the operator.
+    /// Returns a client with the operator's permissions.
     pub(crate) async fn operator(&self) -> Result<Client> {
         client(&self.kubeconfig("operator")).await
     }
 
-    /// The access of an account: `admin` or `operator`.
+    /// Returns the kubeconfig of the user `admin` or `operator`.
     pub(crate) fn kubeconfig(&self, user: &str) -> PathBuf {
         self.dir.path().join(format!("{user}.kubeconfig"))
     }
 
-    /// A place for logs.
+    /// Returns the path of a log file.
     pub(crate) fn log(&self, name: &str) -> PathBuf {
         self.dir.path().join(format!("{name}.log"))
     }
 
-    /// Requests of the operator's account so far, of all operators.
+    /// Counts the API requests of all operators so far, from the audit log.
     pub(crate) fn calls_of_operator(&self) -> Result<usize> {
         Ok(std::fs::read_to_string(self.log("audit"))?.lines().count())
     }
@@ -65,7 +65,7 @@ impl Running {
         self.write_kubeconfig_to(user, user, &server).map(drop)
     }
 
-    /// Writes the access of an account by way of another server.
+    /// Writes a kubeconfig for `user` that points to `server`.
     pub(crate) fn write_kubeconfig_to(
         &self,
         name: &str,
@@ -168,7 +168,7 @@ async fn start() -> Result<Running> {
     Ok(running)
 }
 
-/// Applies the manifest that users apply: definitions, rights and admission policies.
+/// Applies `deploy/install.yaml`: the CRDs, RBAC and admission policies.
 async fn install(client: &Client) -> Result<()> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/install.yaml");
     let text = std::fs::read_to_string(&path).context("read deploy/install.yaml")?;
@@ -193,7 +193,7 @@ async fn install(client: &Client) -> Result<()> {
     }
 }
 
-/// Server-side apply of any object.
+/// Applies any object with server-side apply.
 pub(crate) async fn apply(client: &Client, object: &DynamicObject) -> Result<()> {
     let types = object.types.clone().context("an object has a kind")?;
     let gvk = GroupVersionKind::try_from(&types)?;

@@ -1,5 +1,5 @@
-//! The operator ends at every point of a pass, again and again, and the cluster comes about all
-//! the same.
+//! A new cluster converges although the operator crashes repeatedly at each fault point of a
+//! reconcile.
 
 use anyhow::Result;
 use serde_json::json;
@@ -7,12 +7,12 @@ use serde_json::json;
 use crate::bench::{Bench, spec};
 use crate::kubelet::BAD_IMAGE;
 
-/// The exit status of an operator that ended at a fault point.
+/// The operator's exit status at a fault point.
 const AT_FAULT_POINT: Option<i32> = Some(86);
 
 async fn converges_after_ends_at(point: &str) -> Result<()> {
     let mut bench = Bench::new(&format!("ends-at-{point}")).await?;
-    // A pod to replace and a first node to initialize: both recorded steps.
+    // A bad image forces both kinds of recorded step: pod replacement and bootstrap.
     let mut wrong = spec(&[("a", 2)]);
     wrong["image"] = json!({"repository": BAD_IMAGE});
     let exit_at = format!("--exit-at={point}");
@@ -25,7 +25,7 @@ async fn converges_after_ends_at(point: &str) -> Result<()> {
     bench.reason("prod", crdb_api::conditions::DEGRADED, "ImagePullFailed").await?;
     bench.kill_operator();
     bench.change("prod", json!({"spec": {"image": {"repository": "crdb-node"}}})).await?;
-    // Each run ends at the point once: at the replacement of a pod, then at the bootstrap.
+    // Each run crashes once: while replacing the pods, then while bootstrapping.
     for _ in 0..3 {
         bench.run(&[&exit_at])?;
         assert_eq!(bench.operator_exit().await?, AT_FAULT_POINT);

@@ -1,8 +1,7 @@
-//! A scripted database: one admin server for each pod, and the little of membership that the
-//! operator sees.
+//! A fake database: an admin server for each pod, with as much membership as the operator can see.
 //!
-//! A store belongs to a volume claim (or, without one, to a pod): a pod that is made anew finds
-//! its store again, a claim that is made anew has an empty one.
+//! A store belongs to a volume claim, or to the pod if there is no claim. A recreated pod finds its
+//! store again; a recreated claim has an empty one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -32,7 +31,7 @@ use tonic::{Request, Response, Status};
 use crate::membership::Departures;
 use crate::points::Points;
 
-/// A call of Init as it came in.
+/// A received `Init` call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InitCall {
     pub(crate) pod: String,
@@ -42,15 +41,15 @@ pub(crate) struct InitCall {
 #[derive(Debug, Default)]
 pub(crate) struct State {
     cluster_id: Option<String>,
-    /// By claim or pod UID.
+    /// The stores, by the UID of their claim or pod.
     stores: BTreeMap<String, Store>,
-    /// Processes that run, by pod name.
+    /// The running processes, by pod name.
     running: BTreeMap<String, Running>,
     init_calls: Vec<InitCall>,
     last_node_id: u32,
-    /// Pods whose machine does not answer.
+    /// Pods whose machine is unreachable.
     cut_off: BTreeSet<String>,
-    /// Who leaves, and what is said of it.
+    /// The membership and decommission state.
     pub(crate) departures: Departures,
     servers: JoinSet<Result<(), tonic::transport::Error>>,
 }
@@ -60,7 +59,7 @@ pub(crate) struct Store {
     uuid: String,
     pub(crate) node_id: Option<u32>,
     address: String,
-    /// When its process ended, in nanoseconds since the Unix epoch; 0 while it runs.
+    /// The time at which the store's process stopped, in Unix nanoseconds, or 0 while it runs.
     silent_since: u64,
 }
 
@@ -72,19 +71,19 @@ struct Running {
     stop: Option<oneshot::Sender<()>>,
 }
 
-/// The database of one test; clusters of one test must not share it.
+/// The fake database of one cluster.
 #[derive(Clone, Debug)]
 pub(crate) struct Database {
     state: Arc<Mutex<State>>,
-    /// Second byte of this database's loopback addresses.
+    /// The second and third bytes of this database's loopback addresses.
     block: (u8, u8),
     port: u16,
-    /// Where the operator is stopped.
+    /// The points at which the test kills the operator.
     pub(crate) points: Points,
 }
 
 impl Database {
-    /// A database whose nodes listen on `127.block.0.x` at one port.
+    /// Creates a database whose nodes listen on `port` at the loopback addresses of `block`.
     pub(crate) fn new(block: (u8, u8), port: u16) -> Database {
         Database { state: Arc::default(), block, port, points: Points::default() }
     }
@@ -93,17 +92,17 @@ impl Database {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Every call of Init so far.
+    /// Returns all `Init` calls so far.
     pub(crate) fn init_calls(&self) -> Vec<InitCall> {
         self.state().init_calls.clone()
     }
 
-    /// Id of the cluster, once initialized.
+    /// Returns the cluster id, once initialized.
     pub(crate) fn cluster_id(&self) -> Option<String> {
         self.state().cluster_id.clone()
     }
 
-    /// Starts the process of a pod, if it does not run; the address it listens at.
+    /// Starts a pod's process unless it is running, and returns its IP address.
     pub(crate) fn start(
         &self,
         pod: &str,
@@ -145,7 +144,7 @@ impl Database {
         Ok(ip.into())
     }
 
-    /// Ends the process of a pod that is gone.
+    /// Stops a pod's process.
     pub(crate) fn stop(&self, pod: &str) {
         let mut state = self.state();
         let Some(mut running) = state.running.remove(pod) else { return };
@@ -157,13 +156,13 @@ impl Database {
         }
     }
 
-    /// Stops the machine of a pod: neither its process nor its kubelet says anything any more.
+    /// Simulates the failure of a pod's machine: both its process and its kubelet stop responding.
     pub(crate) fn cut_off(&self, pod: &str) {
         self.state().cut_off.insert(pod.to_owned());
         self.stop(pod);
     }
 
-    /// Makes it longer ago that nodes which are away were heard.
+    /// Backdates the last heartbeat of every stopped node by `by`.
     pub(crate) fn age(&self, by: Duration) {
         let by = u64::try_from(by.as_nanos()).unwrap_or(0);
         for store in self.state().stores.values_mut().filter(|store| store.silent_since > 0) {
@@ -171,23 +170,24 @@ impl Database {
         }
     }
 
-    /// Starts the machine of a pod again.
+    /// Brings a pod's machine back.
     pub(crate) fn reconnect(&self, pod: &str) {
         self.state().cut_off.remove(pod);
     }
 
-    /// Whether the machine of a pod does not answer.
+    /// Whether a pod's machine is unreachable.
     pub(crate) fn is_cut_off(&self, pod: &str) -> bool {
         self.state().cut_off.contains(pod)
     }
 
-    /// Pods whose process runs.
+    /// Returns the names and UIDs of the pods whose process is running.
     pub(crate) fn running(&self) -> Vec<(String, String)> {
         let state = self.state();
         state.running.iter().map(|(pod, r)| (pod.clone(), r.pod_uid.clone())).collect()
     }
 
-    /// Lets the process of a pod join if the cluster is there; whether it serves SQL.
+    /// Joins a pod's node to the cluster, if that is initialized. Returns whether the node is
+    /// ready.
     pub(crate) fn join(&self, pod: &str) -> bool {
         let mut state = self.state();
         if state.cluster_id.is_none() {
@@ -196,20 +196,20 @@ impl Database {
         let Some(store) = state.running.get(pod).map(|running| running.store.clone()) else {
             return false;
         };
-        // The number of its slot, if no node has it: whichever pod is first, tests know who is who.
+        // Prefer the slot number as node id, so that ids do not depend on the order of joining.
         let slot = pod.strip_suffix("-0").and_then(|slot| slot.rsplit_once('-')?.1.parse().ok());
         let taken = |id: &u32| state.stores.values().any(|store| store.node_id == Some(*id));
         let next = slot.filter(|id| !taken(id)).unwrap_or(state.last_node_id + 1);
         let Some(store) = state.stores.get_mut(&store) else { return false };
         let node_id = *store.node_id.get_or_insert(next);
         state.last_node_id = state.last_node_id.max(node_id);
-        // A node on its way out, or at rest, is not ready for clients.
+        // A decommissioning or draining node is not ready for clients.
         let rests = state.departures.draining.contains(&node_id);
         !rests && state.departures.membership(node_id) == Membership::Active
     }
 }
 
-/// Nanoseconds since the Unix epoch.
+/// Returns the current time in Unix nanoseconds.
 fn now() -> u64 {
     u64::try_from(Timestamp::now().as_nanosecond()).unwrap_or(0)
 }

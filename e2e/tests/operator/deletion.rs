@@ -1,4 +1,4 @@
-//! What becomes of the volumes when a cluster is deleted.
+//! The handling of volumes when a cluster is deleted.
 
 use anyhow::{Result, ensure};
 use crdb_api::v1alpha1::CrdbCluster;
@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::bench::{Bench, eventually, spec};
 
-/// A settled cluster `prod` of two nodes whose volumes are to be deleted with it.
+/// Creates a settled two-node cluster `prod` with the policy `whenDeleted: Delete`.
 async fn disposable(name: &str) -> Result<Bench> {
     let mut bench = Bench::new(name).await?;
     bench.run(&[])?;
@@ -20,7 +20,7 @@ async fn disposable(name: &str) -> Result<Bench> {
     Ok(bench)
 }
 
-/// Waits until the cluster's object is gone, and counts the claims that stay.
+/// Waits until the CrdbCluster is gone, and counts the remaining claims.
 async fn surviving_claims(bench: &Bench) -> Result<usize> {
     eventually(async || {
         let found = bench.api::<CrdbCluster>().get_opt("prod").await?;

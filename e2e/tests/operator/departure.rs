@@ -1,4 +1,4 @@
-//! Nodes leave, stay after all, and are replaced: by the plugin, or by a change of the spec.
+//! Decommissioning, recommissioning, scaling, restarts and drains, through the plugin or the spec.
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_api::conditions;
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::bench::{Bench, PATIENCE, spec};
 
-/// A settled cluster `prod` of one pool.
+/// Creates a settled cluster `prod` with one pool.
 async fn cluster(name: &str, nodes: u32) -> Result<Bench> {
     let mut bench = Bench::new(name).await?;
     bench.run(&[])?;
@@ -46,7 +46,7 @@ where
     Ok(list.items.iter().map(kube::ResourceExt::name_any).collect())
 }
 
-/// Waits until exactly these pods are there.
+/// Waits until exactly the expected pods exist.
 async fn pods(bench: &Bench, expected: &[&str]) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
@@ -64,7 +64,7 @@ async fn budget(bench: &Bench) -> Result<Option<IntOrString>> {
     Ok(budget.spec.and_then(|spec| spec.min_available))
 }
 
-/// The promise of the product: any node, one command, nothing else changed, the volume kept.
+/// One command decommissions any node, keeps its volume and leaves the other pods untouched.
 #[tokio::test]
 async fn a_node_in_the_middle_leaves_by_one_command() -> Result<()> {
     let bench = cluster("leaves", 4).await?;
@@ -83,19 +83,19 @@ async fn a_node_in_the_middle_leaves_by_one_command() -> Result<()> {
     for (pod, version) in bench.versions_of::<Pod>().await? {
         assert!(before.contains(&(pod.clone(), version)), "{pod} was changed");
     }
-    // Again says so and changes nothing.
+    // Repeating the command succeeds and changes nothing.
     let (code, text) = bench.plugin(&["decommission", "n2", "-y"]).await?;
     assert_eq!(code, Some(0), "{text}");
     let (code, text) = bench.plugin(&["recommission", "n2", "-y"]).await?;
     assert_eq!(code, Some(3), "{text}");
     assert_eq!(bench.database.orders().len(), 2);
 
-    // As many nodes as there are: the hole goes, and nobody leaves or comes.
+    // Scaling to the actual size removes the entry from the spec, and adds or removes no node.
     let (code, text) = bench.plugin(&["scale", "a=3", "-y"]).await?;
     assert_eq!(code, Some(0), "{text}");
     let cluster = bench.api::<CrdbCluster>().get("prod").await?;
     assert!(cluster.spec.decommission.is_empty());
-    // More again: a new number.
+    // Scaling up uses a new slot number.
     let (code, text) = bench.plugin(&["scale", "a=4", "-y"]).await?;
     assert_eq!(code, Some(0), "{text}");
     pods(&bench, &["prod-a-1-0", "prod-a-3-0", "prod-a-4-0", "prod-a-5-0"]).await
@@ -120,12 +120,12 @@ async fn a_node_on_its_way_out_stays_after_all() -> Result<()> {
     pods(&bench, &["prod-a-1-0", "prod-a-2-0", "prod-a-3-0", "prod-a-4-0"]).await
 }
 
-/// What the database refuses changes nothing, neither there nor in the spec.
+/// A decommission that the database refuses changes neither the database nor the spec.
 #[tokio::test]
 async fn a_refused_node_stays() -> Result<()> {
     let bench = cluster("refused", 3).await?;
     bench.database.refuse("likely not enough nodes in cluster");
-    // By the spec: told in words, and nothing is done.
+    // Through the spec: the status gives the reason, and nothing happens.
     let id = bench.database.cluster_id().context("an id")?;
     let entry = json!({"spec": {"decommission": [{"nodeID": 2, "clusterID": id}]}});
     bench.change("prod", entry).await?;
@@ -136,7 +136,7 @@ async fn a_refused_node_stays() -> Result<()> {
     let (code, text) = bench.plugin(&["why", "n2"]).await?;
     assert!(code == Some(0) && text.contains("6 ranges (r1, r2, r3, ...): likely"), "{text}");
     bench.change("prod", json!({"spec": {"decommission": []}})).await?;
-    // By the plugin: the same words, and the spec is as it was.
+    // Through the plugin: it prints the same reason and reverts the spec.
     bench.settled("prod").await?;
     let (code, text) = bench.plugin(&["decommission", "n2", "-y"]).await?;
     assert_eq!(code, Some(3), "{text}");
@@ -144,13 +144,13 @@ async fn a_refused_node_stays() -> Result<()> {
     let cluster = bench.api::<CrdbCluster>().get("prod").await?;
     assert!(cluster.spec.decommission.is_empty());
     assert!(bench.database.orders().is_empty());
-    // Nobody can be asked without a terminal.
+    // Without a terminal the plugin cannot ask for confirmation.
     let (code, text) = bench.plugin(&["scale", "a=2"]).await?;
     assert_eq!(code, Some(2), "{text}");
     Ok(())
 }
 
-/// From six to three and back, with a change of mind in between.
+/// Scales from five nodes to three, with a reversal halfway.
 #[tokio::test]
 async fn a_pool_shrinks_and_grows() -> Result<()> {
     let bench = cluster("scaled", 5).await?;
@@ -174,7 +174,7 @@ async fn a_pool_shrinks_and_grows() -> Result<()> {
     Ok(())
 }
 
-/// A pool goes when its last node has left, and may be taken out of the spec before.
+/// A pool can be removed from the spec before its last node is decommissioned.
 #[tokio::test]
 async fn a_pool_is_removed() -> Result<()> {
     let mut bench = Bench::new("pool-removed").await?;
@@ -195,7 +195,7 @@ async fn a_pool_is_removed() -> Result<()> {
     Ok(())
 }
 
-/// Volumes go only when the policy says so, and only those of nodes that left.
+/// With `whenDecommissioned: Delete`, only the decommissioned node's volume is deleted.
 #[tokio::test]
 async fn the_volume_of_a_node_that_left_is_deleted_if_that_is_the_policy() -> Result<()> {
     let bench = cluster("disposed", 4).await?;
@@ -212,8 +212,8 @@ async fn the_volume_of_a_node_that_left_is_deleted_if_that_is_the_policy() -> Re
     Ok(())
 }
 
-/// Nodes tell from memory that one has left. What is stored says otherwise, and it is asked before
-/// anything is deleted.
+/// The nodes' caches wrongly report a node as decommissioned. The operator checks the stored
+/// membership before a deletion, and so deletes nothing.
 #[tokio::test]
 async fn an_old_picture_deletes_nothing() -> Result<()> {
     let bench = cluster("old-picture", 3).await?;
@@ -231,15 +231,15 @@ async fn an_old_picture_deletes_nothing() -> Result<()> {
     );
     assert_eq!(bench.api::<StatefulSet>().get("prod-a-2").await?.uid(), sets);
     assert_eq!(bench.api::<PersistentVolumeClaim>().get("data-prod-a-2-0").await?.uid(), claim);
-    // The nodes have heard: all is as it was, and the volume is a member's again.
+    // Once the caches are correct, the cluster settles with the same StatefulSet.
     bench.database.spread(2, Active);
     bench.settled("prod").await?;
     assert_eq!(bench.api::<StatefulSet>().get("prod-a-2").await?.uid(), sets);
     Ok(())
 }
 
-/// The operator ends at a point of each pass, again and again, while a node leaves: the end is the
-/// same, and each thing was done once.
+/// The operator crashes repeatedly at `points` during a decommission. The result is the same, and
+/// each membership change happens once.
 async fn leaves_though_the_operator_ends_at(name: &str, points: &[&str]) -> Result<()> {
     let mut bench = cluster(name, 4).await?;
     bench.kill_operator();
@@ -249,8 +249,7 @@ async fn leaves_though_the_operator_ends_at(name: &str, points: &[&str]) -> Resu
         "deletionPolicy": {"whenDecommissioned": "Delete"},
     }});
     bench.change("prod", patch).await?;
-    // At a step each: begin to leave, end the membership, delete the StatefulSet, delete the
-    // volume.
+    // One round for each step: start, finalize, delete the StatefulSet, delete the volume.
     for point in points.iter().cycle().take(points.len() * 4) {
         bench.run(&[&format!("--exit-at={point}")])?;
         assert_eq!(bench.operator_exit().await?, Some(86), "{point}");
@@ -279,7 +278,7 @@ async fn a_node_leaves_though_the_operator_ends_before_and_behind_each_step() ->
     leaves_though_the_operator_ends_at("leaves-by-steps", &["recorded", "executed"]).await
 }
 
-/// A changed template is written at once, and a restart brings it to every pod, one at a time.
+/// A rolling restart brings a changed template to every pod, one at a time.
 #[tokio::test]
 async fn a_restart_replaces_each_pod_once() -> Result<()> {
     let bench = cluster("restarts", 2).await?;
@@ -297,7 +296,7 @@ async fn a_restart_replaces_each_pod_once() -> Result<()> {
         let limits = containers[0].resources.as_ref().and_then(|found| found.limits.as_ref());
         assert_eq!(limits.context("limits")?["memory"].0, "2Gi");
     }
-    // The same request restarts nobody again.
+    // The same request restarts no pod twice.
     assert_eq!(uids(&bench).await?, after);
     Ok(())
 }
@@ -307,7 +306,7 @@ async fn uids(bench: &Bench) -> Result<Vec<Option<String>>> {
     Ok(pods.items.iter().map(kube::ResourceExt::uid).collect())
 }
 
-/// A node gives its work away for a while, and keeps its place.
+/// Draining and undraining a node replaces no pod.
 #[tokio::test]
 async fn a_node_rests_and_serves_again() -> Result<()> {
     let bench = cluster("rests", 3).await?;
@@ -325,9 +324,9 @@ async fn a_node_rests_and_serves_again() -> Result<()> {
     Ok(())
 }
 
-/// Commands that change one object at the same moment all come to their end, and none undoes
-/// another. The name of the cluster stands in what the API server says of it, which must not
-/// matter.
+/// Concurrent plugin commands on one cluster all succeed, and none overwrites another. The cluster
+/// is named `test` because its name appears in the API server's errors, and must not be mistaken
+/// for a failed JSON patch test.
 #[tokio::test]
 async fn commands_at_the_same_time_keep_what_the_others_said() -> Result<()> {
     let mut bench = Bench::new("at-once").await?;
@@ -345,7 +344,7 @@ async fn commands_at_the_same_time_keep_what_the_others_said() -> Result<()> {
     let mut nodes: Vec<u32> = cluster.spec.maintenance.iter().map(|entry| entry.node_id).collect();
     nodes.sort_unstable();
     assert_eq!(nodes, [1, 2, 3]);
-    // One that is refused says why, and is not tried as if others had been faster.
+    // A rejected command reports the reason and is not retried as a conflict.
     let (code, text) = bench.plugin(&["scale", "a=1000", "-y"]).await?;
     ensure!(code == Some(1) && !text.contains("by others all the time"), "{text}");
     Ok(())

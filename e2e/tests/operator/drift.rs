@@ -1,4 +1,4 @@
-//! What somebody else changes in the objects of a cluster is mended, and halts nothing.
+//! The operator repairs outside changes to a cluster's objects, and keeps working.
 
 use anyhow::{Result, ensure};
 use crdb_api::keys;
@@ -33,7 +33,7 @@ where
     Ok(())
 }
 
-/// Waits until an object is as it should be.
+/// Waits until an object satisfies `holds`.
 async fn until<K>(bench: &Bench, name: &str, holds: impl Fn(&K) -> bool) -> Result<()>
 where
     K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
@@ -52,7 +52,7 @@ where
     }
 }
 
-/// A port and a budget that contradict the declared ones: an apply alone is refused for ever.
+/// A conflicting port or budget makes every server-side apply fail, so the object is replaced.
 #[tokio::test]
 async fn contradictions_are_replaced() -> Result<()> {
     let bench = settled("contradicted").await?;
@@ -81,7 +81,7 @@ async fn contradictions_are_replaced() -> Result<()> {
     Ok(())
 }
 
-/// Labels that somebody took away come back, and nothing is taken for somebody else's.
+/// Removed labels are restored, and the objects are not mistaken for foreign ones.
 #[tokio::test]
 async fn lost_labels_come_back() -> Result<()> {
     let bench = settled("unlabelled").await?;
@@ -93,7 +93,7 @@ async fn lost_labels_come_back() -> Result<()> {
     let claims = bench.api::<PersistentVolumeClaim>();
     let refused = claims.delete("data-prod-a-2-0", &DeleteParams::default()).await;
     ensure!(refused.is_err(), "a volume without its label is not protected");
-    // Nothing that is watched changes any more: the next look is at the cluster itself.
+    // The unlabelled objects are not watched, so trigger a reconcile through the CrdbCluster.
     bench.change("prod", json!({"metadata": {"labels": {"looked": "again"}}})).await?;
     let cluster = Some("prod");
     let label = |labels: &std::collections::BTreeMap<String, String>| {

@@ -1,7 +1,7 @@
-//! What the operator costs while nothing happens, with one cluster and with fifty.
+//! Measures the operator's idle CPU, memory and API requests, with one cluster and with fifty.
 //!
-//! Run by hand: it takes minutes, and figures of a busy machine say little. The API server's audit
-//! log counts the requests.
+//! Run it manually: it takes minutes and needs a quiet machine. The API server's audit log counts
+//! the requests.
 
 use std::time::Duration;
 
@@ -41,8 +41,7 @@ async fn all_ready(client: &Client) -> Result<usize> {
     Ok(ready.count())
 }
 
-/// Declares more clusters of three nodes, waits until all are ready, and lets nothing happen any
-/// more.
+/// Creates more three-node clusters, waits until all are ready, and stops their kubelets.
 async fn grow(client: &Client, port: u16, from: u8, to: u8) -> Result<Vec<Database>> {
     let (mut kubelets, mut databases) = (JoinSet::new(), Vec::new());
     for number in from..to {
@@ -68,7 +67,7 @@ async fn grow(client: &Client, port: u16, from: u8, to: u8) -> Result<Vec<Databa
 }
 
 async fn figures(plane: &Running, operator: &Process, clusters: usize) -> Result<()> {
-    // What became ready last is reported, and calls for a last pass.
+    // Let the reconciles that follow the last status change finish before measuring.
     tokio::time::sleep(Duration::from_secs(10)).await;
     let (calls, before) = (plane.calls_of_operator()?, operator.usage()?);
     tokio::time::sleep(WATCHED).await;

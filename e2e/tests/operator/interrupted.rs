@@ -1,5 +1,5 @@
-//! The operator is killed before and behind each thing that it does to a cluster whose nodes leave.
-//! What is left behind always comes to the same end, and nothing is done twice.
+//! Kills the operator before and after each of its writes during a decommission. The cluster always
+//! converges to the same state, and no membership change happens twice.
 
 use std::time::Duration;
 
@@ -15,17 +15,17 @@ use tokio::time::Instant;
 
 use crate::bench::{Bench, PATIENCE, is_settled, spec};
 
-/// How a cluster ends up.
+/// The expected final state of a cluster.
 struct End {
     /// Slots that have a pod.
     slots: &'static [&'static str],
     /// Slots that have a volume.
     volumes: &'static [&'static str],
-    /// What was done to the membership of nodes, in order.
+    /// The membership changes, in order.
     orders: &'static [(u32, Membership)],
 }
 
-/// A settled cluster of one pool, whose operator has ended and will be stopped at every point.
+/// Creates a settled cluster, kills its operator, and enables the crash point proxy.
 async fn settled(name: &str, spec: Value) -> Result<Bench> {
     let mut bench = Bench::new(name).await?;
     bench.run(&[])?;
@@ -36,7 +36,7 @@ async fn settled(name: &str, spec: Value) -> Result<Bench> {
     Ok(bench)
 }
 
-/// Kills the operator at each point that it comes to, until all is as it should be.
+/// Kills and restarts the operator at each new crash point, until the cluster reaches `end`.
 async fn converges(bench: &mut Bench, end: &End) -> Result<()> {
     let begun = Instant::now();
     let mut points: Vec<String> = Vec::new();
@@ -50,7 +50,7 @@ async fn converges(bench: &mut Bench, end: &End) -> Result<()> {
             bench.run(&[])?;
             last = Instant::now();
         }
-        // A pass that came to its end came to no new point.
+        // A finished reconcile shows that this process has passed its points.
         let rests = bench.passes().await.is_ok_and(|passes| passes > 0);
         let missing = if rests { missing(bench, end).await? } else { Some("a pass".to_owned()) };
         let Some(missing) = missing else { break };
@@ -60,12 +60,12 @@ async fn converges(bench: &mut Bench, end: &End) -> Result<()> {
     let (name, count, took) = (&bench.namespace, points.len(), begun.elapsed());
     eprintln!("{name}: {count} of {count} ends of the operator, in {took:.0?}: {points:#?}");
     assert_eq!(bench.database.orders(), end.orders);
-    // Less would mean that its requests do not come by here.
+    // Fewer points would mean that the operator's requests bypass the proxy.
     assert!(count >= 16, "{points:#?}");
     Ok(())
 }
 
-/// What is not yet as it should be.
+/// Describes how the cluster differs from `end`, or returns `None` if it matches.
 async fn missing(bench: &Bench, end: &End) -> Result<Option<String>> {
     let cluster = bench.api::<CrdbCluster>().get("prod").await?;
     let status = cluster.status.unwrap_or_default();
@@ -85,7 +85,7 @@ fn told(status: &CrdbClusterStatus) -> String {
     format!("{:?}; {}", status.operation, told.collect::<Vec<_>>().join("; "))
 }
 
-/// The names of all objects of a kind, without what they begin and end with.
+/// Lists the names of all objects of a kind, without `prefix` and `suffix`.
 async fn names<K>(bench: &Bench, prefix: &str, suffix: &str) -> Result<Vec<String>>
 where
     K: kube::Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
@@ -138,8 +138,8 @@ async fn while_a_pool_shrinks() -> Result<()> {
     converges(&mut bench, &End { slots, volumes: slots, orders }).await
 }
 
-/// The machine of a pod stopped long ago, as the database and Kubernetes tell: nobody waits for a
-/// grace period.
+/// Simulates a machine that failed a minute ago, so that the test need not wait for the grace
+/// period.
 async fn lose_machine(bench: &Bench, pod: &str) -> Result<()> {
     bench.database.cut_off(pod);
     bench.database.age(Duration::from_secs(60));
@@ -147,7 +147,7 @@ async fn lose_machine(bench: &Bench, pod: &str) -> Result<()> {
     set_ready(&pods, pod, "True").await
 }
 
-/// What is said of a pod now was said a minute ago.
+/// Sets a pod's Ready condition, with a transition time of one minute ago.
 async fn set_ready(pods: &Api<Pod>, pod: &str, ready: &str) -> Result<()> {
     let since = Timestamp::now() - SignedDuration::from_secs(60);
     let condition = json!({"type": "Ready", "status": ready, "lastTransitionTime": since});

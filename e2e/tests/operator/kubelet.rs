@@ -1,4 +1,4 @@
-//! Plays scheduler, kubelet and volume provisioner for one namespace.
+//! A fake scheduler, kubelet and volume provisioner for one namespace.
 
 use std::time::Duration;
 
@@ -12,19 +12,19 @@ use serde_json::{Value, json};
 
 use crate::database::Database;
 
-/// An image with this in its name cannot be pulled.
+/// An image whose name contains this string cannot be pulled.
 pub(crate) const BAD_IMAGE: &str = "no-such-image";
 
-/// There is no storage class of this name: claims of it stay as they are.
+/// A storage class that does not exist. Its claims are never bound.
 pub(crate) const NO_CLASS: &str = "no-such-class";
 
 const PERIOD: Duration = Duration::from_millis(150);
 
-/// Plays until it is dropped.
+/// Syncs the namespace's pods and claims until the future is dropped.
 pub(crate) async fn play(client: Client, namespace: String, database: Database) {
     loop {
         if let Err(error) = round(&client, &namespace, &database).await {
-            // Objects come and go between a look and a write.
+            // Expected at times: an object can change between the read and the write.
             eprintln!("kubelet of {namespace}: {error:#}");
         }
         tokio::time::sleep(PERIOD).await;
@@ -34,7 +34,7 @@ pub(crate) async fn play(client: Client, namespace: String, database: Database) 
 async fn round(client: &Client, namespace: &str, database: &Database) -> Result<()> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
     let list = pods.list(&ListParams::default()).await?.items;
-    // Behind the pods: the claim of each is there before it.
+    // List claims after pods, because each claim is created before its pod.
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), namespace);
     let volumes = claims.list(&ListParams::default()).await?.items;
     for claim in &volumes {
@@ -70,7 +70,7 @@ async fn round(client: &Client, namespace: &str, database: &Database) -> Result<
             schedule(&pods, &name).await?;
         }
         if pod.metadata.deletion_timestamp.is_some() {
-            // It has ended, and is gone for good.
+            // The process has stopped, so complete the deletion.
             database.stop(&name);
             pods.delete(&name, &DeleteParams::default().grace_period(0)).await?;
             continue;
@@ -88,7 +88,7 @@ async fn round(client: &Client, namespace: &str, database: &Database) -> Result<
     Ok(())
 }
 
-/// Gives a pod a machine of its own.
+/// Binds a pod to a machine of its own.
 async fn schedule(pods: &Api<Pod>, name: &str) -> Result<()> {
     let binding = json!({
         "apiVersion": "v1", "kind": "Binding", "metadata": {"name": name},
@@ -104,7 +104,7 @@ fn image(pod: &Pod) -> String {
     containers.filter_map(|container| container.image.clone()).collect()
 }
 
-/// Starts the pod's process; the status that the kubelet would write.
+/// Starts the pod's process, and returns the status that a kubelet would write.
 fn start(
     claim: Option<&PersistentVolumeClaim>,
     pod: &Pod,
@@ -132,7 +132,7 @@ fn start(
     }))
 }
 
-/// What the scheduler says of a pod whose claim gets no volume.
+/// Returns the status that the scheduler gives a pod whose claim is unbound.
 fn unschedulable() -> Value {
     let message = "pod has unbound immediate PersistentVolumeClaims";
     let condition = json!({
@@ -152,7 +152,7 @@ fn bad_status() -> Value {
     })
 }
 
-/// Whether the pod's status already says so.
+/// Whether the pod already has the given status.
 fn holds(pod: &Pod, status: &Value) -> bool {
     let found = serde_json::to_value(&pod.status).unwrap_or_default();
     let ready = |value: &Value| {

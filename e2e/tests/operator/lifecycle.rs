@@ -1,4 +1,4 @@
-//! From a declared cluster to an Available one, and what stays when it goes.
+//! A cluster's lifecycle: creation, name conflicts, spec errors, pausing and adoption of volumes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use crate::bench::{Bench, PATIENCE, spec};
 use crate::kubelet::{BAD_IMAGE, NO_CLASS};
 
-/// The promise of the product in one test.
+/// The main path from a spec to a running cluster. This test keeps the operator's default limits.
 #[tokio::test]
 async fn a_declared_cluster_becomes_available() -> Result<()> {
     let mut bench = Bench::new("available").await?;
@@ -56,7 +56,7 @@ async fn a_declared_cluster_becomes_available() -> Result<()> {
         assert!(reasons.iter().any(|reason| reason == wanted), "{wanted} in {reasons:?}");
     }
 
-    // More nodes: a new slot, the others untouched.
+    // Scaling up adds a slot and leaves the other pods untouched.
     let before: BTreeMap<String, String> = bench.versions_of::<Pod>().await?.into_iter().collect();
     let pools = json!([
         {"name": "a", "nodes": 2}, {"name": "b", "nodes": 1}, {"name": "c", "nodes": 1},
@@ -88,7 +88,7 @@ async fn marked(bench: &Bench, claim: &str, cluster_id: &str) -> Result<()> {
     }
 }
 
-/// Two clusters that ask for one name: the second says so and touches nothing.
+/// If two clusters need the same object name, the second reports it and changes nothing.
 #[tokio::test]
 async fn colliding_names_are_reported_and_nothing_is_forced() -> Result<()> {
     let mut bench = Bench::new("collide").await?;
@@ -102,7 +102,7 @@ async fn colliding_names_are_reported_and_nothing_is_forced() -> Result<()> {
     for word in ["StatefulSet prod-east-a-1", "CrdbCluster prod", "nothing is changed"] {
         assert!(degraded.message.contains(word), "{word} in {}", degraded.message);
     }
-    // It stays so however often it is looked at: no other number is tried in its place.
+    // Further reconciles do not try another slot number instead.
     let looked = bench.passes().await?;
     bench.change("prod-east", json!({"metadata": {"labels": {"looked": "again"}}})).await?;
     let deadline = Instant::now() + PATIENCE;
@@ -120,7 +120,7 @@ async fn colliding_names_are_reported_and_nothing_is_forced() -> Result<()> {
     Ok(())
 }
 
-/// A new operator process finds everything as it wants it.
+/// Restarting the operator rewrites no object.
 #[tokio::test]
 async fn a_restarted_operator_changes_no_object() -> Result<()> {
     let mut bench = Bench::new("restarted").await?;
@@ -193,7 +193,7 @@ async fn a_cluster_that_is_declared_again_adopts_its_volumes() -> Result<()> {
     Ok(())
 }
 
-/// A typing error in the image is mended by mending the image.
+/// Correcting a misspelled image is enough; the user need not delete the pod.
 #[tokio::test]
 async fn a_mended_image_needs_no_deleted_pod() -> Result<()> {
     let mut bench = Bench::new("mended").await?;
@@ -207,8 +207,8 @@ async fn a_mended_image_needs_no_deleted_pod() -> Result<()> {
     Ok(())
 }
 
-/// A typing error in the storage class is named, and mended by mending the class: nobody deletes a
-/// claim.
+/// A misspelled storage class is reported, and correcting it is enough; the user need not delete
+/// the claim.
 #[tokio::test]
 async fn a_mended_storage_class_needs_no_deleted_claim() -> Result<()> {
     let mut bench = Bench::new("mended-class").await?;
@@ -220,7 +220,7 @@ async fn a_mended_storage_class_needs_no_deleted_claim() -> Result<()> {
     let status = bench.reason("prod", conditions::READY, "VolumePending").await?;
     let ready = conditions::find(&status.conditions, conditions::READY).context("set")?;
     assert!(ready.message.contains("storage class no-such-class"), "{}", ready.message);
-    // Objects are told apart by the second in which they were made.
+    // The operator compares creation times, which have a resolution of one second.
     tokio::time::sleep(Duration::from_secs(1)).await;
     bench.change("prod", json!({"spec": {"nodeDefaults": storage("standard")}})).await?;
     let status = bench.settled("prod").await?;
@@ -231,7 +231,7 @@ async fn a_mended_storage_class_needs_no_deleted_claim() -> Result<()> {
     Ok(())
 }
 
-/// A cluster that is declared in a pause is reported, not made, and not looked at without end.
+/// A cluster that is created paused gets a status but no objects, and causes no reconcile loop.
 #[tokio::test]
 async fn a_paused_cluster_is_left_alone() -> Result<()> {
     let mut bench = Bench::new("paused").await?;
@@ -251,7 +251,7 @@ async fn a_paused_cluster_is_left_alone() -> Result<()> {
     Ok(())
 }
 
-/// What the API server refuses is told in the status, and uses up no number.
+/// A write that the API server rejects is reported in the status and consumes no slot number.
 #[tokio::test]
 async fn a_refused_write_is_told_and_tried_again() -> Result<()> {
     let mut bench = Bench::new("quota").await?;
@@ -260,7 +260,7 @@ async fn a_refused_write_is_told_and_tried_again() -> Result<()> {
         "metadata": {"name": "none"}, "spec": {"hard": {"count/statefulsets.apps": "0"}},
     });
     quotas.create(&PostParams::default(), &serde_json::from_value(quota)?).await?;
-    // No controller of quotas runs here; what holds is what it would write.
+    // No quota controller runs here, so write the status that it would.
     let holds = json!({"status": {
         "hard": {"count/statefulsets.apps": "0"}, "used": {"count/statefulsets.apps": "0"},
     }});

@@ -1,4 +1,4 @@
-//! Machines and volumes are lost, and nodes with them.
+//! The loss of nodes through failed machines and deleted volumes.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use tokio::time::Instant;
 
 use crate::bench::{Bench, PATIENCE, spec};
 
-/// How soon the status says what the database knows.
+/// The time within which the status must reflect a node's failure.
 const HEARD_WITHIN: Duration = Duration::from_secs(5);
 
 fn row(status: &CrdbClusterStatus, node: u32) -> Option<&NodeRow> {
@@ -35,8 +35,8 @@ async fn is_ready(bench: &Bench, pod: &str) -> Result<bool> {
     Ok(conditions.iter().any(|found| found.type_ == "Ready" && found.status == "True"))
 }
 
-/// A machine stops for good: the database is heard, clients are led elsewhere, a new node takes the
-/// place, and when the machine is back it ends what is left there.
+/// A machine fails: its pod is marked unready and a new node replaces it. When the machine returns,
+/// the old pod terminates.
 #[tokio::test]
 async fn the_node_of_a_lost_machine_is_replaced() -> Result<()> {
     let mut bench = Bench::new("lost-machine").await?;
@@ -46,7 +46,7 @@ async fn the_node_of_a_lost_machine_is_replaced() -> Result<()> {
     bench.create("prod", declared).await?;
     bench.settled("prod").await?;
     let lost = "prod-a-3-0";
-    // A pod that has just become ready may not have been heard of yet, and is left alone.
+    // The operator marks only stable pods unready, because a new pod's liveness may lag.
     tokio::time::sleep(Duration::from_secs(10)).await;
 
     let begun = Instant::now();
@@ -99,8 +99,8 @@ async fn only_the_lost_one_is_told_of(bench: &Bench) -> Result<()> {
     Ok(())
 }
 
-/// The claim of a node is deleted, and then its pod: the new pod has an empty store, and is another
-/// node. The old one stays in the rows, and leaves the cluster by itself.
+/// A node's claim and pod are deleted, so the new pod has an empty store and joins as a new node.
+/// The old node keeps its row and is decommissioned automatically.
 #[tokio::test]
 async fn the_node_of_a_deleted_volume_leaves() -> Result<()> {
     let mut bench = Bench::new("lost-volume").await?;
@@ -112,7 +112,7 @@ async fn the_node_of_a_deleted_volume_leaves() -> Result<()> {
     let claims = bench.api::<PersistentVolumeClaim>();
     let release = json!({"metadata": {"labels": {keys::LABEL_RELEASE: "true"}}});
     let claim = "data-prod-a-2-0";
-    // The operator takes the label back: it is only for a moment.
+    // The operator removes the release label again, so the deletion may need several tries.
     let deadline = Instant::now() + PATIENCE;
     loop {
         claims.patch(claim, &PatchParams::default(), &Patch::Merge(&release)).await?;

@@ -1,7 +1,7 @@
-//! What the scripted database says of nodes that leave, and does about them.
+//! Membership and decommissioning in the fake database.
 //!
-//! Replicas move a little with each question how far they are, so that a test sees every stage
-//! without waiting for a clock.
+//! Each progress request moves a few replicas, so a test passes through every stage without waiting
+//! for a clock.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,22 +14,22 @@ use tonic::Status;
 
 use crate::database::Database;
 
-/// Replicas of a node that stays.
+/// The number of replicas on an active node.
 const REPLICAS: u64 = 6;
 
 #[derive(Debug, Default)]
 pub(crate) struct Departures {
     nodes: BTreeMap<u32, (Membership, u64)>,
-    /// Nodes at rest.
+    /// The ids of the drained nodes.
     pub(crate) draining: BTreeSet<u32>,
     generation: u64,
     /// Every change of membership, in order.
     orders: Vec<(u32, Membership)>,
-    /// Why no node may leave.
+    /// The reason with which every preflight check is refused, if set.
     refusal: Option<String>,
-    /// Replicas stay where they are.
+    /// Whether replica movement is paused.
     held: bool,
-    /// What ClusterStatus says of nodes, whatever is true.
+    /// Memberships that `ClusterStatus` reports instead of the stored ones.
     rumours: BTreeMap<u32, Membership>,
 }
 
@@ -38,7 +38,7 @@ impl Departures {
         self.nodes.get(&node).map_or(Membership::Active, |(membership, _)| *membership)
     }
 
-    /// Membership as nodes tell it from memory.
+    /// Returns the membership that `ClusterStatus` reports, which may be stale.
     pub(crate) fn told(&self, node: u32) -> Membership {
         self.rumours.get(&node).copied().unwrap_or_else(|| self.membership(node))
     }
@@ -127,24 +127,24 @@ impl Departures {
     }
 }
 
-/// What tests do to the membership of nodes.
+/// Controls for tests.
 impl Database {
-    /// Every change of membership so far.
+    /// Returns all membership changes so far.
     pub(crate) fn orders(&self) -> Vec<(u32, Membership)> {
         self.state().departures.orders.clone()
     }
 
-    /// No node may leave any more, for a reason.
+    /// Makes every later preflight check fail with `reason`.
     pub(crate) fn refuse(&self, reason: &str) {
         self.state().departures.refusal = Some(reason.to_owned());
     }
 
-    /// Replicas stay where they are, or move again.
+    /// Pauses or resumes replica movement.
     pub(crate) fn hold(&self, held: bool) {
         self.state().departures.held = held;
     }
 
-    /// Nodes tell something of a node that is not true any more, or not yet.
+    /// Makes `ClusterStatus` report `membership` for `node`, regardless of the stored one.
     pub(crate) fn spread(&self, node: u32, membership: Membership) {
         self.state().departures.rumours.insert(node, membership);
     }

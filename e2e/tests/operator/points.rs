@@ -1,12 +1,10 @@
-//! Stops the operator before and behind everything that it changes, and each question about
-//! departures.
+//! Crash points before and after each of the operator's writes and decommission calls.
 //!
-//! Its requests to the API server come through a server here, those to the scripted database ask
-//! here as well. A call that comes to a point for the first time is told to the test and gets no
-//! answer any more: the test kills the operator, which has done the thing or has not, and does not
-//! know.
+//! API requests pass through a proxy in this module, and the fake database calls it directly. The
+//! first request to reach a point hangs. The test then kills the operator, which cannot know
+//! whether the request took effect.
 //!
-//! Not a point is what says nothing about a cluster: the Lease, and events.
+//! Requests for the Lease and for events have no crash points.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -21,16 +19,16 @@ use kube::Client;
 use serde_json::Value;
 use tokio::net::TcpListener;
 
-/// The largest object that the operator writes is far below.
+/// The maximum size of a proxied request body.
 const BODY_MAX: usize = 16 << 20;
 
-/// The points of one test.
+/// The crash points of one test.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Points(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// Whether the operator is stopped at new points.
+    /// Whether requests hang at new points.
     armed: bool,
     passed: BTreeSet<String>,
     reached: Option<String>,
@@ -41,17 +39,17 @@ impl Points {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// From now on the operator is stopped at each point once.
+    /// Makes each point stop the operator once from here on.
     pub(crate) fn arm(&self) {
         self.state().armed = true;
     }
 
-    /// The point at which the operator stands, if it was stopped since the last question.
+    /// Returns the point at which the operator hangs, if it reached one since the last call.
     pub(crate) fn reached(&self) -> Option<String> {
         self.state().reached.take()
     }
 
-    /// Comes to a point, and not beyond the first time.
+    /// Hangs forever on the first visit to `point`, and returns at once on later visits.
     async fn come_to(&self, point: String) {
         let stops = {
             let mut state = self.state();
@@ -66,7 +64,7 @@ impl Points {
         }
     }
 
-    /// Does what an operator asks for, with a point before it and one behind it.
+    /// Runs a request between two crash points.
     pub(crate) async fn around<T>(&self, what: &str, done: impl Future<Output = T>) -> T {
         self.come_to(format!("before {what}")).await;
         let outcome = done.await;
@@ -74,7 +72,7 @@ impl Points {
         outcome
     }
 
-    /// Passes requests on to the API server, as `client`.
+    /// Proxies requests to the API server through `client`.
     pub(crate) async fn serve(self, listener: TcpListener, client: Client) -> Result<()> {
         let all = Router::new().fallback(move |request: Request<Body>| {
             let (points, client) = (self.clone(), client.clone());
@@ -85,7 +83,7 @@ impl Points {
 
     async fn pass_on(&self, client: &Client, request: Request<Body>) -> Response<Body> {
         let (mut parts, body) = request.into_parts();
-        // The client names its own.
+        // The client sets its own values for these headers.
         parts.headers.remove(header::HOST);
         parts.headers.remove(header::AUTHORIZATION);
         let failed = |error: String| (StatusCode::BAD_GATEWAY, error).into_response();
@@ -103,7 +101,7 @@ impl Points {
     }
 }
 
-/// What a request changes, in words that tell it from others; none if it is no point.
+/// Returns a name that identifies a write, or `None` if the request has no crash points.
 fn change(method: &Method, path: &str, body: &[u8]) -> Option<String> {
     let (_, object) = path.split_once("/namespaces/")?.1.split_once('/')?;
     if method == Method::GET || object.starts_with("leases") || object.starts_with("events") {
@@ -123,7 +121,7 @@ fn change(method: &Method, path: &str, body: &[u8]) -> Option<String> {
     ] {
         text += &told(pointer);
     }
-    // Why a node leaves, and how far it is.
+    // Each state of a decommission is a separate point.
     for row in body.pointer("/status/nodeRows").and_then(Value::as_array).into_iter().flatten() {
         let state = row.pointer("/decommission/state").and_then(Value::as_str);
         text += &state.map(|state| format!(", {} {state}", row["nodeID"])).unwrap_or_default();

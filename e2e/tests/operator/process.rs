@@ -1,4 +1,4 @@
-//! Programs that end with the test process, however it ends.
+//! Child processes that are killed when the test process exits, however it exits.
 
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 
-/// Runs the arguments, and kills them when standard input ends: the kernel closes the pipe when
-/// the test process is gone.
+/// A shell script that runs its arguments and kills them when standard input closes, which the
+/// kernel does when the test process exits.
 const GUARD: &str = r#"
 exec 3<&0
 "$@" 3<&- </dev/null &
@@ -21,21 +21,21 @@ kill $watcher 2>/dev/null
 exit $status
 "#;
 
-/// What a program used.
+/// The resource usage of a process.
 pub(crate) struct Usage {
-    /// Time on a processor.
+    /// The CPU time so far.
     pub(crate) cpu: Duration,
-    /// Memory that is resident.
+    /// The resident memory.
     pub(crate) memory_bytes: u64,
 }
 
-/// A guarded program.
+/// A child process that runs under [`GUARD`].
 pub(crate) struct Process {
     guard: Child,
 }
 
 impl Process {
-    /// Starts a program; its output goes to a file.
+    /// Starts a process, with its output appended to `log`.
     pub(crate) fn start(
         program: &Path,
         args: &[String],
@@ -53,18 +53,18 @@ impl Process {
         Ok(Process { guard })
     }
 
-    /// The exit status, once the program has ended.
+    /// Returns the exit status if the process has exited.
     pub(crate) fn exited(&mut self) -> Result<Option<ExitStatus>> {
         Ok(self.guard.try_wait()?)
     }
 
-    /// What the program has used so far.
+    /// Returns the resource usage so far.
     pub(crate) fn usage(&self) -> Result<Usage> {
         let guard = self.guard.id().to_string();
         for entry in std::fs::read_dir("/proc")? {
             let path = entry?.path();
             let Ok(stat) = std::fs::read_to_string(path.join("stat")) else { continue };
-            // Behind the name, which may hold anything: state, parent, and so on.
+            // The command name may contain anything. After it come the state, the parent and so on.
             let Some((name, rest)) = stat.rsplit_once(") ") else { continue };
             let fields: Vec<&str> = rest.split(' ').collect();
             if fields.get(1) != Some(&guard.as_str()) || name.ends_with("(sh") {
@@ -73,14 +73,14 @@ impl Process {
             let number = |index: usize| fields.get(index).and_then(|text| text.parse::<u64>().ok());
             let ticks = number(11).zip(number(12)).map(|(user, system)| user + system);
             let pages = number(21).context("a size")?;
-            // A hundredth of a second, and 4 KiB, on every Linux that these tests run on.
+            // Ticks are 10 ms and pages 4 KiB on every Linux that these tests run on.
             let cpu = Duration::from_millis(ticks.context("a time")? * 10);
             return Ok(Usage { cpu, memory_bytes: pages * 4096 });
         }
         bail!("the program does not run")
     }
 
-    /// Kills the program and waits until it is gone.
+    /// Kills the process and waits until it has exited.
     pub(crate) fn kill(&mut self) {
         drop(self.guard.stdin.take());
         self.guard.wait().ok();

@@ -1,4 +1,4 @@
-//! An old manifest that is applied again undoes no decommission, whichever tool applies it.
+//! Reapplying an old manifest, with helm or kubectl, does not undo a decommission.
 
 use std::path::PathBuf;
 
@@ -46,7 +46,7 @@ async fn two_decommissions_survive_helm_and_kubectl_apply() -> Result<()> {
     assert_eq!(intended.decommission.len(), 2);
     for (tool, line) in [
         ("helm", "upgrade db . --server-side=true"),
-        // As helm 3 does it.
+        // Client-side apply, as in helm 3.
         ("helm", "upgrade db . --server-side=false"),
         ("kubectl", "apply --filename=templates"),
         ("kubectl", "apply --filename=templates --server-side"),

@@ -1,4 +1,4 @@
-//! Reads and changes cluster settings.
+//! Admin calls that read and change cluster settings.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use tonic::transport::Channel;
 use super::{CallError, NodeAdmin, Target, departure_call};
 
 impl NodeAdmin {
-    /// The values of all cluster settings, by name.
+    /// Returns the values of all cluster settings, by name.
     pub(crate) async fn settings(
         &self,
         target: &Target,

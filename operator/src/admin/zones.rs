@@ -1,4 +1,4 @@
-//! The admin calls about zone configurations, in the terms of the Kubernetes API.
+//! Admin calls for zone configurations, and conversions between their protobuf and CRD types.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,18 +18,18 @@ use super::{CallError, MESSAGES_MAX, NodeAdmin, Target, in_words, refused, statu
 /// How long one call may take. The report on conformance asks every range.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A zone configuration that somebody has stored in the database.
+/// A zone configuration stored in the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stored {
     pub(crate) settings: ZoneSettings,
-    /// Whether it carries the operator's ownership marker.
+    /// Whether the configuration carries the operator's ownership marker.
     pub(crate) ours: bool,
 }
 
-/// Why the database did not take a change.
+/// The error for a zone configuration change that the database did not accept.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
-    /// Pending if the database gave no verdict.
+    /// The state to report: `Pending` unless the database definitely refused the change.
     pub(crate) state: ZoneState,
     pub(crate) message: String,
 }
@@ -46,7 +46,7 @@ impl From<Status> for Refusal {
     }
 }
 
-/// One connection to a node whose identity was checked.
+/// A connection to a node whose identity has been verified.
 pub(crate) struct ZoneAdmin {
     client: AdminClient<Channel>,
     address: String,
@@ -59,7 +59,7 @@ impl ZoneAdmin {
         Ok(ZoneAdmin { client, address: node.address.clone() })
     }
 
-    /// Every stored configuration. Built-in zones that have their initial values are left out.
+    /// Returns all stored configurations, except built-in zones that have their initial values.
     pub(crate) async fn stored(&mut self) -> Result<BTreeMap<ZoneTarget, Stored>, CallError> {
         let answer = self.client.zone_configs(admin::ZoneConfigsRequest::default()).await;
         let answer = answer.map_err(|status| refused("ZoneConfigs", &self.address, &status))?;
@@ -71,7 +71,8 @@ impl ZoneAdmin {
         Ok(zones.collect())
     }
 
-    /// Replaces a configuration and marks it as ours. The database checks the owner atomically.
+    /// Replaces a configuration and marks it as the operator's. The database checks the owner
+    /// atomically.
     pub(crate) async fn set(
         &mut self,
         target: &ZoneTarget,
@@ -88,7 +89,7 @@ impl ZoneAdmin {
         Ok(())
     }
 
-    /// Removes a configuration, if it is ours.
+    /// Removes a configuration if the operator owns it.
     pub(crate) async fn discard(&mut self, target: &ZoneTarget) -> Result<(), Refusal> {
         let (target, owner) = (Some(encode_target(target.clone())), keys::MANAGER.to_owned());
         self.client.delete_zone_config(admin::DeleteZoneConfigRequest { target, owner }).await?;
@@ -140,7 +141,7 @@ fn encode_target(target: ZoneTarget) -> admin::ZoneTarget {
     admin::ZoneTarget { target: Some(object) }
 }
 
-/// None for a kind of object that only a newer database has.
+/// Returns `None` for a kind of target that only a newer database has.
 fn decode_target(target: admin::ZoneTarget) -> Option<ZoneTarget> {
     let table = |database, table| TableName { database, table };
     Some(match target.target? {
@@ -214,7 +215,7 @@ fn decode_sets(sets: kv::ConstraintSets) -> Vec<ConstraintSet> {
 mod tests {
     use super::*;
 
-    /// A field that came back changed would look like drift in every pass.
+    /// A field that did not round-trip would look like drift in every reconcile.
     #[test]
     fn what_is_written_reads_back_unchanged() {
         let text = "{numReplicas: 5, numVoters: 3, gcTTLSeconds: 9, rangeMinBytes: 1,

@@ -1,13 +1,13 @@
-//! Writes the objects of a pass with server-side apply.
+//! Writes a cluster's objects with server-side apply.
 //!
 //! Invariants:
-//! 1. an object that exists and is not controlled by this cluster is never written: before the
-//!    first use of a name it is looked up, and two controllers of one object are refused by the
-//!    API server, should two first uses meet;
-//! 2. only whole objects are applied, never a fetched and edited one;
-//! 3. what the API server refuses is reported and keeps nothing else from being written;
-//! 4. the sweep of what is not wanted any more touches only objects that hold no data;
-//!    StatefulSets and volume claims go by steps of their own, Secrets never.
+//! 1. An existing object that this cluster does not control is never written. Each name is looked
+//!    up before its first use, and if two first uses race, the API server rejects a second
+//!    controller.
+//! 2. Only complete objects are applied, never fetched and edited ones.
+//! 3. An object that the API server rejects is reported and does not block the others.
+//! 4. Pruning deletes only objects that hold no data. StatefulSets and volume claims are deleted by
+//!    their own steps, and Secrets never.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -29,7 +29,7 @@ use super::build::{Object, Objects};
 use super::observed::{Kind, Observed, VolumeMark};
 use super::status::Applied;
 
-/// Kinds that the sweep may delete.
+/// The kinds that pruning may delete.
 const SWEPT: [Kind; 5] = [
     Kind::ConfigMap,
     Kind::Deployment,
@@ -38,8 +38,8 @@ const SWEPT: [Kind; 5] = [
     Kind::NetworkPolicy,
 ];
 
-/// Applies the objects of a pass, or nothing when one of their names belongs to somebody else than
-/// `owner`, the UID of the cluster.
+/// Applies `objects`, or nothing if one of their names is taken by an object that `owner`, the
+/// cluster's UID, does not control.
 pub(crate) async fn apply(
     client: &Client,
     namespace: &str,
@@ -70,7 +70,7 @@ pub(crate) async fn apply(
                 applied.stateful_sets.insert(name);
             }
             Ok(()) => {}
-            // Trying again at once changes nothing: the spec, a right or a quota must change first.
+            // An immediate retry cannot help: the spec, a permission or a quota must change first.
             Err(kube::Error::Api(status)) if is_refusal(&status) => {
                 applied.rejected.push(format!("{kind} {name}: {}", status.message));
             }
@@ -81,8 +81,7 @@ pub(crate) async fn apply(
     Ok(applied)
 }
 
-/// Whether the API server understood a request and will not have it. A conflict is somebody else's
-/// write, too many requests are a matter of time.
+/// Whether the API server rejected a request for good. Conflicts and throttling are transient.
 fn is_refusal(status: &kube::core::Status) -> bool {
     (400..500).contains(&status.code) && !matches!(status.code, 409 | 429)
 }
@@ -101,8 +100,8 @@ where
     Ok(())
 }
 
-/// Writes an object; if what somebody else put into it contradicts that, as another port of the
-/// same name does, the whole object is replaced.
+/// Applies an object, or replaces it whole if another manager's fields make the apply invalid, as a
+/// second port with the same name does.
 async fn mend<K>(client: &Client, namespace: &str, object: &K) -> Result<(), kube::Error>
 where
     K: Resource<DynamicType = (), Scope = k8s_openapi::NamespaceResourceScope>
@@ -123,17 +122,17 @@ where
     let manager = Some(keys::MANAGER.to_owned());
     let params = PostParams { field_manager: manager, ..PostParams::default() };
     tracing::info!(name, "replacing an object that was changed by somebody else");
-    // What the spec itself has wrong is refused again, in the same words.
+    // If the spec itself is at fault, the replace fails with the same message.
     api.replace(&name, &params, &whole).await.map(drop)
 }
 
-/// Whether an object goes away with the cluster of a UID.
+/// Whether the object's controller has the given UID.
 fn is_controlled_by(metadata: &ObjectMeta, uid: &str) -> bool {
     let owners = metadata.owner_references.as_deref().unwrap_or_default();
     owners.iter().any(|owner| owner.controller == Some(true) && owner.uid == uid)
 }
 
-/// Looks up every name that this pass uses for the first time.
+/// Looks up every name that the cluster does not own yet, and describes those that are taken.
 async fn find_conflicts(
     client: &Client,
     namespace: &str,
@@ -158,7 +157,7 @@ async fn find_conflicts(
             Object::Deployment(_) => meta::<Deployment>(client, namespace, &name).await?,
             Object::StatefulSet(_) => meta::<StatefulSet>(client, namespace, &name).await?,
         };
-        // One of this cluster that lost its labels gets them back.
+        // An object of this cluster that lost its labels is no conflict; the apply restores them.
         if let Some(metadata) = found.filter(|metadata| !is_controlled_by(metadata, owner)) {
             conflicts.push(describe(kind, &name, &metadata));
         }
@@ -204,7 +203,7 @@ fn describe(kind: Kind, name: &str, metadata: &ObjectMeta) -> String {
     )
 }
 
-/// Deletes what this pass does not want any more.
+/// Deletes owned objects that the plan does not contain.
 async fn sweep(
     client: &Client,
     namespace: &str,
@@ -230,7 +229,7 @@ async fn sweep(
     Ok(())
 }
 
-/// Deletes an object if it is still the one that was seen. Gone or replaced counts as done.
+/// Deletes an object if it still has the given UID. Succeeds if it is gone or was replaced.
 pub(crate) async fn delete<K>(
     client: &Client,
     namespace: &str,
@@ -247,7 +246,7 @@ where
     delete_if::<K>(client, namespace, name, seen).await
 }
 
-/// Deletes an object if it is still as it was seen. If it is not, nothing is done.
+/// Deletes an object if the preconditions hold, and otherwise does nothing.
 pub(crate) async fn delete_if<K>(
     client: &Client,
     namespace: &str,
@@ -269,8 +268,8 @@ where
     }
 }
 
-/// Writes what is known of a store to the claim of its volume. The UID keeps the write from making
-/// a claim that is gone.
+/// Annotates a volume claim with the identity of its store. The UID keeps the apply from recreating
+/// a deleted claim.
 pub(crate) async fn mark_volume(
     client: &Client,
     namespace: &str,
@@ -305,8 +304,8 @@ pub(crate) async fn mark_volume(
     write(client, namespace, &claim).await
 }
 
-/// Contradicts the kubelet that calls a pod ready, so that no client is led there. A kubelet that
-/// lives says so again within seconds, if that is how it is.
+/// Sets a pod's Ready condition to False, which removes it from the Services. A working kubelet
+/// reverts this within seconds if the pod is in fact ready.
 pub(crate) async fn call_unready(
     client: &Client,
     namespace: &str,
@@ -327,7 +326,7 @@ pub(crate) async fn call_unready(
     let api: Api<Pod> = Api::namespaced(client.clone(), namespace);
     tracing::info!(pod, uid, "a node is silent: taking a pod out of the Services");
     match api.patch_status(pod, &params, &Patch::Strategic(patch)).await {
-        // Another pod has its name, or none.
+        // The pod was deleted or replaced.
         Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => Ok(()),
         outcome => outcome.map(drop),
     }

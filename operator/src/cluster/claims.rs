@@ -1,15 +1,11 @@
-//! Makes volume claims anew that ask for what they cannot have, once the spec asks for something
-//! else.
+//! Recreates volume claims that were never bound, after the storage spec has changed.
 //!
-//! Pure. Only before the cluster is initialized, when no claim holds data:
+//! This happens only before the cluster is initialized, when no claim holds data:
+//! 1. A StatefulSet whose claim template differs from the spec is deleted and recreated.
+//! 2. A never-bound claim that is older than its StatefulSet is deleted with its pod and recreated.
 //!
-//! ```text
-//! a StatefulSet with another claim template than the declared one   is deleted, and made anew
-//! a claim that is older than its StatefulSet and was never bound    is deleted with its pod, and made anew
-//! ```
-//!
-//! Invariant: a claim that ever had a volume is never chosen, and looked at once more before it
-//! goes.
+//! Invariant: a claim that ever had a volume is never chosen, and this is checked again just before
+//! the deletion.
 
 use crdb_api::v1alpha1::{CrdbClusterStatus, OperationType, Storage};
 
@@ -18,7 +14,7 @@ use super::plan::{Plan, Step};
 use super::validate::Desired;
 use crate::quantity;
 
-/// Chooses the next slot whose claim is to be made anew.
+/// Chooses the next StatefulSet or claim to recreate.
 pub(super) fn plan_claims(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -54,8 +50,8 @@ pub(super) fn plan_claims(
     }
 }
 
-/// Whether a StatefulSet asks for another volume than the spec does. A size that cannot be compared
-/// is no reason to make anything anew.
+/// Whether a StatefulSet's claim template differs from the spec. A size that cannot be parsed
+/// counts as equal.
 fn differs(claim: Option<&ClaimTemplate>, storage: &Storage) -> bool {
     let Some(claim) = claim else { return !storage.ephemeral };
     let sizes = claim.bytes.zip(quantity::bytes(&storage.data.size.0));

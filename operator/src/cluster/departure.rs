@@ -1,19 +1,20 @@
-//! Decides what is done next about the nodes that are to leave.
+//! Determines the state of each decommission and chooses the next step.
 //!
 //! ```text
-//! Active ── StartDecommission ──▶ Decommissioning ── replicas move ──▶ empty ── Finalize ──▶ Decommissioned
-//!    ▲                                  │                                                        │
-//!    └────────── Recommission ──────────┘                    RemoveSlot ──▶ DeleteVolume (if the policy says so)
+//! Active --StartDecommission--> Decommissioning --(no replicas) Finalize--> Decommissioned
+//!    ^                                |                                           |
+//!    +--------- Recommission ---------+         RemoveSlot, then DeleteVolume if the policy says so
 //! ```
 //!
-//! Pure. What the database refuses changes nothing here either: its words are reported.
+//! If the database refuses a decommission, nothing changes and its reason is reported.
 //!
 //! Invariants:
-//! 1. at most `maxParallel` nodes move replicas at a time, all in one zone. A node that is blocked,
-//!    stalled or waits to be finalized holds up no other;
-//! 2. a slot is removed only when its volume is marked as that of a node that left, so that no
-//!    later pass takes it for a member's;
-//! 3. a volume is deleted only if the policy said so when its node left, and says so now.
+//! 1. At most `maxParallel` nodes move replicas at a time, all in one zone. A node that is blocked,
+//!    stalled or awaiting finalization does not hold up the others.
+//! 2. A slot is removed only after its volume is marked as decommissioned, so that no later
+//!    reconcile mistakes the volume for a member's.
+//! 3. A volume is deleted only if the policy said Delete when its node was decommissioned and still
+//!    does.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +29,7 @@ use super::plan::{Plan, Step, knows_members};
 use super::slots::{Cause, Departure};
 use super::validate::Desired;
 
-/// Finds the state of every departure, and the next step if there is none yet.
+/// Sets the state of every decommission, and chooses a step if the plan has none yet.
 pub(super) fn plan_departures(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -69,13 +70,13 @@ pub(super) fn plan_departures(
     }
     steps.extend(disposal(desired, observed, plan));
     if plan.step == Step::None {
-        // A user who changed their mind is heard first.
+        // Cancelling a decommission takes priority over advancing one.
         let first = steps.iter().position(|step| matches!(step, Step::Recommission { .. }));
         plan.step = steps.into_iter().nth(first.unwrap_or(0)).unwrap_or_default();
     }
 }
 
-/// The moving node that `next` has to wait for.
+/// Returns the running decommission that `next` has to wait for, if any.
 fn ahead_of<'a>(
     desired: &Desired,
     moving: &'a [Departure],
@@ -91,7 +92,7 @@ fn ahead_of<'a>(
     })
 }
 
-/// Whether replicas of the node are on the move, or about to be.
+/// Whether the node's replicas are moving or about to move.
 fn moves(observed: &Observed, departure: &Departure) -> bool {
     let member = departure.node_id.and_then(|id| node(observed, id));
     if member.is_none_or(|member| member.membership != Membership::Decommissioning) {
@@ -112,7 +113,7 @@ fn node(observed: &Observed, node_id: u32) -> Option<&MemberView> {
     observed.view()?.nodes.iter().find(|node| node.node_id == node_id)
 }
 
-/// The step that removes the slot of a node that left, once its volume is marked.
+/// Returns the step that removes a decommissioned node's slot, once its volume is marked.
 fn removal_of_gone(observed: &Observed, slot: &SlotName) -> Option<Step> {
     let marked = observed.volumes.get(slot).is_none_or(|volume| volume.mark.is_abandoned());
     let view = observed.slots.get(slot).filter(|_| marked)?;
@@ -124,7 +125,7 @@ fn removal_of_gone(observed: &Observed, slot: &SlotName) -> Option<Step> {
     })
 }
 
-/// The step that deletes the volume of a node that left, if that is the policy.
+/// Returns the step that deletes a decommissioned node's volume, if the policy says so.
 fn disposal(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Step> {
     if desired.spec.deletion_policy.when_decommissioned != VolumePolicy::Delete {
         return None;
@@ -149,14 +150,14 @@ fn disposal(desired: &Desired, observed: &Observed, plan: &Plan) -> Option<Step>
     })
 }
 
-/// What the next act for one node depends on.
+/// The inputs for choosing the next step of one decommission.
 struct Pass<'a> {
     status: &'a CrdbClusterStatus,
     observed: &'a Observed,
     plan: &'a Plan,
-    /// Slots whose nodes are to leave.
+    /// The slots whose nodes are to be decommissioned.
     leaving: &'a BTreeSet<SlotName>,
-    /// The node that leaves now; the others wait for it.
+    /// The name of the node whose decommission must finish first.
     busy: Option<&'a str>,
 }
 
@@ -182,7 +183,7 @@ impl Pass<'_> {
         }
     }
 
-    /// A slot that was made and is not wanted any more before its node joined.
+    /// Handles a slot that became unwanted before its node joined the cluster.
     fn never_joined(&self, departure: &Departure) -> Next {
         let wait = |text: &str| (State::Preflight, text.to_owned(), None);
         let bootstraps = self.status.operation.as_ref();
@@ -213,7 +214,7 @@ impl Pass<'_> {
         (State::RemovingSlot, "it never joined; its StatefulSet goes".to_owned(), step)
     }
 
-    /// Whether a member may begin to leave.
+    /// Decides whether an active node may start decommissioning.
     fn start(&self, departure: &Departure, member: &MemberView) -> Next {
         let wait = |text: String| (State::Preflight, text, None);
         if let Some(text) = &departure.kept {
@@ -246,7 +247,7 @@ impl Pass<'_> {
             return wait("the database does not say whether it can leave".to_owned());
         };
         let told = removal.status.messages.join("; ");
-        // Ranges of a node that is down may wait for its departure to get their replicas.
+        // Only live nodes wait: repairing the ranges of a down node may require its decommission.
         if removal.in_repair > 0 && member.liveness == Liveness::Live {
             let text = format!("ranges that lack replicas get them first: {}", removal.in_repair);
             return wait(text);
@@ -259,7 +260,7 @@ impl Pass<'_> {
         (State::Preflight, told, Some(Step::StartDecommission { slot, node_id, generation }))
     }
 
-    /// What is missing of the node that takes the place of one that leaves.
+    /// Returns why the replacement of a node is not ready yet, or `None` if it is.
     fn replacement(&self, departure: &Departure) -> Option<String> {
         let pool = &departure.slot.pool;
         let slots = self.plan.slots.iter().map(|planned| &planned.slot);
@@ -267,13 +268,13 @@ impl Pass<'_> {
         let lost = departure.cause == Cause::Lost;
         let missing = staying.find(|slot| {
             let member = self.observed.member(slot);
-            // A lost node does not wait until others that are down are back.
+            // A lost node does not wait for other down nodes to return.
             member.is_none_or(|node| !lost && node.liveness != Liveness::Live)
         });
         missing.map(|slot| format!("{slot} has to be there first"))
     }
 
-    /// How far a node is that gives its replicas away.
+    /// Handles a node that is already decommissioning.
     fn on_the_way(&self, departure: &Departure, node_id: u32) -> Next {
         let Some(progress) = self.observed.progress.get(&node_id) else {
             let text = "the database does not say how far it is".to_owned();

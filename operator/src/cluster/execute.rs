@@ -1,12 +1,14 @@
-//! Does the one step that was planned and recorded. No choices are made here, but what cannot be
-//! taken back is looked at once more: the picture that the plan rests on may be old.
+//! Executes the planned step.
+//!
+//! This module makes no decisions. But the plan may rest on stale observations, so the
+//! preconditions of an irreversible deletion are read and checked again just before it.
 //!
 //! Invariants:
-//! 1. a StatefulSet is deleted only when the database, asked at this moment, says that its node is
-//!    decommissioned and has no replica, or that it has no such node, and that no other has joined
-//!    there;
-//! 2. a volume claim is deleted only when besides that the claim, read at this moment, is marked as
-//!    that node's, nothing runs on it, and it does not change before it is gone.
+//! 1. A StatefulSet is deleted only if the database confirms at that moment that the slot's node is
+//!    decommissioned and has no replicas, or never joined, and that no other node has joined in the
+//!    slot.
+//! 2. A volume claim is deleted only if, in addition, a fresh read shows it marked as that node's,
+//!    no pod uses it, and it does not change before the deletion.
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::Membership;
@@ -22,24 +24,24 @@ use super::observed::Observed;
 use super::plan::Step;
 use crate::admin::{CallError, NodeAdmin, Target};
 
-/// A step that came to nothing; the next pass plans anew.
+/// The error for a failed step. The next reconcile plans again.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ExecuteError {
-    /// The node refused or did not answer.
+    /// A node refused the call or did not respond.
     #[error(transparent)]
     Node(#[from] CallError),
-    /// The API server refused.
+    /// The API server failed or refused a request.
     #[error("Kubernetes API: {}", super::told(.0))]
     Kube(#[from] kube::Error),
-    /// Nobody can be asked.
+    /// No node is reachable.
     #[error("no node of the database answers")]
     Silent,
-    /// What was planned does not hold any more.
+    /// A precondition of the planned deletion does not hold.
     #[error("nothing is deleted: {0}")]
     Outdated(String),
 }
 
-/// What a step is done with.
+/// The clients and the observation with which steps are executed.
 pub(crate) struct Hands<'a> {
     pub(crate) client: &'a Client,
     pub(crate) admin: &'a NodeAdmin,
@@ -104,7 +106,7 @@ impl Hands<'_> {
         }
     }
 
-    /// Has the nodes that rest go on with it, all of those that can.
+    /// Renews the drain of each node, continuing after errors.
     pub(crate) async fn renew_drains(&self, nodes: &[u32]) -> Result<(), ExecuteError> {
         let mut all = Ok(());
         for node in nodes {
@@ -114,8 +116,7 @@ impl Hands<'_> {
         all
     }
 
-    /// Takes a pod down if the disruption budget has room for it; if it has not, the next pass
-    /// tries again.
+    /// Evicts a pod if the disruption budget allows it. Otherwise the next reconcile tries again.
     async fn evict(&self, name: &str, uid: &str) -> Result<(), ExecuteError> {
         let seen = Preconditions { uid: Some(uid.to_owned()), resource_version: None };
         let delete = DeleteParams { preconditions: Some(seen), ..DeleteParams::default() };
@@ -145,14 +146,15 @@ impl Hands<'_> {
         Ok(self.admin.change_membership(&target, node_id, to, generation).await?)
     }
 
-    /// Has the database say, from what is stored, that a node left and that no range needs it.
+    /// Checks against the database's stored state that a node is decommissioned and has no
+    /// replicas.
     async fn check_left(&self, node_id: u32) -> Result<(), ExecuteError> {
         let (membership, progress) = self.admin.progress(&self.speaker()?, node_id).await?;
         locks::has_left(node_id, membership, progress.replicas).map_err(ExecuteError::Outdated)
     }
 
-    /// Has the database say that it has no node in a slot but the one that left. Before it is
-    /// initialized there is none.
+    /// Checks that the slot has no member other than the node `left`. An uninitialized cluster has
+    /// no members.
     async fn check_vacant(&self, slot: &SlotName, left: Option<u32>) -> Result<(), ExecuteError> {
         if self.observed.speaker().is_none() {
             return Ok(());
@@ -161,7 +163,7 @@ impl Hands<'_> {
         locks::is_vacant(slot, left, &members).map_err(ExecuteError::Outdated)
     }
 
-    /// Deletes a claim that waits for its first volume, and its pod, so that both are made anew.
+    /// Deletes a never-bound claim and its pod, so that the StatefulSet recreates both.
     async fn replace_claim(
         &self,
         slot: &SlotName,
@@ -197,7 +199,7 @@ impl Hands<'_> {
         if sets.get_opt(&slot.stateful_set()).await?.is_some()
             || pods.get_opt(&slot.pod()).await?.is_some()
         {
-            // Its pod takes its time to stop; the next pass tries again.
+            // The pod is still terminating; the next reconcile tries again.
             tracing::debug!(claim = name, "the volume is still in use");
             return Ok(());
         }
@@ -208,8 +210,8 @@ impl Hands<'_> {
         let members = self.admin.members(&self.speaker()?).await?;
         locks::is_disposable(&found, uid, (node_id, store_uuid), &members)
             .map_err(ExecuteError::Outdated)?;
-        // The last question: a node can be taken back as long as its process lives, and none does
-        // now.
+        // Checked last: a node can be recommissioned only while its process runs, and its pod is
+        // gone by now.
         self.check_left(node_id).await?;
         tracing::info!(claim = name, uid, node_id, "deleting the volume of a node that left");
         let seen =

@@ -1,14 +1,14 @@
-//! What is looked at once more before something goes that cannot be brought back.
+//! Preconditions that are checked again just before an irreversible deletion.
 //!
-//! Pure. The picture that a plan rests on may be old: a pass that deletes reads anew, and these
-//! judge what was read.
+//! A plan may rest on stale observations. The caller therefore reads the current state and passes
+//! it to these functions, whose errors say which precondition failed.
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::Membership;
 
 use super::observed::{MemberView, VolumeView};
 
-/// Whether a node has left, and no range needs it; else why not.
+/// Checks that a node is decommissioned and has no replicas.
 pub(super) fn has_left(node_id: u32, membership: Membership, replicas: u64) -> Result<(), String> {
     if membership == Membership::Decommissioned && replicas == 0 {
         return Ok(());
@@ -16,8 +16,8 @@ pub(super) fn has_left(node_id: u32, membership: Membership, replicas: u64) -> R
     Err(format!("n{node_id} is {} and has {replicas} replicas", membership.as_str()))
 }
 
-/// Whether no member has the place of a slot, but for `left`: of that one it is known that it has
-/// left, also while the nodes still tell of it as a member.
+/// Checks that no member occupies `slot`. The node `left` is exempt: it is known to be
+/// decommissioned, even if the nodes' caches still list it as a member.
 pub(super) fn is_vacant(
     slot: &SlotName,
     left: Option<u32>,
@@ -32,8 +32,8 @@ pub(super) fn is_vacant(
     here.map_or(Ok(()), |node| Err(format!("n{} has joined in {slot}", node.node_id)))
 }
 
-/// Whether a claim is the one that was seen, marked as the volume of a node that left, and meant to
-/// be deleted with it.
+/// Checks that a claim still has the planned UID, and is marked as the volume of the decommissioned
+/// node and for deletion.
 pub(super) fn is_disposable(
     claim: &VolumeView,
     uid: &str,
@@ -81,7 +81,7 @@ mod tests {
         };
         use Membership::{Active, Decommissioned, Decommissioning};
         assert_eq!(is_vacant(&slot, Some(3), &[node(3, Decommissioned)]), Ok(()));
-        // What nodes tell from memory may be old.
+        // The membership that nodes report from their caches may be stale.
         assert_eq!(is_vacant(&slot, Some(3), &[node(3, Decommissioning)]), Ok(()));
         let joined = Err("n6 has joined in prod-a-3".to_owned());
         assert_eq!(is_vacant(&slot, Some(3), &[node(3, Decommissioned), node(6, Active)]), joined);

@@ -1,22 +1,20 @@
-//! Tells nodes that are lost from nodes that are down.
+//! Distinguishes lost nodes from nodes that are merely down.
 //!
-//! Pure. The database says for how long it has not heard of a node, Kubernetes why it may not come
-//! back:
+//! The database reports how long a node has been down, and Kubernetes shows why it may not return:
+//! - **Lost volume:** another node has taken the slot, or the claim is gone or has lost its volume.
+//!   The data is gone.
+//! - **Lost machine:** the pod's kubelet is unresponsive, or the pod is unschedulable. The data may
+//!   be intact.
 //!
-//! ```text
-//! volume    another node has its place, or its claim is gone or has lost its volume: the data is gone
-//! machine   the kubelet of its pod is silent, or no machine fits its pod: the data may be intact
-//! ```
-//!
-//! What it is not: a judge of processes that end again and again. A new node would end as they do.
+//! A crash-looping node is not lost, because its replacement would crash in the same way.
 //!
 //! Invariants:
-//! 1. a node that is given up has been away for the whole grace period, as a database says of which
-//!    more than half of the nodes are alive. Whether ranges can do without it is judged as for any
-//!    node that leaves;
-//! 2. a node that spec.maintenance names is expected back;
-//! 3. a node that was given up and has begun to leave goes on, also if it returns: another one has
-//!    its place.
+//! 1. A lost node is decommissioned only after it has been down for the whole grace period,
+//!    according to a cluster in which more than half of the nodes are live. The usual preflight
+//!    check decides whether its ranges can do without it.
+//! 2. A node listed in `spec.maintenance` is expected to return.
+//! 3. Once started, the decommission of a lost node continues even if the node returns, because it
+//!    has been replaced.
 
 use std::time::Duration;
 
@@ -26,21 +24,21 @@ use crdb_api::v1alpha1::{AutoReplace, CrdbClusterStatus, Liveness, Membership};
 use super::observed::{ClusterView, MemberView, Observed, TroubleKind};
 use super::validate::Desired;
 
-/// A node that does not come back by itself.
+/// A node that is not expected to return without intervention.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Loss {
     pub(crate) node_id: u32,
-    /// The slot that it has, or had.
+    /// The node's current or former slot.
     pub(crate) slot: SlotName,
-    /// Whether the slot is still its own.
+    /// Whether the node still occupies the slot.
     pub(crate) holds_slot: bool,
-    /// Whether it is to leave.
+    /// Whether the policy says to decommission the node now.
     pub(crate) given_up: bool,
-    /// Why it is lost, and what becomes of it.
+    /// The reason for the loss and the action that follows, for the status.
     pub(crate) message: String,
 }
 
-/// Finds the nodes that are lost.
+/// Returns the lost nodes.
 pub(super) fn losses(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -67,14 +65,14 @@ pub(super) fn losses(
     members.filter_map(loss).collect()
 }
 
-/// Whether a node is on its way out because it was lost.
+/// Whether a node is already decommissioning because it was lost.
 fn was_given_up(status: &CrdbClusterStatus, node: &MemberView) -> bool {
     let rows = status.node_rows.iter().filter(|row| row.node_id == Some(node.node_id));
     let mut told = rows.filter_map(|row| row.decommission.as_ref());
     node.membership == Membership::Decommissioning && told.any(|found| found.lost)
 }
 
-/// Why a node does not come back by itself, and whether its data is gone for certain.
+/// Returns whether a node's data is certainly gone and why it is lost, or `None` if it is not.
 fn reason(
     desired: &Desired,
     observed: &Observed,
@@ -100,14 +98,14 @@ fn reason(
         let machine = pod.machine.as_deref().unwrap_or("unknown");
         return Some((false, format!("its machine {machine} does not answer")));
     }
-    // For a while that is what a machine does that is taken out of use, to come back.
+    // A pod is also unschedulable while its machine is cordoned for maintenance, so wait first.
     let grace = Duration::from_secs(u64::from(desired.spec.node_loss.grace_seconds));
     let trouble = pod.trouble.as_ref().filter(|_| node.away >= grace)?;
     (trouble.kind == TroubleKind::Unschedulable)
         .then(|| (false, format!("{}{})", SCHEDULER.0, trouble.message)))
 }
 
-/// Whether a lost node is given up, and what becomes of it.
+/// Applies `spec.nodeLoss`: returns whether to decommission a lost node now, and an explanation.
 fn fate(
     desired: &Desired,
     view: &ClusterView,
@@ -125,7 +123,7 @@ fn fate(
         AutoReplace::Always => true,
     };
     if !covered {
-        // Without it the pool would have one node less from then on.
+        // Without --replace the pool would permanently have one node fewer.
         let more = if view.has_successor(node) { "" } else { " --replace" };
         let policy = policy.auto_replace.as_str();
         let text = format!(
@@ -150,20 +148,20 @@ fn is_in_maintenance(desired: &Desired, view: &ClusterView, node: &MemberView) -
     entries.any(|it| it.node_id == node.node_id && it.cluster_id == view.cluster_id)
 }
 
-/// Whether a node is away and may come back, so that a pool with too many nodes keeps another one
-/// for it. Once the grace period is over it is the first to go there, whatever the policy says of
-/// replacements: it needs none.
+/// Whether a node is down but may return, in which case a shrinking pool keeps a live node in its
+/// stead. After the grace period the down node is the first to be removed, regardless of
+/// `autoReplace`, because it needs no replacement.
 pub(super) fn may_return(desired: &Desired, view: &ClusterView, node: &MemberView) -> bool {
     let grace = Duration::from_secs(u64::from(desired.spec.node_loss.grace_seconds));
     let expected = node.away < grace || view.is_outage() || is_in_maintenance(desired, view, node);
     node.liveness != Liveness::Live && expected
 }
 
-/// What stands around the scheduler's words in the message of a loss.
+/// The text before and after the scheduler's message within a loss message.
 const SCHEDULER: (&str, &str) = ("no machine fits its pod (", "); ");
 
-/// What a message says of lost nodes without the scheduler's words, which change with each machine
-/// that comes or goes.
+/// Strips the scheduler's messages from a loss message. They change whenever a machine is added or
+/// removed.
 pub(super) fn without_scheduler(message: &str) -> String {
     let mut parts = message.split(SCHEDULER.0);
     let first = parts.next().unwrap_or_default().to_owned();
@@ -171,8 +169,8 @@ pub(super) fn without_scheduler(message: &str) -> String {
     first + &rest.collect::<String>()
 }
 
-/// Pods that Kubernetes leads clients to although the database has not heard of their nodes, with
-/// their UIDs. A kubelet that knows better says so within seconds.
+/// Returns the slots and UIDs of pods that are Ready although the database considers their nodes
+/// not live. They are marked unready; a working kubelet reverts that within seconds.
 pub(super) fn unheard(observed: &Observed) -> Vec<(SlotName, String)> {
     let Some(view) = observed.view().filter(|view| !view.is_outage()) else { return Vec::new() };
     let silent = |slot: &SlotName| {

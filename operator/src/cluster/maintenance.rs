@@ -1,13 +1,12 @@
-//! Has nodes rest that spec.maintenance names: they give their leases and clients away, and keep
-//! their data and their votes.
+//! Drains the nodes listed in `spec.maintenance`. They shed leases and SQL clients but keep their
+//! data and votes.
 //!
-//! Pure. The database holds a drain for a limited time only, so that a node serves again when
-//! nobody renews it; each pass does, for those in `drained`.
+//! A drain expires unless it is renewed, so every reconcile renews those in `Plan::drained`.
 //!
 //! Invariants:
-//! 1. a node begins to drain only while every node answers and every range has its replicas;
-//! 2. a drain that somebody else ordered is neither renewed nor ended, nor is that of a node that
-//!    is down: it begins anew when the node is back.
+//! 1. A drain starts only while every node responds and every range is fully replicated.
+//! 2. A drain that the operator did not start is neither renewed nor ended. The drain of a down
+//!    node is not renewed either; it starts again when the node is back.
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{CrdbClusterStatus, Liveness, Membership};
@@ -17,7 +16,7 @@ use super::plan::{Plan, Step, at_rest, silent_slots};
 use super::slots::Departure;
 use super::validate::Desired;
 
-/// Finds the nodes that rest, and the next one that is to, or is not to any more.
+/// Lists the drains to renew, and chooses the next node to drain or undrain.
 pub(super) fn plan_maintenance(
     desired: &Desired,
     status: &CrdbClusterStatus,

@@ -1,7 +1,7 @@
-//! Events of a change of status: transitions only, never per-pass chatter.
+//! Derives Kubernetes events from a change of status.
 //!
-//! One for each situation, and only about those concerned: a node that dies is told of by its own
-//! row, not by each condition that follows from it.
+//! Only transitions produce events, and each incident produces one. For example, a node's failure
+//! is reported once from its row, and not again for every condition that it affects.
 
 use crdb_api::conditions;
 use crdb_api::v1alpha1::{
@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use super::loss::without_scheduler;
 
-/// Something that people should hear about: a condition that changed.
+/// A Kubernetes event to publish for a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Notice {
     pub(crate) warning: bool,
@@ -21,7 +21,7 @@ pub(crate) struct Notice {
     pub(crate) note: String,
 }
 
-/// What to tell about a change of status.
+/// Returns the events for a change of status from `old` to `new`.
 pub(crate) fn notices(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<Notice> {
     let mut notices = Vec::new();
     if let Some(operation) = &new.operation
@@ -66,12 +66,12 @@ pub(crate) fn notices(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<N
     for condition in &new.conditions {
         let before = conditions::find(&old.conditions, &condition.type_);
         let flipped = before.is_none_or(|before| {
-            // What becomes of a lost node is news, each time.
+            // Each change in the handling of a lost node deserves an event.
             let lost = condition.reason == "NodeLost"
                 && without_scheduler(&before.message) != without_scheduler(&condition.message);
             (&before.status, &before.reason) != (&condition.status, &condition.reason) || lost
         });
-        // That all nodes are ready again says that nothing is wrong any more.
+        // The event for Ready already implies that Degraded has cleared.
         let follows = condition.type_ == conditions::DEGRADED
             && condition.status != "True"
             && !(was_ready && conditions::is_true(&new.conditions, conditions::READY));
@@ -82,7 +82,7 @@ pub(crate) fn notices(old: &CrdbClusterStatus, new: &CrdbClusterStatus) -> Vec<N
     notices
 }
 
-/// That the database does not hear of a node any more, unless the operator restarts it.
+/// Returns the event for a node that stopped being live, unless the operator is restarting it.
 fn death(old: &CrdbClusterStatus, new: &CrdbClusterStatus, row: &NodeRow) -> Option<Notice> {
     let is_away = |row: &NodeRow| matches!(row.liveness, Liveness::Suspect | Liveness::Dead);
     let before = old.node_rows.iter().find(|before| before.node_id == row.node_id)?;
@@ -100,7 +100,8 @@ fn death(old: &CrdbClusterStatus, new: &CrdbClusterStatus, row: &NodeRow) -> Opt
     })
 }
 
-/// That a declared zone configuration was written, also to repair drift, or is left alone.
+/// Returns the event for a declared zone configuration that was written (also to repair drift) or
+/// that a user manages.
 fn zone_change(old: &CrdbClusterStatus, row: &ZoneStatus) -> Option<Notice> {
     let before = old.zone_configs.iter().find(|before| before.target == row.target);
     let entered = before.is_none_or(|before| before.state != row.state);
@@ -123,14 +124,14 @@ fn node(operation: &Operation) -> String {
 fn notice(condition: &Condition, first: bool) -> Option<Notice> {
     let holds = condition.status == "True";
     let (warning, told) = match condition.type_.as_str() {
-        // Why it does not hold is told by others.
+        // Other conditions report why the cluster is not ready.
         conditions::READY => (condition.reason == "SpecInvalid", holds),
         conditions::AVAILABLE => (!holds, holds || !first),
         conditions::DEGRADED if condition.reason == "NodeDown" => (true, false),
         conditions::DEGRADED => (holds, holds || !first),
         conditions::INITIALIZED => (false, holds),
         conditions::DECOMMISSIONING => {
-            // What goes on by itself is told by the operations.
+            // Normal progress is reported by the events of the operations.
             let reason = condition.reason.as_str();
             let stuck = ["Blocked", "Stalled", "StaleIntent"].contains(&reason);
             (stuck, stuck || reason == "AwaitingFinalize")
@@ -147,7 +148,7 @@ fn notice(condition: &Condition, first: bool) -> Option<Notice> {
         }
         _ => (false, false),
     };
-    // A summary that repeats another condition's news would only be noise.
+    // A pause is not worth an event.
     let told = told && !(condition.type_ == conditions::READY && condition.reason == "Paused");
     let note = if condition.message.is_empty() {
         format!("{} is {}", condition.type_, condition.status)

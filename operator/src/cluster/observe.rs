@@ -26,7 +26,7 @@ use super::trouble::trouble_of;
 use crate::admin::{NodeAdmin, Target};
 use crate::quantity;
 
-/// How many nodes are asked at a time.
+/// The maximum number of concurrent status requests.
 const ASKED_AT_ONCE: usize = 16;
 
 /// How long a pod has to be Ready before the next one is restarted.
@@ -35,7 +35,7 @@ const STEADY_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_secs(10);
 /// How long a kubelet may take to contradict what is not so, and to end a pod beyond its time.
 const SILENT_AFTER: jiff::SignedDuration = jiff::SignedDuration::from_secs(15);
 
-/// Whose objects are read.
+/// The identity of the cluster whose objects are read.
 pub(crate) struct Subject<'a> {
     pub(crate) name: &'a str,
     pub(crate) namespace: &'a str,
@@ -63,7 +63,7 @@ pub(crate) async fn observe(
     note_owned(owned, subject, Kind::PodDisruptionBudget, &budgets);
     note_owned(owned, subject, Kind::ConfigMap, &list::<ConfigMap>(client, subject).await?);
     note_owned(owned, subject, Kind::Deployment, &list::<Deployment>(client, subject).await?);
-    // By their owner alone: a slot that lost its labels is still one, and gets them back.
+    // Selected by owner, not by label, so that a slot whose labels were removed is still found.
     let sets: Api<StatefulSet> = Api::namespaced(client.clone(), subject.namespace);
     let sets = sets.list(&ListParams::default()).await?.items;
     note_owned(owned, subject, Kind::StatefulSet, &sets);
@@ -94,7 +94,7 @@ pub(crate) async fn observe(
     for (slot, claim) in claims(client, subject).await? {
         observed.volumes.insert(slot, volume_view(&claim));
     }
-    // The claim of a slot is the one of its name, whether it has kept its labels or not.
+    // A slot's claim is identified by name, even if its labels were removed.
     let claims: Api<PersistentVolumeClaim> = Api::namespaced(client.clone(), subject.namespace);
     for set in sets.iter().filter(|set| set.spec.volume_claim_templates.is_some()) {
         let slot = SlotName::from_stateful_set(subject.name, &set.name_any());
@@ -126,7 +126,7 @@ where
     Ok(api.list(&params).await?.items)
 }
 
-/// The volume claims that have both the labels and the name of one of the cluster's slots.
+/// Lists the volume claims that have both the labels and the name of one of the cluster's slots.
 pub(super) async fn claims(
     client: &Client,
     subject: &Subject<'_>,
@@ -162,7 +162,7 @@ fn revision_of(metadata: &ObjectMeta) -> String {
     annotation(metadata, keys::ANNOTATION_REVISION)
 }
 
-/// The value of an annotation; empty if it is not there.
+/// Returns the value of an annotation, or an empty string.
 fn annotation(metadata: &ObjectMeta, key: &str) -> String {
     metadata.annotations.as_ref().and_then(|all| all.get(key)).cloned().unwrap_or_default()
 }
@@ -219,9 +219,9 @@ fn claim_template(set: &StatefulSet) -> Option<ClaimTemplate> {
     })
 }
 
-/// Whether the kubelet of a pod's machine is silent. It looks after its pods every ten seconds:
-/// that one whose containers it called ready is not Ready, it would contradict; and one that had to
-/// end by now, it would have ended.
+/// Whether the pod's kubelet is unresponsive. A kubelet syncs its pods every ten seconds, so a
+/// working one would have reset Ready on a pod whose containers are ready, and would have finished
+/// an overdue deletion.
 fn is_unattended(pod: &Pod, conditions: &[PodCondition], now: &Time) -> bool {
     let find = |type_: &str, status: &str| {
         conditions.iter().find(|found| found.type_ == type_ && found.status == status)
@@ -240,7 +240,7 @@ pub(super) fn volume_view(claim: &PersistentVolumeClaim) -> VolumeView {
     VolumeView {
         uid: claim.uid().unwrap_or_default(),
         bound: phase == Some("Bound"),
-        // The annotation stays, whatever becomes of the volume.
+        // The bind-completed annotation remains even if the volume is lost later.
         never_bound: phase == Some("Pending")
             && claim.spec.as_ref().is_none_or(|spec| spec.volume_name.is_none())
             && !annotations.contains_key("pv.kubernetes.io/bind-completed")

@@ -1,7 +1,7 @@
-//! What one pass saw of a cluster: Kubernetes objects and the nodes' own answers.
+//! The observed state of a cluster: its Kubernetes objects and the responses of its nodes.
 //!
-//! Plain data, so that plan, build and status can be tested without a cluster. Filled by
-//! [`super::observe`], read only.
+//! This is plain data. The operator fills it in at the start of a reconcile and never changes it
+//! afterwards; tests construct it without a cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,7 +12,7 @@ use crdb_api::v1alpha1::{Liveness, Membership, RemovalStatus, ZoneStatus};
 
 use super::balancer::BalancerView;
 
-/// Kinds of the objects that the operator makes.
+/// The kinds of object that the operator creates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Kind {
     ServiceAccount,
@@ -31,36 +31,37 @@ impl fmt::Display for Kind {
     }
 }
 
-/// Everything one pass saw.
+/// Everything that one reconcile observed.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Observed {
-    /// Objects whose controller is this cluster, with their UID.
+    /// The UIDs of the objects that this cluster controls, by kind and name.
     pub(crate) owned: BTreeMap<(Kind, String), String>,
     /// Slots that have a StatefulSet of this cluster.
     pub(crate) slots: BTreeMap<SlotName, SlotView>,
     /// Volume claims that carry this cluster's labels.
     pub(crate) volumes: BTreeMap<SlotName, VolumeView>,
-    /// Slots without a StatefulSet whose pod has still to end.
+    /// Slots whose StatefulSet is gone but whose pod is still terminating.
     pub(crate) ending: BTreeSet<SlotName>,
-    /// What each asked node answered.
+    /// The status response of each node whose container is running.
     pub(crate) answers: BTreeMap<SlotName, Answer>,
-    /// For how long ranges have been said to lack a quorum.
+    /// The time for which some ranges have been reported as unavailable.
     pub(crate) unavailable_for: Duration,
-    /// Address that the cloud gave the SQL Service.
+    /// The address that the cloud provider assigned to the SQL Service.
     pub(crate) external_address: Option<String>,
-    /// The proxies, and what else the load balancer depends on.
+    /// The state of the load balancer.
     pub(crate) balancer: BalancerView,
-    /// State of the zone configurations; none if the database could not tell.
+    /// The zone configurations, or `None` if they could not be read.
     pub(crate) zone_configs: Option<Vec<ZoneStatus>>,
-    /// Whether nodes could leave, by node id.
+    /// The results of the decommission preflight check, by node id.
     pub(crate) removals: BTreeMap<u32, Removal>,
-    /// How far nodes are on their way out, by node id.
+    /// The progress of decommissioning nodes, by node id.
     pub(crate) progress: BTreeMap<u32, Progress>,
 }
 
 impl Observed {
-    /// Has the marks of volumes tell who left, where nodes have started too lately to know. When
-    /// all started at once, those that left long ago would get their slots back otherwise.
+    /// Fills in decommissioned memberships from volume marks, for nodes whose liveness records the
+    /// responder has not read yet. Otherwise, after a restart of all nodes, the slots of
+    /// long-decommissioned nodes would be recreated.
     pub(crate) fn recall_who_left(&mut self) {
         let left =
             self.volumes.values().map(|volume| &volume.mark).filter(|mark| {
@@ -77,22 +78,24 @@ impl Observed {
         }
     }
 
-    /// Treats a node as moving if its last replica left after `second` (since the Unix epoch). The
-    /// database reports a stall after one minute; a cluster's policy may be more patient.
+    /// Ignores stalls that began after `second` (Unix time). The database reports a stall after one
+    /// minute, but a cluster's policy may allow longer.
     pub(crate) fn ignore_stalls_after(&mut self, second: i64) {
         for progress in self.progress.values_mut() {
             progress.stalled_since.take_if(|since| *since > second);
         }
     }
 
-    /// The cluster as the node sees it that speaks for all.
+    /// Returns the cluster as the gateway node sees it.
     pub(crate) fn view(&self) -> Option<&ClusterView> {
         self.speaker().map(|(_, view)| view)
     }
 
-    /// The node that speaks for all, and the cluster as it sees it. A node that stays knows more
-    /// than one that leaves, and than one that has left, to which the others do not talk any more.
-    /// Of those that stay it is the one that sees the most living nodes; ties go to the first slot.
+    /// Returns the gateway node, which receives this reconcile's admin calls, and its view of the
+    /// cluster.
+    ///
+    /// Active nodes are preferred to decommissioning ones, and those to decommissioned ones, which
+    /// the others ignore. Next comes the node that sees the most live nodes, then the first slot.
     pub(crate) fn speaker(&self) -> Option<(&SlotName, &ClusterView)> {
         let all = self.answers.values().filter_map(Answer::view).flat_map(|view| &view.nodes);
         let (mut leaving, mut gone) = (BTreeSet::new(), BTreeSet::new());
@@ -114,7 +117,7 @@ impl Observed {
         best.map(|(_, speaker)| speaker)
     }
 
-    /// The node in a slot, as the database knows it.
+    /// Returns the database's record of the node in a slot.
     pub(crate) fn member(&self, slot: &SlotName) -> Option<&MemberView> {
         let view = self.view()?;
         if let Some(Answer::Member { store_uuid, .. }) = self.answers.get(slot) {
@@ -124,7 +127,7 @@ impl Observed {
         if let Some(store) = volume {
             return view.by_store(store);
         }
-        // A node with a new store has the address of the one before it, and a higher id.
+        // A node with a new store has its predecessor's address and a higher id.
         let here = view.nodes.iter().filter(|node| {
             SlotName::from_address(&slot.cluster, &node.address).as_ref() == Some(slot)
         });
@@ -132,18 +135,18 @@ impl Observed {
     }
 }
 
-/// Whether a node could leave.
+/// The result of the decommission preflight check for one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Removal {
-    /// The answer, as it is reported.
+    /// The verdict and its reasons, as the status reports them.
     pub(crate) status: RemovalStatus,
-    /// Membership that the answer rests on.
+    /// The membership generation on which the verdict is based.
     pub(crate) generation: u64,
-    /// Ranges that are being repaired; what they look like then is what counts.
+    /// The number of ranges under repair, which may still change the verdict.
     pub(crate) in_repair: u64,
 }
 
-/// How far a node is on its way out.
+/// The progress of a decommissioning node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
     pub(crate) replicas: u64,
@@ -151,13 +154,13 @@ pub(crate) struct Progress {
     pub(crate) start_replicas: u64,
     pub(crate) bytes_per_second: u64,
     pub(crate) eta_seconds: u64,
-    /// Seconds since the Unix epoch.
+    /// The start of a stall in Unix seconds, if replicas have stopped moving.
     pub(crate) stalled_since: Option<i64>,
-    /// What is in the way, in words.
+    /// The reasons why replicas cannot move.
     pub(crate) blockers: Vec<String>,
 }
 
-/// What a StatefulSet asks of the volume of its pod.
+/// The volume claim template of a StatefulSet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClaimTemplate {
     pub(crate) class: Option<String>,
@@ -167,15 +170,15 @@ pub(crate) struct ClaimTemplate {
 /// A slot's StatefulSet and pod.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct SlotView {
-    /// UID of the StatefulSet, the precondition of deleting it.
+    /// The StatefulSet's UID, used as the precondition for deleting it.
     pub(crate) uid: String,
     /// Revision of the StatefulSet's template.
     pub(crate) revision: String,
-    /// The restart that the template asks for; empty if for none.
+    /// The restart request in the pod template, or empty.
     pub(crate) restart: String,
-    /// What the StatefulSet asks of the volume; none if the data lives in the pod.
+    /// The volume claim template, or `None` for ephemeral storage.
     pub(crate) claim: Option<ClaimTemplate>,
-    /// When the StatefulSet was made, in seconds since the Unix epoch.
+    /// The StatefulSet's creation time in Unix seconds.
     pub(crate) created: i64,
     /// The slot's pod.
     pub(crate) pod: Option<PodView>,
@@ -184,15 +187,15 @@ pub(crate) struct SlotView {
 /// A slot's pod.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct PodView {
-    /// UID, the precondition of deleting it.
+    /// The pod's UID, used as the precondition for deleting it.
     pub(crate) uid: String,
-    /// Revision of the template it was made from.
+    /// The revision of the template from which the pod was created.
     pub(crate) revision: String,
-    /// The restart that it was made for; empty if for none.
+    /// The restart request with which the pod was created, or empty.
     pub(crate) restart: String,
-    /// Machine it runs on.
+    /// The Kubernetes node on which the pod is scheduled.
     pub(crate) machine: Option<String>,
-    /// Address of the pod.
+    /// The pod's IP address.
     pub(crate) ip: Option<String>,
     /// Whether the node's container runs.
     pub(crate) running: bool,
@@ -200,59 +203,59 @@ pub(crate) struct PodView {
     pub(crate) ran: bool,
     /// Whether the pod is Ready.
     pub(crate) ready: bool,
-    /// Whether it has been Ready for long enough to count on it.
+    /// Whether the pod has been Ready for at least `Limits::min_ready`.
     pub(crate) steady: bool,
     /// Whether the pod is being deleted.
     pub(crate) terminating: bool,
-    /// Whether the kubelet of its machine is silent: it lets others contradict it, or has not ended
-    /// the pod in time.
+    /// Whether the kubelet is unresponsive: it has not corrected the pod's Ready condition, or has
+    /// not terminated the pod in time.
     pub(crate) unattended: bool,
-    /// What keeps it from running.
+    /// The failure that keeps the pod from running, if any.
     pub(crate) trouble: Option<Trouble>,
 }
 
-/// What keeps a pod from running, that waiting alone does not cure.
+/// A pod failure that will not resolve by waiting.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Trouble {
-    /// Kind of the trouble.
+    /// The kind of failure.
     pub(crate) kind: TroubleKind,
-    /// Kubernetes' words.
+    /// The details, as Kubernetes reports them.
     pub(crate) message: String,
 }
 
-/// Kind of a pod's trouble.
+/// The kind of a pod failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TroubleKind {
-    /// No machine fits.
+    /// The scheduler finds no machine for the pod.
     Unschedulable,
-    /// The image cannot be had.
+    /// The image cannot be pulled.
     ImagePull,
-    /// The container cannot be made.
+    /// The container cannot be created.
     ContainerConfig,
-    /// The node's process ends again and again.
+    /// The process exits repeatedly.
     CrashLoop,
-    /// It is killed again and again since it uses too much memory.
+    /// The process is repeatedly killed for using too much memory.
     OutOfMemory,
 }
 
 /// A slot's volume claim.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VolumeView {
-    /// UID, the precondition of writing to it.
+    /// The claim's UID, used as the precondition for writing to it.
     pub(crate) uid: String,
     /// Whether a volume is bound to the claim.
     pub(crate) bound: bool,
-    /// Whether it waits for its first volume.
+    /// Whether the claim has never had a volume.
     pub(crate) never_bound: bool,
-    /// When it was made, in seconds since the Unix epoch.
+    /// The claim's creation time in Unix seconds.
     pub(crate) created: i64,
-    /// Whether the volume that was bound to it is gone.
+    /// Whether the claim's bound volume is gone.
     pub(crate) lost: bool,
-    /// The storage class that it asks for.
+    /// The requested storage class.
     pub(crate) class: Option<String>,
     /// Whether the claim is being deleted.
     pub(crate) terminating: bool,
-    /// What is known of the store on it.
+    /// The operator's annotations on the claim.
     pub(crate) mark: VolumeMark,
 }
 
@@ -263,45 +266,45 @@ impl VolumeView {
     }
 }
 
-/// What a volume claim's annotations say about the store on the volume.
+/// The annotations and labels with which the operator identifies the store on a volume claim.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct VolumeMark {
     pub(crate) cluster_id: Option<String>,
     pub(crate) node_id: Option<u32>,
     pub(crate) store_uuid: Option<String>,
     pub(crate) membership: Option<String>,
-    /// Whether the claim has the labels by which it is found.
+    /// Whether the claim has the cluster and slot labels.
     pub(crate) labelled: bool,
     /// Whether deletion of the claim is allowed.
     pub(crate) released: bool,
-    /// Whether the claim was to be deleted with its slot, by the policy of then.
+    /// Whether the policy said to delete the claim at the time its node was decommissioned.
     pub(crate) disposal: bool,
 }
 
-/// Membership, in the mark of a volume, of a node that never joined.
+/// The membership in the volume mark of a node that never joined the cluster.
 pub(crate) const NEVER_JOINED: &str = "NeverJoined";
 
 impl VolumeMark {
-    /// Whether the slot of the volume was given up, since its node left or never joined.
+    /// Whether the volume's node was decommissioned or never joined.
     pub(crate) fn is_abandoned(&self) -> bool {
         let left = Membership::Decommissioned.as_str();
         self.membership.as_deref().is_some_and(|found| found == left || found == NEVER_JOINED)
     }
 }
 
-/// What a node said, or that it said nothing.
+/// A node's response to the status request.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Answer {
-    /// It could not be asked.
+    /// The request failed.
     Unreachable(String),
-    /// It waits for Init.
+    /// The node is waiting for `Init`.
     Uninitialized { store_uuid: String },
-    /// It belongs to a cluster.
+    /// The node belongs to a cluster.
     Member { node_id: u32, store_uuid: String, view: Box<ClusterView> },
 }
 
 impl Answer {
-    /// The cluster as the node sees it.
+    /// Returns the node's view of the cluster, if it is a member.
     pub(crate) fn view(&self) -> Option<&ClusterView> {
         match self {
             Answer::Member { view, .. } => Some(view),
@@ -316,7 +319,8 @@ pub(crate) struct ClusterView {
     pub(crate) cluster_id: String,
     pub(crate) active_version: String,
     pub(crate) nodes: Vec<MemberView>,
-    /// Nodes whose records it has not read since it started: it takes them for members.
+    /// Nodes whose liveness records the responder has not read since it started, and which it
+    /// therefore assumes to be active.
     pub(crate) unread: BTreeSet<u32>,
     pub(crate) ranges: Option<RangeCounts>,
 }
@@ -326,8 +330,8 @@ impl ClusterView {
         self.nodes.iter().filter(|node| node.liveness == Liveness::Live).count()
     }
 
-    /// Whether half of the members or more are away: that is no loss of single nodes, and who is
-    /// left cannot judge who is lost.
+    /// Whether at least half of the members are down. The remaining nodes then cannot judge which
+    /// nodes are lost.
     pub(crate) fn is_outage(&self) -> bool {
         let members = self.nodes.iter().filter(|n| n.membership != Membership::Decommissioned);
         let (away, all) = members.fold((0, 0), |(away, all), node| {
@@ -336,19 +340,19 @@ impl ClusterView {
         away * 2 >= all
     }
 
-    /// Whether another node has had the place of a node since.
+    /// Whether a newer node has taken over the address of `node`.
     pub(crate) fn has_successor(&self, node: &MemberView) -> bool {
         let mut later = self.nodes.iter().filter(|other| other.node_id > node.node_id);
         later.any(|other| other.address == node.address)
     }
 
-    /// Nodes that hold votes or may hold votes.
+    /// Counts the nodes that are not decommissioned, and so may hold votes.
     pub(crate) fn members(&self) -> usize {
         let left = Membership::Decommissioned;
         self.nodes.iter().filter(|node| node.membership != left).count()
     }
 
-    /// The member whose store is the given one.
+    /// Returns the node that has the given store.
     pub(crate) fn by_store(&self, store_uuid: &str) -> Option<&MemberView> {
         self.nodes.iter().find(|node| node.store_uuid == store_uuid)
     }
@@ -362,7 +366,7 @@ pub(crate) struct MemberView {
     pub(crate) store_uuid: String,
     pub(crate) version: String,
     pub(crate) liveness: Liveness,
-    /// For how long nobody has heard of it; zero for one that is alive.
+    /// The time since the node's liveness expired, or zero if it is live.
     pub(crate) away: Duration,
     pub(crate) membership: Membership,
     pub(crate) draining: bool,
@@ -371,7 +375,7 @@ pub(crate) struct MemberView {
     pub(crate) used_bytes: u64,
 }
 
-/// Numbers of ranges.
+/// Cluster-wide range counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RangeCounts {
     pub(crate) total: u64,
@@ -437,7 +441,7 @@ mod tests {
         };
         use Membership::{Active, Decommissioned};
         assert_eq!(told(&[1, 2]), [Active, Decommissioned]);
-        // Read by now: it was taken back, and its volume still says otherwise.
+        // A record that has been read wins: the node was recommissioned, and its mark is stale.
         assert_eq!(told(&[1]), [Active, Active]);
     }
 }

@@ -1,31 +1,32 @@
-//! Decides what one pass does: which slots exist, who the cluster is, and at most one step.
+//! Decides everything that one reconcile does: which slots exist, which cluster id applies, and at
+//! most one disruptive step.
 //!
-//! Pure and deterministic: `plan(desired, status, observed, fresh id)`; the pass executes what is
-//! planned without choosing, and the next pass plans anew. How long something has been so is part
-//! of what was observed.
+//! [`plan`] is deterministic. It reads no clock: elapsed times are part of the observation. The
+//! operator executes the plan without further choices, and the next reconcile plans from scratch.
+//! The stages run in this order, and the first one that needs a step gets it:
 //!
 //! ```text
-//! identity  -> every volume, node and the status must speak of one cluster id, else halt
-//! loss      -> see `loss`: which nodes do not come back, and which of them are given up
-//! slots     -> see `slots`: which there are, and which nodes are to leave
-//! bootstrap -> all initial slots wait for Init: Init on the first slot of the first pool, once
-//! claims    -> see `claims`: a volume claim that asks for what there is not is made anew
-//! repair    -> a pod that is down and whose template is outdated is replaced
-//! departure -> see `departure`: the next act for the nodes that are to leave
-//! maintenance -> see `maintenance`: the next node that is to rest, or to serve again
-//! restart   -> see `restart`: the next pod that was made for an older request
-//! balancer  -> see `balancer`: where the SQL Service leads, and what proxies need
+//! identity      volumes, nodes and status must agree on one cluster id, or the plan halts
+//! loss          which nodes are lost, and which of those to decommission
+//! slots         which slots exist, and which nodes are to be decommissioned
+//! bootstrap     once all initial slots wait for Init, initialize the first slot of the first pool
+//! claims        recreate a never-bound volume claim after the storage spec changed
+//! repair        replace a pod that is down and has an outdated template
+//! decommission  advance or cancel a decommission
+//! maintenance   drain or undrain a node
+//! restart       restart the next pod of a rolling restart
+//! balancer      choose the target of the SQL Service, and configure the proxies
+//! zone_configs  write and discard zone configurations
 //! ```
 //!
 //! Invariants:
-//! 1. no id is ever chosen while a node or a volume of the cluster carries one;
-//! 2. Init is called on one slot only: the slot and its store are recorded before, and neither a
-//!    new store in that slot nor another slot is ever initialized in its place;
-//! 3. slot numbers rise and are never given out twice, whatever was deleted in between; a number is
-//!    given out when the slot's StatefulSet is written, so a refused write plans the same one
-//!    again;
-//! 4. a running pod is taken down only when the database says that its node has left, when it never
-//!    joined and is not wanted any more, or when a restart was asked for.
+//! 1. No cluster id is chosen while a node or a volume of the cluster carries one.
+//! 2. `Init` is called on one slot only. The slot and its store are recorded first, and neither
+//!    another slot nor a new store in that slot is ever initialized instead.
+//! 3. Slot numbers increase and are never reused. A number is consumed only when the slot's
+//!    StatefulSet is written, so after a rejected write the same number is planned again.
+//! 4. A running pod is stopped only if the database says that its node is decommissioned, if it
+//!    never joined and is unwanted, or if a restart was requested.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -48,57 +49,57 @@ use super::restart::plan_restart;
 use super::slots::{Departure, plan_slots};
 use super::validate::Desired;
 
-/// What one pass does.
+/// The decisions of one reconcile.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Plan {
-    /// Every slot whose node belongs to the cluster, those that are to leave included.
+    /// All slots of the cluster, including those that are to be decommissioned.
     pub(crate) slots: Vec<PlannedSlot>,
-    /// Slots that exist and whose node has left for good.
+    /// Slots that still exist although their node is decommissioned.
     pub(crate) gone: Vec<SlotName>,
-    /// Nodes that each pool is to have.
+    /// The target number of nodes, by pool.
     pub(crate) wanted: BTreeMap<String, u32>,
-    /// Nodes that do not come back by themselves.
+    /// The lost nodes.
     pub(crate) losses: Vec<Loss>,
-    /// Pods, with their UIDs, that are not to be called ready any more.
+    /// The slots and UIDs of pods to mark as not ready, because their nodes are not live.
     pub(crate) unheard: Vec<(SlotName, String)>,
-    /// Nodes that are to leave, or that leave.
+    /// The pending and running decommissions.
     pub(crate) departures: Vec<Departure>,
-    /// Entries of spec.decommission that have no effect, and why.
+    /// The reasons why entries of `spec.decommission` are ignored.
     pub(crate) ignored: Vec<String>,
     /// Whether it cannot be told whom an entry of spec.decommission means, so that no slot is
     /// added.
     pub(crate) unclear: bool,
-    /// Highest number given out so far in each pool; a slot that this pass makes counts once its
-    /// StatefulSet is written, or each refused write would use up a number.
+    /// The highest slot number consumed so far, by pool. A new slot counts only once its
+    /// StatefulSet is written; otherwise each rejected write would consume a number.
     pub(crate) last_slots: BTreeMap<String, u32>,
     /// Id of the cluster, if it has one.
     pub(crate) cluster_id: Option<String>,
     /// Whether the cluster was bootstrapped.
     pub(crate) initialized: bool,
-    /// Nodes that may hold votes.
+    /// The number of nodes that may hold votes.
     pub(crate) members: usize,
-    /// Why nothing may be changed.
+    /// The reason why nothing may be changed, if there is one.
     pub(crate) halt: Option<Halt>,
-    /// Slots whose StatefulSet is to be made anew, and not to be written as it is.
+    /// Slots whose StatefulSet is to be deleted and recreated, and so must not be applied.
     pub(crate) remade: BTreeSet<SlotName>,
-    /// The one step of this pass.
+    /// The single disruptive step of this reconcile.
     pub(crate) step: Step,
-    /// Annotations that volumes lack.
+    /// The volume marks to write.
     pub(crate) marks: Vec<(SlotName, VolumeMark)>,
-    /// What the cluster waits for before it is bootstrapped.
+    /// The reason why the bootstrap cannot start yet.
     pub(crate) waiting: Option<String>,
-    /// Nodes that rest, whose drain is to be renewed.
+    /// The nodes under maintenance, whose drains are to be renewed.
     pub(crate) drained: Vec<u32>,
-    /// How far a restart of all nodes is, in words.
+    /// The progress message of a rolling restart.
     pub(crate) restarting: Option<String>,
-    /// What stands between clients and nodes.
+    /// The planned load balancer.
     pub(crate) balancer: BalancerPlan,
-    /// When to look again.
+    /// The delay until the next reconcile, unless the outcome calls for an earlier one.
     pub(crate) recheck_after: Duration,
 }
 
 impl Plan {
-    /// Whether the node in a slot is to leave.
+    /// Whether the spec or the loss policy wants the slot's node decommissioned.
     pub(crate) fn leaves(&self, slot: &SlotName) -> bool {
         self.departures.iter().any(|it| it.holds_slot && it.slot == *slot && it.is_wanted())
     }
@@ -109,7 +110,7 @@ impl Plan {
         self.initialized && self.members > 1
     }
 
-    /// Whether a slot is given up before its node joined.
+    /// Whether a slot is being removed before its node has joined.
     fn never_joins(&self, slot: &SlotName) -> bool {
         self.departures.iter().any(|it| it.slot == *slot && it.node_id.is_none())
     }
@@ -119,25 +120,25 @@ impl Plan {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct PlannedSlot {
     pub(crate) slot: SlotName,
-    /// Revision that the spec asks for.
+    /// The pod template revision that the spec calls for.
     pub(crate) revision: String,
 }
 
-/// Why a pass changes nothing.
+/// The reason why a reconcile must change nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Halt {
     pub(crate) reason: HaltReason,
     pub(crate) message: String,
 }
 
-/// Kind of a halt; the text is the reason of a condition.
+/// The kind of a halt, which is reported as the reason of a condition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HaltReason {
-    /// The spec asks for something that is not possible.
+    /// The spec cannot be carried out.
     SpecInvalid,
-    /// Volumes, nodes and status speak of different clusters.
+    /// The volumes, nodes and status disagree about the cluster id or a store.
     StaleVolume,
-    /// The store that was to be initialized first is gone.
+    /// The store chosen for the bootstrap is gone.
     BootstrapVolumeLost,
 }
 
@@ -151,32 +152,32 @@ impl HaltReason {
     }
 }
 
-/// A disruptive act. It is recorded in status before it is done.
+/// A disruptive action. It is recorded in the status before it is executed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Step {
     #[default]
     None,
     /// Initializes the first node.
     Bootstrap { slot: SlotName, cluster_id: String, store_uuid: String },
-    /// Deletes a pod that is down, so that it is made anew from the declared template.
+    /// Deletes a pod that is down, so that it is recreated from the current template.
     ReplacePod { slot: SlotName, pod_uid: String },
-    /// Evicts a pod that runs, to have it made anew.
+    /// Evicts a running pod, so that it is recreated.
     RestartPod { slot: SlotName, pod_uid: String },
-    /// Has a node give its leases and clients away for maintenance.
+    /// Drains a node's leases and SQL clients for maintenance.
     Drain { slot: SlotName, node_id: u32 },
-    /// Has a node serve again.
+    /// Ends a node's drain.
     Undrain { slot: SlotName, node_id: u32 },
-    /// Has a node give its replicas away, if no other node left or came back since `generation`.
+    /// Starts moving a node's replicas away, unless a membership changed since `generation`.
     StartDecommission { slot: SlotName, node_id: u32, generation: u64 },
-    /// Has a node stay that was on its way out.
+    /// Cancels a node's decommission.
     Recommission { slot: SlotName, node_id: u32 },
-    /// Ends the membership of an empty node.
+    /// Marks an empty node as decommissioned.
     Finalize { slot: SlotName, node_id: u32 },
-    /// Deletes the StatefulSet of a node that left, or that never joined.
+    /// Deletes the StatefulSet of a node that is decommissioned or never joined.
     RemoveSlot { slot: SlotName, uid: String, node_id: Option<u32> },
-    /// Deletes the volume of a node that left.
+    /// Deletes the volume claim of a decommissioned node.
     DeleteVolume { slot: SlotName, uid: String, node_id: u32, store_uuid: String },
-    /// Deletes a claim that never got a volume, and the pod that waits for it.
+    /// Deletes a never-bound claim and the pod that waits for it.
     ReplaceClaim { slot: SlotName, uid: String, pod_uid: Option<String> },
 }
 
@@ -188,7 +189,7 @@ const WHILE_STUCK: Duration = Duration::from_secs(10);
 /// What the status says of the removal of nodes is no older than this.
 const WHEN_SETTLED: Duration = Duration::from_secs(30);
 
-/// Plans one pass. `fresh_id` is a random UUID, used if the cluster has no id yet.
+/// Plans one reconcile. `fresh_id` is a random UUID, used if the cluster has no id yet.
 pub(crate) fn plan(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -197,7 +198,7 @@ pub(crate) fn plan(
 ) -> Plan {
     let mut plan = Plan { recheck_after: WHEN_SETTLED, ..Plan::default() };
     plan.initialized = is_initialized(status, observed);
-    // First of all: no step is safe while a volume may belong to another cluster.
+    // Identity comes first: no step is safe while a volume may belong to another cluster.
     match identity(status, observed) {
         Ok(cluster_id) => plan.cluster_id = cluster_id,
         Err(message) => {
@@ -259,8 +260,8 @@ fn halted(mut plan: Plan, reason: HaltReason, message: String) -> Plan {
     plan
 }
 
-/// Whether the cluster was bootstrapped. Initialized never turns back; a node or a volume that
-/// belongs to a cluster proves it too.
+/// Whether the cluster was bootstrapped, according to the Initialized condition, which never
+/// reverts, or to any node or volume that belongs to a cluster.
 pub(crate) fn is_initialized(status: &CrdbClusterStatus, observed: &Observed) -> bool {
     conditions::is_true(&status.conditions, conditions::INITIALIZED)
         || observed.answers.values().any(|answer| answer.view().is_some())
@@ -271,7 +272,7 @@ fn live_volumes(observed: &Observed) -> impl Iterator<Item = (&SlotName, &Volume
     observed.volumes.iter().filter(|(_, volume)| volume.may_hold_member())
 }
 
-/// The one cluster id that everything speaks of.
+/// Returns the cluster id on which the status, volumes and nodes agree, or describes the conflict.
 fn identity(status: &CrdbClusterStatus, observed: &Observed) -> Result<Option<String>, String> {
     let mut claims: Vec<(String, String)> = Vec::new();
     if let Some(id) = &status.cluster_id {
@@ -300,7 +301,7 @@ fn identity(status: &CrdbClusterStatus, observed: &Observed) -> Result<Option<St
     Ok(distinct.into_iter().next().cloned())
 }
 
-/// A node whose store is not the one that its volume is marked with.
+/// Describes the first node whose store differs from the one in its volume's mark.
 fn replaced_store(plan: &Plan, observed: &Observed) -> Option<String> {
     plan.slots.iter().find_map(|planned| {
         let marked = observed.volumes.get(&planned.slot)?.mark.store_uuid.as_ref()?;
@@ -391,7 +392,8 @@ fn plan_bootstrap(
     Ok(())
 }
 
-/// Whether every slot's process runs: then its answer comes by itself, and nothing else tells when.
+/// Whether every slot's container is running. Its node will then respond soon, and no watch event
+/// announces that.
 fn all_run(plan: &Plan, observed: &Observed) -> bool {
     plan.slots.iter().all(|planned| {
         let pod = observed.slots.get(&planned.slot).and_then(|view| view.pod.as_ref());
@@ -406,8 +408,8 @@ fn all_ready(plan: &Plan, observed: &Observed) -> bool {
     })
 }
 
-/// Whether the database answers and has nothing to heal: when it has healed, no object of
-/// Kubernetes changes that would make a pass, and the status would speak of the past.
+/// Whether the database responds, all members are live and all ranges are fully replicated.
+/// Recovery changes no Kubernetes object, so an unhealthy cluster has to be polled.
 pub(super) fn at_rest(observed: &Observed) -> bool {
     observed.view().is_some_and(|view| {
         let whole = |ranges: RangeCounts| ranges.unavailable + ranges.under_replicated == 0;
@@ -417,8 +419,8 @@ pub(super) fn at_rest(observed: &Observed) -> bool {
     })
 }
 
-/// The slots of the members that did not answer in this reconcile. The database calls a node live
-/// for seconds after it has crashed.
+/// Returns the slots of members that did not respond in this reconcile. The database still reports
+/// a node as live for seconds after a crash.
 pub(super) fn silent_slots(desired: &Desired, observed: &Observed) -> Vec<SlotName> {
     let nodes = observed.view().into_iter().flat_map(|view| &view.nodes);
     let members = nodes.filter(|node| node.membership != Membership::Decommissioned);
@@ -428,16 +430,16 @@ pub(super) fn silent_slots(desired: &Desired, observed: &Observed) -> Vec<SlotNa
         .collect()
 }
 
-/// Replaces a pod that is down and was made from another template than the declared one. Its
-/// StatefulSet already has the declared template, so the new pod will.
+/// Replaces a pod that is down and has an outdated template, once its StatefulSet has the current
+/// template.
 fn plan_repair(
     desired: &Desired,
     status: &CrdbClusterStatus,
     observed: &Observed,
     plan: &mut Plan,
 ) {
-    // The record of the bootstrap names the one store that may be initialized: until that has come
-    // about, no other step may take its place in the status.
+    // The recorded bootstrap names the only store that may be initialized, so no other step may
+    // overwrite that record before it completes.
     let bootstraps = |operation: &Operation| operation.type_ == OperationType::Bootstrap;
     if !plan.initialized && status.operation.as_ref().is_some_and(bootstraps) {
         return;
@@ -460,12 +462,13 @@ fn plan_repair(
     }
 }
 
-/// Whether a node that nobody speaks of is none: silence of the database says nothing.
+/// Whether the list of members is known. If no node responds, a slot without a known member may
+/// still have one.
 pub(super) fn knows_members(plan: &Plan, observed: &Observed) -> bool {
     observed.view().is_some() || !plan.initialized
 }
 
-/// What volumes should say of the stores on them.
+/// Returns the volume marks that need to be written.
 fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, VolumeMark)> {
     let mut marks = Vec::new();
     for slot in plan.slots.iter().map(|planned| &planned.slot).chain(&plan.gone) {
@@ -482,7 +485,7 @@ fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, 
             mark.store_uuid = Some(store_uuid.clone());
         }
         if let Some(node) = observed.member(slot) {
-            // Of a volume whose store nobody has told of, only that its slot was given up is known.
+            // For a volume whose store is unknown, record only that its node was decommissioned.
             if mark.store_uuid.is_some() || node.membership == Membership::Decommissioned {
                 mark.membership = Some(node.membership.as_str().to_owned());
             }
@@ -495,7 +498,8 @@ fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, 
         if !mark.is_abandoned() {
             mark.disposal = false;
         } else if !volume.mark.is_abandoned() {
-            // The policy of the moment at which its node left, and not a later one.
+            // Record the policy in force at the time of the decommission; later changes do not
+            // apply.
             let policy = desired.spec.deletion_policy.when_decommissioned;
             mark.disposal = policy == VolumePolicy::Delete;
         }
@@ -506,7 +510,7 @@ fn marks(desired: &Desired, plan: &Plan, observed: &Observed) -> Vec<(SlotName, 
     marks
 }
 
-/// Reason words of a pod's trouble, as conditions use them.
+/// Returns the condition reason for a kind of pod failure.
 pub(crate) fn trouble_reason(kind: TroubleKind) -> &'static str {
     match kind {
         TroubleKind::Unschedulable => "PodUnschedulable",

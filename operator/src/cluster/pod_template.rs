@@ -1,15 +1,15 @@
-//! Which fields of a pod users may set in spec.nodeDefaults.podTemplate.
+//! The allowlist for `spec.nodeDefaults.podTemplate`.
 //!
-//! Whoever may declare a cluster need not be allowed to make pods: the operator makes them, with
-//! its own rights. So only fields are taken that give a pod nothing but what every node has. All
-//! others are refused with their path: host namespaces and paths, privileges, accounts, Secrets,
-//! claims of others.
+//! The operator creates pods with its own permissions, for users who may have no right to create
+//! pods. So it accepts only fields that grant a pod no more than every node has. All others are
+//! rejected with their path: host namespaces and paths, privileges, service accounts, Secrets and
+//! other volume claims.
 
 use serde_json::Value;
 
 use super::build::CONTAINER;
 
-/// Paths that are taken, with all that is below them; `[]` is any element of a list.
+/// The allowed pod fields, each with everything below it. `[]` matches any list element.
 const POD: &[&str] = &[
     "metadata.annotations",
     "metadata.labels",
@@ -26,7 +26,7 @@ const POD: &[&str] = &[
     "spec.volumes[].name",
 ];
 
-/// The same of a container that users add.
+/// The allowed fields of a container that the user adds.
 const ADDED: &[&str] = &[
     "args",
     "command",
@@ -50,7 +50,7 @@ const ADDED: &[&str] = &[
     "workingDir",
 ];
 
-/// The same of the node's own container.
+/// The allowed fields of the node's own container.
 const OWN: &[&str] = &[
     "env[].name",
     "env[].value",
@@ -79,7 +79,7 @@ const PROBE: &[&str] = &[
     "timeoutSeconds",
 ];
 
-/// The paths of all fields of a pod template that are not taken, as `spec.hostPID`.
+/// Returns the paths of all disallowed fields in a pod template, such as `spec.hostPID`.
 pub(super) fn refused(template: &Value) -> Vec<String> {
     let mut found = Vec::new();
     for (key, value) in fields(template) {
@@ -116,8 +116,8 @@ fn find_in_container(container: &Value, path: &str, found: &mut Vec<String>) {
     }
 }
 
-/// Finds what is not taken at or below a value. `pattern` is its path within what `allowed` speaks
-/// of.
+/// Collects the disallowed fields at or below `value`. `pattern` is the value's path in the
+/// notation of `allowed`.
 fn find(value: &Value, path: &str, pattern: &str, allowed: &[&str], found: &mut Vec<String>) {
     if allowed.contains(&pattern) {
         return;
@@ -145,7 +145,7 @@ fn find(value: &Value, path: &str, pattern: &str, allowed: &[&str], found: &mut 
     }
 }
 
-/// The fields of an object that say something.
+/// Returns the non-null fields of an object.
 fn fields(value: &Value) -> impl Iterator<Item = (&str, &Value)> {
     let fields = value.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
     fields.map(|(key, value)| (key.as_str(), value))

@@ -1,20 +1,21 @@
-//! Restarts every node once when the spec asks for it, one after the other.
+//! Plans the rolling restart that `spec.upgrade.restartRequest` asks for.
 //!
-//! Pure. A pod carries the request that it was made for; one with another request than the spec's
-//! is due.
+//! Each pod is annotated with the request that was current when it was created. A pod whose
+//! annotation differs from the spec is due for a restart.
 //!
 //! Invariants:
-//! 1. a pod is taken down only while every other node answers, every range has all its replicas,
-//!    and every pod has been Ready for a while: the loss of one more node then loses nothing;
-//! 2. repairs and departures go first;
-//! 3. a node that keeps its data in its pod is not restarted: its replicas would be lost.
+//! 1. A pod is evicted only while every other node responds, every range is fully replicated and
+//!    every pod has been Ready for `Limits::min_ready`, so that the cluster can tolerate its
+//!    absence.
+//! 2. Repairs and decommissions take priority.
+//! 3. A node with ephemeral storage is not restarted, because it would lose its replicas.
 
 use super::observed::Observed;
 use super::plan::{Plan, Step, at_rest, silent_slots};
 use super::slots::Departure;
 use super::validate::Desired;
 
-/// Chooses the next pod to restart, if the cluster can do without it.
+/// Chooses the next pod to restart, if the cluster can tolerate its absence.
 pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Plan) {
     let request = &desired.spec.upgrade.restart_request;
     if request.is_empty() || !plan.initialized {
@@ -32,7 +33,7 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
             due.push((planned.slot.clone(), pod.uid.clone(), view.restart == *request));
         }
     }
-    // A restart may be what a silent node needs, and no other can go before it answers.
+    // Unresponsive nodes go first: a restart may fix them, and they block all other restarts.
     let silent = silent_slots(desired, observed);
     due.sort_by_key(|(slot, ..)| !silent.contains(slot));
     let Some((slot, pod_uid, written)) = due.first().cloned() else { return };
@@ -50,7 +51,7 @@ pub(super) fn plan_restart(desired: &Desired, observed: &Observed, plan: &mut Pl
     } else if !steady {
         "it waits until every pod has been ready for a while"
     } else if !written {
-        // A pod that is made before that would be due again.
+        // A pod created from the old template would be due for a restart again.
         "it waits until its StatefulSet asks for it"
     } else {
         plan.step = Step::RestartPod { slot: slot.clone(), pod_uid };

@@ -1,16 +1,19 @@
-//! Runs the scripts of `testscripts/`: a cluster is declared, things are observed, and the scripts
-//! record what is planned, built and reported.
+//! Runs the golden scripts in `testscripts/`. A script declares a cluster, sets up observations,
+//! and prints what is planned, built and reported.
 //!
-//! Commands that set the scene: `declare`, `spec` (a value at a JSON pointer of the object), `pod`,
-//! `answer`, `volume`, `marked` (volumes get the marks that are planned), `written` (StatefulSets
-//! ask for the declared restart), `external`, `ranges`, `liveness`, `membership`, `draining`,
-//! `verdict` (whether a node could leave), `progress` (of one that leaves), `conflict`, `reject` (a
-//! refused write), `fail` (a step that fails), `zones` (what the database tells of zone
-//! configurations), `wait` (seconds pass).
+//! Setup commands:
+//! - Spec and status: `declare`, `spec` (sets a value at a JSON pointer), `forget-status`.
+//! - Kubernetes: `pod`, `volume`, `external`, `marked` (writes the planned volume marks), `written`
+//!   (writes the restart request to the StatefulSets).
+//! - Database: `response`, `ranges`, `liveness`, `membership`, `draining`, `verdict` (of a
+//!   preflight check), `progress` (of a decommission), `zones` (a stored zone configuration).
+//! - Outcomes: `conflict`, `reject` (a rejected write), `fail` (a failed step), `zone-error` (a
+//!   rejected zone configuration).
+//! - Time: `wait` (in seconds).
 //!
-//! Commands that print: `plan` the plan; `pass` the events of a whole pass on the scene, `broken`
-//! of one that the API server ends; `status`, `conditions`, `rows`, `numbers` and `running` the
-//! status or a part of it; `object` a built object; `record` what is written before a step.
+//! Printing commands: `plan`; `reconcile` (the events of a whole reconcile); `broken` (the events
+//! of one that fails at the API server); `status`, or its parts `conditions`, `rows`, `numbers` and
+//! `running`; `object` and `objects`; `record` (the status written before a step).
 
 mod balancer;
 
@@ -182,9 +185,9 @@ impl Scene {
         Ok(SlotName::new(name, pool, number.parse()?))
     }
 
-    /// `pod a-1 ready|running|silent|pending|gone|none|image-pull|crash|unschedulable|slotless
-    /// [uid=..] [template=..] [made-from=..] [restart=REQUEST] [new=yes] [told=WORDS]`; of one that
-    /// is silent the machine does not answer
+    /// `pod a-1 ready|running|silent|pending|gone|image-pull|crash|memory|unschedulable|slotless
+    /// [uid=..] [template=..] [made-from=..] [restart=REQUEST] [new=yes] [message=TEXT]`. A
+    /// `silent` pod has an unresponsive kubelet.
     fn pod(
         &mut self,
         slot: &str,
@@ -254,7 +257,7 @@ impl Scene {
         Ok(())
     }
 
-    /// `answer a-1 uninitialized|unreachable|member store=.. [cluster=.. node=.. version=..]`
+    /// `response a-1 uninitialized|unreachable|member store=.. [cluster=.. node=.. version=..]`
     fn answer(
         &mut self,
         slot: &str,
@@ -293,7 +296,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Gives every member's answer the same picture of the cluster.
+    /// Gives every member's response the same view of the cluster.
     fn spread_view(&mut self) {
         for answer in self.observed.answers.values_mut() {
             if let Answer::Member { view, .. } = answer {
@@ -369,7 +372,7 @@ impl Scene {
         Ok(())
     }
 
-    /// `verdict 2 ready|degraded|refused [told=..] [repair=N] [generation=N]`
+    /// `verdict 2 ready|degraded|refused [message=..] [repair=N] [generation=N]`
     fn verdict(
         &mut self,
         node: &str,
@@ -408,7 +411,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Writes the planned marks, as a pass does before its step.
+    /// Writes the planned volume marks, as a reconcile does before its step.
     fn mark(&mut self) -> Result<(), Box<dyn Error>> {
         for (slot, mark) in self.planned()?.1.marks {
             self.observed.volumes.get_mut(&slot).ok_or("no such volume")?.mark = mark;
@@ -449,7 +452,7 @@ impl Scene {
         }))?)
     }
 
-    /// A pass: the step, if any, is recorded but has no effect on the scene.
+    /// Runs a reconcile. Its step is recorded but does not change the observations.
     fn pass(&mut self) -> Result<String, Box<dyn Error>> {
         let now = self.now();
         let Ok((desired, mut plan)) = self.planned() else {
@@ -476,7 +479,7 @@ impl Scene {
         Ok(self.publish(new))
     }
 
-    /// A pass that the API server ends again and again.
+    /// Reports reconciles that fail repeatedly at the API server.
     fn broken(&mut self, text: &str) -> Result<String, Box<dyn Error>> {
         let now = self.now();
         let new = status::failed(&self.cluster()?, text.to_owned(), &now);

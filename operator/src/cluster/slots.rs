@@ -1,21 +1,21 @@
-//! Which slots a cluster has, and which nodes are to leave it.
+//! Derives the [`Roster`]: which slots a cluster has, and which nodes are to be decommissioned.
 //!
 //! ```text
-//! standing  = slots that exist, or whose volume may hold a member
-//! listed    = standing ones whose node spec.decommission names: they leave
-//! lost      = standing ones whose node was given up (see `loss`): they leave, and are replaced
-//! wanted    = pools[].nodes, less one for each listed node that is not replaced
-//! surplus   = more others than wanted: those on their way out leave, then by victimOrder; as many
-//!             as are away, and may come back, stay until that is known
-//! missing   = fewer others than wanted: new slots, with numbers that were never used
+//! existing  slots that have a StatefulSet, or a volume that may hold a member's store
+//! listed    existing slots whose node is in spec.decommission: decommissioned
+//! lost      existing slots whose node the loss policy removes: decommissioned and replaced
+//! wanted    pools[].nodes, minus one for each listed node without `replace`
+//! surplus   the other slots beyond `wanted`: those already decommissioning, then by victimOrder.
+//!           For each down node that may return, one live node is kept.
+//! missing   the shortfall to `wanted`: new slots, with numbers never used before
 //! ```
 //!
-//! Pure. Invariants:
-//! 1. a slot leaves the plan only once the database says that its node is decommissioned;
-//! 2. an entry that cannot be understood (another cluster, another store) has no effect, and while
-//!    it cannot be told whom an entry means, no slot is added;
-//! 3. a node that had begun to leave and is not asked to any more stays, unless somebody asked the
-//!    database itself: then it goes, and its place is filled.
+//! Invariants:
+//! 1. A slot leaves the plan only once the database says that its node is decommissioned.
+//! 2. An entry for another cluster or store has no effect. While an entry cannot be resolved to a
+//!    slot, no slot is added.
+//! 3. A decommission that the spec stops asking for is cancelled. One that was started directly in
+//!    the database continues, and the node is replaced.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -32,37 +32,37 @@ use super::observed::{MemberView, Observed};
 use super::plan::{Plan, PlannedSlot};
 use super::validate::Desired;
 
-/// A node that is to leave, or that leaves.
+/// A pending or running decommission.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Departure {
-    /// The slot that it has, or had.
+    /// The node's current or former slot.
     pub(crate) slot: SlotName,
-    /// Whether the slot is still its own.
+    /// Whether the node still occupies the slot.
     pub(crate) holds_slot: bool,
-    /// Id of the node; none if it never joined.
+    /// The node's id, or `None` if it never joined.
     pub(crate) node_id: Option<u32>,
-    /// Who wants it to leave.
+    /// The origin of the decommission.
     pub(crate) cause: Cause,
-    /// Why it does not begin to leave yet, although its pool has too many nodes.
+    /// The reason why a surplus node is kept for now.
     pub(crate) kept: Option<String>,
-    /// What happens to it now.
+    /// The current state.
     pub(crate) state: DecommissionState,
-    /// The same in words.
+    /// The explanation of the state, for the status.
     pub(crate) message: String,
 }
 
-/// Who wants a node to leave.
+/// The origin of a decommission.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Cause {
     /// An entry of spec.decommission.
     Listed(NodeDecommission),
-    /// Its pool has more nodes than it declares.
+    /// The node's pool has more nodes than the spec declares.
     Surplus,
-    /// It is lost, and given up.
+    /// The node is lost, and the loss policy removes it.
     Lost,
-    /// Somebody asked the database.
+    /// A user started the decommission directly in the database.
     Database,
-    /// Nobody any more.
+    /// The operator started the decommission, but the spec has stopped asking for it.
     Revoked,
 }
 
@@ -72,28 +72,28 @@ impl Departure {
         Departure { slot, holds_slot: true, node_id, cause, kept: None, state, message }
     }
 
-    /// Whether the spec has it leave.
+    /// Whether the spec or the loss policy asks for the decommission.
     pub(crate) fn is_wanted(&self) -> bool {
         matches!(self.cause, Cause::Listed(_) | Cause::Surplus | Cause::Lost)
     }
 
-    /// Whether the operator had it leave.
+    /// Whether the operator, and not a direct call to the database, initiated the decommission.
     pub(crate) fn is_declared(&self) -> bool {
         self.cause != Cause::Database
     }
 
-    /// Whether something of it is on the move, so that no other node may begin to leave.
+    /// Whether leases or replicas are moving, or the slot is being removed.
     pub(crate) fn is_moving(&self) -> bool {
         use DecommissionState::{DrainingLeases, MovingReplicas, RemovingSlot};
         matches!(self.state, DrainingLeases | MovingReplicas | RemovingSlot)
     }
 
-    /// Whether it goes on without anybody's help.
+    /// Whether the decommission advances without user action.
     pub(crate) fn is_under_way(&self) -> bool {
         self.is_moving() || self.state == DecommissionState::Preflight
     }
 
-    /// The node in words.
+    /// Returns the node's name for messages, such as `n2 (prod-a-2)`.
     pub(crate) fn name(&self) -> String {
         self.node_id.map_or_else(|| self.slot.to_string(), |id| format!("n{id} ({})", self.slot))
     }
@@ -103,11 +103,11 @@ impl Departure {
 struct Listed<'a> {
     entry: &'a NodeDecommission,
     slot: SlotName,
-    /// Whether no other node has had the slot since.
+    /// Whether the node still occupies the slot.
     holds_slot: bool,
 }
 
-/// Plans the slots of every pool, and lists who leaves.
+/// Derives the roster. Fails if an undeclared pool has a volume that may hold a member's store.
 pub(super) fn plan_slots(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -149,7 +149,8 @@ pub(super) fn plan_slots(
     Ok(())
 }
 
-/// Slots that exist, or whose volume may hold a member, and whose node has not left.
+/// Returns the slots that have a StatefulSet or a volume that may hold a member's store, except
+/// those whose node is decommissioned.
 fn standing(observed: &Observed) -> BTreeSet<SlotName> {
     let member = |slot: &SlotName| {
         observed.member(slot).is_some_and(|node| node.membership != Membership::Decommissioned)
@@ -160,7 +161,7 @@ fn standing(observed: &Observed) -> BTreeSet<SlotName> {
     all.filter(|slot| !is_gone(observed, slot)).cloned().collect()
 }
 
-/// Whether the node of a slot has left the cluster for good.
+/// Whether the slot's node is decommissioned.
 pub(super) fn is_gone(observed: &Observed, slot: &SlotName) -> bool {
     let left = Membership::Decommissioned;
     match observed.member(slot) {
@@ -176,8 +177,7 @@ fn node_of(observed: &Observed, node_id: u32) -> Option<&MemberView> {
     observed.view()?.nodes.iter().find(|node| node.node_id == node_id)
 }
 
-/// The entries that concern this cluster, with the slots of their nodes. What is ignored is told in
-/// the plan.
+/// Resolves the entries of `spec.decommission` to slots, and notes those that are ignored.
 fn listed<'a>(
     desired: &'a Desired,
     status: &CrdbClusterStatus,
@@ -210,8 +210,8 @@ fn listed<'a>(
     listed
 }
 
-/// The slot that a node has or had, and whether no other node has had it since: as the database
-/// knows it, or else as volumes and the status remember it.
+/// Returns a node's current or former slot, and whether the node still occupies it. Uses the
+/// database's view, or else the volume marks and the status.
 fn slot_of(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -233,7 +233,7 @@ fn slot_of(
     Some((slot, holds_slot))
 }
 
-/// Plans one pool.
+/// Adds the slots and decommissions of one pool.
 fn plan_pool(
     name: &str,
     (desired, status, observed): (&Desired, &CrdbClusterStatus, &Observed),
@@ -281,15 +281,15 @@ fn plan_pool(
     for slot in slots {
         let revision = match &revision {
             Some(revision) => revision.clone(),
-            // Left as it is until it is gone.
+            // A slot of an undeclared pool keeps its revision until it is removed.
             None => observed.slots.get(&slot).map(|view| view.revision.clone()).unwrap_or_default(),
         };
         plan.slots.push(PlannedSlot { slot, revision });
     }
 }
 
-/// The first `surplus` nodes of a pool, which has so many too many. The living ones among them are
-/// needed as long as others are away.
+/// Returns the decommissions of the first `surplus` nodes in `staying`. For each down node that may
+/// return, one of them is held back.
 fn surplus_of(
     desired: &Desired,
     observed: &Observed,
@@ -313,15 +313,14 @@ fn named(observed: &Observed, slot: &SlotName) -> String {
     member.map_or_else(|| slot.to_string(), |node| format!("n{} ({slot})", node.node_id))
 }
 
-/// Whether the node of a slot is away and may come back. One that is on its way out is not waited
-/// for.
+/// Whether the slot's node is active, down, and may return.
 fn is_away(desired: &Desired, observed: &Observed, slot: &SlotName) -> bool {
     let member = observed.member(slot).filter(|node| node.membership == Membership::Active);
     observed.view().zip(member).is_some_and(|(view, node)| may_return(desired, view, node))
 }
 
-/// Order in which the nodes of a pool leave when it has too many: a node on the way out goes on,
-/// and one that is away and may come back is the last.
+/// Returns the sort key for scaling down. Nodes that are already decommissioning come first, and
+/// down nodes that may return come last.
 fn leaves_first(
     desired: &Desired,
     observed: &Observed,
@@ -330,8 +329,7 @@ fn leaves_first(
     let member = observed.member(slot);
     let leaves = member.is_some_and(|node| node.membership == Membership::Decommissioning);
     let pod = observed.slots.get(slot).and_then(|view| view.pod.as_ref());
-    // The machine of a node that is silent may have called its pod ready, and nobody contradicted
-    // yet.
+    // The pod of an unresponsive node may still be marked Ready.
     let silent = member.is_some_and(|node| node.liveness != Liveness::Live);
     let ready = pod.is_some_and(|pod| pod.ready) && !silent;
     let ranks =
@@ -345,7 +343,7 @@ fn leaves_first(
     (!leaves, is_away(desired, observed, slot), ranks.collect(), Reverse(slot.number))
 }
 
-/// Adds the lost nodes whose slots others have.
+/// Adds the lost nodes that do not occupy a slot any more.
 fn add_displaced(plan: &mut Plan) {
     for loss in plan.losses.iter().filter(|loss| loss.given_up && !loss.holds_slot) {
         let id = Some(loss.node_id);
@@ -356,7 +354,7 @@ fn add_displaced(plan: &mut Plan) {
     }
 }
 
-/// Adds the nodes that are on their way out and that the spec does not name.
+/// Adds the decommissioning nodes that the spec does not account for.
 fn add_undeclared(
     desired: &Desired,
     status: &CrdbClusterStatus,
@@ -379,7 +377,7 @@ fn add_undeclared(
     }
 }
 
-/// Whether the operator had a node leave, and not somebody who asked the database itself.
+/// Whether the status shows that the operator started the node's decommission.
 fn was_declared(status: &CrdbClusterStatus, node_id: u32) -> bool {
     let id = Some(node_id);
     let reported = status.node_rows.iter().filter(|row| row.node_id == id);
@@ -389,7 +387,8 @@ fn was_declared(status: &CrdbClusterStatus, node_id: u32) -> bool {
         })
 }
 
-/// Highest number ever given out in a pool, by everything that remembers.
+/// Returns the highest slot number ever used in a pool, according to the status, the objects and
+/// the database.
 fn last_slot(
     desired: &Desired,
     pool: &str,

@@ -1,19 +1,20 @@
-//! Deletes the volumes of a deleted cluster, if `spec.deletionPolicy.whenDeleted` is Delete.
+//! Decides whether to delete the volumes of a deleted cluster, by
+//! `spec.deletionPolicy.whenDeleted`.
 //!
-//! The garbage collector removes every other object. Claims get no owner reference, because the
-//! collector would obey a reference that is out of date: a user who switches to Retain while the
-//! operator is down must keep the data. A finalizer lets the operator read the policy last.
+//! The garbage collector removes all other objects. Claims get no owner reference, because the
+//! collector would obey an outdated one: a user who switches to Retain while the operator is down
+//! must keep the data. A finalizer lets the operator read the policy at the last moment.
 //!
 //! ```text
-//! deleted -> StatefulSets go -> claims go -> the finalizer goes
+//! cluster deleted -> delete the StatefulSets -> delete the claims -> remove the finalizer
 //! ```
 //!
 //! Invariants:
-//! 1. a claim is deleted only if the object, read right before, still says Delete and is not
-//!    protected (deleting the CRD deletes clusters without asking the admission policy);
-//! 2. a claim is deleted only if it carries this cluster's id or never held a store, and only if
-//!    it has not changed since it was read;
-//! 3. after `kubectl delete --cascade=orphan` the nodes keep running, so their claims stay.
+//! 1. A claim is deleted only if the CrdbCluster, read just before, still says Delete and is not
+//!    protected. (Deleting the CRD deletes clusters without consulting the admission policy.)
+//! 2. A claim is deleted only if it carries this cluster's id or never held a store, and only if it
+//!    has not changed since it was read.
+//! 3. After `kubectl delete --cascade=orphan` the nodes keep running, so their claims are kept.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,7 +38,7 @@ use super::{Context, Error};
 /// Wait between two stages of a teardown.
 const NEXT_STAGE: Duration = Duration::from_secs(1);
 
-/// What is left of a deleted cluster.
+/// The objects that remain of a deleted cluster.
 #[derive(Debug, Default)]
 struct Remains {
     /// UIDs of the StatefulSets that the cluster controls, by name.
@@ -48,18 +49,18 @@ struct Remains {
     claims: BTreeMap<SlotName, (VolumeView, Option<String>)>,
 }
 
-/// What a pass does about a deleted cluster.
+/// The next stage of a teardown.
 #[derive(Debug, PartialEq, Eq)]
 enum Stage {
     DeleteStatefulSets,
     DeleteClaims(Vec<SlotName>),
-    /// Lets the object go. If claims stay, `kept` says why.
+    /// Removes the finalizer. If claims are kept, `kept` says why.
     Release {
         kept: Option<&'static str>,
     },
 }
 
-/// Why no claim of the cluster may be deleted.
+/// Returns the reason why no claim of the cluster may be deleted, if there is one.
 fn veto(cluster: &CrdbCluster, remains: &Remains) -> Option<&'static str> {
     let spec = &cluster.spec;
     let released = cluster.labels().get(keys::LABEL_RELEASE).is_some_and(|value| value == "true");
@@ -97,7 +98,7 @@ fn next_stage(cluster: &CrdbCluster, remains: &Remains) -> Stage {
     Stage::DeleteClaims(disposable)
 }
 
-/// Adds or removes the finalizer of a living cluster, so that it follows the policy.
+/// Adds or removes the finalizer of a live cluster to match its deletion policy.
 pub(super) async fn follow_policy(
     api: &Api<CrdbCluster>,
     cluster: &mut CrdbCluster,
@@ -109,7 +110,7 @@ pub(super) async fn follow_policy(
     Ok(())
 }
 
-/// Whether the deletion of the cluster waits for the operator.
+/// Whether the cluster has the operator's finalizer.
 pub(super) fn has_finalizer(cluster: &CrdbCluster) -> bool {
     cluster.finalizers().iter().any(|name| name == keys::FINALIZER_VOLUMES)
 }
@@ -129,7 +130,7 @@ async fn set_finalizer(
     api.patch(&cluster.name_any(), &params, &Patch::Merge(patch)).await
 }
 
-/// Does the next stage for a cluster that is deleted and has the finalizer.
+/// Executes the next teardown stage of a deleted cluster that has the finalizer.
 pub(super) async fn tear_down(
     ctx: &Context,
     api: &Api<CrdbCluster>,

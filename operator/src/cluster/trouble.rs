@@ -1,5 +1,5 @@
-//! Reads from a pod what keeps its node from running, so that whoever can mend it hears what it is:
-//! the image, the flag, the memory.
+//! Diagnoses from a pod's status why it does not run, and names the image, flag or memory limit at
+//! fault.
 
 use k8s_openapi::api::core::v1::{
     Container, ContainerState, ContainerStateTerminated, ContainerStatus, Pod,
@@ -8,10 +8,10 @@ use k8s_openapi::api::core::v1::{
 use super::build::CONTAINER;
 use super::observed::{Trouble, TroubleKind};
 
-/// The longest line of a log that is told.
+/// The maximum length of a log line quoted in a message.
 const TOLD_CHARS_MAX: usize = 300;
 
-/// What keeps the node of a pod from running, that waiting alone does not cure.
+/// Returns the pod's failure, if it has one that will not resolve by waiting.
 pub(super) fn trouble_of(pod: &Pod) -> Option<Trouble> {
     let status = pod.status.as_ref()?;
     let unschedulable = status.conditions.iter().flatten().find(|condition| {
@@ -55,7 +55,7 @@ fn container_trouble(declared: Option<&Container>, found: &ContainerStatus) -> O
         };
         return Some(Trouble { kind, message });
     }
-    // Between two attempts of a process that ends again and again, nothing else tells of it.
+    // Between back-offs, a crash loop shows only in the restart count and the last exit.
     let again = match state {
         ContainerState { terminated: Some(now), .. } if found.restart_count >= 1 => Some(now),
         ContainerState { running: Some(_), .. } if found.restart_count >= 2 && !found.ready => last,
@@ -82,8 +82,7 @@ fn ended(declared: Option<&Container>, end: &ContainerStateTerminated) -> Troubl
     Trouble { kind: TroubleKind::CrashLoop, message }
 }
 
-/// The line of a log that says why a process ended: the first that begins with `error`, or the
-/// last.
+/// Picks the log line that explains an exit: the first that starts with `error`, or else the last.
 fn said(log: &str) -> Option<String> {
     let lines = || log.lines().map(str::trim).filter(|line| !line.is_empty());
     let error = lines().find(|line| line.get(..5).is_some_and(|w| w.eq_ignore_ascii_case("error")));
@@ -97,7 +96,7 @@ mod tests {
 
     use super::*;
 
-    /// The trouble of a pod whose container is in a state.
+    /// Returns the failure of a pod whose container has the given status fields.
     fn told(status: Value) -> Option<String> {
         let mut container =
             json!({"name": "crdb", "image": "", "imageID": "", "ready": false, "restartCount": 3});
@@ -128,7 +127,7 @@ mod tests {
                     '--nosuch' found";
         let looping = json!({"state": waiting("CrashLoopBackOff"), "lastState": end});
         assert_eq!(told(looping).unwrap(), flag);
-        // Between two attempts too, but not after a single crash, nor once it is ready.
+        // A crash loop is detected between back-offs too, but not after one crash or once ready.
         assert_eq!(told(json!({"state": end})).unwrap(), flag);
         assert_eq!(told(json!({"state": end, "restartCount": 0})), None);
         let running = json!({"running": {}});

@@ -1,7 +1,7 @@
-//! Checks a cluster's spec once more and prepares it for planning.
+//! Validates a cluster's spec and prepares it for planning.
 //!
-//! The API server has checked the same rules, but admission can be switched off, an object can be
-//! older than a rule, and some rules need a whole pod template. Pure.
+//! The API server checks most of these rules too. But admission can be disabled, an object can be
+//! older than a rule, and some rules need the whole pod template.
 
 use crdb_api::keys::RESERVED_PREFIX;
 use crdb_api::v1alpha1::{
@@ -16,29 +16,29 @@ use kube::Resource as _;
 use super::build::GRACE_PERIOD_SECONDS;
 use super::pod_template;
 
-/// A cluster whose spec holds together.
+/// A validated cluster spec, with the identity of its object.
 #[derive(Clone, Debug)]
 pub(crate) struct Desired {
     pub(crate) name: String,
     pub(crate) namespace: String,
     pub(crate) generation: Option<i64>,
     pub(crate) spec: CrdbClusterSpec,
-    /// What users merge over every node's pod.
+    /// The user's pod template, which is merged over every node's pod.
     pub(crate) pod_overlay: PodTemplateSpec,
-    /// Reference to the cluster, for everything that goes away with it.
+    /// The owner reference for objects that are garbage collected with the cluster.
     pub(crate) owner: OwnerReference,
 }
 
 impl Desired {
-    /// The declared pool of a name.
+    /// Returns the declared pool with the given name.
     pub(crate) fn pool(&self, name: &str) -> Option<&Pool> {
         self.spec.pools.iter().find(|pool| pool.name == name)
     }
 }
 
-/// Checks the spec; the error lists everything that is wrong, each with its field.
+/// Validates the spec. The error lists every violation with its field.
 pub(crate) fn validate(cluster: &CrdbCluster) -> Result<Desired, Vec<String>> {
-    // All faults are collected, so that one edit can mend the spec.
+    // Collect all violations, so that one edit can fix the spec.
     let mut faults = Vec::new();
     let spec = &cluster.spec;
     let name = cluster.metadata.name.clone().unwrap_or_default();
@@ -204,7 +204,7 @@ fn pod_overlay(spec: &CrdbClusterSpec, faults: &mut Vec<String>) -> PodTemplateS
     overlay
 }
 
-/// Where the spec itself says what a field of the pod template would.
+/// Returns the spec field to use instead of a disallowed pod template field.
 fn hint(path: &str) -> Option<&'static str> {
     let field = path.rsplit('.').next()?;
     match field {
@@ -218,8 +218,8 @@ fn hint(path: &str) -> Option<&'static str> {
     }
 }
 
-/// Finds what was written and is no field: decoding drops it without a word. Values are not
-/// compared, for a quantity may be written in several ways.
+/// Collects unknown fields, which decoding drops silently. Values are not compared, because a
+/// quantity can be written in several ways.
 fn find_strays(
     written: &serde_json::Value,
     known: &serde_json::Value,

@@ -43,7 +43,7 @@ const UNROUTED_AFTER: Duration = Duration::from_secs(5);
 const RETIRE_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a readiness probe, or such a request, may take.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(4);
-/// PostgreSQL's SSLRequest: a node answers with one byte and opens no session.
+/// PostgreSQL's SSLRequest, to which a node responds with one byte without opening a session.
 const SSL_REQUEST: [u8; 8] = [0, 0, 0, 8, 0x04, 0xd2, 0x16, 0x2f];
 
 #[derive(Clone, Debug, clap::Args)]
@@ -57,7 +57,8 @@ pub(crate) struct Options {
     /// Directory for the rendered configuration.
     #[arg(long)]
     work_dir: PathBuf,
-    /// Address of this pod. Unless it is a loopback address, all of its family are listened on.
+    /// IP address of this pod. The proxy listens on all addresses of its family, unless it is a
+    /// loopback address.
     #[arg(long, env = "POD_IP")]
     address: IpAddr,
     /// Port for SQL clients.
@@ -72,19 +73,19 @@ pub(crate) struct Options {
     /// Region whose nodes are preferred.
     #[arg(long)]
     region: Option<String>,
-    /// Zone of that region whose nodes are preferred most.
+    /// Zone in that region whose nodes are preferred over the rest of the region.
     #[arg(long, requires = "region")]
     zone: Option<String>,
-    /// The most client connections.
+    /// Maximum number of client connections.
     #[arg(long)]
     max_connections: u32,
-    /// Names each client to the node in a PROXY v2 header.
+    /// Sends each client's address to the node in a PROXY v2 header.
     #[arg(long)]
     proxy_protocol: bool,
-    /// Seconds after SIGTERM from which the nodes end the sessions between transactions.
+    /// Seconds after SIGTERM at which the nodes start closing sessions between transactions.
     #[arg(long)]
     drain_seconds: u64,
-    /// Seconds after SIGTERM at which the remaining sessions are cut.
+    /// Seconds after SIGTERM at which all remaining sessions are closed.
     #[arg(long)]
     stop_seconds: u64,
 }
@@ -129,7 +130,7 @@ pub(crate) async fn run(options: Options) -> Result<()> {
     child.kill().await.context("cannot stop the proxy")
 }
 
-/// Hands each change of the endpoints file to the proxy, and repeats what fails. Never returns.
+/// Polls the endpoints file and loads each change into the proxy, retrying failures. Never returns.
 async fn follow_endpoints(options: &Options, proxy: &Proxy, loaded: &watch::Sender<Vec<Endpoint>>) {
     let mut last_failure = None;
     loop {
@@ -175,12 +176,12 @@ async fn handshake(address: SocketAddr) -> std::io::Result<u8> {
     stream.read_u8().await
 }
 
-/// Waits for SIGTERM, then until no session is left or the time is up.
+/// Waits for SIGTERM, and then until no session is left or `--stop-seconds` have passed.
 async fn drain(options: &Options, mut terminate: Signal, draining: &CancellationToken) {
     terminate.recv().await;
     draining.cancel();
     tracing::info!(seconds = options.stop_seconds, "SIGTERM: waiting for the sessions to end");
-    // The kernel's table covers both programs, and the old workers of HAProxy after a reload.
+    // The kernel's socket table covers both proxies, and HAProxy's old workers after a reload.
     let table = if options.address.is_ipv4() { "/proc/net/tcp" } else { "/proc/net/tcp6" };
     let sessions = || std::fs::read_to_string(table).map(|it| established(&it, options.sql_port));
     let drained = async {
@@ -194,8 +195,8 @@ async fn drain(options: &Options, mut terminate: Signal, draining: &Cancellation
     }
 }
 
-/// From the end of the drain time on, asks each node to end the sessions of this proxy: only a node
-/// knows when a session is between transactions. Never returns.
+/// After the drain period, asks each node to close this proxy's sessions, because only a node knows
+/// when a session is between transactions. Never returns.
 async fn retire_sessions(
     options: &Options,
     loaded: &watch::Sender<Vec<Endpoint>>,
@@ -220,7 +221,7 @@ async fn retire_sessions(
     }
 }
 
-/// Counts the established connections with a local port in the text of `/proc/net/tcp`.
+/// Counts the established connections to local port `port` in the contents of `/proc/net/tcp`.
 fn established(table: &str, port: u16) -> usize {
     let port = format!(":{port:04X}");
     let counts = |line: &&str| {

@@ -1,4 +1,4 @@
-//! How Envoy and HAProxy are started, and how each takes new endpoints without ending a session.
+//! Starts Envoy or HAProxy, and loads new endpoints into it without closing sessions.
 
 use std::fs;
 use std::path::Path;
@@ -14,12 +14,12 @@ const ENVOY_BOOTSTRAP: &str = "envoy.yaml";
 const ENVOY_ENDPOINTS: &str = "endpoints.yaml";
 const HAPROXY_CONFIG: &str = "haproxy.cfg";
 const HAPROXY_MASTER: &str = "master.sock";
-/// A file that is being written.
+/// The temporary file that is renamed into place.
 const STAGED: &str = "staged";
 /// How long HAProxy may take to accept a reload.
 const RELOAD_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A proxy program.
+/// A supported proxy.
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 pub(super) enum Program {
     Envoy,
@@ -27,7 +27,7 @@ pub(super) enum Program {
 }
 
 impl Program {
-    /// Writes the configuration into `dir` and starts the program, which ends with the handle.
+    /// Writes the configuration into `dir` and starts the proxy. Dropping the handle kills it.
     pub(super) async fn start(
         self,
         dir: &Path,
@@ -58,7 +58,7 @@ impl Program {
         command.spawn().with_context(|| format!("cannot start {self:?}"))
     }
 
-    /// Makes the running program use other endpoints.
+    /// Loads new endpoints into the running proxy.
     pub(super) async fn update(
         self,
         dir: &Path,
@@ -106,7 +106,8 @@ impl Program {
     }
 }
 
-/// Uses the master's socket, because a signal is lost while the master starts or reloads.
+/// Reloads HAProxy through the master socket. A signal would be lost while the master is starting
+/// or reloading.
 async fn reload_haproxy(dir: &Path) -> std::io::Result<()> {
     let mut master = UnixStream::connect(dir.join(HAPROXY_MASTER)).await?;
     master.write_all(b"reload\n").await?;

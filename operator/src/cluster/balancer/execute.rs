@@ -1,4 +1,4 @@
-//! The writes of a load balancer's plan that are not whole objects. Each can be repeated.
+//! The idempotent writes of a load balancer plan that are not whole objects.
 
 use crdb_api::keys;
 use k8s_openapi::api::core::v1::Pod;
@@ -12,7 +12,7 @@ use crate::cluster::execute::{ExecuteError, Hands};
 use crate::cluster::now;
 
 impl Hands<'_> {
-    /// Brings the proxies' pods and the cluster settings in line with the plan.
+    /// Updates the proxy pods and the cluster settings to match the plan.
     pub(crate) async fn tend_balancer(&self, plan: &BalancerPlan) -> Result<(), ExecuteError> {
         for (pod, uid) in &plan.unheard {
             call_unready(self.client, self.namespace, pod, uid, &now()).await?;

@@ -1,23 +1,22 @@
-//! Decides what stands between clients and nodes: the SQL Service alone, or proxies behind it.
-//!
-//! Pure, like the rest of the plan; `observe` and `execute` hold the I/O.
+//! Plans the load balancer: the SQL Service alone, or proxies behind it.
 //!
 //! ```text
 //! client -> SQL Service -> [proxy of the zone -> Service of one slot ->] node
 //!
 //! switch: start the new proxies -> nodes trust them -> they become ready -> the selector moves
-//!     -> delete the old ones, which drain by themselves -> nodes stop trusting them
+//!         -> delete the old ones, which drain by themselves -> nodes stop trusting them
 //! ```
 //!
-//! Proxies reach a node through a Service of its slot. Its address outlives the pod, so the list of
-//! endpoints changes only with the membership, and nodes can restart while the operator is down.
+//! Proxies reach a node through the Service of its slot. That address outlives the pod, so the
+//! endpoint list changes only with the membership, and nodes can restart while the operator is
+//! down.
 //!
 //! Invariants:
 //! 1. The SQL Service keeps its name and address; only its selector changes.
-//! 2. It selects a type of proxy once that is ready in every zone that has a ready node, and
+//! 2. It selects a proxy type once that type is ready in every zone that has a ready node, and
 //!    selects the nodes again when no proxy is ready.
 //! 3. The proxies of a type are deleted only after the Service was seen to select something else.
-//! 4. Nodes trust a proxy from when it has an address until its pod has ended.
+//! 4. Nodes trust a proxy from the time it has an address until its pod has terminated.
 
 mod execute;
 pub(super) mod observe;
@@ -35,18 +34,18 @@ use super::observed::{Kind, Observed, Trouble};
 use super::plan::Plan;
 use super::validate::Desired;
 
-/// The most characters of a zone in the name of an object.
+/// The maximum length of the zone suffix in an object's name.
 const SUFFIX_CHARS_MAX: usize = 28;
 
-/// What one pass saw of the load balancer.
+/// The observed state of the load balancer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct BalancerView {
-    /// What the SQL Service selects.
+    /// The type that the SQL Service selects.
     pub(crate) serving: LoadBalancerType,
     /// The addresses of the slots' Services.
     pub(crate) addresses: BTreeMap<SlotName, IpAddr>,
     pub(crate) proxies: Vec<ProxyPod>,
-    /// The cluster settings; empty if no ready node told them.
+    /// The cluster settings, or empty if no ready node returned them.
     pub(crate) settings: BTreeMap<String, String>,
 }
 
@@ -56,46 +55,46 @@ pub(crate) struct ProxyPod {
     pub(crate) name: String,
     pub(crate) uid: String,
     pub(crate) type_: LoadBalancerType,
-    /// Name of its [`Zone`].
+    /// The name of the pod's zone.
     pub(crate) zone: String,
     pub(crate) machine: Option<String>,
     pub(crate) ip: Option<IpAddr>,
-    /// Whether it is Ready and not being deleted.
+    /// Whether the pod is Ready and not being deleted.
     pub(crate) ready: bool,
-    /// Whether it is being deleted.
+    /// Whether the pod is being deleted.
     pub(crate) draining: bool,
-    /// Hash of the endpoints that its kubelet was last prompted to fetch.
+    /// The hash of the endpoint list that the kubelet was last prompted to fetch.
     pub(crate) endpoints_hash: String,
     pub(crate) trouble: Option<Trouble>,
 }
 
 impl BalancerView {
-    /// The ready proxies of a type in a zone.
+    /// Counts the ready proxies of a type in a zone.
     pub(super) fn ready(&self, type_: LoadBalancerType, zone: &Zone) -> usize {
         let here = self.proxies.iter().filter(|pod| pod.type_ == type_ && pod.zone == zone.name);
         here.filter(|pod| pod.ready).count()
     }
 }
 
-/// What one pass does about the load balancer.
+/// The planned state of the load balancer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct BalancerPlan {
-    /// What the SQL Service is to select.
+    /// The type that the SQL Service should select.
     pub(crate) serving: LoadBalancerType,
     pub(crate) zones: Vec<Zone>,
-    /// The text of the endpoints file, while any proxy exists or is wanted.
+    /// The contents of the endpoints file, if any proxy exists or is wanted.
     pub(crate) endpoints: Option<String>,
-    /// Objects of the previous type, which stay as they are while it serves.
+    /// The objects of the previous proxy type, which are kept unchanged while that type serves.
     pub(crate) retained: Vec<(Kind, String)>,
-    /// Names and UIDs of ready proxies that share a machine with a node that fell silent.
+    /// The names and UIDs of ready proxies that share a machine with an unresponsive node.
     pub(crate) unheard: Vec<(String, String)>,
     /// Cluster settings to change.
     pub(crate) settings: Vec<(&'static str, String)>,
-    /// The longest drain of a node, once the settings have been read.
+    /// The maximum duration of a node's drain, if the settings have been read.
     pub(crate) node_drain_seconds: Option<u32>,
 }
 
-/// A zone that has nodes. Pools without a zone form one by region, or one called `default`.
+/// A zone that has nodes. Pools without a zone are grouped by region, or else as `default`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Zone {
     pub(crate) name: String,
@@ -106,18 +105,18 @@ pub(crate) struct Zone {
 }
 
 impl Zone {
-    /// Name of the zone's Deployment and disruption budget.
+    /// Returns the name of the zone's Deployment and disruption budget.
     pub(super) fn deployment(&self, cluster: &str, type_: LoadBalancerType) -> String {
         format!("{}{}", deployment_prefix(cluster, type_), self.suffix())
     }
 
-    /// Name of the zone's own SQL Service, if it has one.
+    /// Returns the name of the zone's own SQL Service, if it has one.
     pub(super) fn service(&self, desired: &Desired) -> Option<String> {
         let wanted = desired.spec.load_balancer.service.per_zone && self.locality.zone.is_some();
         wanted.then(|| format!("{}-{}", names::sql_service(&desired.name), self.suffix()))
     }
 
-    /// The name as the end of a DNS label. A hash keeps names apart that have to be altered.
+    /// Returns the zone's name as a DNS label suffix. A hash keeps altered names distinct.
     fn suffix(&self) -> String {
         let mut plain = self.name.to_lowercase().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         if plain == self.name && plain.len() <= SUFFIX_CHARS_MAX {
@@ -216,7 +215,8 @@ fn endpoints(desired: &Desired, view: &BalancerView, plan: &Plan) -> String {
     serde_json::to_string_pretty(&endpoints).expect("endpoints consist of strings and numbers")
 }
 
-/// Kubernetes takes most of a minute to notice a lost machine; the database takes seconds.
+/// Returns the proxies on the machines of unresponsive nodes. Kubernetes takes most of a minute to
+/// notice a lost machine; the database takes seconds.
 fn unheard(observed: &Observed, plan: &Plan) -> Vec<(String, String)> {
     let silent = plan.unheard.iter().filter_map(|(slot, _)| observed.slots.get(slot)?.pod.as_ref());
     let machines: Vec<&String> = silent.filter_map(|pod| pod.machine.as_ref()).collect();

@@ -1,4 +1,4 @@
-//! Reads the state of the load balancer from Services, pods and the cluster settings.
+//! Derives the state of the load balancer from a cluster's Services and pods.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::admin::{NodeAdmin, Target};
 use crate::cluster::observed::Observed;
 use crate::cluster::trouble::trouble_of;
 
-/// What the Services and pods of a cluster say; the settings are left empty.
+/// Returns the load balancer's state, without the cluster settings.
 pub(crate) fn view(cluster: &str, services: &[Service], pods: &[Pod]) -> BalancerView {
     let sql = services.iter().find(|service| service.name_any() == names::sql_service(cluster));
     let selector = sql.and_then(|service| service.spec.as_ref()?.selector.as_ref());
@@ -35,7 +35,7 @@ fn proxy_type(labels: &BTreeMap<String, String>) -> Option<LoadBalancerType> {
 
 fn proxy(pod: &Pod) -> Option<ProxyPod> {
     let (type_, status) = (proxy_type(pod.labels())?, pod.status.as_ref()?);
-    // A pod that has ended still shows its address, which another pod may have by now.
+    // A terminated pod still shows its IP address, which another pod may have by now.
     if matches!(status.phase.as_deref(), Some("Succeeded" | "Failed")) {
         return None;
     }
@@ -57,8 +57,8 @@ fn proxy(pod: &Pod) -> Option<ProxyPod> {
     })
 }
 
-/// The node to ask for settings. One that is not ready may still show the defaults, and writing on
-/// that basis would undo what users have set.
+/// Returns the node to use for cluster settings. A node that is not ready may still report the
+/// defaults, and a write based on those would undo what users have set.
 pub(super) fn informed_node(
     admin: &NodeAdmin,
     namespace: &str,
@@ -72,7 +72,7 @@ pub(super) fn informed_node(
     Some(admin.target(namespace, slot, pod.ip.as_deref()?))
 }
 
-/// The cluster settings; none if they cannot be read now, and then none is changed.
+/// Reads the cluster settings. Returns none on failure, so that none is changed.
 pub(crate) async fn settings(
     admin: &NodeAdmin,
     namespace: &str,

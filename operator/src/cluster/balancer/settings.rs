@@ -1,7 +1,7 @@
-//! The cluster settings that a load balancer depends on.
+//! Plans the cluster settings that a load balancer depends on.
 //!
-//! Users share these settings with the operator. It only ever raises the initial wait. In the list
-//! of trusted proxies it owns the bare addresses and leaves the entries in CIDR notation alone.
+//! Users can change these settings too. The operator only ever raises the initial wait. In the list
+//! of trusted proxies it owns the bare addresses and leaves entries in CIDR notation alone.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::cluster::build::{READINESS_FAILURES, READINESS_PERIOD_SECONDS};
 
 const TRUSTED_CIDRS: &str = "server.proxy_protocol.trusted_cidrs";
 const INITIAL_WAIT: &str = "server.shutdown.initial_wait";
-/// The phases of a node's drain.
+/// The settings that limit the phases of a node's drain.
 const DRAIN_WAITS: [&str; 4] = [
     INITIAL_WAIT,
     "server.shutdown.connections.timeout",
@@ -22,7 +22,7 @@ const DRAIN_WAITS: [&str; 4] = [
     "server.shutdown.lease_transfer_iteration.timeout",
 ];
 
-/// The settings that differ from what the load balancer needs, with their new values.
+/// Returns the settings that differ from what the load balancer needs, with their new values.
 pub(super) fn changes(
     wanted: LoadBalancerType,
     view: &BalancerView,
@@ -36,7 +36,7 @@ pub(super) fn changes(
         }
     }
     let needed = match wanted {
-        // The kubelet's probes, and a second for kube-proxy.
+        // The time for the readiness probes to fail, plus a second for kube-proxy.
         LoadBalancerType::Service => {
             Duration::from_secs(u64::from(READINESS_FAILURES * READINESS_PERIOD_SECONDS) + 1)
         }
@@ -55,7 +55,7 @@ fn trusted(current: &str, view: &BalancerView) -> String {
     of_users.chain(proxies.iter().map(ToString::to_string)).collect::<Vec<_>>().join(",")
 }
 
-/// The longest drain of a node, rounded up.
+/// Returns the maximum duration of a node's drain, rounded up to seconds.
 pub(super) fn drain_seconds(view: &BalancerView) -> Option<u32> {
     let sum: Option<Duration> = DRAIN_WAITS.iter().map(|name| duration(view, name)).sum();
     u32::try_from(sum?.as_millis().div_ceil(1000)).ok()

@@ -1,5 +1,5 @@
-//! The objects of a load balancer besides the SQL Service: Services of zones and slots, the list of
-//! endpoints, and a Deployment of proxies with its disruption budget in each zone.
+//! Builds the load balancer's objects other than the SQL Service: the Services of zones and slots,
+//! the endpoint list, and a proxy Deployment with a disruption budget for each zone.
 
 use std::collections::BTreeMap;
 
@@ -31,12 +31,12 @@ use crate::cluster::validate::Desired;
 const ENDPOINTS_DIR: &str = "/etc/crdb-proxy";
 const ENDPOINTS_FILE: &str = "endpoints.json";
 const WORK_DIR: &str = "/run/crdb-proxy";
-/// Time after a proxy's drain time in which open transactions can finish.
+/// The time that open transactions get to finish after a proxy's drain period.
 const TRANSACTIONS_SECONDS: u32 = 15;
-/// By how much the grace period of a proxy's pod exceeds its drain time.
+/// The margin between a proxy's drain period and its pod's termination grace period.
 const GRACE_MARGIN_SECONDS: u32 = TRANSACTIONS_SECONDS + 5;
 
-/// Builds the objects, each before those that depend on it.
+/// Builds the objects in dependency order.
 pub(super) fn objects(desired: &Desired, plan: &Plan, operator: &OperatorIdentity) -> Vec<Object> {
     let balancer = &plan.balancer;
     let zones = balancer.zones.iter();
@@ -70,7 +70,7 @@ fn service(desired: &Desired, name: String, spec: ServiceSpec) -> Object {
     Object::Service(Box::new(Service { metadata, spec: Some(spec), status: None }))
 }
 
-/// Leads to the zone, or to all zones while nothing is ready there.
+/// Builds the Service that routes to one zone, or to all zones while nothing is ready there.
 fn zone_service(desired: &Desired, serving: LoadBalancerType, zone: &Zone) -> Option<Object> {
     let mut selector = keys::serving_selector(&desired.name, serving);
     selector.extend(zone.served.then(|| (keys::LABEL_ZONE.to_owned(), zone.name.clone())));
@@ -82,7 +82,8 @@ fn zone_service(desired: &Desired, serving: LoadBalancerType, zone: &Zone) -> Op
     Some(service(desired, zone.service(desired)?, spec))
 }
 
-/// Leads to one node, ready or not: the proxies' own checks are faster than the kubelet's.
+/// Builds the Service that routes to one node, ready or not: the proxies' own health checks are
+/// faster than the kubelet's.
 fn slot_service(desired: &Desired, slot: &SlotName) -> Object {
     let spec = ServiceSpec {
         selector: Some(keys::slot_labels(&desired.name, &slot.pool, slot.number)),
@@ -142,7 +143,7 @@ impl Proxies<'_> {
         let spec = DeploymentSpec {
             replicas: i32::try_from(self.spec.replicas).ok(),
             selector: self.selector(),
-            // A proxy goes only when its successor is ready, so a bad image takes nothing away.
+            // A proxy stops only once its replacement is ready, so a bad image costs no capacity.
             strategy: Some(DeploymentStrategy {
                 type_: Some("RollingUpdate".to_owned()),
                 rolling_update: Some(RollingUpdateDeployment {
@@ -178,7 +179,7 @@ impl Proxies<'_> {
             security_context: Some(pod_security()),
             service_account_name: Some(names::cluster_object(cluster)),
             termination_grace_period_seconds: Some(grace.into()),
-            // A zone may have no machines but those that are reserved for the nodes.
+            // All machines of a zone may be tainted for the database nodes.
             tolerations: self
                 .desired
                 .pod_overlay
@@ -234,15 +235,15 @@ impl Proxies<'_> {
                 ..restricted()
             }),
             termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
-            // The first success shows that one node trusts the proxy; the others learn of it
-            // before the second.
+            // The first success shows that one node trusts the proxy. The other nodes receive the
+            // setting before the second probe.
             readiness_probe: Some(Probe { success_threshold: Some(2), ..probe("/readyz", 2, 3) }),
             volume_mounts: Some(vec![mount("endpoints", ENDPOINTS_DIR), mount("work", WORK_DIR)]),
             ..Container::default()
         }
     }
 
-    /// The arguments of the image's entry point, which is the operator's binary.
+    /// Returns the arguments for the image's entry point, which is the operator's binary.
     fn arguments(&self) -> Vec<String> {
         let (spec, locality) = (self.spec, &self.zone.locality);
         let mut args = vec![

@@ -1,13 +1,13 @@
-//! Builds every object of a cluster, whole, from the spec and the plan.
+//! Builds the Kubernetes objects of a cluster from its spec and plan.
 //!
-//! Pure: the same input gives the same object byte for byte, so that an operator that restarts
-//! changes nothing. Objects are applied with server-side apply, which deletes what is left out:
-//! never build a part.
+//! The same input gives the same objects byte for byte, so restarting the operator changes nothing.
+//! Always build complete objects: server-side apply removes the fields that are left out.
 //!
 //! Invariants:
-//! 1. the selector labels of an object never change;
-//! 2. a slot's revision is a hash of user-visible inputs only: a new operator restarts no node;
-//! 3. scaling changes no existing pod template.
+//! 1. The selector labels of an object never change.
+//! 2. A slot's revision hashes only user-visible inputs, so upgrading the operator restarts no
+//!    node.
+//! 3. Scaling changes no existing pod template.
 
 mod balancer;
 mod network;
@@ -27,19 +27,19 @@ use super::observed::Kind;
 use super::plan::Plan;
 use super::validate::Desired;
 
-/// Name of the main container in the pod of a node or a proxy.
+/// The name of the main container in a node or proxy pod.
 pub(crate) const CONTAINER: &str = "crdb";
 
-/// Added to the waits of a drain before a pod is killed.
+/// The margin between a node's longest drain and its pod's termination grace period.
 const GRACE_MARGIN_SECONDS: i64 = 30;
-/// The least time that a node's pod gets to stop; it covers the default waits of a drain.
+/// The minimum termination grace period of a node's pod. It covers a drain with default settings.
 pub(crate) const GRACE_PERIOD_SECONDS: i64 = 60;
-/// Time between two readiness probes of a node.
+/// The period of a node's readiness probe.
 pub(crate) const READINESS_PERIOD_SECONDS: u16 = 2;
-/// Failed probes in a row that take a node out of the Services.
+/// The number of consecutive failed probes that removes a node from the Services.
 pub(crate) const READINESS_FAILURES: u16 = 2;
 
-/// What the objects need to know of the operator itself.
+/// The facts about the operator's installation that the objects depend on.
 #[derive(Clone, Debug)]
 pub(crate) struct OperatorIdentity {
     /// Namespace of the operator's pods, which may reach the nodes' RPC port.
@@ -65,7 +65,7 @@ pub(crate) enum Object {
 }
 
 impl Object {
-    /// Kind and name.
+    /// Returns the object's kind and name.
     pub(crate) fn id(&self) -> (Kind, String) {
         let (kind, metadata) = match self {
             Object::ServiceAccount(object) => (Kind::ServiceAccount, &object.metadata),
@@ -80,15 +80,14 @@ impl Object {
     }
 }
 
-/// What one pass applies.
+/// The objects that one reconcile applies.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Objects {
-    /// Objects in the order in which they are applied: the disruption budget before the slots that
-    /// it counts.
+    /// The objects in apply order. The disruption budget precedes the slots that it counts.
     pub(crate) apply: Vec<Object>,
-    /// Every object that this pass wants to exist, also those that it leaves as they are.
+    /// All objects that should exist, including those left unchanged.
     pub(crate) keep: Vec<(Kind, String)>,
-    /// Volume claims that the slots will make; they must not belong to somebody else.
+    /// The slots that will create volume claims, whose names must not be taken.
     pub(crate) claims: Vec<SlotName>,
 }
 
@@ -117,7 +116,7 @@ pub(crate) fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity)
         if plan.remade.contains(&planned.slot) {
             continue;
         }
-        // A changed template restarts nothing by itself.
+        // The update strategy is OnDelete, so a changed template restarts nothing.
         let set = slot::stateful_set(desired, pool, &planned.slot, grace);
         apply.push(Object::StatefulSet(Box::new(set)));
         if !desired.spec.storage_of(pool).ephemeral {
@@ -127,14 +126,15 @@ pub(crate) fn build(desired: &Desired, plan: &Plan, operator: &OperatorIdentity)
     Objects { apply, keep, claims }
 }
 
-/// How long a node's pod may take to stop: never less than the cluster settings let it drain.
+/// Returns the termination grace period of a node's pod, which always covers the longest drain that
+/// the cluster settings allow.
 fn grace_period_seconds(desired: &Desired, plan: &Plan) -> i64 {
     let declared = desired.spec.node_defaults.termination_grace_period_seconds;
     let drain = i64::from(plan.balancer.node_drain_seconds.unwrap_or(0));
     declared.unwrap_or(GRACE_PERIOD_SECONDS).max(drain + GRACE_MARGIN_SECONDS)
 }
 
-/// Metadata of an object of the whole cluster.
+/// Returns the metadata for an object that belongs to the cluster as a whole.
 fn cluster_metadata(desired: &Desired, name: String) -> ObjectMeta {
     ObjectMeta {
         name: Some(name),
@@ -145,7 +145,7 @@ fn cluster_metadata(desired: &Desired, name: String) -> ObjectMeta {
     }
 }
 
-/// The nodes' account: it has no rights, and its token is not mounted.
+/// Builds the nodes' ServiceAccount, which has no permissions and no mounted token.
 fn service_account(desired: &Desired) -> ServiceAccount {
     let name = crdb_api::names::cluster_object(&desired.name);
     ServiceAccount {
@@ -155,8 +155,8 @@ fn service_account(desired: &Desired) -> ServiceAccount {
     }
 }
 
-/// Lets one node be evicted at a time. A node on its way out is not Ready by design but still
-/// votes, so it counts.
+/// Builds the disruption budget, which allows one eviction at a time. A decommissioning node is not
+/// Ready but still votes, so `members` includes it.
 fn budget(desired: &Desired, members: usize) -> PodDisruptionBudget {
     let name = crdb_api::names::cluster_object(&desired.name);
     let available = i32::try_from(members - 1).unwrap_or(i32::MAX);

@@ -1,4 +1,4 @@
-//! Services and the NetworkPolicy of a cluster.
+//! Builds the Services and the NetworkPolicy of a cluster.
 
 use std::collections::BTreeMap;
 
@@ -27,8 +27,8 @@ pub(super) fn port(name: &str, port: u16, target: u16) -> ServicePort {
     }
 }
 
-/// The headless Service that gives every pod its DNS name, before it is ready too: nodes find each
-/// other through it while none is.
+/// Builds the headless Service that gives each pod its DNS name. It publishes unready pods too,
+/// because nodes must find each other before any of them is ready.
 pub(super) fn peers_service(desired: &Desired) -> Service {
     Service {
         metadata: cluster_metadata(desired, names::peers_service(&desired.name)),
@@ -43,7 +43,7 @@ pub(super) fn peers_service(desired: &Desired) -> Service {
     }
 }
 
-/// The Service for SQL clients: it leads to the ready nodes, or to the ready proxies.
+/// Builds the Service for SQL clients, which routes to the ready nodes or the ready proxies.
 pub(super) fn sql_service(
     desired: &Desired,
     plan: &BalancerPlan,
@@ -82,7 +82,8 @@ pub(super) fn sql_service(
     }
 }
 
-/// The traffic distribution that prefers the client's zone, where it needs no feature gate.
+/// Returns the traffic distribution that prefers the client's zone, if this Kubernetes version has
+/// one without a feature gate.
 fn same_zone(kubernetes_minor: u32) -> Option<&'static str> {
     match kubernetes_minor {
         ..=30 => None,
@@ -91,7 +92,7 @@ fn same_zone(kubernetes_minor: u32) -> Option<&'static str> {
     }
 }
 
-/// The Service for health, metrics and console.
+/// Builds the Service for the nodes' HTTP port.
 pub(super) fn http_service(desired: &Desired) -> Service {
     Service {
         metadata: cluster_metadata(desired, names::http_service(&desired.name)),
@@ -105,7 +106,7 @@ pub(super) fn http_service(desired: &Desired) -> Service {
     }
 }
 
-/// Opens SQL and HTTP to everybody, RPC and the admin API to the nodes and the operator only.
+/// Builds the policy that opens SQL and HTTP to all, and RPC only to the nodes and the operator.
 pub(super) fn policy(desired: &Desired, operator: &OperatorIdentity) -> NetworkPolicy {
     let open = |number: u16| NetworkPolicyPort {
         port: Some(IntOrString::Int(i32::from(number))),
@@ -116,7 +117,7 @@ pub(super) fn policy(desired: &Desired, operator: &OperatorIdentity) -> NetworkP
         match_labels: Some(labels),
         ..LabelSelector::default()
     };
-    // The port of the peers takes administrative calls, so only nodes and the operator reach it.
+    // The RPC port also serves the admin API.
     let members = NetworkPolicyPeer {
         pod_selector: Some(labels(keys::node_selector(&desired.name))),
         ..NetworkPolicyPeer::default()

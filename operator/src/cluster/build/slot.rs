@@ -1,4 +1,4 @@
-//! The StatefulSet of one slot.
+//! Builds the StatefulSet of one slot.
 
 use std::collections::BTreeMap;
 
@@ -26,16 +26,16 @@ use super::{CONTAINER, READINESS_FAILURES, READINESS_PERIOD_SECONDS};
 use crate::cluster::validate::Desired;
 use crate::quantity;
 
-/// Where the volume is mounted.
+/// The mount path of the data volume.
 const MOUNT_PATH: &str = "/var/lib/crdb";
-/// User and group of the node's process; no image needs to know them.
+/// The user and group id of the node's process. The image need not define them.
 const USER_ID: i64 = 65532;
-/// A node that recovers a large store may take days; only an answer ends its start.
+/// The failure threshold of the startup probe: high, because recovering a large store is slow.
 const STARTUP_FAILURES_MAX: i32 = 86_400;
-/// Cache of a node without a memory limit.
+/// The cache size of a node without a memory limit.
 const CACHE_DEFAULT: &str = "128MiB";
 
-/// Hash of everything of the spec that a pod of the pool shows. The name of the slot is not in it,
+/// Returns the hash of all spec fields that affect a pod of the pool. It excludes the slot's name,
 /// so all slots of a pool have the same revision.
 pub(crate) fn revision(desired: &Desired, pool: &Pool) -> String {
     let spec = &desired.spec;
@@ -58,8 +58,8 @@ pub(crate) fn revision(desired: &Desired, pool: &Pool) -> String {
     hex::encode(digest.get(..8).unwrap_or_default())
 }
 
-/// JSON with the keys of every object in order: whether serde_json keeps them in order is a
-/// feature that some other crate of the build may switch.
+/// Serializes JSON with sorted keys. The key order of serde_json depends on a Cargo feature that
+/// any crate in the build may enable.
 fn canonical(value: &Value) -> String {
     match value {
         Value::Object(map) => {
@@ -98,7 +98,7 @@ pub(super) fn stateful_set(
         spec: StatefulSetSpec {
             replicas: Some(1),
             service_name: Some(names::peers_service(&desired.name)),
-            // Parallel: a pod that is not Ready is replaced all the same.
+            // With Parallel, a pod is replaced even if it is not Ready.
             pod_management_policy: Some("Parallel".to_owned()),
             update_strategy: Some(StatefulSetUpdateStrategy {
                 type_: Some("OnDelete".to_owned()),
@@ -192,7 +192,7 @@ fn pod_template(
     };
     template.merge_from(desired.pod_overlay.clone());
     if let Some(spec) = &mut template.spec {
-        // Users cannot set it: what they add runs with as few rights as a node.
+        // Users cannot set a security context: their containers are as restricted as the node's.
         let added = spec.containers.iter_mut().chain(spec.init_containers.iter_mut().flatten());
         for container in added.filter(|container| container.name != CONTAINER) {
             container.security_context = Some(restricted());
@@ -201,7 +201,7 @@ fn pod_template(
     template
 }
 
-/// An unprivileged user, which owns the volumes.
+/// Returns the pod security context: an unprivileged user that owns the volumes.
 pub(super) fn pod_security() -> PodSecurityContext {
     PodSecurityContext {
         run_as_non_root: Some(true),
@@ -214,7 +214,7 @@ pub(super) fn pod_security() -> PodSecurityContext {
     }
 }
 
-/// No privileges at all.
+/// Returns a container security context without any privileges.
 pub(super) fn restricted() -> SecurityContext {
     SecurityContext {
         allow_privilege_escalation: Some(false),
@@ -245,7 +245,7 @@ fn container(desired: &Desired, pool: &Pool, slot: &SlotName) -> Container {
         image_pull_policy: Some(spec.image.pull_policy.as_str().to_owned()),
         // The image's entry point is the node binary.
         args: Some(arguments(desired, pool, slot, resources)),
-        // A panic must leave a trace in the log of the pod.
+        // A panic should leave a backtrace in the pod's log.
         env: Some(vec![EnvVar {
             name: "RUST_BACKTRACE".to_owned(),
             value: Some("1".to_owned()),
@@ -257,7 +257,7 @@ fn container(desired: &Desired, pool: &Pool, slot: &SlotName) -> Container {
             read_only_root_filesystem: Some(true),
             ..restricted()
         }),
-        // What a process says last, such as that it knows no such flag, is what is reported of it.
+        // The end of the log, such as an unknown flag, becomes the failure message in the status.
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         startup_probe: Some(probe("/health", 1, STARTUP_FAILURES_MAX)),
         liveness_probe: Some(probe("/health", 10, 6)),
@@ -291,8 +291,7 @@ pub(super) fn probe(path: &str, period_seconds: i32, failure_threshold: i32) -> 
     }
 }
 
-/// The command line of a node. It says nothing of the other slots, so that scaling changes no
-/// template.
+/// Returns a node's command line. It names no other slot, so scaling changes no template.
 fn arguments(
     desired: &Desired,
     pool: &Pool,
@@ -329,7 +328,7 @@ fn arguments(
     args
 }
 
-/// A quarter of the memory limit.
+/// Returns the cache size: a quarter of the memory limit.
 fn cache(resources: Option<&ResourceRequirements>) -> String {
     let limit = resources.and_then(|resources| resources.limits.as_ref()?.get("memory"));
     match limit.and_then(|limit| quantity::bytes(&limit.0)) {

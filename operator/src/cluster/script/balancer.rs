@@ -1,8 +1,8 @@
-//! The commands of scripts about the load balancer.
+//! Script commands for the load balancer.
 //!
-//! `lb proxy TYPE ZONE IP ready|starting|image-pull|draining|gone [machine=NAME]` and
-//! `lb setting NAME VALUE` set the scene. `lb pass` prints what a pass reports and changes, and
-//! makes those changes in the scene.
+//! `lb proxy TYPE ZONE IP ready|starting|image-pull|draining|gone [machine=NAME]` and `lb setting
+//! NAME VALUE` set up observations. `lb reconcile` prints what a reconcile reports and changes, and
+//! applies those changes to the observations.
 
 use std::collections::BTreeMap;
 use std::error::Error;

@@ -1,10 +1,9 @@
-//! Whatever a user wants while something is under way, and wherever the operator ends, the same end
-//! is reached and no replica is lost.
+//! Simulation tests: the cluster converges and loses no replica, whatever the user changes during
+//! an operation and wherever the operator crashes.
 //!
-//! A world in memory ([`world`]) runs under the operator's own decisions ([`pass`]): every intent
-//! of the matrix comes at every point of every situation, and the process ends at every point
-//! behind it. What this cannot show, calls to a real API server, is for the tests of tier
-//! `operator`.
+//! The real planner ([`reconcile`]) runs against an in-memory Kubernetes and database ([`world`]).
+//! Each [`Intent`] is injected at points of each [`Situation`], and so are operator crashes. Calls
+//! to a real API server are left to the `operator` test tier.
 
 mod pass;
 mod world;
@@ -18,42 +17,42 @@ use pass::{Ended, Run};
 use serde_json::json;
 use world::World;
 
-/// Nodes that are declared.
+/// The declared number of nodes.
 const NODES: u32 = 5;
-/// Seconds between two passes.
+/// The simulated seconds between two reconciles.
 const BETWEEN_PASSES: u32 = 3;
-/// Passes in which everything has to come to its end.
+/// The number of reconciles within which the cluster must converge.
 const PASSES_MAX: usize = 400;
 
-/// How many moments of a cell are tried each time.
+/// The number of points sampled for each pair of situation and intent.
 const SOME: usize = 4;
 
-/// What is under way.
+/// The operation in progress.
 #[derive(Clone, Copy, Debug)]
 enum Situation {
     Bootstrap,
     Removal,
     Replacement,
-    /// A machine is silent.
+    /// A machine stops responding.
     Loss,
-    /// A volume is deleted, and another node starts in the place of the one that had it.
+    /// A volume is deleted, and a new node starts in its slot.
     Displacement,
 }
 
-/// What a user wants meanwhile.
+/// A change that the user makes during the operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Intent {
     ScaleUp,
     ScaleDown,
     DecommissionAnother,
     ReplaceAnother,
-    /// Takes everything back; the lost machine returns.
+    /// Cancels all decommissions, and the lost machine returns.
     Cancel,
     /// Deletes the cluster, and declares it again later.
     Delete,
     /// Pauses the operator for a while.
     Pause,
-    /// Takes a node back that has left already, by the database itself.
+    /// Recommissions a decommissioned node directly in the database.
     TakeBack,
 }
 
@@ -139,7 +138,7 @@ impl Intent {
 }
 
 impl Situation {
-    /// A world in which it begins now.
+    /// Returns a simulation in which this situation has just begun.
     fn begin(self) -> Run {
         let mut run = Run::new(World::new(declared()));
         if matches!(self, Situation::Bootstrap) {
@@ -160,12 +159,12 @@ impl Situation {
 }
 
 impl Run {
-    /// Goes on until everything is as declared, for a while.
+    /// Runs until the cluster has matched its spec for three reconciles in a row.
     fn finish(&mut self) -> Result<(), String> {
         let mut settled = 0;
         let mut why = String::new();
         for _ in 0..PASSES_MAX {
-            // A new process knows as much as the old one.
+            // The simulated operator keeps no state, so a crash only ends the reconcile.
             match self.pass() {
                 Ok(()) | Err(Ended::Died | Ended::Conflict) => {}
             }
@@ -191,7 +190,7 @@ impl Run {
 }
 
 impl World {
-    /// Does what was to follow an intent.
+    /// Applies the delayed second half of an intent, once it is due.
     fn follow(&mut self) {
         if let Some((_, cluster)) = self.later.take_if(|(at, _)| *at <= self.now) {
             self.cluster = Some(cluster);
@@ -206,7 +205,7 @@ impl World {
         self.later.is_some() || self.resume.is_some()
     }
 
-    /// What is not as declared.
+    /// Describes how the cluster differs from its spec, or returns `None` if it has converged.
     fn unsettled(&self) -> Option<String> {
         let cluster = self.cluster.as_ref()?;
         let status = cluster.status.clone().unwrap_or_default();
@@ -232,7 +231,7 @@ impl World {
             return Some(format!("ranges: {:?}", self.ranges));
         }
         let used = |slot| self.sets.contains_key(slot) || self.pods.contains_key(slot);
-        // One whose node never joined is kept: nobody knows what is on it.
+        // The claim of a node that never joined is kept, because its contents are unknown.
         let known = self.claims.iter().filter(|(_, claim)| claim.view.mark.store_uuid.is_some());
         let left: Vec<_> = known.map(|(slot, _)| slot).filter(|slot| !used(slot)).collect();
         if !left.is_empty() && spec.deletion_policy.when_decommissioned == VolumePolicy::Delete {
@@ -246,8 +245,8 @@ impl World {
     }
 }
 
-/// Every intent at points of a situation, and the end of the operator at points behind one: at so
-/// many of them in each cell, evenly spread, or at all.
+/// Injects every intent at points of a situation, and then a crash at points of a run with that
+/// intent. `some` limits each to that many evenly spread points.
 fn every_cell_of(situation: Situation, some: Option<usize>) {
     let spread = |points: usize| {
         let stride = some.map_or(1, |some| points.div_ceil(some).max(1));
@@ -305,7 +304,7 @@ fn whatever_is_wanted_when_a_volume_was_lost() {
     every_cell_of(Situation::Displacement, Some(SOME));
 }
 
-/// All points of all cells: thousands of runs, which want an optimized build.
+/// Tries every point: thousands of runs, which need an optimized build.
 #[test]
 #[ignore = "takes minutes"]
 fn whatever_is_wanted_at_any_moment() {
@@ -314,9 +313,9 @@ fn whatever_is_wanted_at_any_moment() {
     all.into_iter().for_each(|situation| every_cell_of(situation, None));
 }
 
-/// A node that had left is taken back by the database itself, and the nodes go on to tell the
-/// operator from memory that it has left. A pass that asks once more what is stored deletes
-/// nothing; without that, a volume with replicas goes.
+/// A decommissioned node is recommissioned directly in the database, while the nodes' caches still
+/// report it as decommissioned. With the precondition checks nothing is deleted; without them, a
+/// volume that holds replicas is.
 #[test]
 fn an_old_picture_costs_a_volume_only_without_another_look() {
     let begun = Situation::Removal.begin();

@@ -1,8 +1,8 @@
-//! The operator's pass over a [`World`], as `cluster::work` does it: the same plan, record, locks
-//! and status.
+//! The operator's reconcile against a simulated [`World`], with the real planner, preconditions and
+//! status.
 //!
-//! There is a point before and behind each write and each call. At any of them the process may end,
-//! or the user change the spec.
+//! Each write and call has an injection point before and after it, at which the operator may crash
+//! or the user may change the spec.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -20,29 +20,29 @@ use crate::cluster::plan::{Plan, Step, plan};
 use crate::cluster::status::{self, Applied};
 use crate::cluster::validate::{Desired, validate};
 
-/// Why a pass did not come to its end.
+/// The reason why a reconcile ended early.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ended {
-    /// The process ended.
+    /// The operator crashed.
     Died,
-    /// The object changed meanwhile.
+    /// The CrdbCluster changed concurrently.
     Conflict,
 }
 
-/// A world with an operator, which remembers nothing between its passes.
+/// A simulated world and an operator that keeps no state between reconciles.
 #[derive(Clone, Debug)]
 pub(super) struct Run {
     pub(super) world: World,
-    /// How many points were passed.
+    /// The number of injection points passed so far.
     pub(super) points: usize,
-    /// Where the process ends, once.
+    /// The point at which the operator crashes, once.
     pub(super) dies_at: Option<usize>,
-    /// What the user does, and where.
+    /// The point at which the user acts, and the action.
     pub(super) event: Option<(usize, Intent)>,
-    /// How many passes old it is what the nodes tell, which they do from memory.
+    /// The staleness of the nodes' responses, in reconciles.
     pub(super) lag: usize,
     told: VecDeque<BTreeMap<SlotName, Answer>>,
-    /// Whether it looks once more before it deletes something.
+    /// Whether preconditions are checked before a deletion.
     pub(super) looks_again: bool,
 }
 
@@ -80,7 +80,6 @@ impl Run {
         observed
     }
 
-    /// One pass.
     pub(super) fn pass(&mut self) -> Result<(), Ended> {
         let Some(mut cluster) = self.world.cluster.clone() else { return Ok(()) };
         let mut version = self.world.version;
@@ -187,7 +186,7 @@ impl Run {
         self.point()
     }
 
-    /// Does a step as `execute` does.
+    /// Executes a step as the operator's `StepExecutor` does.
     fn execute(&mut self, step: &Step) -> Result<(), String> {
         let world = &mut self.world;
         match step {
@@ -240,7 +239,7 @@ impl Run {
                     let node = (*node_id, store_uuid.as_str());
                     locks::is_disposable(&claim.view, uid, node, &world.members())?;
                 }
-                // The API server itself keeps a claim that a pod uses.
+                // Kubernetes itself protects a claim that a pod uses.
                 let used = world.sets.contains_key(slot) || world.pods.contains_key(slot);
                 if claim.view.uid == *uid && !used {
                     world.claims.remove(slot);

@@ -1,4 +1,4 @@
-//! What Kubernetes, its machines and the database do by themselves, second by second.
+//! A model of Kubernetes and the database that advances in steps of one second.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,9 +12,9 @@ use crate::cluster::observed::{
     Removal, SlotView, VolumeView,
 };
 
-/// Replicas that a range has where there are nodes enough.
+/// The replication factor.
 const REPLICAS: usize = 3;
-/// Seconds after which the database gives a silent node up by itself.
+/// The seconds after which the database declares an unresponsive node dead.
 const DEAD_AFTER: i64 = 300;
 
 /// A StatefulSet.
@@ -32,9 +32,9 @@ pub(super) struct Pod {
     revision: String,
     store: String,
     started: i64,
-    /// Whether its machine is gone.
+    /// Whether the pod's machine is unreachable.
     cut_off: bool,
-    /// Since when it is not called ready, whatever its kubelet said.
+    /// The time at which the operator marked the pod as not ready.
     unready: Option<i64>,
 }
 
@@ -53,11 +53,11 @@ pub(super) struct Node {
     silent_since: Option<i64>,
 }
 
-/// Everything but the operator.
+/// The state of everything except the operator.
 #[derive(Clone, Debug)]
 pub(super) struct World {
     pub(super) now: i64,
-    /// The object of the cluster, if it is declared, and how often it was written.
+    /// The CrdbCluster, if it exists. `version` is its resourceVersion.
     pub(super) cluster: Option<CrdbCluster>,
     pub(super) version: u64,
     pub(super) sets: BTreeMap<SlotName, Set>,
@@ -68,11 +68,11 @@ pub(super) struct World {
     pub(super) nodes: BTreeMap<u32, Node>,
     /// The nodes that have a replica, by range.
     pub(super) ranges: Vec<BTreeSet<u32>>,
-    /// A cluster that is declared later, and when.
+    /// The time at which a deleted cluster is declared again, and its object.
     pub(super) later: Option<(i64, CrdbCluster)>,
-    /// When the operator is to go on.
+    /// The time at which a pause ends.
     pub(super) resume: Option<i64>,
-    /// Stores that were destroyed, and not by the operator.
+    /// Stores destroyed by an injected fault, as opposed to by the operator.
     destroyed: BTreeSet<String>,
     made: u64,
 }
@@ -102,7 +102,7 @@ impl World {
         format!("{kind}-{}", self.made)
     }
 
-    /// Lets a second pass.
+    /// Advances the clock by one second.
     pub(super) fn tick(&mut self) {
         self.now += 1;
         if self.cluster.is_none() {
@@ -113,7 +113,7 @@ impl World {
         self.replicate();
     }
 
-    /// What the controllers of Kubernetes and the kubelets do.
+    /// Models the StatefulSet controller and the kubelets.
     fn run_pods(&mut self) {
         let sets = &self.sets;
         self.pods.retain(|slot, pod| pod.cut_off || sets.contains_key(slot));
@@ -139,7 +139,7 @@ impl World {
         }
     }
 
-    /// Processes join the cluster, if there is one, and are heard of.
+    /// Updates liveness, and lets one new node join if the cluster has quorum.
     fn join(&mut self) {
         let running: Vec<(SlotName, String)> = self
             .pods
@@ -181,7 +181,7 @@ impl World {
         active.map(|(id, _)| *id)
     }
 
-    /// Each range with a quorum takes one step towards the replicas that it should have.
+    /// Makes one replica change for each range that has quorum and needs one.
     fn replicate(&mut self) {
         let wanted = self.active().count().min(REPLICAS);
         let free: Vec<u32> = self.active().filter(|id| self.is_live(id)).collect();
@@ -220,7 +220,7 @@ impl World {
         format!("{}:{RPC_PORT}", slot.host("db"))
     }
 
-    /// The nodes as the database tells of them.
+    /// Returns the nodes as the database reports them.
     pub(super) fn members(&self) -> Vec<MemberView> {
         let member = |(id, node): (&u32, &Node)| {
             let away = node.silent_since.map_or(0, |at| self.now - at);
@@ -251,7 +251,7 @@ impl World {
         pod.unready.is_none() && (pod.cut_off || serves)
     }
 
-    /// What a pass reads.
+    /// Returns the observation, without the decommission queries.
     pub(super) fn observe(&self) -> Observed {
         let lacking = self.ranges.iter().filter(|range| {
             let live = range.iter().filter(|id| self.is_live(id)).count();
@@ -282,7 +282,7 @@ impl World {
             };
             observed.slots.insert(slot.clone(), view);
         }
-        // Kubernetes still shows a pod that is cut off, but its node does not answer.
+        // Kubernetes still shows an unreachable pod, but its node does not respond.
         for (slot, pod) in self.pods.iter().filter(|(_, pod)| !pod.cut_off) {
             let store_uuid = pod.store.clone();
             let node = self.nodes.iter().find(|(_, node)| node.store == pod.store);
@@ -317,7 +317,7 @@ impl World {
         }
     }
 
-    /// Answers the questions about departures.
+    /// Adds the results of the decommission queries to `observed`.
     pub(super) fn answer(&self, questions: &Questions, observed: &mut Observed) {
         for node in questions.judged.iter().chain(&questions.reported) {
             observed.removals.insert(*node, self.removal(*node));
@@ -347,7 +347,7 @@ impl World {
         Removal { status, generation: self.generation, in_repair }
     }
 
-    /// Stops the machine of a node for good, or for a while.
+    /// Disconnects or reconnects the machine of a node.
     pub(super) fn cut_off(&mut self, node: u32, away: bool) {
         let store = self.nodes.get(&node).map(|node| node.store.clone());
         for pod in self.pods.values_mut().filter(|pod| Some(&pod.store) == store.as_ref()) {
@@ -355,7 +355,7 @@ impl World {
         }
     }
 
-    /// Deletes the volume of a node, and its pod: what starts in its place is another node.
+    /// Deletes a node's volume and pod, so that a new node starts in its slot.
     pub(super) fn lose_volume(&mut self, node: u32) {
         let Some(node) = self.nodes.get(&node) else { return };
         self.destroyed.insert(node.store.clone());
@@ -363,8 +363,8 @@ impl World {
         self.pods.remove(&node.slot);
     }
 
-    /// Makes a node a member again that had left, as the database does while its process lives. It
-    /// is given replicas to level the stores.
+    /// Recommissions a decommissioned node, which the database allows while its process runs, and
+    /// rebalances replicas onto it.
     pub(super) fn take_back(&mut self, id: u32) {
         if !self.is_live(&id) {
             return;
@@ -387,7 +387,7 @@ impl World {
         }
     }
 
-    /// A range of which the operator took a replica's store.
+    /// Describes a range that lost a replica because the operator deleted its store.
     pub(super) fn lost_data(&self) -> Option<String> {
         let intact = |id: &&u32| {
             self.nodes.get(id).is_some_and(|node| {

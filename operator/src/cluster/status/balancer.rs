@@ -1,4 +1,4 @@
-//! What is reported of the load balancer: what was seen to serve, not what the pass intends.
+//! The load balancer's status and condition. They report what was observed, not what is planned.
 
 use crdb_api::conditions::{self, State};
 use crdb_api::v1alpha1::{LoadBalancerStatus, ServiceType, ZoneEndpoint};
@@ -11,7 +11,7 @@ impl Pass<'_> {
         let mut status = self.before.load_balancer.clone().unwrap_or_default();
         status.serving = view.serving;
         status.draining_proxies = count(view.proxies.iter().filter(|pod| pod.draining));
-        // A halted pass plans no zones.
+        // A halted plan has no zones.
         if self.plan.halt.is_some() {
             return status;
         }

@@ -1,4 +1,4 @@
-//! What is wrong with a cluster, with the name of the culprit.
+//! The Degraded condition, which names the node, pod or object at fault.
 
 use crdb_api::conditions::{self, State};
 use crdb_api::names::SlotName;
@@ -45,7 +45,8 @@ impl Pass<'_> {
         (conditions::DEGRADED, State::False, "AsExpected", String::new())
     }
 
-    /// The nodes of a cluster that was initialized all wait for Init: no store of it is there.
+    /// Describes the loss of all stores: the cluster was initialized, yet every node waits for
+    /// `Init`.
     pub(super) fn all_stores_lost(&self) -> Option<String> {
         let empty = self.plan.slots.iter().all(|planned| {
             let answer = self.observed.answers.get(&planned.slot);
@@ -61,7 +62,7 @@ impl Pass<'_> {
         })
     }
 
-    /// Nodes that do not come back by themselves, each with the reason and what becomes of it.
+    /// Describes each lost node, with the reason and the action that follows.
     pub(super) fn lost_nodes(&self) -> Vec<String> {
         let lost = self.away().filter_map(|node| {
             let loss = self.plan.losses.iter().find(|loss| loss.node_id == node.node_id)?;
@@ -70,7 +71,7 @@ impl Pass<'_> {
         lost.collect()
     }
 
-    /// Members that are not alive, but for those that the operator restarts.
+    /// Returns the members that are not live, except one that the operator is restarting.
     fn away(&self) -> impl Iterator<Item = &MemberView> {
         let nodes = self.observed.view().map_or(&[][..], |view| &view.nodes);
         let restarts = self.before.operation.as_ref().filter(|operation| {
@@ -93,7 +94,8 @@ impl Pass<'_> {
         format!("n{} ({place})", node.node_id)
     }
 
-    /// The trouble of a pod, with what the spec asks for that cannot be had.
+    /// Returns the reason and message for a failing pod. For an unschedulable pod, the message
+    /// lists the spec's placement requirements.
     fn trouble(&self, slot: &SlotName, pod: &PodView) -> Option<(&'static str, String)> {
         let trouble = pod.trouble.as_ref()?;
         let (name, words) = (slot.pod(), &trouble.message);
@@ -105,7 +107,7 @@ impl Pass<'_> {
             Some(class) => format!("storage class {class}"),
             None => "the default storage class, which there may not be".to_owned(),
         });
-        // The scheduler's words for a claim whose class makes no volume.
+        // The scheduler mentions the claim if its storage class provisions no volume.
         if let Some(class) = &class
             && words.contains("PersistentVolumeClaim")
         {

@@ -1,7 +1,7 @@
-//! Says what a `kubectl drain` waits for.
+//! The EvictionAllowed condition, which explains what a `kubectl drain` is waiting for.
 //!
-//! The API server refuses evictions without telling the operator, whose namespaced role cannot see
-//! a cordon either. So the condition tells what any eviction would wait for at this moment.
+//! The API server refuses evictions without notifying the operator, whose namespaced role cannot
+//! see a cordon either. So the condition says what any eviction would wait for at this moment.
 
 use crdb_api::conditions::{self, EVICTION_ALLOWED, State};
 use crdb_api::v1alpha1::{DecommissionState, Membership, NodeRow};
@@ -36,7 +36,7 @@ impl Pass<'_> {
     }
 }
 
-/// What has to happen to a node before it stops spending the budget.
+/// Describes what must happen before a node stops using up the disruption budget.
 fn awaited(row: &NodeRow) -> String {
     let event = match row.decommission.as_ref().map(|found| found.state) {
         Some(DecommissionState::AwaitingFinalize) => {
@@ -44,7 +44,7 @@ fn awaited(row: &NodeRow) -> String {
         }
         Some(_) => "has left",
         None if row.maintenance => "serves again (kubectl crdb undrain)",
-        // Another node has its slot, so it never returns.
+        // Another node has taken the slot, so this one will never return.
         None if !row.pod.starts_with(&row.name) => "has left (kubectl crdb decommission)",
         None => "is ready",
     };

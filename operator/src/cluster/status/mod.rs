@@ -1,8 +1,8 @@
-//! Computes what is reported about a cluster.
+//! Computes a cluster's status from the observation, the plan and the outcome of acting on it.
 //!
-//! Pure: `status(...)` from what was seen and done, `worth_writing` decides whether it differs
-//! enough from what is stored. Everything is computed from this pass's observation, apart from
-//! the transition times and Initialized, which never turns back.
+//! Values are computed afresh in each reconcile. The exceptions are transition times, the
+//! Initialized condition, which never reverts, and values that cannot be observed at the moment.
+//! [`worth_writing`] decides whether the result differs enough from the stored status.
 
 mod balancer;
 mod degraded;
@@ -27,7 +27,7 @@ use super::observed::{ClusterView, MemberView, Observed, PodView};
 use super::plan::{self, HaltReason, Plan, Step};
 use super::validate::Desired;
 
-/// Rows that are kept; more would make the object too large.
+/// The maximum number of node rows, which limits the size of the object.
 const NODE_ROWS_MAX: usize = 100;
 /// How often volatile numbers alone are worth a write.
 const VOLATILE_REFRESH: Duration = Duration::from_secs(300);
@@ -37,22 +37,22 @@ const VOLATILE_REFRESH_BUSY: Duration = Duration::from_secs(10);
 /// How long ranges may be without a leaseholder before they count as ones without a quorum.
 const LEASES_SETTLE_WITHIN: Duration = Duration::from_secs(10);
 
-/// What applying the objects came to.
+/// The result of applying a cluster's objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Applied {
-    /// Objects of the wanted names that belong to somebody else; if there are any, nothing was
-    /// written.
+    /// Descriptions of foreign objects that have a needed name. If there are any, nothing was
+    /// applied.
     pub(crate) conflicts: Vec<String>,
-    /// Objects that the API server refused.
+    /// The API server's errors for the objects that it rejected.
     pub(crate) rejected: Vec<String>,
-    /// StatefulSets that were written.
+    /// The names of the StatefulSets that were applied.
     pub(crate) stateful_sets: BTreeSet<String>,
     /// Why the step failed, once it did so again and again.
     pub(crate) failed: Option<String>,
 }
 
-/// Status of a cluster whose spec does not hold together: whether it serves is still reported,
-/// everything else stays as it was.
+/// Returns the status for an invalid spec. Availability is still reported; other fields keep their
+/// values.
 pub(crate) fn invalid(
     cluster: &CrdbCluster,
     observed: &Observed,
@@ -88,7 +88,7 @@ pub(crate) fn invalid(
     status
 }
 
-/// Status of a cluster that the operator cannot work on: the one thing it can say.
+/// Returns the stored status with Degraded set, for a reconcile that failed with the error `why`.
 pub(crate) fn failed(cluster: &CrdbCluster, why: String, now: &Time) -> CrdbClusterStatus {
     let mut status = cluster.status.clone().unwrap_or_default();
     let generation = cluster.metadata.generation;
@@ -97,7 +97,8 @@ pub(crate) fn failed(cluster: &CrdbCluster, why: String, now: &Time) -> CrdbClus
     status
 }
 
-/// Computes the status after a pass. `before` is what is stored now, with the record of the step.
+/// Computes the status after a reconcile. `before` is the stored status, which includes the record
+/// of this reconcile's step.
 pub(crate) fn status(
     desired: &Desired,
     before: &CrdbClusterStatus,
@@ -124,7 +125,7 @@ pub(crate) fn status(
         conditions: before.conditions.clone(),
         node_rows: rows,
     };
-    // A halted pass plans no slots, or no departures: what was known of them still holds.
+    // A halted plan lacks slots or decommissions, so keep what was known about them.
     if plan.slots.is_empty() {
         status.pools.clone_from(&before.pools);
         status.node_rows.clone_from(&before.node_rows);
@@ -141,8 +142,8 @@ pub(crate) fn status(
     status
 }
 
-/// Whether a computed status is worth a write: at once when anything but the volatile numbers
-/// differs, otherwise at intervals.
+/// Whether to write a computed status. Changes to volatile counters alone are rate-limited; any
+/// other change is written at once.
 pub(crate) fn worth_writing(
     old: &CrdbClusterStatus,
     new: &CrdbClusterStatus,
@@ -158,7 +159,7 @@ pub(crate) fn worth_writing(
     since_last_write >= interval
 }
 
-/// A status without its volatile numbers.
+/// Returns a copy of the status without its volatile counters.
 fn steady(status: &CrdbClusterStatus) -> CrdbClusterStatus {
     let mut status = status.clone();
     status.observed_time = None;
@@ -179,7 +180,7 @@ fn steady(status: &CrdbClusterStatus) -> CrdbClusterStatus {
         ranges.constraint_violations = u64::from(ranges.constraint_violations > 0);
     }
     for condition in &mut status.conditions {
-        // Their reasons tell what matters; their messages count along.
+        // The messages for these reasons contain counters.
         let counts = ["UnderReplicated", "AllReplicated", "MovingReplicas", "DrainingLeases"];
         if counts.contains(&condition.reason.as_str()) || condition.reason == "Decommissioning" {
             condition.message.clear();
@@ -190,7 +191,7 @@ fn steady(status: &CrdbClusterStatus) -> CrdbClusterStatus {
 
 type Verdict = (&'static str, State, &'static str, String);
 
-/// Everything a status is computed from.
+/// The inputs from which a status is computed.
 struct Pass<'a> {
     desired: &'a Desired,
     before: &'a CrdbClusterStatus,
@@ -208,7 +209,7 @@ impl Pass<'_> {
         self.observed.member(slot)
     }
 
-    /// Counted from what was seen, since a halted pass plans no slots and has no rows.
+    /// Counts nodes from the observation, because a halted plan has no slots.
     fn counts(&self) -> NodeCounts {
         let known = self.observed.view().map_or(&[][..], |view| &view.nodes);
         let pools = self.desired.spec.pools.iter();
@@ -223,7 +224,7 @@ impl Pass<'_> {
         }
     }
 
-    /// Nodes that a pool is to have; as declared while nothing is planned.
+    /// Returns a pool's target size, or the declared size if the plan has none.
     fn wanted(&self, pool: &str, declared: u32) -> u32 {
         self.plan.wanted.get(pool).copied().unwrap_or(declared)
     }
@@ -243,7 +244,7 @@ impl Pass<'_> {
         pools.collect()
     }
 
-    /// Highest number ever given out in a pool, those of the slots made in this pass included.
+    /// Returns the highest slot number used in a pool, including slots created in this reconcile.
     fn last_slot(&self, pool: &str) -> u32 {
         let before = self.plan.last_slots.get(pool).copied().unwrap_or(0);
         let slots = self.plan.slots.iter().map(|planned| &planned.slot);
@@ -311,8 +312,8 @@ impl Pass<'_> {
         ]
     }
 
-    /// While not all nodes are ready, the reason is what is wrong: it is what a list of clusters
-    /// shows.
+    /// Computes the Ready condition. If nodes are not ready, it takes the reason of Degraded,
+    /// because `kubectl get` shows the reason of Ready.
     fn ready(&self, ready: u32, wanted: u32, degraded: &Verdict) -> Verdict {
         let text = format!("{ready} of {wanted} nodes are ready");
         let all = State::from(ready == wanted && wanted > 0);
@@ -335,7 +336,7 @@ impl Pass<'_> {
 
     fn progressing(&self, ready: u32, wanted: u32) -> Verdict {
         let verdict = |state, reason, text: String| (conditions::PROGRESSING, state, reason, text);
-        // What stops all progress comes first, because the condition has room for one reason.
+        // The condition has room for one reason, so those that block all progress come first.
         if let Some(halt) = &self.plan.halt {
             return verdict(State::False, halt.reason.as_str(), halt.message.clone());
         }
@@ -399,7 +400,8 @@ impl Pass<'_> {
         verdict(State::False, "Idle", "everything is as declared".to_owned())
     }
 
-    /// What keeps a node from leaving is told before what goes on.
+    /// Computes the Decommissioning condition. A blocked decommission takes precedence over a
+    /// running one.
     fn decommissioning(&self) -> Verdict {
         let type_ = conditions::DECOMMISSIONING;
         let departures = &self.plan.departures;
@@ -473,7 +475,7 @@ impl Pass<'_> {
     }
 }
 
-/// Whether SQL can be served.
+/// Computes the Available condition: whether SQL can be served.
 fn available(initialized: bool, observed: &Observed) -> Verdict {
     let ready = ready_pods(observed);
     let verdict = |state, reason, text: String| (conditions::AVAILABLE, state, reason, text);
@@ -491,7 +493,8 @@ fn available(initialized: bool, observed: &Observed) -> Verdict {
         ),
         Some(view) if view.ranges.is_some_and(|ranges| ranges.unavailable > 0) => {
             let ranges = view.ranges.unwrap_or_default();
-            // A range whose leaseholder died has a quorum, and another leaseholder within seconds.
+            // A range whose leaseholder died still has quorum, and gets a new leaseholder in
+            // seconds.
             if !view.is_outage() && observed.unavailable_for < LEASES_SETTLE_WITHIN {
                 let text = format!("{ready} nodes serve SQL; ranges have to find new leaseholders");
                 return verdict(State::True, "QuorumHealthy", text);
@@ -513,13 +516,13 @@ fn available(initialized: bool, observed: &Observed) -> Verdict {
     }
 }
 
-/// Slots whose pod is Ready.
+/// Counts the slots whose pod is Ready.
 fn ready_pods(observed: &Observed) -> u32 {
     let pods = observed.slots.values().filter_map(|view| view.pod.as_ref());
     count(pods.filter(|pod| pod.ready))
 }
 
-/// The numbers in a version, by which versions are in order: v0.9.1 is older than v0.10.0.
+/// Returns the numeric parts of a version as its sort key, so that v0.9.1 precedes v0.10.0.
 fn numbers(version: &str) -> Vec<u64> {
     let parts = version.split(|c: char| !c.is_ascii_digit());
     parts.filter(|part| !part.is_empty()).map(|part| part.parse().unwrap_or(u64::MAX)).collect()

@@ -1,5 +1,5 @@
-//! The one disruptive step in a status: written before it is done, and kept until it has come
-//! about.
+//! `status.operation`, the record of the current disruptive step. It is written before the step is
+//! executed and kept until the step has taken effect.
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{
@@ -12,7 +12,8 @@ use super::{NODE_ROWS_MAX, Pass};
 use crate::cluster::plan::{Plan, Step};
 use crate::cluster::slots::Departure;
 
-/// The record of the planned step, as it is written before the step is done.
+/// Returns the status with the planned step recorded, or `None` if there is no step or it is
+/// already recorded.
 pub(crate) fn record(
     status: &CrdbClusterStatus,
     plan: &Plan,
@@ -95,9 +96,11 @@ pub(crate) fn record(
     (recorded != *status).then_some(recorded)
 }
 
-/// Notes why a node leaves. A pass that finds it on its way out must know: one that the spec does
-/// not want to leave any more is taken back, one that was given up never is, and one that somebody
-/// else sent away is left alone. The operation alone cannot tell, as a repair may take its place.
+/// Records the cause of a decommission in the node's row.
+///
+/// Later reconciles need the cause: they cancel a decommission that the spec stops asking for, but
+/// not that of a lost node or one started directly in the database. `status.operation` cannot hold
+/// the cause, because a repair may overwrite it.
 fn note(rows: &mut Vec<NodeRow>, departure: &Departure) {
     let noted = DecommissionStatus::from(departure);
     if let Some(row) = rows.iter_mut().find(|row| row.node_id == departure.node_id) {
@@ -119,8 +122,8 @@ fn note(rows: &mut Vec<NodeRow>, departure: &Departure) {
 }
 
 impl Pass<'_> {
-    /// A recorded operation stays until what it is for has come about. A departure that goes on
-    /// behind a repair is recorded again.
+    /// Returns the operation to report. The recorded one stays until it is complete. After that, a
+    /// decommission that a repair had displaced is recorded again.
     pub(super) fn operation(&self, now: &Time) -> Option<Operation> {
         let recorded = self.before.operation.clone().filter(|operation| !self.is_over(operation));
         let goes_on = || {
@@ -147,7 +150,7 @@ impl Pass<'_> {
                 let pod = slots.find_map(|(_, view)| view.pod.as_ref());
                 pod.is_none_or(|pod| Some(&pod.uid) != operation.pod_uid.as_ref() || pod.ready)
             }
-            // The pod that comes in its place has to be ready first.
+            // The replacement pod has to become ready first.
             OperationType::RestartPod => {
                 let mut slots = self.observed.slots.iter().filter(|(slot, _)| same_slot(slot));
                 let pod = slots.find_map(|(_, view)| view.pod.as_ref());

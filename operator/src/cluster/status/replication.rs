@@ -1,4 +1,4 @@
-//! The conditions about the number and the place of replicas, with the zones at fault.
+//! The FullyReplicated and ConstraintsSatisfied conditions, which name the zones at fault.
 
 use crdb_api::conditions::{CONSTRAINTS_SATISFIED, FULLY_REPLICATED, State};
 use crdb_api::v1alpha1::{CrdbClusterStatus, ZoneState, ZoneStatus};
@@ -9,7 +9,8 @@ use crate::cluster::placement;
 const NO_COUNTS: &str = "no node reported counts of ranges";
 
 impl Pass<'_> {
-    /// While the database cannot tell, the last rows stay, unless they speak of another spec.
+    /// Returns the zone configuration rows. While the database cannot be read, the previous rows
+    /// are kept, unless the spec has changed.
     pub(super) fn zone_configs(&self) -> Vec<ZoneStatus> {
         match &self.observed.zone_configs {
             Some(rows) => rows.clone(),
@@ -78,7 +79,7 @@ fn uncertainty(row: &ZoneStatus) -> Option<String> {
     }
 }
 
-/// `target: finding` for each zone that has one; none if no zone does.
+/// Lists `target: finding` for each zone that has a finding, or returns `None` if none has.
 fn list(
     status: &CrdbClusterStatus,
     finding: impl Fn(&ZoneStatus) -> Option<String>,

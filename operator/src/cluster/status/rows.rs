@@ -1,4 +1,4 @@
-//! The rows of the nodes in a status.
+//! Builds `status.nodeRows`.
 
 use crdb_api::names::SlotName;
 use crdb_api::v1alpha1::{DecommissionStatus, Membership, NodeRow, OperationType};
@@ -7,10 +7,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{MemberView, Pass};
 use crate::cluster::slots::{Cause, Departure};
 
-/// Used bytes are reported in these steps.
+/// The granularity to which used bytes are rounded up.
 const USED_BYTES_STEP: u64 = 64 << 20;
 
-/// Takes over what was known of nodes on their way out.
+/// Copies each node's decommission status from the previous rows.
 pub(super) fn keep_departures(rows: &mut [NodeRow], before: &[NodeRow]) {
     for row in rows.iter_mut().filter(|row| row.node_id.is_some()) {
         let known = before.iter().find(|old| old.node_id == row.node_id);
@@ -18,8 +18,8 @@ pub(super) fn keep_departures(rows: &mut [NodeRow], before: &[NodeRow]) {
     }
 }
 
-/// Leaves so many rows at most. Those of nodes that left long ago go first, then the last of those
-/// that stay: a node that is on the way out has to be remembered.
+/// Truncates the list to `most` rows. Decommissioned nodes are dropped first, then ordinary rows
+/// from the end. Rows of running decommissions are dropped last, because the planner reads them.
 pub(super) fn cut(rows: &mut Vec<NodeRow>, most: usize) {
     let mut surplus = rows.len().saturating_sub(most);
     rows.retain(|row| {
@@ -37,12 +37,12 @@ pub(super) fn cut(rows: &mut Vec<NodeRow>, most: usize) {
 }
 
 impl Pass<'_> {
-    /// A row for each slot, then one for each other node that the database knows.
+    /// Returns a row for each slot, then one for each other node that the database knows.
     pub(super) fn rows(&self) -> Vec<NodeRow> {
         let slots = self.plan.slots.iter().map(|planned| &planned.slot).chain(&self.plan.gone);
         let mut rows: Vec<NodeRow> = slots.map(|slot| self.row(slot)).collect();
         let Some(view) = self.observed.view() else {
-            // What was known of nodes without a slot still holds.
+            // Keep the previous rows of nodes that have no slot.
             let former = self.before.node_rows.iter();
             let former = former.filter(|old| !rows.iter().any(|row| row.name == old.name));
             let former: Vec<NodeRow> = former.cloned().collect();
@@ -66,8 +66,8 @@ impl Pass<'_> {
         rows
     }
 
-    /// Nodes report at different moments, so that a lease which moved in between is counted twice.
-    /// When there are more leases than ranges, the numbers of before stand.
+    /// Keeps the previous lease counts if the new ones exceed the number of ranges. Nodes report at
+    /// different times, so a lease that moved in between is counted twice.
     pub(super) fn count_leases_once(&self, rows: &mut [NodeRow]) {
         let Some(total) = self.ranges().map(|ranges| ranges.total) else { return };
         if rows.iter().map(|row| row.leases).sum::<u64>() <= total {
@@ -82,7 +82,7 @@ impl Pass<'_> {
         }
     }
 
-    /// A row that says only where the slot is.
+    /// Returns a row with only the slot's name and location.
     fn place(&self, slot: &SlotName) -> NodeRow {
         let pool = self.desired.pool(&slot.pool);
         NodeRow {
@@ -99,7 +99,7 @@ impl Pass<'_> {
         let mut row = self.place(slot);
         let known = self.before.node_rows.iter().find(|row| row.name == slot.stateful_set());
         if let (None, Some(known)) = (self.observed.view(), known) {
-            // The identity of a node stays while the database cannot be asked.
+            // Keep the node's identity while the database is unreachable.
             row.node_id = known.node_id;
             row.store_uuid.clone_from(&known.store_uuid);
             row.membership = known.membership;
@@ -119,15 +119,15 @@ impl Pass<'_> {
         row
     }
 
-    /// Adds what the database knows of a node.
+    /// Fills in the fields that come from the database.
     fn fill(&self, row: &mut NodeRow, node: &MemberView) {
         row.node_id = Some(node.node_id);
         row.version = Some(node.version.clone()).filter(|text| !text.is_empty());
         row.liveness = node.liveness;
         row.membership = Some(node.membership);
         row.draining = node.draining;
-        // Remembered from before the order until it is over, so that a node that was told to rest
-        // by us is told to serve again.
+        // The flag stays set from the record of a drain until the drain ends, so that the operator
+        // undrains only the nodes that it drained.
         let operation = self.before.operation.as_ref();
         let ordered = operation.is_some_and(|operation| {
             operation.type_ == OperationType::Drain && operation.node_id == row.node_id
@@ -161,7 +161,7 @@ impl Pass<'_> {
     }
 }
 
-/// What is known of a departure before anything moves.
+/// The status of a decommission, without progress counters.
 impl From<&Departure> for DecommissionStatus {
     fn from(departure: &Departure) -> DecommissionStatus {
         DecommissionStatus {
