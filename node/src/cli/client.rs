@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{ClusterStatusRequest, ClusterStatusResponse};
+use crdb_server::{DialError, Dialer};
 use crdb_shell::render::Format;
 use crdb_shell::{ConnectionArgs, Target, TargetError, process_environment};
 use tokio::time::Instant;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use super::Failure;
@@ -90,16 +91,18 @@ impl Admin {
     }
 
     async fn open(address: &str, connect_timeout: Duration) -> Result<Self, Failure> {
-        let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|error| Failure::new(format!("invalid address {address:?}: {error}")))?
-            // For the channel's own reconnects.
-            .connect_timeout(connect_timeout)
-            .timeout(CALL_TIMEOUT.max(connect_timeout));
-        let channel = endpoint.connect().await.map_err(|error| {
-            let text = format!("cannot connect to {address}: {}", innermost(&error));
-            Failure::new(text).hint(
-                "is a node running there? --host names its RPC address, localhost:26257 by default.",
-            )
+        let dialer = Dialer::for_client(connect_timeout, CALL_TIMEOUT.max(connect_timeout));
+        let channel = dialer.channel(address).await.map_err(|error| match error {
+            DialError::InvalidAddress(_) => {
+                Failure::new(format!("invalid address {address:?}: {error}"))
+            }
+            DialError::TimedOut => no_answer(address, connect_timeout),
+            DialError::Stream(_) | DialError::Channel(_) => {
+                let text = format!("cannot connect to {address}: {}", innermost(&error));
+                Failure::new(text).hint(
+                    "is a node running there? --host names its RPC address, localhost:26257 by default.",
+                )
+            }
         })?;
         // The keys of thousands of ranges may be long.
         let mut client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);

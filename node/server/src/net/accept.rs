@@ -20,7 +20,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 use socket2::{SockRef, TcpKeepalive};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -30,6 +30,7 @@ use super::evictable::Evictable;
 use super::proxy_protocol::{self, Header, SIGNATURE, SIGNATURE_V1};
 use super::reject::{reject, reject_now};
 use super::slots::{Slot, Slots};
+use super::stream::NetStream;
 use crate::limits::Limits;
 use crate::peer::framing::PREFACE;
 
@@ -79,7 +80,7 @@ pub(crate) struct Destinations {
     /// Slots for those connections.
     pub rpc_slots: Arc<Slots>,
     /// Streams of raft and key-value batches.
-    pub streams: mpsc::Sender<(TcpStream, Slot)>,
+    pub streams: mpsc::Sender<(NetStream, Slot)>,
     /// Takes a connection of a PostgreSQL client; runs it to its end.
     pub sql: Arc<dyn SqlHandler>,
 }
@@ -113,7 +114,7 @@ pub(crate) trait SqlHandler: Send + Sync {
     /// Serves one connection until it ends.
     fn serve(
         self: Arc<Self>,
-        stream: TcpStream,
+        stream: NetStream,
         peer: RemoteAddress,
         slot: Slot,
     ) -> futures::future::BoxFuture<'static, ()>;
@@ -162,10 +163,10 @@ pub(crate) async fn accept_loop(
 pub(crate) async fn accept(
     listener: &TcpListener,
     slots: &Arc<Slots>,
-) -> (TcpStream, SocketAddr, Slot) {
+) -> (NetStream, SocketAddr, Slot) {
     loop {
         match listener.accept().await {
-            Ok((stream, peer)) => return (stream, peer, slots.acquire().await),
+            Ok((socket, peer)) => return (NetStream::new(socket), peer, slots.acquire().await),
             Err(error) => {
                 warn!(%error, "cannot accept a connection");
                 tokio::time::sleep(ACCEPT_RETRY).await;
@@ -190,21 +191,21 @@ enum Opening {
 
 /// An accepted connection.
 struct Connection {
-    stream: TcpStream,
+    stream: NetStream,
     peer: RemoteAddress,
     slot: Slot,
 }
 
 /// Finds out what a connection speaks and whose it is, all within one deadline.
 async fn identify(
-    stream: &mut TcpStream,
+    stream: &mut NetStream,
     remote: SocketAddr,
     sql: &dyn SqlHandler,
     deadline: Duration,
 ) -> io::Result<(Opening, RemoteAddress)> {
-    stream.set_nodelay(true)?;
+    stream.socket().set_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
-    SockRef::from(&*stream).set_tcp_keepalive(&keepalive)?;
+    SockRef::from(stream.socket()).set_tcp_keepalive(&keepalive)?;
     let mut expired = pin!(tokio::time::sleep(deadline));
     let opening = before(&mut expired, first_bytes(stream)).await?;
     if opening != Opening::ProxyV2 || !sql.trusts_proxy(remote.ip()) {
@@ -233,10 +234,10 @@ async fn before<T>(
     }
 }
 
-async fn first_bytes(stream: &TcpStream) -> io::Result<Opening> {
+async fn first_bytes(stream: &NetStream) -> io::Result<Opening> {
     let mut seen = [0_u8; HTTP2_PREFACE.len()];
     loop {
-        let count = stream.peek(&mut seen).await?;
+        let count = stream.socket().peek(&mut seen).await?;
         // Peeking does not say that the client has closed its side after some bytes: the deadline
         // ends the wait for the rest.
         let seen = seen.get(..count).unwrap_or_default();
@@ -328,6 +329,7 @@ async fn dispatch(
 mod tests {
     use parking_lot::Mutex;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpStream;
     use tokio::sync::Notify;
 
     use super::*;
@@ -349,7 +351,7 @@ mod tests {
 
         fn serve(
             self: Arc<Self>,
-            _stream: TcpStream,
+            _stream: NetStream,
             peer: RemoteAddress,
             slot: Slot,
         ) -> futures::future::BoxFuture<'static, ()> {

@@ -6,31 +6,31 @@ use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tonic::transport::server::Connected;
 use tower::Service;
 
 use super::slots::{Activity, Slot};
+use super::stream::NetStream;
 
 /// A socket whose I/O fails after eviction instead of waiting, so that its server drops it.
 #[derive(Debug)]
 pub(crate) struct Evictable {
     // Closed before the slot is released.
-    stream: TcpStream,
+    stream: NetStream,
     evicted: Pin<Box<WaitForCancellationFutureOwned>>,
     slot: Slot,
 }
 
 impl Evictable {
-    pub(crate) fn new(stream: TcpStream, slot: Slot) -> Self {
+    pub(crate) fn new(stream: NetStream, slot: Slot) -> Self {
         Self { stream, evicted: Box::pin(slot.evicted()), slot }
     }
 
     fn poll_io<T>(
         &mut self,
         cx: &mut Context<'_>,
-        io: impl FnOnce(Pin<&mut TcpStream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+        io: impl FnOnce(Pin<&mut NetStream>, &mut Context<'_>) -> Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         match io(Pin::new(&mut self.stream), cx) {
             Poll::Pending => self

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
+
+use super::stream::NetStream;
 
 /// Time for the whole exchange.
 const DEADLINE: Duration = Duration::from_secs(5);
@@ -26,7 +27,7 @@ pub(crate) struct CancelRequest {
 /// Answers the client's startup with a fatal error. A CancelRequest gets no answer and is returned:
 /// it needs no session, and is the means to free one.
 pub(crate) async fn reject(
-    stream: &mut TcpStream,
+    stream: &mut NetStream,
     sqlstate: &str,
     message: &str,
 ) -> std::io::Result<Option<CancelRequest>> {
@@ -55,7 +56,7 @@ pub(crate) async fn reject(
 
 /// Sends a fatal error without waiting for anything, to a client that is about to be cut off.
 /// Clients accept an error in place of any answer.
-pub(crate) fn reject_now(stream: &TcpStream, sqlstate: &str, message: &str) {
+pub(crate) fn reject_now(stream: &NetStream, sqlstate: &str, message: &str) {
     drop(stream.write_now(&error_response(sqlstate, message)));
 }
 

@@ -13,7 +13,6 @@ use crdb_settings::{CONNECTION_MAX_AGE, PROXY_TRUSTED_CIDRS};
 use crdb_sql::SqlNode;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tracing::{debug, info, warn};
 
@@ -22,6 +21,7 @@ use crate::clock::elapsed;
 use crate::net::accept::{RemoteAddress, SqlHandler};
 use crate::net::reject::{CancelRequest, reject, reject_now};
 use crate::net::slots::Slot;
+use crate::net::stream::NetStream;
 
 /// The timeout for sessions to end after their statements were cancelled.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -41,7 +41,7 @@ impl SqlGate {
     }
 
     /// Refuses a client for which there is no permit. Its slot can be evicted meanwhile.
-    async fn refuse_surplus(&self, mut stream: TcpStream, peer: RemoteAddress, slot: Slot) {
+    async fn refuse_surplus(&self, mut stream: NetStream, peer: RemoteAddress, slot: Slot) {
         self.shared.metrics.sql_connections_refused.inc();
         let text = format!(
             "sorry, too many clients already: this node's limit of {} open files leaves room for \
@@ -56,7 +56,7 @@ impl SqlGate {
     /// Refuses a session, but carries out a CancelRequest.
     async fn refuse(
         &self,
-        stream: &mut TcpStream,
+        stream: &mut NetStream,
         peer: RemoteAddress,
         sqlstate: &str,
         text: &str,
@@ -74,7 +74,7 @@ impl SqlGate {
     /// Runs a session, or tells the client why the node opens none.
     async fn admit(
         self: Arc<Self>,
-        stream: TcpStream,
+        stream: NetStream,
         peer: RemoteAddress,
         _permit: OwnedSemaphorePermit,
     ) {
@@ -113,7 +113,7 @@ impl SqlHandler for SqlGate {
 
     fn serve(
         self: Arc<Self>,
-        stream: TcpStream,
+        stream: NetStream,
         peer: RemoteAddress,
         slot: Slot,
     ) -> BoxFuture<'static, ()> {
@@ -234,7 +234,7 @@ impl PgFront {
         self.aged_out.load(Ordering::Relaxed)
     }
 
-    async fn serve(&self, shared: &Shared, stream: TcpStream, peer: RemoteAddress) {
+    async fn serve(&self, shared: &Shared, stream: NetStream, peer: RemoteAddress) {
         let (server, client) = (self.current(), peer.client.to_string());
         let retirement = Retirement::default();
         let retired = peer.proxy.map(|proxy| self.proxies.join(proxy)).unwrap_or_default();

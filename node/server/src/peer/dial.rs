@@ -10,13 +10,14 @@ use crdb_keys::NodeId;
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::peer::peer_client::PeerClient;
 use crdb_proto::peer::{StreamKind, StreamOffer};
-use tokio::net::TcpStream;
-use tonic::transport::{Channel, Endpoint};
+use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 pub(super) use super::names::resolve;
 use super::{AddressBook, Identity, framing, hello};
 use crate::limits::Limits;
+use crate::net::dialer::Dialer;
+use crate::net::stream::NetStream;
 
 /// Connects to one address.
 pub(crate) async fn dial(
@@ -36,7 +37,7 @@ pub(super) async fn open_stream(
     own: &Identity,
     book: &dyn AddressBook,
     limits: &Limits,
-) -> Result<TcpStream, String> {
+) -> Result<NetStream, String> {
     let peer = book.peer_address(node).ok_or_else(|| format!("no address of {node} is known"))?;
     let hello = Some(hello::hello(own, node, &peer.store_uuid));
     let offer = StreamOffer { hello, kind: kind.into() };
@@ -54,11 +55,92 @@ async fn offer_stream(
     target: SocketAddr,
     offer: &StreamOffer,
     limits: &Limits,
-) -> Result<TcpStream, String> {
+) -> Result<NetStream, String> {
     let connected = Dialer::for_peers(limits).stream(target).await;
     let mut stream = connected.map_err(|error| format!("{target}: {error}"))?;
     let failed = |error: std::io::Error| format!("{target}: {error}");
-    let answer = tokio::time::timeout(patience, answer).await;
+    let answer =
+        tokio::time::timeout(limits.call_timeout, framing::offer(&mut stream, offer)).await;
+    let answer = answer.map_err(|_| format!("{target} did not answer"))?.map_err(failed)?;
+    if answer.accepted { Ok(stream) } else { Err(format!("{target} refused: {}", answer.refusal)) }
+}
+
+async fn connect(target: SocketAddr, limits: &Limits) -> Result<Channel, String> {
+    let connected = Dialer::for_peers(limits).channel(&target.to_string()).await;
+    connected.map_err(|error| format!("{target}: {error}"))
+}
+
+/// Connects to the first address of `address` that answers.
+pub async fn dial_any(address: &str, limits: &Limits) -> Result<PeerClient<Channel>, String> {
+    let mut problem = format!("{address} resolves to no address");
+    for target in resolve(address, limits).await? {
+        match dial(target, limits).await {
+            Ok(client) => return Ok(client),
+            Err(error) => problem = error,
+        }
+    }
+    Err(problem)
+}
+
+/// Makes one call of the admin service, on a connection of its own.
+pub async fn admin_call<T, F>(
+    address: &str,
+    limits: &Limits,
+    call: impl FnOnce(AdminClient<Channel>) -> F + Send,
+) -> Result<T, Status>
+where
+    F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
+{
+    let mut problem = format!("{address} resolves to no address");
+    let mut channel = None;
+    for target in resolve(address, limits).await.map_err(Status::unavailable)? {
+        match connect(target, limits).await {
+            Ok(connected) => channel = channel.or(Some(connected)),
+            Err(error) => problem = error,
+        }
+    }
+    let channel = channel.ok_or_else(|| Status::unavailable(problem))?;
+    match tokio::time::timeout(limits.call_timeout, call(AdminClient::new(channel))).await {
+        Ok(answer) => answer.map(tonic::Response::into_inner),
+        Err(_) => Err(Status::new(Code::DeadlineExceeded, format!("{address} did not answer"))),
+    }
+}
+
+/// Makes one call on a connection of its own.
+pub async fn call_once<T, F>(
+    address: &str,
+    limits: &Limits,
+    call: impl FnOnce(PeerClient<Channel>) -> F + Send,
+) -> Result<T, Status>
+where
+    F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
+{
+    let client = dial_any(address, limits).await.map_err(Status::unavailable)?;
+    match tokio::time::timeout(limits.call_timeout, call(client)).await {
+        Ok(answer) => answer.map(tonic::Response::into_inner),
+        Err(_) => Err(Status::new(Code::DeadlineExceeded, format!("{address} did not answer"))),
+    }
+}
+
+/// Makes the same call on each address that `address` stands for, all at once, on connections of
+/// their own; each has `patience` to connect and to answer.
+pub async fn call_each<T, F>(
+    address: &str,
+    limits: &Limits,
+    patience: Duration,
+    call: impl Fn(PeerClient<Channel>) -> F,
+) -> Result<Vec<Result<T, Status>>, Status>
+where
+    F: Future<Output = Result<tonic::Response<T>, Status>>,
+{
+    let call = &call;
+    let targets = resolve(address, limits).await.map_err(Status::unavailable)?;
+    let calls = targets.into_iter().map(|target| async move {
+        let answer = async move {
+            let client = dial(target, limits).await.map_err(Status::unavailable)?;
+            call(client).await.map(tonic::Response::into_inner)
+        };
+        let answer = tokio::time::timeout(patience, answer).await;
         answer.unwrap_or_else(|_| Err(no_answer(target)))
     });
     Ok(futures::future::join_all(calls).await)
@@ -96,13 +178,4 @@ where
 
 fn no_answer(target: SocketAddr) -> Status {
     Status::new(Code::DeadlineExceeded, format!("{target} did not answer"))
-}
-
-/// The innermost reason of an error, which the outer ones only wrap.
-fn root_cause(error: &dyn std::error::Error) -> String {
-    let mut innermost = error;
-    while let Some(source) = innermost.source() {
-        innermost = source;
-    }
-    innermost.to_string()
 }

@@ -32,9 +32,9 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Notify;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
 
-use crate::net::stream::{NetStream, ReadHalf, WriteHalf};
 use super::pieces::Pieces;
 use crate::limits::Limits;
+use crate::net::stream::{NetStream, ReadHalf, WriteHalf};
 
 /// What the caller sends first. No other protocol of the port begins with its first byte.
 pub(crate) const PREFACE: &[u8; 8] = b"CRDB/1\r\n";

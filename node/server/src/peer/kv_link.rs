@@ -21,7 +21,6 @@ use crdb_proto::kv::{BatchRequest, BatchResponse, Error, Invalid};
 use crdb_proto::peer::{KvFrame, StreamKind};
 use parking_lot::Mutex;
 use prost::Message as _;
-use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -31,6 +30,7 @@ use super::dial::open_stream;
 use super::framing::{FrameReader, FrameWriter, WriteMode};
 use super::{AddressBook, Identity};
 use crate::limits::Limits;
+use crate::net::stream::NetStream;
 
 /// One batch and where its answer goes.
 pub(super) struct Call {
@@ -166,7 +166,7 @@ impl KvLink {
     /// Sends what waits and hands out answers until the stream ends; returns why.
     async fn carry(
         &self,
-        stream: TcpStream,
+        stream: NetStream,
         first: Call,
         queue: &mut mpsc::Receiver<Call>,
     ) -> String {

@@ -12,6 +12,7 @@ use super::dial::open_stream;
 use super::framing::{FrameWriter, WriteMode};
 use super::{AddressBook, Identity, PeerHandler};
 use crate::limits::Limits;
+use crate::net::stream::NetStream;
 
 /// One lane of raft batches.
 #[derive(Debug)]
@@ -70,7 +71,7 @@ impl RaftLink {
     }
 
     /// Sends until either side ends; returns why.
-    async fn carry(&self, stream: tokio::net::TcpStream, limits: &Limits) -> String {
+    async fn carry(&self, stream: NetStream, limits: &Limits) -> String {
         let writer = Arc::clone(&self.writer.lock());
         let mut reader = writer.connect(stream, limits);
         tokio::select! {

@@ -10,7 +10,6 @@ use crdb_proto::kv::request::Kind as Request;
 use crdb_proto::kv::{Ambiguous, BatchRequest, BatchResponse, Error, Invalid, Unavailable};
 use crdb_proto::peer::{KvFrame, StreamAnswer, StreamKind, StreamOffer};
 use prost::Message as _;
-use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::MissedTickBehavior;
@@ -21,6 +20,7 @@ use tracing::debug;
 use super::PeerService;
 use super::framing::{self, FrameReader, FrameWriter, WriteMode};
 use crate::net::slots::Slot;
+use crate::net::stream::NetStream;
 
 /// Most requests of a batch that is evaluated where bytes are carried.
 const SIGN_REQUESTS: usize = 4;
@@ -148,7 +148,7 @@ impl PeerService {
     /// Serves the connections that begin with the preface of a stream, until the service stops.
     pub(crate) async fn serve_streams(
         self: Arc<Self>,
-        mut incoming: mpsc::Receiver<(TcpStream, Slot)>,
+        mut incoming: mpsc::Receiver<(NetStream, Slot)>,
     ) {
         while let Some(Some((stream, handshake))) =
             self.stop.run_until_cancelled(incoming.recv()).await
@@ -163,7 +163,7 @@ impl PeerService {
         }
     }
 
-    async fn serve(&self, mut stream: TcpStream, handshake: Slot) -> io::Result<()> {
+    async fn serve(&self, mut stream: NetStream, handshake: Slot) -> io::Result<()> {
         let offer = handshake.until_evicted(framing::read_offer(&mut stream));
         let offer = tokio::time::timeout(self.limits.handshake_timeout, offer).await?;
         let offer = offer.ok_or(io::ErrorKind::ConnectionAborted)??;

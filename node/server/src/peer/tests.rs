@@ -21,7 +21,7 @@ use crdb_settings::{ActiveVersion, Version};
 use crdb_sql::Target;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
@@ -35,6 +35,7 @@ use crate::net::accept::{
     AcceptLimits, Accepts, Destinations, RemoteAddress, SqlHandler, accept_loop,
 };
 use crate::net::slots::{Slot, Slots};
+use crate::net::stream::NetStream;
 
 struct Notes {
     identity: Identity,
@@ -190,7 +191,7 @@ impl SqlHandler for NoSql {
 
     fn retire_proxy(&self, _: IpAddr) {}
 
-    fn serve(self: Arc<Self>, _: TcpStream, _: RemoteAddress, _: Slot) -> BoxFuture<'static, ()> {
+    fn serve(self: Arc<Self>, _: NetStream, _: RemoteAddress, _: Slot) -> BoxFuture<'static, ()> {
         Box::pin(async {})
     }
 }
