@@ -1,19 +1,19 @@
-//! Addresses as users write them: `host:port`, `host`, `:port`, `[::1]:26257`.
+//! Parsing of network addresses from the command line: `host:port`, `host`, `:port`, `[::1]:26257`.
 
 use std::fmt;
 use std::str::FromStr;
 
 use sha2::{Digest, Sha256};
 
-/// Port of RPC and SQL where none is given.
+/// The default port for RPC and SQL.
 pub const DEFAULT_PORT: u16 = 26257;
-/// Port of HTTP where none is given.
+/// The default port for HTTP.
 pub const DEFAULT_HTTP_PORT: u16 = 8080;
 
 /// A host and a port, either of which the user may have left out.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct PartialAddress {
-    /// Host name or IP address; empty: left out.
+    /// The host name or IP address; empty if omitted.
     pub host: String,
     /// Port, if given.
     pub port: Option<u16>,
@@ -28,13 +28,13 @@ pub struct Address {
     pub port: u16,
 }
 
-/// A text that is no address.
+/// The error for text that is not a valid address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("invalid address {text:?}: {reason}")]
 pub struct AddressError {
-    /// What was given.
+    /// The rejected text.
     pub text: String,
-    /// Why it is no address.
+    /// The reason why it is invalid.
     pub reason: &'static str,
 }
 
@@ -78,7 +78,7 @@ impl FromStr for PartialAddress {
 }
 
 impl PartialAddress {
-    /// Fills what was left out.
+    /// Fills in an omitted host or port with the given defaults.
     #[must_use]
     pub fn or(self, host: &str, port: u16) -> Address {
         let host = if self.host.is_empty() { host.to_owned() } else { self.host };
@@ -87,13 +87,13 @@ impl PartialAddress {
 }
 
 impl Address {
-    /// Whether it stands for all interfaces of the machine.
+    /// Whether the host is a wildcard for all network interfaces.
     #[must_use]
     pub fn is_wildcard(&self) -> bool {
         matches!(self.host.as_str(), "" | "0.0.0.0" | "::")
     }
 
-    /// The same address in the form in which two spellings of it are equal.
+    /// Returns the address in a form fit for comparison: lower case, without a trailing dot.
     #[must_use]
     pub fn normalized(&self) -> Self {
         let host = self.host.to_ascii_lowercase();
@@ -104,7 +104,7 @@ impl Address {
 impl FromStr for Address {
     type Err = AddressError;
 
-    /// Parses an address a node advertises, in which nothing is left out.
+    /// Parses an advertised address, which must include the port.
     fn from_str(text: &str) -> Result<Self, AddressError> {
         let error = |reason| AddressError { text: text.to_owned(), reason };
         let PartialAddress { host, port } = text.parse()?;
@@ -123,13 +123,13 @@ impl fmt::Display for Address {
     }
 }
 
-/// The nodes a new node may join through, in the order the user gave them.
+/// The addresses given in `--join`, in their original order.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct JoinList(Vec<Address>);
 
 impl JoinList {
-    /// Reads the values of `--join`, each a comma-separated list; ports are filled in, doubles
-    /// dropped.
+    /// Parses the values of `--join`, each a comma-separated list. Adds default ports and drops
+    /// duplicates.
     pub fn parse<S: AsRef<str>>(flags: &[S]) -> Result<Self, AddressError> {
         let mut list: Vec<Address> = Vec::new();
         for entry in flags.iter().flat_map(|flag| flag.as_ref().split(',')) {
@@ -159,7 +159,7 @@ impl JoinList {
         &self.0
     }
 
-    /// Where `address` stands in the list, from 0.
+    /// The index of `address` in the list.
     #[must_use]
     pub fn position(&self, address: &Address) -> Option<usize> {
         let address = address.normalized();

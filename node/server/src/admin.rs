@@ -15,18 +15,18 @@ use crdb_proto::admin::{
 use futures::future::BoxFuture;
 use tonic::{Request, Response, Status};
 
-/// What the service asks the node.
+/// The node-side implementation of the admin RPCs.
 pub(crate) trait AdminSource: Send + Sync + 'static {
-    /// Makes the cluster, or confirms that it is the one named.
+    /// Bootstraps the cluster, or confirms that it already has the id `cluster_id`.
     fn init(
         self: Arc<Self>,
         cluster_id: String,
     ) -> BoxFuture<'static, Result<InitResponse, Status>>;
 
-    /// What the cluster looks like from here.
+    /// Returns this node's view of the cluster.
     fn cluster_status(&self) -> ClusterStatusResponse;
 
-    /// Whether nodes can leave.
+    /// Checks whether nodes can be decommissioned.
     fn preflight(
         self: Arc<Self>,
         request: DecommissionPreflightRequest,
@@ -38,13 +38,13 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
         request: DecommissionRequest,
     ) -> BoxFuture<'static, Result<DecommissionResponse, Status>>;
 
-    /// How far nodes are on their way out.
+    /// Reports the progress of decommissioning nodes.
     fn progress(
         self: Arc<Self>,
         request: DecommissionProgressRequest,
     ) -> BoxFuture<'static, Result<DecommissionProgressResponse, Status>>;
 
-    /// Has a node give its work away for a while.
+    /// Drains a node of its leases and SQL sessions.
     fn drain(
         self: Arc<Self>,
         request: DrainRequest,
@@ -56,19 +56,19 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
         request: UndrainRequest,
     ) -> BoxFuture<'static, Result<UndrainResponse, Status>>;
 
-    /// Where ranges are, and what they wait for.
+    /// Lists ranges with their replicas and what each is waiting for.
     fn ranges(
         self: Arc<Self>,
         request: RangesRequest,
     ) -> BoxFuture<'static, Result<RangesResponse, Status>>;
 
-    /// Has a range look at its replicas.
+    /// Adds a range to its leaseholder's replicate queue.
     fn enqueue(
         self: Arc<Self>,
         request: EnqueueRequest,
     ) -> BoxFuture<'static, Result<EnqueueResponse, Status>>;
 
-    /// Cluster settings.
+    /// Lists cluster settings.
     fn settings(
         self: Arc<Self>,
         request: SettingsRequest,
@@ -80,7 +80,7 @@ pub(crate) trait AdminSource: Send + Sync + 'static {
         request: SetSettingRequest,
     ) -> BoxFuture<'static, Result<SetSettingResponse, Status>>;
 
-    /// Zone configurations.
+    /// Lists zone configurations.
     fn zone_configs(
         self: Arc<Self>,
         request: ZoneConfigsRequest,

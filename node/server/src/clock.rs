@@ -20,17 +20,18 @@ impl WallClock for SystemWallClock {
     }
 }
 
-/// A wall clock that tests can set off, by a file, in builds for tests.
+/// A wall clock offset that tests control through a file.
 #[cfg(feature = "test-clock")]
 mod test_clock {
     use std::fs::File;
     use std::os::unix::fs::FileExt as _;
     use std::sync::OnceLock;
 
-    /// Names the file: eight bytes, the nanoseconds to add, little-endian.
+    /// The environment variable with the path of the offset file. The file holds the nanoseconds to
+    /// add, as a little-endian `i64`.
     const VARIABLE: &str = "CRDB_TEST_CLOCK";
 
-    /// What the file says at this moment; 0 without a file.
+    /// Reads the current offset in nanoseconds; 0 if the variable is unset.
     pub(super) fn offset() -> i64 {
         static FILE: OnceLock<Option<File>> = OnceLock::new();
         let open = || {
@@ -46,10 +47,11 @@ mod test_clock {
     }
 }
 
-/// The clock leases are measured by: it runs on while the machine sleeps.
+/// The clock that measures leases. It keeps running while the machine is suspended.
 #[cfg(target_os = "linux")]
 const LEASE_CLOCK: ClockId = ClockId::Boottime;
-/// The clock leases are measured by: on this system the monotonic clock runs on in sleep.
+/// The clock that measures leases. On this system the monotonic clock keeps running while the
+/// machine is suspended.
 #[cfg(not(target_os = "linux"))]
 const LEASE_CLOCK: ClockId = ClockId::Monotonic;
 

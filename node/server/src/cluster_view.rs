@@ -1,11 +1,11 @@
-//! What this node knows about all nodes, from gossip and from the liveness range.
+//! This node's cache of the state of all nodes, filled from gossip and the liveness range.
 //!
-//! Answers `ClusterStatus` and placement without asking anybody, so both work without a quorum.
+//! `ClusterStatus` and replica placement read only this cache, so both work without a quorum.
 //!
 //! Invariants:
-//! * a node's descriptor is replaced only by one of a later revision and of the same store: numbers
-//!   are never given to another store, and whose a number is says the liveness record;
-//! * a liveness record is replaced only by one of a later revision.
+//! * A node's descriptor is replaced only by a later revision from the same store. Node ids are
+//!   never reassigned, and the liveness record decides which store owns an id.
+//! * A liveness record is replaced only by a later revision.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,10 +27,11 @@ use crate::clock::elapsed;
 use crate::critical_localities;
 use crate::peer::{AddressBook, PeerAddress};
 
-/// A node heard of this lately counts as alive although its record could not be read again.
+/// A node that made contact within this window counts as live, even if the cached copy of its
+/// liveness record has expired.
 const HEARD_LATELY: Duration = Duration::from_secs(3);
 
-/// Everything known about the nodes of the cluster.
+/// The cached descriptors, store statistics and liveness records of all nodes.
 #[derive(Debug, Default)]
 pub struct ClusterView {
     nodes: RwLock<BTreeMap<NodeId, KnownNode>>,
@@ -44,18 +45,18 @@ struct KnownNode {
     descriptor: Option<NodeDescriptor>,
     stats: Option<StoreStats>,
     record: Option<LivenessRecord>,
-    /// When the node itself was last heard, on this process's lease clock.
+    /// The time of the last direct contact with the node, on this process's lease clock.
     heard: Option<Duration>,
 }
 
 impl ClusterView {
-    /// A view without nodes, which follows the cluster settings.
+    /// Creates an empty view.
     #[must_use]
     pub fn new(settings: Arc<Settings>) -> Self {
         Self { nodes: RwLock::default(), settings, sparse: AtomicBool::new(false) }
     }
 
-    /// Learns what ranges should be like.
+    /// Records whether any span is configured with fewer replicas than the default.
     pub fn update_configs(&self, configs: &SpanConfigs) {
         let usual = crdb_allocator::SpanConfig::default().replicas;
         let all = Span::new(layout::KEY_MIN, layout::KEY_MAX);
@@ -63,7 +64,7 @@ impl ClusterView {
         self.sparse.store(sparse, Ordering::Relaxed);
     }
 
-    /// Learns a descriptor; returns whether it was news.
+    /// Stores a node descriptor if it is newer than the cached one; returns whether it was.
     pub fn update_descriptor(&self, descriptor: NodeDescriptor) -> bool {
         if descriptor.node_id == 0 {
             return false;
@@ -86,7 +87,7 @@ impl ClusterView {
         true
     }
 
-    /// Learns the load of a store.
+    /// Stores the statistics of a store if they are newer than the cached ones.
     pub fn update_stats(&self, stats: StoreStats) {
         let mut nodes = self.nodes.write();
         let node = nodes.entry(NodeId(stats.node_id)).or_default();
@@ -96,7 +97,8 @@ impl ClusterView {
         }
     }
 
-    /// Learns a liveness record, unless a later one is known: reads overtake each other.
+    /// Stores a liveness record if it is newer than the cached one. Reads can complete out of
+    /// order.
     pub fn update_liveness(&self, record: LivenessRecord) {
         let mut nodes = self.nodes.write();
         let node = nodes.entry(record.node).or_default();
@@ -105,26 +107,26 @@ impl ClusterView {
         }
         node.record = Some(record);
         let store = node.store().map(str::to_owned);
-        // A process that claimed to be that node before its record was read was another one.
+        // Drop a descriptor that another store announced under this id before the record was read.
         node.descriptor.take_if(|known| Some(&known.store_uuid) != store.as_ref());
     }
 
-    /// Notes that a node was heard at `now`.
+    /// Records direct contact with `node` at `now`.
     pub fn record_contact(&self, node: NodeId, now: Duration) {
         self.nodes.write().entry(node).or_default().heard = Some(now);
     }
 
-    /// All descriptors known.
+    /// The descriptors of all known nodes.
     pub fn descriptors(&self) -> Vec<NodeDescriptor> {
         self.nodes.read().values().filter_map(|node| node.descriptor.clone()).collect()
     }
 
-    /// The load of all stores known.
+    /// The statistics of all known stores.
     pub fn stats(&self) -> Vec<StoreStats> {
         self.nodes.read().values().filter_map(|node| node.stats.clone()).collect()
     }
 
-    /// The reports of the nodes that are alive.
+    /// The store statistics of the live nodes.
     pub fn live_stats(&self, now: Timestamp, mono: Duration) -> Vec<StoreStats> {
         let nodes = self.nodes.read();
         let live = nodes.values().filter(|node| node.is_live(now, mono));
@@ -136,18 +138,17 @@ impl ClusterView {
         self.nodes.read().get(&node)?.record.clone()
     }
 
-    /// That a node was decommissioned, if it was: no raft traffic of it is taken in.
+    /// The removal of `node`, if it was decommissioned. Raft traffic from such a node is refused.
     pub fn removed(&self, node: NodeId) -> Option<Removed> {
         self.nodes.read().get(&node)?.record.as_ref()?.removed()
     }
 
-    /// UUID of the store that is the node; `None` while nothing is known of it.
+    /// The UUID of the node's store, if known.
     pub fn store_of(&self, node: NodeId) -> Option<String> {
         self.nodes.read().get(&node)?.store().map(str::to_owned)
     }
 
-    /// How many tiers of their localities two nodes share, from the widest on; none that are not
-    /// known.
+    /// The number of leading locality tiers that two nodes share; 0 if either is unknown.
     pub fn shared_tiers(&self, one: NodeId, other: NodeId) -> usize {
         let nodes = self.nodes.read();
         let locality = |id: &NodeId| {
@@ -158,7 +159,7 @@ impl ClusterView {
         one.iter().zip(other).take_while(|(a, b)| a == b).count()
     }
 
-    /// Every other node with an address, but for those that are gone.
+    /// The other nodes that have a known address, except decommissioned ones that have stopped.
     pub fn peers(&self, own: NodeId, now: Timestamp, mono: Duration) -> Vec<NodeId> {
         let nodes = self.nodes.read();
         let is_peer = |node: &KnownNode| node.descriptor.is_some() && !node.is_gone(now, mono);
@@ -166,26 +167,26 @@ impl ClusterView {
         known.map(|(id, _)| *id).collect()
     }
 
-    /// Whether a node was decommissioned and its process has ended: nobody is there to be called,
-    /// and its name may be unknown.
+    /// Whether a node was decommissioned and its process has ended. Its host name may not even
+    /// resolve, so it is not dialed.
     fn is_gone(&self, node: NodeId, now: Timestamp, mono: Duration) -> bool {
         self.nodes.read().get(&node).is_some_and(|node| node.is_gone(now, mono))
     }
 
-    /// How many nodes are alive.
+    /// The number of live nodes.
     pub fn live_nodes(&self, now: Timestamp, mono: Duration) -> usize {
         let nodes = self.nodes.read();
         nodes.values().filter(|node| node.is_live(now, mono)).count()
     }
 
-    /// The nodes that are not live and may hold replicas, which a decommissioned one does not.
+    /// The nodes that are not live and may still hold replicas, which excludes decommissioned ones.
     pub fn down_nodes(&self, now: Timestamp, mono: Duration) -> BTreeSet<NodeId> {
         let nodes = self.nodes.read();
         let down = nodes.iter().filter(|(_, it)| !it.is_live(now, mono) && !it.is_gone(now, mono));
         down.map(|(id, _)| *id).collect()
     }
 
-    /// The stores, for placement.
+    /// All stores, in the form that the allocator takes.
     pub fn stores(&self, now: Timestamp, mono: Duration) -> Vec<StoreInfo> {
         let dead_after = self.settings.get(TIME_UNTIL_STORE_DEAD);
         let nodes = self.nodes.read();
@@ -218,15 +219,15 @@ impl ClusterView {
         nodes.iter().filter_map(info).collect()
     }
 
-    /// The answer to `ClusterStatus`, but for what the caller alone knows, in a cluster of `total`
-    /// ranges.
+    /// Builds the `ClusterStatus` response for a cluster of `total` ranges. The caller fills in the
+    /// fields that the view does not know.
     pub fn status(&self, now: Timestamp, mono: Duration, total: u64) -> ClusterStatusResponse {
         let dead_after = self.settings.get(TIME_UNTIL_STORE_DEAD);
         let nodes = self.nodes.read();
         let mut rows: Vec<NodeStatus> =
             nodes.values().filter_map(|node| node.status(now, mono, dead_after)).collect();
         let sum = |count: fn(&NodeStatus) -> u64| rows.iter().map(count).sum::<u64>();
-        // The ranges that a silent node led have other leaders by now.
+        // The ranges that a down node led have new leaders by now.
         let fresh = nodes.values().filter(|it| it.is_live(now, mono)).flat_map(|it| &it.stats);
         let by_sum = if self.sparse.load(Ordering::Relaxed) { 0 } else { lacking(&rows, total) };
         // The last report of a node that is down counts only while no node is live.
@@ -236,7 +237,8 @@ impl ClusterView {
         let ranges = RangeCounts {
             total: total.max(unavailable),
             unavailable,
-            // A leader that has not heard of a new node yet misses nothing; the sum does.
+            // A leader that does not know of a new node yet reports no missing replica, but the
+            // replica total reveals it.
             under_replicated: sum(|row| row.ranges_underreplicated).max(by_sum),
             over_replicated: fresh.clone().map(|stats| stats.ranges_overreplicated).sum(),
             constraint_violations: fresh.map(|stats| stats.ranges_violating).sum(),
@@ -254,17 +256,18 @@ impl ClusterView {
     }
 }
 
-/// How many of `total` ranges must lack replicas at the least, by what the nodes hold in all.
+/// A lower bound on the number of under-replicated ranges, derived from the total number of
+/// replicas.
 fn lacking(rows: &[NodeStatus], total: u64) -> u64 {
     let active = rows.iter().filter(|row| row.membership() == admin::Membership::Active).count();
     let config = crdb_allocator::SpanConfig::default();
     let voters = u64::try_from(crdb_allocator::voter_target(active, &config)).unwrap_or(1);
     let held: u64 = rows.iter().map(|row| row.replicas).sum();
-    // Each range lacks as many as it can: all but one.
+    // The bound assumes that each such range lacks all its replicas but one.
     total.saturating_mul(voters).saturating_sub(held).div_ceil((voters - 1).max(1)).min(total)
 }
 
-/// A membership as the admin service names it.
+/// Converts a membership to its admin API enum.
 pub(crate) fn admin_membership(membership: Membership) -> admin::Membership {
     match membership {
         Membership::Active => admin::Membership::Active,
@@ -274,25 +277,26 @@ pub(crate) fn admin_membership(membership: Membership) -> admin::Membership {
 }
 
 impl KnownNode {
-    /// UUID of its store.
+    /// The UUID of the node's store.
     fn store(&self) -> Option<&str> {
         let record = self.record.as_ref().map(|record| record.store_uuid.as_str());
         let descriptor = self.descriptor.as_ref().map(|descriptor| descriptor.store_uuid.as_str());
         record.filter(|store| !store.is_empty()).or(descriptor)
     }
 
-    /// Whether it lives; when it would count as dead makes no difference to that.
+    /// Whether the node is live, which does not depend on `server.time_until_store_dead`.
     fn is_live(&self, now: Timestamp, mono: Duration) -> bool {
         self.health(now, mono, crdb_liveness::DEAD_AFTER) == Health::Live
     }
 
-    /// A decommissioned node that lives calls the others once a second, and keeps its record.
+    /// Whether the node was decommissioned and has stopped. While it runs, it gossips every second
+    /// and renews its liveness record.
     fn is_gone(&self, now: Timestamp, mono: Duration) -> bool {
         let was_removed = self.record.as_ref().is_some_and(|record| record.removed().is_some());
         was_removed && !self.is_live(now, mono)
     }
 
-    /// Health by the record, or by gossip where the record may only be old here.
+    /// The node's health by its liveness record. Recent contact overrides a copy that may be stale.
     fn health(&self, now: Timestamp, mono: Duration, dead_after: Duration) -> Health {
         let by_record = self.record.as_ref().map(|record| health(record, now, dead_after));
         let heard_lately = self.heard.is_some_and(|at| mono.saturating_sub(at) < HEARD_LATELY);
@@ -300,7 +304,7 @@ impl KnownNode {
             Some(Health::Dead) | None if heard_lately => Health::Live,
             Some(Health::Suspect) if heard_lately => Health::Live,
             Some(health) => health,
-            // Never heard since this process started, and no record read yet.
+            // No record has been read yet, and there was no recent contact.
             None => Health::Suspect,
         }
     }
@@ -350,7 +354,7 @@ impl AddressBook for ClusterView {
     }
 }
 
-/// Where the nodes are to which links are kept: not where nobody is any more.
+/// The address book for peer links. It omits decommissioned nodes that have stopped.
 pub(crate) struct LinkAddressBook {
     pub(crate) view: Arc<ClusterView>,
     pub(crate) clock: Clock,
@@ -416,7 +420,7 @@ mod tests {
             revision,
             ..Default::default()
         };
-        // It was decommissioned and came back; the read from between arrives last.
+        // The node was decommissioned and recommissioned; the older reads arrive last.
         let (active, gone) = (Membership::Active, Membership::Decommissioned);
         for (revision, membership) in [(1, active), (5, active), (4, gone), (2, gone)] {
             view.update_liveness(record(revision, membership));
@@ -462,16 +466,16 @@ mod tests {
             !peers.is_empty()
         };
         let (past, future) = (Timestamp::new(SECOND, 0), Timestamp::new(u64::MAX, 0));
-        // One that is merely dead comes back, perhaps.
+        // A node that is only dead may return.
         learn(1, Membership::Active, past);
         assert!(called());
         learn(2, Membership::Decommissioned, future);
         assert!(called());
         learn(3, Membership::Decommissioned, past);
         assert!(!called());
-        // An administrator can still ask for it.
+        // Admin calls can still look up its address.
         assert!(view.peer_address(NodeId(2)).is_some());
-        // It was taken back, which this node has not read yet: it calls here.
+        // The node was recommissioned and makes contact before its new record is read here.
         view.record_contact(NodeId(2), elapsed());
         assert!(called());
     }
@@ -527,7 +531,7 @@ mod tests {
         assert_eq!(lacking(&[row(Active, 4), row(Active, 0), row(Active, 0)], 4), 4);
         assert_eq!(lacking(&[row(Active, 4), row(Active, 4), row(Active, 1)], 4), 2);
         assert_eq!(lacking(&[row(Active, 4), row(Active, 4), row(Active, 4)], 4), 0);
-        // One replica is all that two nodes are given.
+        // A cluster of two nodes keeps only one replica of each range.
         assert_eq!(lacking(&[row(Active, 4), row(Active, 0), row(Decommissioned, 0)], 4), 0);
     }
 }

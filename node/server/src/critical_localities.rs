@@ -1,4 +1,5 @@
-//! Sums up the critical localities that each node reports for the ranges that it leads.
+//! Aggregates critical localities: those whose loss would cost some range its quorum. Each node
+//! reports them for the ranges that it leads.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +7,8 @@ use crdb_proto::admin::NodeStatus;
 use crdb_proto::kv::CriticalLocality;
 use crdb_proto::peer::StoreStats;
 
-/// Gives each of `nodes` the critical localities that it lies in, with the sum of all `reports`.
+/// Adds to each of `nodes` the critical localities that contain it, with range counts summed over
+/// all `reports`.
 pub(crate) fn assign<'a>(nodes: &mut [NodeStatus], reports: impl Iterator<Item = &'a StoreStats>) {
     let mut sums: BTreeMap<&str, u64> = BTreeMap::new();
     for reported in reports.flat_map(|stats| &stats.critical_localities) {

@@ -1,7 +1,7 @@
-//! The HTTP side: health, readiness, metrics.
+//! The HTTP server for health checks and metrics.
 //!
-//! `/health` says that the process lives; `/health?ready=1` whether a balancer should send SQL
-//! here; `/metrics` and `/_status/vars` are the same Prometheus text.
+//! `/health` reports that the process is alive, and `/health?ready=1` whether a load balancer
+//! should send it SQL clients. `/metrics` and `/_status/vars` serve the same Prometheus text.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -21,17 +21,17 @@ use crate::net::accept::accept;
 use crate::net::evictable::Evictable;
 use crate::net::slots::Slots;
 
-/// What the HTTP side asks the node.
+/// The node state that the HTTP endpoints report.
 pub(crate) trait HttpSource: Send + Sync + 'static {
-    /// Whether SQL is served here and a balancer should send it.
+    /// Whether a load balancer should send SQL clients to this node.
     fn is_ready(&self) -> bool;
 
     /// All metrics in the Prometheus text format.
     fn metrics(&self) -> String;
 }
 
-/// A listener whose oldest connections make room for new ones. Handlers answer at once, so no
-/// connection needs protection while it is busy.
+/// A listener that evicts its oldest connections to make room for new ones. Handlers respond
+/// immediately, so connections are never marked as busy.
 struct LimitedListener {
     listener: TcpListener,
     slots: Arc<Slots>,
@@ -71,7 +71,7 @@ async fn health(
     State(source): State<Arc<dyn HttpSource>>,
     Query(query): Query<BTreeMap<String, String>>,
 ) -> Response {
-    // Set with any value but an explicit no, as a flag is.
+    // As with a command-line flag, any value but an explicit "no" turns it on.
     let off = |value: &String| matches!(value.as_str(), "0" | "false" | "f" | "no");
     let ready = query.get("ready").is_some_and(|value| !off(value));
     if !ready || source.is_ready() {

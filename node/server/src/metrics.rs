@@ -1,4 +1,4 @@
-//! What the node measures about itself, under the names that tools for CockroachDB expect.
+//! The node's Prometheus metrics, under the names that tools for CockroachDB expect.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64};
@@ -22,26 +22,26 @@ type Level = Gauge<u64, AtomicU64>;
 type Read = fn(&MetricValues) -> u64;
 type SignedLevel = Gauge<i64, AtomicI64>;
 
-/// Values read when somebody asks for metrics.
+/// The values of the metrics, collected for each scrape.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct MetricValues {
     /// Nodes whose liveness record is valid.
     pub live_nodes: u64,
-    /// Ranges known.
+    /// The ranges known to this node.
     pub ranges: u64,
-    /// Ranges of this store without a leaseholder.
+    /// The ranges that this node knows to be unavailable.
     pub ranges_unavailable: u64,
-    /// Ranges led from here that miss a voter.
+    /// Ranges led by this store that have too few live voters.
     pub ranges_underreplicated: u64,
-    /// Ranges led from here with more replicas than configured.
+    /// Ranges led by this store that have more replicas than configured.
     pub ranges_overreplicated: u64,
-    /// Ranges led from here that violate a constraint.
+    /// Ranges led by this store that violate a constraint.
     pub ranges_violating: u64,
-    /// Looks of the replicate queue at a range.
+    /// Ranges processed by the replicate queue.
     pub queue_looks: u64,
     /// Learners that the replicate queue added.
     pub replicas_added: u64,
-    /// Batches a second that the leases here serve.
+    /// Batches per second served by this store's leaseholders.
     pub load: u64,
     /// Replicas of this store.
     pub replicas: u64,
@@ -51,11 +51,11 @@ pub struct MetricValues {
     pub leases: u64,
     /// Bytes of the raft logs of this store.
     pub log_bytes: u64,
-    /// Bytes of the longest of them.
+    /// Bytes of the largest raft log.
     pub log_bytes_longest: u64,
     /// Commands proposed by the leaders of this store.
     pub proposals: u64,
-    /// Writes of the raft log that waited for the disk.
+    /// Synced writes of the raft log.
     pub log_syncs: u64,
     /// Open SQL connections.
     pub sql_connections: u64,
@@ -63,39 +63,39 @@ pub struct MetricValues {
     pub sql_connections_max: u64,
     /// SQL connections that reached their maximum age.
     pub sql_connections_aged_out: u64,
-    /// SQL statements that run.
+    /// Running SQL statements.
     pub sql_statements: u64,
-    /// SQL transactions that are open.
+    /// Open SQL transactions.
     pub sql_transactions: u64,
     /// Bytes that SQL statements and their results hold.
     pub sql_memory_bytes: u64,
-    /// Bytes of memory the process has.
+    /// The resident set size of the process, in bytes.
     pub resident_bytes: u64,
-    /// What the store's engine keeps in memory.
+    /// The memory use of the storage engine.
     pub engine: RocksMemory,
     /// Seconds since the start.
     pub uptime_seconds: u64,
-    /// Bytes the store can use: what it does, and what is free.
+    /// The store's capacity in bytes: used plus available.
     pub capacity_bytes: u64,
-    /// Bytes of it that are free.
+    /// Free bytes available to the store.
     pub available_bytes: u64,
     /// Bytes the store uses.
     pub used_bytes: u64,
-    /// Clocks of the other nodes against the own one.
+    /// The offsets of the other nodes' clocks from this node's.
     pub clock_offsets: ClockOffsets,
-    /// What the node's transactions did.
+    /// Counters of the transactions that this node coordinated.
     pub txns: TxnCounts,
-    /// What waits for locks cost at the leases of this store.
+    /// Lock contention counters of this store's leaseholders.
     pub contention: ContentionCounts,
-    /// Statements and transactions that ran again unseen by their clients.
+    /// Statements and transactions that were retried transparently.
     pub auto_retries: u64,
 }
 
-/// Where a key-value batch went.
+/// The metric labels of a key-value batch sent to another node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(crate) struct Destination {
     pub(crate) node: u32,
-    /// `rows` if it reads or writes rows of tables, else `other`.
+    /// `rows` if the batch reads or writes table rows, otherwise `other`.
     pub(crate) kind: &'static str,
 }
 
@@ -115,7 +115,7 @@ pub struct Metrics {
     pub(crate) sql_connections_refused: Counter,
 }
 
-/// How long waits for locks took, as read last.
+/// The histogram of lock wait times, as of the latest scrape.
 #[derive(Debug, Clone, Default)]
 struct LockWaits(Arc<Mutex<ContentionCounts>>);
 

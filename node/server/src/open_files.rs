@@ -23,7 +23,7 @@ use crate::limits::Limits;
 pub const OPEN_FILES_MIN: u64 = 256;
 /// Linux's default for `fs.nr_open`; a higher limit is of no use to a node.
 const OPEN_FILES_MAX: u64 = 1 << 20;
-/// Descriptors whose number does not depend on the load.
+/// The number of file descriptors reserved regardless of load.
 const FIXED: usize = 48;
 
 /// The error for a limit of open files that a node cannot work with.
@@ -43,7 +43,7 @@ pub fn raise_open_files_limit() -> u64 {
     if soft >= hard {
         return soft;
     }
-    // If the kernel refuses, the node works within the soft limit, and logs which that is.
+    // If the kernel refuses, the node works within the soft limit, and logs it.
     setrlimit(Resource::Nofile, Rlimit { current: Some(hard), maximum }).map_or(soft, |()| hard)
 }
 
@@ -54,7 +54,7 @@ pub(crate) struct FileBudget {
     pub(crate) table_files: usize,
     /// Concurrent calls to peers on behalf of SQL clients.
     pub(crate) sql_peer_calls: usize,
-    /// Connections that have not named their protocol, when all SQL connections are in use.
+    /// Connections of still unknown protocol, when all SQL connections are in use.
     pub(crate) handshakes: usize,
     /// Incoming gRPC connections, of peers and admin clients.
     pub(crate) grpc: usize,

@@ -4,7 +4,7 @@ use crdb_keys::NodeId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 
 /// Whether a majority of the voters of `range` is on nodes that are up. A joint configuration needs
-/// one of its old and one of its new voters.
+/// a majority of both its old and its new voters.
 pub(crate) fn has_quorum(range: &RangeDescriptor, is_up: impl Fn(NodeId) -> bool) -> bool {
     [ReplicaType::VoterOutgoing, ReplicaType::VoterIncoming].into_iter().all(|half| {
         let replicas = range.replicas.iter();

@@ -1,26 +1,26 @@
-//! Typed details of failed calls, so that nobody parses message texts.
+//! Machine-readable reasons for failed gRPC calls, so that clients need not parse error messages.
 
 use crdb_proto::admin::ErrorDetail;
 use prost::Message as _;
 use tonic::{Code, Status};
 
-/// The called belongs to no cluster yet.
+/// The called node belongs to no cluster yet.
 pub const NOT_INITIALIZED: &str = "NotInitialized";
-/// The called belongs to a cluster, and has not opened its store yet.
+/// The called node belongs to a cluster, but has not opened its store yet.
 pub const STARTING: &str = "Starting";
-/// `Init` on a cluster that exists.
+/// `Init` was called on an existing cluster.
 pub const ALREADY_INITIALIZED: &str = "AlreadyInitialized";
-/// The cluster is being made at this moment; the same call succeeds or fails for good later.
+/// The cluster is being bootstrapped; a later retry gets a definite result.
 pub const INIT_IN_PROGRESS: &str = "InitInProgress";
 /// The caller belongs to another cluster.
 pub const OTHER_CLUSTER: &str = "OtherCluster";
-/// The caller asked itself, under another name of its own.
+/// The caller reached itself through another of its addresses.
 pub const CALLER_IS_ADDRESSEE: &str = "CallerIsAddressee";
 /// The binary of the caller cannot run the version of the cluster.
 pub const OTHER_VERSION: &str = "OtherVersion";
 /// The caller's node was decommissioned.
 pub const REMOVED: &str = "Removed";
-/// The caller's number belongs to another store.
+/// The caller's node id belongs to another store.
 pub const OTHER_STORE: &str = "OtherStore";
 /// There is no such node.
 pub const UNKNOWN_NODE: &str = "UnknownNode";
@@ -28,27 +28,27 @@ pub const UNKNOWN_NODE: &str = "UnknownNode";
 pub const UNKNOWN_RANGE: &str = "UnknownRange";
 /// There is no such database, table or built-in zone.
 pub const UNKNOWN_OBJECT: &str = "UnknownObject";
-/// The zone configuration is managed by somebody else.
+/// The zone configuration is managed by another owner.
 pub const ZONE_NOT_OWNED: &str = "ZoneNotOwned";
-/// The membership of a node cannot change in this way.
+/// The requested membership transition is not allowed.
 pub const NOT_DECOMMISSIONING: &str = "NotDecommissioning";
-/// Nodes left or came back since the caller looked.
+/// The cluster's membership changed since the caller's preflight.
 pub const GENERATION_CHANGED: &str = "GenerationChanged";
-/// Nodes that a decommission counts on went down since its preflight; the blockers name them.
+/// Nodes that a decommission depends on went down since its preflight; the blockers name them.
 pub const DECOMMISSION_REFUSED: &str = "DecommissionRefused";
-/// The node still holds what would be lost with it; the blockers name it.
+/// The node still holds replicas; the blockers list them.
 pub const REPLICAS_LEFT: &str = "ReplicasLeft";
 /// A value of the request is not valid.
 pub const INVALID_ARGUMENT: &str = "InvalidArgument";
 
-/// A failed call with its typed detail.
+/// Builds an error status with a machine-readable `reason`.
 #[must_use]
 pub fn status(code: Code, reason: &str, message: &str, cluster_id: &str) -> Status {
     let cluster_id = cluster_id.to_owned();
     detailed(code, reason, message, ErrorDetail { cluster_id, ..ErrorDetail::default() })
 }
 
-/// A call that failed because of what is in its way.
+/// Builds a `FailedPrecondition` status that lists the blockers of the operation.
 #[must_use]
 pub fn blocked(reason: &str, message: &str, blockers: Vec<String>) -> Status {
     let detail = ErrorDetail { blockers, ..ErrorDetail::default() };
@@ -61,7 +61,7 @@ fn detailed(code: Code, reason: &str, message: &str, detail: ErrorDetail) -> Sta
     Status::with_details(code, message, detail.encode_to_vec().into())
 }
 
-/// The typed detail of a failed call, if it has one.
+/// Decodes the error detail of a status, if it has one.
 #[must_use]
 pub fn detail(status: &Status) -> Option<ErrorDetail> {
     if status.details().is_empty() {
@@ -70,7 +70,7 @@ pub fn detail(status: &Status) -> Option<ErrorDetail> {
     ErrorDetail::decode(status.details()).ok()
 }
 
-/// The answer of a node that belongs to no cluster yet.
+/// The error status of a node that belongs to no cluster yet.
 #[must_use]
 pub fn not_initialized() -> Status {
     status(Code::FailedPrecondition, NOT_INITIALIZED, "node is not initialized", "")

@@ -1,12 +1,12 @@
 //! The data directory of a node: its lock and its `STORE` file.
 //!
-//! Layout: `STORE` (who this store is, JSON), `LOCK` (held while a process uses it, holds its pid
-//! and addresses), `db/` (the engine), `logs/`.
+//! Layout: `STORE` (the store's identity, as JSON), `LOCK` (locked by the process that uses the
+//! directory; contains its pid and listen address), `db/` (the storage engine), `logs/`.
 //!
 //! Invariants:
-//! * one process at a time uses a directory;
-//! * the file is replaced atomically and synced before it is relied on;
-//! * a cluster id, once written, never changes; a store of another cluster is refused, never wiped.
+//! * One process at a time uses a directory.
+//! * `STORE` is replaced atomically, and synced before it is relied on.
+//! * A cluster id, once written, never changes. A store of another cluster is refused, never wiped.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -16,14 +16,14 @@ use crdb_settings::{Version, VersionError};
 use fs4::fs_std::FileExt;
 use serde_json::{Value, json};
 
-/// The newest layout this binary knows: 1 names no version of the cluster, which is the first then;
-/// 2 does, so that a binary that cannot read what the cluster writes does not start on it.
+/// The newest `STORE` format that this binary reads. Format 1 implies the first cluster version.
+/// Format 2 records the version, so that a binary that is too old for it refuses to start.
 pub const FORMAT_VERSION: u64 = 2;
 
 /// The engine's directory within the data directory.
 pub(crate) const ENGINE_DIR: &str = "db";
 
-/// Why a data directory cannot be used.
+/// The error for a data directory that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreDirError {
     /// Another process uses the directory.
@@ -31,17 +31,17 @@ pub enum StoreDirError {
     Locked {
         /// The directory.
         path: PathBuf,
-        /// What the other process wrote about itself, if readable.
+        /// The process that holds the lock, if the lock file is readable.
         owner: Option<LockOwner>,
     },
-    /// The `STORE` file cannot be understood.
+    /// The `STORE` file is missing or malformed.
     #[error(
         "{path} is damaged: {reason}; restore it from a backup, or start with an empty --store"
     )]
     Damaged {
         /// The file.
         path: PathBuf,
-        /// What is wrong with it.
+        /// A description of the damage.
         reason: String,
     },
     /// The store was written by a newer binary.
@@ -51,7 +51,7 @@ pub enum StoreDirError {
     TooNew {
         /// The directory.
         path: PathBuf,
-        /// Its version.
+        /// The store's format version.
         found: u64,
     },
     /// The binary is too old for the version of the store's cluster.
@@ -59,15 +59,15 @@ pub enum StoreDirError {
     OtherVersion {
         /// The directory.
         path: PathBuf,
-        /// Why.
+        /// The version mismatch.
         error: VersionError,
     },
-    /// The file system refused.
+    /// A file system operation failed.
     #[error("store {path}: {source}")]
     Io {
         /// File or directory.
         path: PathBuf,
-        /// What it said.
+        /// The operating system's error.
         source: io::Error,
     },
 }
@@ -90,28 +90,28 @@ pub struct LockOwner {
 pub struct StoreIdent {
     /// UUID of the store, chosen at its first start.
     pub store_uuid: String,
-    /// Version of its cluster, as of when it was last written. Nothing that came with a later one
-    /// is in the store.
+    /// The cluster version when the file was last written. The store contains no format of a later
+    /// version.
     pub version: Version,
-    /// Cluster and node, once it belongs to one.
+    /// The cluster and node id, once the store has joined a cluster.
     pub member: Option<StoreMembership>,
 }
 
-/// Membership of a store.
+/// The cluster and node id that a store belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoreMembership {
     /// UUID of the cluster.
     pub cluster_id: String,
-    /// Number of the node.
+    /// The node id.
     pub node_id: u32,
-    /// Whether the first ranges were written, which the bootstrapping node does after this file.
+    /// Set until the first ranges are written, which the bootstrapping node does after this file.
     pub bootstrap: Option<Bootstrap>,
 }
 
-/// What a bootstrapping node has still to do when it crashed after it wrote its `STORE` file.
+/// The state needed to finish a bootstrap after a crash that followed the write of `STORE`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Bootstrap {
-    /// Addresses for which the ids from 1 on are reserved, in order.
+    /// The addresses for which node ids 1, 2, ... are reserved.
     pub reserved: Vec<String>,
 }
 
@@ -152,7 +152,7 @@ impl StoreDir {
         }
     }
 
-    /// Writes into the lock file which process holds it.
+    /// Records `owner` in the lock file.
     pub fn announce(&mut self, owner: &LockOwner) -> Result<(), StoreDirError> {
         let text = format!("{}\n{}\n", owner.pid, owner.listen_address);
         let write = |file: &mut File| -> io::Result<()> {
@@ -211,8 +211,8 @@ impl StoreDir {
         }
     }
 
-    /// Replaces the `STORE` file; `still_allowed` is asked once the content is on disk, right
-    /// before it takes the file's place.
+    /// Atomically replaces the `STORE` file. Calls `still_allowed` after the new content is synced,
+    /// just before the rename, and returns false without replacing the file if it declines.
     pub fn save(
         &self,
         ident: &StoreIdent,

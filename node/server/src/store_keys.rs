@@ -1,4 +1,4 @@
-//! Lists the rows that a store holds, from its files and without asking any node.
+//! Lists the rows in a store by reading its files directly, without contacting a node.
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crdb_storage::{Error, Family, Reader as _, mvcc};
 pub struct StoredVersion<'a> {
     /// The key of the row.
     pub key: Key,
-    /// When it was written.
+    /// The commit timestamp of the version.
     pub timestamp: Timestamp,
     /// The encoded row; `None` if this version deletes it.
     pub value: Option<&'a [u8]>,

@@ -1,27 +1,27 @@
-//! Decides which node makes the cluster, and when.
+//! The bootstrap protocol, which decides when a new cluster is created and by which node.
 //!
-//! What it is: a state machine over time and messages, without sockets or clocks. What it is not:
-//! it knows nothing of members; a node that has a cluster id no longer needs it, but still answers
-//! [`PromiseRequest`]s with that id.
+//! It is a state machine over time and messages, without sockets or clocks. Before a node
+//! bootstraps, it requests a vote (a *promise* on the wire) from each entry of `--join`. A node
+//! that already has a cluster id only answers [`PromiseRequest`]s with that id.
 //!
-//! Flow of the automatic way, on the node that stands first in its own `--join`: every other entry
-//! was reached lately → ask each for a promise → all promised within the write window → bootstrap.
-//! Flow of `crdb init`: ask every entry → nobody objects → bootstrap. A node that cannot be reached
-//! does not object: a cluster must be made although one of its machines is late. So two people who
-//! run `init` on both sides of a cut network make two clusters. As soon as the sides see each other
-//! their nodes notice (`--join` names nodes of another cluster), stop with an error, and keep their
-//! data.
+//! * Automatic bootstrap runs on the node that is first in its own `--join`. Once all other entries
+//!   were recently reachable, it requests their votes, and bootstraps if all are granted within the
+//!   write window.
+//! * `crdb init` requests the same votes, and bootstraps unless an entry objects. An unreachable
+//!   node does not object, so that one late machine cannot block the cluster. Running `init` on
+//!   both sides of a network partition therefore creates two clusters. When the partition heals,
+//!   their nodes find that `--join` names another cluster, stop with an error, and keep their data.
 //!
-//! An entry may be a name that stands for several nodes, this one among them, as it is under an
-//! orchestrator. All of them are asked; see [`VoteOutcome::of_all`].
+//! Under an orchestrator, an entry may resolve to several nodes, including this one. All of them
+//! must vote; see [`VoteOutcome::of_all`].
 //!
 //! Invariants:
-//! 1. A node with a promise outstanding neither makes a cluster nor promises to another attempt.
-//! 2. A promise lasts [`PROMISE`]; the one it was given to writes its `STORE` file within
-//!    [`WRITE_WINDOW`] of the moment it asked for the first one, or starts over.
-//! 3. Promises are not kept on disk, so a restarted node neither gives one nor makes a cluster
-//!    before [`PROMISE`] has passed since its start.
-//! 4. A node that knows of a cluster id among its peers never makes a second cluster.
+//! 1. A node with an outstanding vote neither bootstraps nor votes for another attempt.
+//! 2. A vote is binding for [`PROMISE`]. The candidate writes its `STORE` file within
+//!    [`WRITE_WINDOW`] of requesting the first vote that was granted, or starts over.
+//! 3. Votes are not persisted, so a restarted node neither votes nor bootstraps until [`PROMISE`]
+//!    has passed since its start.
+//! 4. A node that knows of a cluster id among its peers never creates a second cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -30,80 +30,81 @@ use crdb_proto::peer::{PromiseRefusal, PromiseRequest, PromiseResponse};
 
 use crate::address::{Address, JoinList};
 
-/// How long a promise holds.
+/// The time for which a bootstrap vote is binding.
 pub const PROMISE: Duration = Duration::from_secs(10);
-/// How long after the first promise the bootstrapper may still write.
+/// The time after the first granted vote within which the `STORE` file must be written.
 pub const WRITE_WINDOW: Duration = Duration::from_secs(5);
-/// Pause between two requests to a peer, and before an attempt that failed is made again.
+/// The delay between two requests to a peer, and before a failed attempt is retried.
 const RETRY: Duration = Duration::from_millis(500);
-/// A peer heard of this lately counts as reachable.
+/// A peer that responded within this window counts as reachable.
 const SEEN: Duration = Duration::from_secs(3);
-/// How long one request for a promise may take before the peer counts as unreachable.
+/// The timeout for one vote request, after which the peer counts as unreachable.
 pub const VOTE_TIMEOUT: Duration = Duration::from_millis(1500);
-/// How long `init` asks peers that do not answer. With the last request it stays within the
-/// [`WRITE_WINDOW`].
+/// The time for which `init` retries unreachable peers. Even with a final request, it stays within
+/// the [`WRITE_WINDOW`].
 const MANUAL_PATIENCE: Duration = Duration::from_secs(3);
 
-/// What the caller has to do.
+/// An action that the state machine's driver must perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Send this to the peer and report the answer.
+    /// Send a vote request, and pass the outcome to [`Formation::on_response`].
     RequestVote {
-        /// Where to.
+        /// The recipient.
         peer: Address,
-        /// What.
+        /// The request to send.
         request: PromiseRequest,
     },
-    /// Write the `STORE` file, if [`Formation::may_write`] still says so at that moment.
+    /// Write the `STORE` file, provided that [`Formation::may_write`] still holds at that moment.
     Bootstrap {
-        /// Attempt to name in later calls.
+        /// The attempt id, to be passed to later calls.
         attempt: String,
-        /// Cluster id asked for; `None`: choose one.
+        /// The requested cluster id, or `None` to generate one.
         cluster_id: Option<String>,
-        /// Nodes of the list that did not answer.
+        /// The `--join` entries that did not respond.
         silent: Vec<Address>,
     },
-    /// Tell the caller of `init` that it failed.
+    /// Fail the pending `init` call.
     InitFailed(InitRefusal),
 }
 
-/// Why `init` was refused.
+/// The error for a refused `init`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InitRefusal {
-    /// There is a cluster already.
+    /// The cluster already exists.
     #[error("cluster has already been initialized")]
     AlreadyInitialized {
-        /// Its id.
+        /// The id of the existing cluster.
         cluster_id: String,
     },
-    /// Somebody else is making it at this moment: the same call may succeed or find it made later.
+    /// Another bootstrap is in progress. A retry may succeed, or find the cluster initialized.
     #[error("the cluster is being initialized by another node: {0}; try again in a few seconds")]
     InProgress(String),
-    /// The disk or the peers were so slow that the promises given for it have lapsed.
+    /// The votes expired because the disk or the peers were too slow.
     #[error(
         "the cluster could not be initialized in time: the disk or the other nodes are slow; try again"
     )]
     TooSlow,
-    /// This node started again a moment ago and may have promised to stay quiet before.
+    /// This node has just restarted, and a vote from before the restart may still be binding.
     #[error("this node was restarted a moment ago; try again in {} seconds", .0.as_secs() + 1)]
     RecentlyStarted(Duration),
 }
 
-/// What a peer answered.
+/// The outcome of a vote request to one `--join` entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum VoteOutcome {
-    /// It answered.
+    /// The peer responded.
     Response(PromiseResponse),
-    /// No answer was had.
+    /// The peer did not respond.
     Unreachable,
-    /// The name stands for several processes, of which some promised and some did not answer.
+    /// The entry resolves to several processes; some granted their vote and the rest did not
+    /// respond.
     Incomplete,
 }
 
 impl VoteOutcome {
-    /// What the answers of all processes behind one name amount to; `None` is one that did not
-    /// answer. A member of a cluster outweighs a refusal, a refusal outweighs silence, and
-    /// only promises of all are a promise.
+    /// Combines the responses of all processes that one name resolves to; `None` means no response.
+    /// A cluster member takes precedence over a refusal, and a refusal over no response. The vote
+    /// is granted only if all grant it.
     #[must_use]
     pub fn of_all(answers: Vec<Option<PromiseResponse>>) -> Self {
         let complete = answers.iter().all(Option::is_some);
@@ -130,7 +131,7 @@ struct Attempt {
     manual: bool,
     cluster_id: Option<String>,
     began: Duration,
-    /// When the first request that was granted left.
+    /// The send time of the earliest request that was granted.
     first_promise: Option<Duration>,
     peers: BTreeMap<Address, Peer>,
     writing: bool,
@@ -144,7 +145,7 @@ struct Peer {
     answered: bool,
 }
 
-/// The part of an uninitialised node that decides about bootstrap.
+/// The bootstrap state machine of one node.
 #[derive(Debug)]
 pub struct Formation {
     own: Address,
@@ -154,7 +155,7 @@ pub struct Formation {
     seed: u64,
     attempts: u64,
     seen: BTreeMap<Address, Duration>,
-    /// Entries that did not answer when they were asked last.
+    /// The entries that did not respond to the latest request.
     silent: BTreeSet<Address>,
     given: Option<Given>,
     attempt: Option<Attempt>,
@@ -163,8 +164,8 @@ pub struct Formation {
 }
 
 impl Formation {
-    /// A node that advertises `own`, started at `now`; `restarted` says that its store was used
-    /// by an earlier process. `seed` names its attempts.
+    /// Creates the state machine of a node that advertises `own` and started at `now`. `restarted`
+    /// is set if an earlier process used its store. `seed` makes its attempt ids unique.
     #[must_use]
     pub fn new(
         own: Address,
@@ -190,7 +191,7 @@ impl Formation {
         }
     }
 
-    /// Notes that this node belongs to a cluster now.
+    /// Records that this node has joined or created a cluster.
     pub fn set_member(&mut self, cluster_id: String) {
         self.cluster_id = Some(cluster_id);
         self.attempt = None;
@@ -203,25 +204,25 @@ impl Formation {
         self.cluster_id.is_some()
     }
 
-    /// Notes that an uninitialised process answered at `peer`.
+    /// Records that an uninitialized process responded at `peer`.
     pub fn peer_reachable(&mut self, peer: &Address, now: Duration) {
         self.seen.insert(peer.normalized(), now);
         self.silent.remove(&peer.normalized());
     }
 
-    /// Notes that nobody answered at `peer`.
+    /// Records that `peer` did not respond.
     pub fn peer_unreachable(&mut self, peer: &Address) {
         self.silent.insert(peer.normalized());
     }
 
-    /// Whether all entries that were asked answered when they were asked last.
+    /// Whether every entry that was contacted responded to the latest request.
     #[must_use]
     pub fn all_peers_reachable(&self) -> bool {
         self.silent.is_empty()
     }
 
-    /// Whether something has to happen elsewhere before this node can belong to a cluster: another
-    /// node has to start, or somebody has to call `init`.
+    /// Whether this node is blocked on an outside event: the start of another node, or a call of
+    /// `init`.
     #[must_use]
     pub fn waits_for_others(&self) -> bool {
         let mut others = self.join.entries().iter().filter(|entry| **entry != self.own);
@@ -229,7 +230,7 @@ impl Formation {
         self.cluster_id.is_none() && (needs_init || !self.all_peers_reachable())
     }
 
-    /// Lets time pass.
+    /// Advances time to `now` and returns the actions that are due.
     pub fn tick(&mut self, now: Duration) -> Vec<Action> {
         if self.given.as_ref().is_some_and(|given| given.until <= now) {
             self.given = None;
@@ -252,7 +253,7 @@ impl Formation {
         self.drive(now)
     }
 
-    /// Answers another node's request for a promise.
+    /// Handles another node's vote request.
     pub fn on_request(&mut self, request: &PromiseRequest, now: Duration) -> PromiseResponse {
         let refuse = |refusal: PromiseRefusal, reason: String, cluster_id: Option<&String>| {
             PromiseResponse {
@@ -272,8 +273,8 @@ impl Formation {
         }
         if let Some(attempt) = &self.attempt {
             if attempt.id == request.attempt {
-                // Its own request: the name that was asked stands for several nodes, this one among
-                // them.
+                // This is the node's own request: the `--join` entry resolves to several nodes,
+                // including this one.
                 return PromiseResponse { promised: true, ..PromiseResponse::default() };
             }
             let reason =
@@ -291,8 +292,8 @@ impl Formation {
             let reason = format!("this node promised to {}", given.to);
             return refuse(PromiseRefusal::OtherPromise, reason, None);
         }
-        // Asking again for the same attempt does not prolong the promise: its asker counts from
-        // the first time.
+        // A repeated request does not extend the vote, as the candidate counts from its first
+        // request.
         let until = match &self.given {
             Some(given) if given.attempt == request.attempt => given.until.max(now),
             _ => now + PROMISE,
@@ -305,7 +306,7 @@ impl Formation {
         PromiseResponse { promised: true, ..PromiseResponse::default() }
     }
 
-    /// Takes a peer's answer to attempt `attempt`.
+    /// Handles the outcome of a vote request that was sent for `attempt`.
     pub fn on_response(
         &mut self,
         attempt: &str,
@@ -336,14 +337,15 @@ impl Formation {
         }
         let refusal = PromiseRefusal::try_from(response.refusal).unwrap_or_default();
         if current.manual && refusal == PromiseRefusal::RecentlyStarted {
-            // What it promised before its restart, this node would have been asked for as well.
+            // Not an objection: any candidate that the peer voted for earlier needs this node's
+            // vote too.
             state.answered = true;
             return self.drive(now);
         }
         let manual = current.manual;
         self.fail(now);
         if !response.cluster_id.is_empty() {
-            // Somebody has a cluster: join it, never make another.
+            // A cluster exists: join it, and never create another.
             self.auto = false;
         }
         if !manual {
@@ -381,7 +383,7 @@ impl Formation {
         Ok(self.drive(now))
     }
 
-    /// Whether the bootstrapper of `attempt` may still put its `STORE` file in place.
+    /// Whether `attempt` may still rename its `STORE` file into place.
     #[must_use]
     pub fn may_write(&self, attempt: &str, now: Duration) -> bool {
         self.attempt.as_ref().is_some_and(|current| {
@@ -390,7 +392,7 @@ impl Formation {
         })
     }
 
-    /// Notes that the `STORE` file of an attempt was not written.
+    /// Records that the `STORE` file of `attempt` was not written.
     pub fn write_failed(&mut self, attempt: &str, now: Duration) -> Vec<Action> {
         if self.attempt.as_ref().is_some_and(|current| current.id == attempt) {
             self.too_slow(now)
@@ -399,8 +401,8 @@ impl Formation {
         }
     }
 
-    /// Ends the attempt, whose time is over. The caller that called `init` is told; the automatic
-    /// way begins anew.
+    /// Ends an attempt whose write window has passed. `init` fails; an automatic bootstrap is
+    /// retried.
     fn too_slow(&mut self, now: Duration) -> Vec<Action> {
         let manual = self.attempt.as_ref().is_some_and(|attempt| attempt.manual);
         self.fail(now);
@@ -436,14 +438,14 @@ impl Formation {
         self.not_before = now + RETRY;
     }
 
-    /// Sends what is due and starts to write once nothing is missing.
+    /// Returns the vote requests that are due, or the bootstrap once no vote is missing.
     fn drive(&mut self, now: Duration) -> Vec<Action> {
         let hash = self.join.hash();
         let Some(attempt) = self.attempt.as_mut().filter(|attempt| !attempt.writing) else {
             return Vec::new();
         };
         let patience_over = attempt.manual && now >= attempt.began + MANUAL_PATIENCE;
-        // A request on its way is waited for: its answer may name a cluster that exists.
+        // Wait for requests in flight, as a response may name an existing cluster.
         let given_up = |peer: &Peer| patience_over && !peer.in_flight && peer.asked.is_some();
         let ready = attempt
             .peers

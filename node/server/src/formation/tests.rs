@@ -1,4 +1,4 @@
-//! Formation as golden scripts: several nodes, a network that can be cut, time by command.
+//! Golden-script tests of the bootstrap protocol, with a simulated network and clock.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -11,7 +11,7 @@ use test_each_file::test_each_path;
 use super::{Action, Formation, VoteOutcome};
 use crate::address::{Address, JoinList};
 
-/// The name that stands for all nodes.
+/// The host name that resolves to all nodes.
 const EVERYBODY: &str = "everybody";
 
 test_each_path! { in "node/server/src/formation/testscripts" as scripts => run_script }
@@ -28,10 +28,10 @@ struct World {
     down: Vec<String>,
     /// Nodes whose STORE file is not written in time.
     slow: Vec<String>,
-    /// Nodes whose answers are still on their way: requests to them, with who asked.
+    /// Nodes whose responses are delayed. Requests to them are held in `late`, with their sender.
     hung: Vec<String>,
     late: Vec<(String, Address, crdb_proto::peer::PromiseRequest)>,
-    /// Seeds given out: no two processes have the same.
+    /// The last seed assigned; each process gets its own.
     seeds: u64,
     out: String,
 }
@@ -115,7 +115,7 @@ impl World {
         self.perform(name, actions);
     }
 
-    /// Lets `span` pass in steps of 100 ms; every node sees those that are up.
+    /// Advances time by `span` in steps of 100 ms. Every node can reach all nodes that are up.
     fn pass(&mut self, span: Duration) {
         let end = self.now + span;
         while self.now < end {

@@ -1,17 +1,17 @@
-//! Accepts connections and tells by their first bytes what they speak.
+//! The accept loop, which detects each connection's protocol from its first bytes.
 //!
-//! A gRPC client opens with [`HTTP2_PREFACE`]; a PostgreSQL client opens with the length of its
-//! first packet, whose high byte is zero because that packet is at most 10,000 bytes long; a TLS
-//! client opens with 0x16, a peer's stream with [`PREFACE`]. The bytes are only peeked at: the task
-//! that takes the connection sees all of it.
+//! A gRPC client opens with [`HTTP2_PREFACE`], a peer's stream with [`PREFACE`], and a TLS client
+//! with 0x16. A PostgreSQL client opens with the length of its startup packet, whose high byte is
+//! zero because the packet has at most 10,000 bytes. The bytes are only peeked at, so the
+//! protocol's handler reads the whole stream.
 //!
-//! A trusted proxy may put one PROXY header in front, which is consumed; the same rules then apply
-//! to the bytes behind it. With a header of its own, the proxy retires the sessions that it relays.
+//! A trusted proxy may prepend one PROXY header, which is consumed; the same rules then apply to
+//! the bytes after it. A proxy sends a special header to retire the sessions that it relays.
 //!
-//! A connection has [`AcceptLimits::deadline`] to name its protocol, and holds one of [`AcceptLimits::slots`]
-//! meanwhile. A SQL session keeps that slot, a gRPC connection exchanges it for one of its own, and
-//! a peer's stream returns it once its offer is answered. There are more slots than sessions, so no
-//! kind of client keeps another kind out.
+//! A connection must identify its protocol within [`AcceptLimits::deadline`], and holds one of
+//! [`AcceptLimits::slots`] meanwhile. A SQL session keeps that slot, a gRPC connection exchanges it
+//! for a gRPC slot, and a peer's stream releases it after its handshake. There are more slots than
+//! sessions, so no kind of client can lock out another.
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
@@ -34,24 +34,24 @@ use super::stream::NetStream;
 use crate::limits::Limits;
 use crate::peer::framing::PREFACE;
 
-/// What every HTTP/2 client sends first.
+/// The connection preface of every HTTP/2 client.
 const HTTP2_PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-/// Pause before a preface that has come in part is looked at again.
+/// The delay before peeking again at an incomplete preface.
 const PREFACE_RECHECK: Duration = Duration::from_millis(10);
-/// A connection is probed after this much silence, so that clients that vanished are noticed.
+/// The idle time before TCP keepalive probes start, which detect vanished clients.
 const KEEPALIVE: Duration = Duration::from_secs(30);
-/// Pause between two probes.
+/// The interval between TCP keepalive probes.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
-/// Pause after the kernel refused a connection, for want of file descriptors most likely.
+/// The delay after a failed `accept`, most likely for lack of file descriptors.
 const ACCEPT_RETRY: Duration = Duration::from_millis(100);
 
 /// The limits that the RPC and SQL listeners share.
 #[derive(Clone, Debug)]
 pub(crate) struct AcceptLimits {
-    /// Timeout for a client to name its protocol.
+    /// The timeout for a client to identify its protocol.
     pub deadline: Duration,
-    /// Slots for SQL sessions and for connections that have not named their protocol. Sharing them
-    /// lets a burst of clients connect first and speak later, as long as sessions are free.
+    /// Slots for SQL sessions and for connections of still unknown protocol. Sharing them lets a
+    /// burst of clients connect before sending anything, as long as session slots are free.
     pub slots: Arc<Slots>,
 }
 
@@ -61,36 +61,37 @@ impl AcceptLimits {
     }
 }
 
-/// What a listener takes.
+/// The protocols that a listener accepts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Accepts {
     /// RPC and SQL.
     Both,
-    /// RPC alone; SQL has a listener of its own.
+    /// RPC only; SQL has its own listener.
     Rpc,
-    /// SQL alone.
+    /// SQL only.
     Sql,
 }
 
-/// Where connections go.
+/// The handlers of accepted connections, by protocol.
 #[derive(Clone)]
 pub(crate) struct Destinations {
-    /// Connections that speak HTTP/2; full when the RPC server is overloaded, which delays accept.
+    /// The queue of HTTP/2 connections. It fills up when the RPC server is overloaded, which slows
+    /// down accepting.
     pub rpc: mpsc::Sender<io::Result<Evictable>>,
-    /// Slots for those connections.
+    /// The slots for HTTP/2 connections.
     pub rpc_slots: Arc<Slots>,
-    /// Streams of raft and key-value batches.
+    /// The queue of peers' raft and key-value streams.
     pub streams: mpsc::Sender<(NetStream, Slot)>,
-    /// Takes a connection of a PostgreSQL client; runs it to its end.
+    /// The handler of PostgreSQL connections.
     pub sql: Arc<dyn SqlHandler>,
 }
 
-/// The other end of a connection.
+/// The remote end of an accepted connection.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RemoteAddress {
-    /// The client, as the socket or a PROXY header names it.
+    /// The client's address, from the socket or from a PROXY header.
     pub client: SocketAddr,
-    /// The proxy that sent the header.
+    /// The address of the proxy that sent a PROXY header, if any.
     pub proxy: Option<IpAddr>,
 }
 
@@ -103,7 +104,7 @@ impl fmt::Display for RemoteAddress {
     }
 }
 
-/// Runs connections of PostgreSQL clients.
+/// The handler of PostgreSQL client connections.
 pub(crate) trait SqlHandler: Send + Sync {
     /// Whether a PROXY header is accepted from an address.
     fn trusts_proxy(&self, address: IpAddr) -> bool;
@@ -159,7 +160,8 @@ pub(crate) async fn accept_loop(
     }
 }
 
-/// Accepts the next connection, and waits for its slot. Others wait in the kernel's queue.
+/// Accepts the next connection and waits for a slot for it. Later connections wait in the kernel's
+/// backlog.
 pub(crate) async fn accept(
     listener: &TcpListener,
     slots: &Arc<Slots>,
@@ -175,7 +177,7 @@ pub(crate) async fn accept(
     }
 }
 
-/// What a connection's first bytes say.
+/// The protocol that a connection's first bytes indicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Opening {
     Http2,
@@ -196,7 +198,7 @@ struct Connection {
     slot: Slot,
 }
 
-/// Finds out what a connection speaks and whose it is, all within one deadline.
+/// Detects a connection's protocol and client address, both within one deadline.
 async fn identify(
     stream: &mut NetStream,
     remote: SocketAddr,
@@ -238,8 +240,8 @@ async fn first_bytes(stream: &NetStream) -> io::Result<Opening> {
     let mut seen = [0_u8; HTTP2_PREFACE.len()];
     loop {
         let count = stream.socket().peek(&mut seen).await?;
-        // Peeking does not say that the client has closed its side after some bytes: the deadline
-        // ends the wait for the rest.
+        // A peek does not reveal that the client closed its side after a few bytes; the deadline
+        // then ends the wait.
         let seen = seen.get(..count).unwrap_or_default();
         let openings = [&HTTP2_PREFACE[..], PREFACE, SIGNATURE, SIGNATURE_V1];
         match seen {
@@ -316,7 +318,8 @@ async fn dispatch(
         }
         (Opening::Unknown(byte), Accepts::Both | Accepts::Sql) => {
             warn!(%peer, "first byte {byte:#04x} belongs to no known protocol");
-            // Most likely a startup packet with an impossible length: the SQL side says so.
+            // Most likely a startup packet with an invalid length, which the SQL handler reports to
+            // the client.
             destinations.sql.serve(stream, peer, slot).await;
         }
         (Opening::Unknown(byte), Accepts::Rpc) => {
@@ -334,7 +337,7 @@ mod tests {
 
     use super::*;
 
-    /// Keeps each connection's place until told to let it go.
+    /// A SQL handler that holds each connection's slot until the test releases it.
     #[derive(Default)]
     struct Keeper {
         came: Mutex<Vec<SocketAddr>>,
@@ -422,7 +425,7 @@ mod tests {
         tokio::time::sleep(PREFACE_RECHECK * 3).await;
         slow.write_all(b"TP/2.0\r\n\r\nSM\r\n\r\n and more").await.unwrap();
         let mut taken = in_time(world.rpc.recv()).await.unwrap().unwrap();
-        // The task that takes the connection sees all of it.
+        // The handler reads the stream from its first byte.
         let mut sent = [0; 33];
         taken.read_exact(&mut sent).await.unwrap();
         assert_eq!(sent[..], [&HTTP2_PREFACE[..], b" and more"].concat());

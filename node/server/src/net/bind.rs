@@ -1,9 +1,10 @@
-//! Binding listeners, and who owns an address.
+//! Binds listeners, and keeps two nodes from listening on the same address.
 //!
-//! The SQL listener sets `SO_REUSEPORT`, so that a balancer on the same machine may listen on the
-//! wildcard address beside it. The kernel then no longer keeps two nodes from sharing an address;
-//! an exclusive lock on the exact address does: a unix socket in the abstract name space, which
-//! the kernel releases with the process and which is as wide as the network name space.
+//! The SQL listener sets `SO_REUSEPORT`, so that a load balancer on the same machine can listen on
+//! the wildcard address with the same port. The kernel would then also let two nodes share an
+//! address, so each takes an exclusive lock on its exact address. The lock is a Unix socket in the
+//! abstract namespace: the kernel releases it when the process exits, and its scope is the network
+//! namespace.
 
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -13,38 +14,38 @@ use tokio::net::TcpListener;
 
 use crate::address::Address;
 
-/// Length of the queue of connections that wait to be accepted.
+/// The length of the kernel's accept queue.
 pub(super) const BACKLOG: i32 = 1024;
 
-/// Why a listener could not be opened.
+/// The error for a listener that could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum BindError {
-    /// The host has no address.
+    /// The host name does not resolve.
     #[error("cannot listen on {address}: the host does not resolve: {source}")]
     Resolve {
-        /// What was to be listened on.
+        /// The requested listen address.
         address: Address,
-        /// What the resolver said.
+        /// The resolver's error.
         source: io::Error,
     },
     /// Another node owns the address.
     #[error("cannot listen on {address}: address already in use by another node")]
     Owned {
-        /// What was to be listened on.
+        /// The requested listen address.
         address: Address,
     },
-    /// The kernel refused.
+    /// A socket call failed.
     #[error("cannot listen on {address}: {source}")]
     Bind {
-        /// What was to be listened on.
+        /// The requested listen address.
         address: Address,
-        /// What the kernel said.
+        /// The operating system's error.
         source: io::Error,
     },
 }
 
 impl BindError {
-    /// Whether somebody else listens there.
+    /// Whether the address is already in use.
     #[must_use]
     pub fn in_use(&self) -> bool {
         match self {
@@ -55,21 +56,20 @@ impl BindError {
     }
 }
 
-/// A listening socket and, if it shares its port, the lock that says whose it is.
+/// A listening socket, with its address lock if it shares its port.
 #[derive(Debug)]
 pub(crate) struct BoundListener {
-    /// The socket.
     pub listener: TcpListener,
-    /// Where it listens, port filled in.
+    /// The bound address, with the actual port.
     pub local: SocketAddr,
     /// Held as long as the listener.
     pub lock: Option<AddressLock>,
 }
 
-/// Whether a listener lets a foreign wildcard listener share its port.
+/// The choice whether another process's wildcard listener may share a listener's port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sharing {
-    /// The port is ours alone.
+    /// The port is not shared.
     Exclusive,
     /// `SO_REUSEPORT`, guarded by an [`AddressLock`].
     ReusePort,
@@ -101,7 +101,7 @@ fn listen(target: SocketAddr, sharing: Sharing) -> io::Result<TcpListener> {
         socket.set_only_v6(false)?;
     }
     if sharing == Sharing::ReusePort {
-        // With port 0 the kernel might hand out a port that somebody else shares already.
+        // With port 0, the kernel might otherwise pick a port that another process already shares.
         socket.set_reuse_port(target.port() != 0)?;
     }
     socket.bind(&target.into())?;
@@ -109,12 +109,12 @@ fn listen(target: SocketAddr, sharing: Sharing) -> io::Result<TcpListener> {
     TcpListener::from_std(socket.into())
 }
 
-/// The address to listen on: IPv4 before IPv6, so that `localhost` means the same for all.
+/// Resolves a listen address. IPv4 is preferred, so that `localhost` means the same to all nodes.
 fn resolve(address: &Address) -> io::Result<SocketAddr> {
     if address.host.is_empty() {
         let v6 = SocketAddr::from((std::net::Ipv6Addr::UNSPECIFIED, address.port));
         let v4 = SocketAddr::from((std::net::Ipv4Addr::UNSPECIFIED, address.port));
-        // A machine without IPv6 cannot even make such a socket.
+        // On a machine without IPv6, creating such a socket fails.
         let has_v6 = Socket::new(Domain::IPV6, Type::STREAM, None).is_ok();
         return Ok(if has_v6 { v6 } else { v4 });
     }
@@ -147,8 +147,8 @@ impl AddressLock {
         UnixListener::bind_addr(&name).map(|socket| Self { _socket: socket }).map_err(error)
     }
 
-    /// Without an abstract name space the probe is a connection: a foreign wildcard listener is
-    /// then taken for an owner, which errs on the safe side.
+    /// Without an abstract namespace, probes the address by connecting to it. Another process's
+    /// wildcard listener is then mistaken for an owner, which errs on the safe side.
     #[cfg(not(target_os = "linux"))]
     fn take(target: SocketAddr, address: &Address) -> Result<Self, BindError> {
         let patience = std::time::Duration::from_millis(200);

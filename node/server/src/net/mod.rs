@@ -1,4 +1,5 @@
-//! Sockets: who may listen where, which protocol a connection speaks, and how many may stay.
+//! The socket layer: listeners, protocol detection, connection limits, the stream type and the
+//! dialer.
 
 pub(crate) mod accept;
 pub(crate) mod bind;

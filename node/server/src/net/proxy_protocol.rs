@@ -18,16 +18,16 @@ pub(super) const SIGNATURE: &[u8] = b"\r\n\r\n\0\r\nQUIT\n";
 /// The first bytes of a header of version 1, which is refused.
 pub(super) const SIGNATURE_V1: &[u8] = b"PROXY ";
 
-/// The proxy speaks for itself, as in a health check.
+/// The command for the proxy's own connection, such as a health check.
 const LOCAL: u8 = 0x20;
-/// The proxy relays a client.
+/// The command for a relayed client connection.
 const PROXY: u8 = 0x21;
 const UNSPECIFIED: u8 = 0x00;
 const TCP_V4: u8 = 0x11;
 const TCP_V6: u8 = 0x21;
 const UNIX_STREAM: u8 = 0x31;
 
-/// What a header says.
+/// The meaning of a PROXY header.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Header {
     /// The bytes of a client follow; `None` if it has no IP address.
@@ -56,7 +56,8 @@ pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<He
     Ok(Header::Client(Some(client)))
 }
 
-/// The source in a block of source address, destination address, source port, destination port.
+/// Parses the source from an address block: source address, destination address, source port,
+/// destination port.
 fn source<const BYTES: usize>(body: &[u8]) -> Option<SocketAddr>
 where
     IpAddr: From<[u8; BYTES]>,

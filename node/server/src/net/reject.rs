@@ -1,4 +1,4 @@
-//! Turns a PostgreSQL client away, in its own protocol, before a session exists.
+//! Rejects a PostgreSQL client with a protocol-level error before a session exists.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::stream::NetStream;
 
-/// Time for the whole exchange.
+/// The timeout for the whole exchange.
 const DEADLINE: Duration = Duration::from_secs(5);
-/// Longest startup packet that is read.
+/// The maximum size of a startup packet.
 const STARTUP_BYTES_MAX: u32 = 10_000;
 const CANCEL_REQUEST: u32 = 80_877_102;
 const SSL_REQUEST: u32 = 80_877_103;
 const GSS_REQUEST: u32 = 80_877_104;
-/// A client asks for encryption at most so often before it says who it is.
+/// The maximum number of packets to read, as encryption requests may precede the startup packet.
 const REQUESTS_MAX: usize = 4;
 
 /// A CancelRequest, which names the session whose statement is to be cancelled.
@@ -24,8 +24,8 @@ pub(crate) struct CancelRequest {
     pub(crate) secret: Bytes,
 }
 
-/// Answers the client's startup with a fatal error. A CancelRequest gets no answer and is returned:
-/// it needs no session, and is the means to free one.
+/// Responds to the client's startup packet with a fatal error. A CancelRequest is instead returned
+/// to the caller: it needs no session, and may help to free one.
 pub(crate) async fn reject(
     stream: &mut NetStream,
     sqlstate: &str,
@@ -54,8 +54,8 @@ pub(crate) async fn reject(
     tokio::time::timeout(DEADLINE, exchange).await?
 }
 
-/// Sends a fatal error without waiting for anything, to a client that is about to be cut off.
-/// Clients accept an error in place of any answer.
+/// Sends a fatal error without blocking, to a client that is about to be disconnected. Clients
+/// accept an error in place of any response.
 pub(crate) fn reject_now(stream: &NetStream, sqlstate: &str, message: &str) {
     drop(stream.write_now(&error_response(sqlstate, message)));
 }

@@ -35,9 +35,9 @@ pub(crate) struct Slots {
 #[derive(Debug, Default)]
 struct Holders {
     next_id: u64,
-    /// Those that have not been evicted.
+    /// The holders that have not been evicted.
     by_id: HashMap<u64, Holder>,
-    /// Those of them that are not busy, longest idle first.
+    /// The holders that are not busy, longest idle first.
     idle: BTreeSet<(Instant, u64)>,
 }
 

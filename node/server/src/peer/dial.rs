@@ -1,7 +1,5 @@
-//! Connections to peers.
-//!
-//! Every address that a name stands for is tried; see [`names`](super::names) for how it is looked
-//! up.
+//! Opens streams and makes single gRPC calls to peers, trying each address that a host name
+//! resolves to. See [`names`](super::names) for name resolution.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,7 +17,7 @@ use crate::limits::Limits;
 use crate::net::dialer::Dialer;
 use crate::net::stream::NetStream;
 
-/// Connects to one address.
+/// Opens a client of the peer service at `target`.
 pub(crate) async fn dial(
     target: SocketAddr,
     limits: &Limits,
@@ -29,8 +27,7 @@ pub(crate) async fn dial(
         .max_encoding_message_size(limits.message_bytes_max))
 }
 
-/// Opens a stream to `node`, at the first of its addresses that accepts; fails with the last
-/// problem.
+/// Opens a stream to the first address of `node` that accepts it; otherwise returns the last error.
 pub(super) async fn open_stream(
     node: NodeId,
     kind: StreamKind,
@@ -70,7 +67,7 @@ async fn connect(target: SocketAddr, limits: &Limits) -> Result<Channel, String>
     connected.map_err(|error| format!("{target}: {error}"))
 }
 
-/// Connects to the first address of `address` that answers.
+/// Opens a client of the peer service at the first reachable address that `address` resolves to.
 pub async fn dial_any(address: &str, limits: &Limits) -> Result<PeerClient<Channel>, String> {
     let mut problem = format!("{address} resolves to no address");
     for target in resolve(address, limits).await? {
@@ -82,7 +79,7 @@ pub async fn dial_any(address: &str, limits: &Limits) -> Result<PeerClient<Chann
     Err(problem)
 }
 
-/// Makes one call of the admin service, on a connection of its own.
+/// Makes one call to the admin service on a new connection.
 pub async fn admin_call<T, F>(
     address: &str,
     limits: &Limits,
@@ -106,7 +103,7 @@ where
     }
 }
 
-/// Makes one call on a connection of its own.
+/// Makes one call to the peer service on a new connection.
 pub async fn call_once<T, F>(
     address: &str,
     limits: &Limits,
@@ -122,8 +119,8 @@ where
     }
 }
 
-/// Makes the same call on each address that `address` stands for, all at once, on connections of
-/// their own; each has `patience` to connect and to answer.
+/// Makes the same call concurrently to each address that `address` resolves to, on new connections.
+/// `timeout` covers both connecting and the call.
 pub async fn call_each<T, F>(
     address: &str,
     limits: &Limits,
@@ -146,8 +143,8 @@ where
     Ok(futures::future::join_all(calls).await)
 }
 
-/// Makes a call on the addresses that `address` stands for, one after another until one succeeds.
-/// Fails with the last refusal, else with the reason why none could be reached.
+/// Tries a call on each address that `address` resolves to, until one succeeds. Fails with the last
+/// error of a call, or else with the last connection error.
 pub async fn call_any<T, F>(
     address: &str,
     limits: &Limits,
@@ -160,7 +157,7 @@ where
     for target in resolve(address, limits).await.map_err(Status::unavailable)? {
         let answer = match dial(target, limits).await {
             Ok(client) => tokio::time::timeout(limits.call_timeout, call(client)).await,
-            // A refusal says more than silence.
+            // A connection error must not replace the more informative error of a call.
             Err(error) if problem.code() == Code::Unavailable => {
                 problem = Status::unavailable(error);
                 continue;

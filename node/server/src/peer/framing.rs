@@ -1,23 +1,23 @@
-//! Messages on a plain connection: the way of raft and key-value batches.
+//! Length-prefixed protobuf framing for the streams of raft and key-value batches.
 //!
-//! What it is: protobuf messages, each behind its length. The thread that has a small message may
-//! write it itself. That spares the wake-up of another thread, which costs more than the write.
-//! What it is not: it has no streams and no windows; each lane has a connection of its own.
+//! The sending thread may write a small message to the socket itself. That avoids waking another
+//! thread, which costs more than the write. Unlike HTTP/2, there is no multiplexing and no flow
+//! control: each lane has its own connection.
 //!
 //! ```text
-//! caller:  PREFACE, StreamOffer ─▶               frame: length (4 bytes, big-endian), message
-//! called:            ◀─ StreamAnswer             a frame of length 0 only says that its sender is
-//! both:    frames, and an empty one each PING    there
+//! client:  PREFACE, StreamOffer ─▶               frame: length (4 bytes, big-endian), message
+//! server:            ◀─ StreamAnswer             a frame of length 0 is a ping
+//! both:    frames, and an empty one each PING
 //!
-//! Outlet::send ─ nothing waits, small, direct ─▶ write ─ what is left ─┐
-//!       └────────────────────── otherwise ─────────────────────────────┴▶ Outlet::drain
+//! FrameWriter::send ─ queue empty, small, inline ─▶ write ─ remainder ─┐
+//!            └──────────────────── otherwise ──────────────────────────┴▶ FrameWriter::drain
 //! ```
 //!
 //! Invariants:
-//! 1. One thread writes at a time: the one whose frame found the outlet empty, until the outlet is
-//!    empty again or that thread has called on `drain`. So frames leave whole and in order.
+//! 1. One thread writes at a time: the one whose frame found the queue empty, until the queue is
+//!    empty again or it has handed over to `drain`. Frames are therefore sent whole and in order.
 //! 2. [`FrameWriter::send`] never blocks, and holds no lock while it writes.
-//! 3. A connection on which no byte arrives for `stream_idle_timeout` is ended by its reader.
+//! 3. The reader closes a connection on which no byte arrives for `silence_max`.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -36,23 +36,24 @@ use super::pieces::Pieces;
 use crate::limits::Limits;
 use crate::net::stream::{NetStream, ReadHalf, WriteHalf};
 
-/// What the caller sends first. No other protocol of the port begins with its first byte.
+/// The first bytes of a stream. No other protocol on the port starts with the same byte.
 pub(crate) const PREFACE: &[u8; 8] = b"CRDB/1\r\n";
-/// Time between two empty frames. The other side counts on it, so it is no limit of a node.
+/// The interval between empty frames. Peers rely on it, so it is not a configurable limit.
 const PING: Duration = Duration::from_secs(1);
 const LENGTH_BYTES: usize = 4;
-/// Bytes of an offer or its answer: strangers may send those.
+/// The maximum size of a handshake message, which any client can send.
 const OPENING_BYTES_MAX: usize = 4 << 10;
-/// Bytes of a read, and of the largest frame that is copied out of it or written by its sender.
+/// The size of one read. Frames up to this size are copied out of the read buffer, and may be
+/// written by their sender.
 const SMALL_BYTES: usize = 64 << 10;
-/// Frames, or pieces of large ones, of one write.
+/// The maximum number of buffers in one vectored write.
 const SLICES: usize = 64;
 
 /// Writes the frame of a message of `length` bytes.
 fn put_frame(frame: &mut impl BufMut, message: &impl Message, length: usize) {
-    // The reader refuses such a length.
+    // On overflow, the reader rejects the length.
     frame.put_u32(u32::try_from(length).unwrap_or(u32::MAX));
-    // The buffers grow as they need, and nothing else can fail.
+    // Encoding fails only for lack of space, and these buffers grow.
     let _room = message.encode(frame);
 }
 
@@ -75,46 +76,46 @@ fn checked(length: u32, max: usize) -> io::Result<usize> {
     fitting.ok_or_else(|| malformed(format!("a message of {length} bytes, the most is {max}")))
 }
 
-/// Reads one message, and no byte behind it.
+/// Reads one handshake message without reading past its end.
 async fn read_opening<M: Message + Default>(stream: &mut NetStream) -> io::Result<M> {
     let mut message = vec![0; checked(stream.read_u32().await?, OPENING_BYTES_MAX)?];
     stream.read_exact(&mut message).await?;
     M::decode(&*message).map_err(malformed)
 }
 
-/// Opens a stream as the caller; returns what the called answers.
+/// Performs the client's side of the handshake and returns the server's response.
 pub(super) async fn offer(stream: &mut NetStream, offer: &StreamOffer) -> io::Result<StreamAnswer> {
     stream.write_all(&[PREFACE, &*frame(offer)].concat()).await?;
     read_opening(stream).await
 }
 
-/// Reads the offer of a caller whose connection is known to begin with the preface.
+/// Reads the client's offer. The connection must be known to start with the preface.
 pub(super) async fn read_offer(stream: &mut NetStream) -> io::Result<StreamOffer> {
     stream.read_exact(&mut [0; PREFACE.len()]).await?;
     read_opening(stream).await
 }
 
-/// Answers an offer.
+/// Sends the server's response to an offer.
 pub(super) async fn answer(stream: &mut NetStream, answer: &StreamAnswer) -> io::Result<()> {
     stream.write_all(&frame(answer)).await
 }
 
-/// Who writes a frame that finds nothing before it.
+/// The choice of which thread writes a frame when the queue is empty.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WriteMode {
-    /// The thread that sends it, if it is small: best where few messages are under way.
+    /// The sending thread, if the frame is small. Best when few messages are in flight.
     Sender,
-    /// The task that drains, together with all that comes until it runs.
+    /// The drain task, which batches the frame with all that are queued before it runs.
     Task,
 }
 
-/// The sending side of one connection. It takes frames before the connection is there.
+/// The sending side of one connection. It queues frames even before it is connected.
 #[derive(Debug)]
 pub(super) struct FrameWriter {
     socket: OnceLock<WriteHalf>,
     waiting: Mutex<Waiting>,
     bytes_max: usize,
-    /// Hands the right to write to `drain`.
+    /// Hands the right to write over to `drain`.
     turn: Notify,
     room: Notify,
 }
@@ -122,24 +123,25 @@ pub(super) struct FrameWriter {
 #[derive(Debug, Default)]
 struct Waiting {
     frames: VecDeque<Bytes>,
-    /// Of these frames, and of those that are being written.
+    /// The bytes of the queued frames and of those being written.
     bytes: usize,
 }
 
 impl FrameWriter {
-    /// An outlet that is full while `bytes_max` bytes or more wait.
+    /// Creates a writer that is full while at least `bytes_max` bytes are queued.
     pub(super) fn new(bytes_max: usize) -> Arc<Self> {
         let (turn, room) = (Notify::new(), Notify::new());
         Arc::new(Self { socket: OnceLock::new(), waiting: Mutex::default(), bytes_max, turn, room })
     }
 
-    /// Gives the outlet its connection, whose opening is done; returns the receiving side.
+    /// Attaches a connection that has completed its handshake, and returns its receiving side.
     pub(super) fn connect(self: &Arc<Self>, stream: NetStream, limits: &Limits) -> FrameReader {
         let (socket, write) = stream.into_split();
-        // A second connection would find its sending side closed.
+        // On a second call, the new connection's sending side would be dropped and so closed.
         drop(self.socket.set(write));
         let mut pings = interval_at(Instant::now() + PING, PING);
-        // A process that was stopped must read before it finds its peer silent.
+        // After a process pause, read first instead of firing all missed ticks and declaring the
+        // peer silent.
         pings.set_missed_tick_behavior(MissedTickBehavior::Delay);
         FrameReader {
             socket,
@@ -152,12 +154,12 @@ impl FrameWriter {
         }
     }
 
-    /// Whether its users may send more. Each of them may pass the bound by one message.
+    /// Whether the queue is below its limit. Each sender may exceed the limit by one message.
     pub(super) fn has_room(&self) -> bool {
         self.waiting.lock().bytes < self.bytes_max
     }
 
-    /// Waits until it has room; for ever if the connection has ended.
+    /// Waits until the queue is below its limit, which may be never if the connection has ended.
     pub(super) async fn room(&self) {
         loop {
             let room = self.room.notified();
@@ -168,7 +170,8 @@ impl FrameWriter {
         }
     }
 
-    /// Sends a message behind those sent before. One without any field set is not delivered.
+    /// Queues a message after all earlier ones. A message with no field set looks like a ping and
+    /// is not delivered.
     pub(super) fn send(&self, message: &impl Message, mode: WriteMode) {
         let length = message.encoded_len();
         let bytes = LENGTH_BYTES + length;
@@ -181,7 +184,7 @@ impl FrameWriter {
         }
     }
 
-    /// Sends the pieces of one frame, which have `bytes` together.
+    /// Queues the pieces of one frame of `bytes` bytes.
     fn queue(&self, pieces: impl IntoIterator<Item = Bytes>, bytes: usize, mode: WriteMode) {
         let writes = mode == WriteMode::Sender;
         let mut waiting = self.waiting.lock();
@@ -189,13 +192,14 @@ impl FrameWriter {
         waiting.bytes += bytes;
         waiting.frames.extend(pieces);
         drop(waiting);
-        // A write that failed fails for `drain` as well, which tells of it.
+        // If the write failed, it also fails in `drain`, which reports the error.
         if is_first && !(writes && self.write().unwrap_or(false)) {
             self.turn.notify_one();
         }
     }
 
-    /// Writes what senders leave, until the connection fails. It must not be begun twice.
+    /// Writes the frames that senders left queued, until the connection fails. Must be called only
+    /// once.
     pub(super) async fn drain(&self) -> io::Error {
         let Some(socket) = self.socket.get() else { return io::ErrorKind::NotConnected.into() };
         loop {
@@ -203,7 +207,7 @@ impl FrameWriter {
             loop {
                 match socket.writable().await.and_then(|()| self.write()) {
                     Ok(true) => break,
-                    // A fast reader at the other end must not keep this thread from others.
+                    // Yield, so that a fast reader at the other end cannot monopolize this thread.
                     Ok(false) => tokio::task::consume_budget().await,
                     Err(error) => return error,
                 }
@@ -211,7 +215,7 @@ impl FrameWriter {
         }
     }
 
-    /// One write of what the socket takes now; returns whether nothing is left.
+    /// Makes one non-blocking write; returns whether the queue is now empty.
     fn write(&self) -> io::Result<bool> {
         let Some(socket) = self.socket.get() else { return Ok(false) };
         let mut frames = std::mem::take(&mut self.waiting.lock().frames);
@@ -251,14 +255,14 @@ pub(super) struct FrameReader {
     buffer: BytesMut,
     writer: Arc<FrameWriter>,
     pings: Interval,
-    /// For how long nothing was read, counted in pings.
+    /// The time since the last read, in whole ping intervals.
     silence: Duration,
     stream_idle_timeout: Duration,
     bytes_max: usize,
 }
 
 impl FrameReader {
-    /// The next message; sends the empty frames meanwhile. Nothing is lost if it is dropped.
+    /// Returns the next message, and sends pings while it waits. Cancel-safe.
     ///
     /// # Errors
     /// The connection has ended or is silent, or a message is too large or malformed.
@@ -272,7 +276,7 @@ impl FrameReader {
         }
     }
 
-    /// Takes the first message out of the buffer, or makes room for it.
+    /// Takes the first message from the buffer, or reserves space for it if it is incomplete.
     fn cut(&mut self) -> io::Result<Option<Bytes>> {
         let length = self.buffer.first_chunk().map_or(0, |length| u32::from_be_bytes(*length));
         let end = LENGTH_BYTES + checked(length, self.bytes_max)?;
@@ -280,7 +284,7 @@ impl FrameReader {
             self.buffer.reserve(end.max(SMALL_BYTES) - self.buffer.len());
             return Ok(None);
         };
-        // What is decoded keeps its bytes alive, so it must not share them with other messages.
+        // A decoded message keeps its buffer alive, so it must not share one with other messages.
         if end <= SMALL_BYTES {
             let message = Bytes::copy_from_slice(message);
             self.buffer.advance(end);
@@ -321,7 +325,7 @@ mod tests {
     use super::*;
     use crate::net::stream::pair;
 
-    /// The `n`-th message of a thread: mostly short, now and then more than a socket takes.
+    /// The `n`-th message of a thread: usually short, occasionally larger than the socket buffer.
     fn message(thread: u8, n: usize) -> Vec<u8> {
         let bytes =
             if n.is_multiple_of(97) { 1 << 20 } else { 1 + n * 7_919 % (SMALL_BYTES + 5_000) / 8 };
@@ -400,7 +404,7 @@ mod tests {
         let (near, far) = pair().await;
         let [mut near, mut far] =
             [near, far].map(|end| FrameWriter::new(100).connect(end, &limits));
-        // This one is left alone for a ping longer than the others.
+        // This connection times out one ping later than the others would.
         let (_frozen, alone) = pair().await;
         let limits = Limits { stream_idle_timeout: PING * 4, ..limits };
         let mut alone = FrameWriter::new(100).connect(alone, &limits);

@@ -1,4 +1,4 @@
-//! Checks who opens a stream and for whom it is meant.
+//! The identity check of peer connections: cluster, sender, recipient and versions.
 
 use crdb_keys::NodeId;
 use crdb_proto::peer::Hello;
@@ -7,7 +7,7 @@ use tonic::Status;
 
 use super::Identity;
 
-/// Why a stream is refused.
+/// The error for a peer whose hello is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum HelloRefusal {
     /// The stream did not open with a hello.
@@ -19,53 +19,53 @@ pub enum HelloRefusal {
     /// The caller belongs to another cluster.
     #[error("this node belongs to cluster {own}, the caller to {theirs}")]
     OtherCluster {
-        /// Cluster of this node.
+        /// This node's cluster id.
         own: String,
-        /// Cluster of the caller.
+        /// The caller's cluster id.
         theirs: String,
     },
-    /// The stream was meant for somebody else.
+    /// The stream was meant for another node.
     #[error(
         "this is {own}, the stream is meant for {meant}: check the advertised address of {meant}, and that no balancer listens there"
     )]
     OtherAddressee {
-        /// This node.
+        /// This node's id.
         own: NodeId,
-        /// Whom it was meant for.
+        /// The id of the intended recipient.
         meant: NodeId,
     },
-    /// The addressee's number was given to another store.
+    /// The stream was meant for another store with this node's id.
     #[error("the store of {own} is {uuid}, the stream is meant for store {meant}")]
     OtherStore {
-        /// This node.
+        /// This node's id.
         own: NodeId,
-        /// Its store.
+        /// The UUID of this node's store.
         uuid: String,
-        /// Store it was meant for.
+        /// The UUID of the intended store.
         meant: String,
     },
-    /// The caller says it is this node, or no node.
+    /// The caller claims this node's id, or id 0.
     #[error("the caller says it is n{0}")]
     ImpossibleCaller(u32),
-    /// Another store is known under the caller's number.
+    /// The caller's node id belongs to another store.
     #[error("{from} is known by store {known}, the caller has store {theirs}")]
     Impostor {
-        /// The number claimed.
+        /// The node id that the caller claims.
         from: NodeId,
-        /// The store known.
+        /// The UUID of the store that owns this id.
         known: String,
-        /// The store claimed.
+        /// The UUID of the caller's store.
         theirs: String,
     },
-    /// The caller cannot read what this cluster writes.
+    /// The caller's binary is too old for the cluster version.
     #[error("{from} is refused: {error}")]
     TooOld {
-        /// The caller.
+        /// The caller's node id.
         from: NodeId,
-        /// Why.
+        /// The version mismatch.
         error: VersionError,
     },
-    /// This node cannot read what the cluster writes.
+    /// This node's binary is too old for the cluster version.
     #[error("this node cannot take part any more: {0}")]
     OwnTooOld(VersionError),
 }
@@ -104,7 +104,8 @@ pub fn hello(own: &Identity, to: NodeId, to_store_uuid: &str) -> Hello {
     }
 }
 
-/// Accepts or refuses a caller; `known_store` tells which store a node is known by.
+/// Validates a hello and returns the caller's node id. `known_store` looks up the store UUID of a
+/// node.
 pub fn check(
     hello: Option<&Hello>,
     own: Option<&Identity>,

@@ -1,15 +1,17 @@
-//! A stream of key-value batches to one peer.
+//! The client side of a stream of key-value batches to one peer.
 //!
-//! Invariant: a batch is reported as not sent only if it was never handed to the connection. Once
-//! it was, and the stream ends without its answer, it is lost: it may have been received.
+//! Invariant: a batch is reported as not sent only if it was never handed to the connection. If the
+//! stream ends after that without a response, the batch is reported as lost: the peer may have
+//! received it.
 //!
-//! While the peer works on a batch it says so now and then, and the caller hears it.
+//! While the peer evaluates a batch, it sends periodic keepalives, which are passed on to the
+//! caller.
 //!
-//! A peer that is about to stop says so. It gets no more batches, and the stream ends with the last
-//! answer, so a planned stop loses none.
+//! A peer announces that it is about to stop. It then gets no more batches, and the stream closes
+//! after the last response, so a graceful stop loses none.
 //!
-//! A caller that gives up drops its end of the answer. Now and then those are looked for among the
-//! batches under way, and the peer hears that nobody waits for them any more.
+//! A caller cancels a batch by dropping its receiver. A periodic sweep finds such batches and sends
+//! the peer a cancellation for each.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -32,20 +34,20 @@ use super::{AddressBook, Identity};
 use crate::limits::Limits;
 use crate::net::stream::NetStream;
 
-/// One batch and where its answer goes.
+/// A batch and the caller that waits for its response.
 pub(super) struct Call {
     pub(super) batch: BatchRequest,
     pub(super) caller: Caller,
 }
 
-/// A caller that waits for the answer to a batch.
+/// A caller that waits for the response to a batch.
 pub(super) struct Caller {
     pub(super) answer: oneshot::Sender<Result<BatchResponse, TransportError>>,
-    /// Called each time the peer says that it works on the batch.
+    /// Called for each keepalive that the peer sends for the batch.
     pub(super) sign: Sign,
 }
 
-/// What hears that a batch is worked on.
+/// The callback for the keepalives of a batch.
 pub(super) type Sign = Box<dyn Fn() + Send + Sync>;
 
 impl Caller {
@@ -54,55 +56,56 @@ impl Caller {
     }
 
     fn tell(self, answer: Result<BatchResponse, TransportError>) {
-        // The caller may have given up waiting: then nobody needs the answer.
+        // The send fails only if the caller has cancelled.
         drop(self.answer.send(answer));
     }
 }
 
-/// What a frame takes beside its batch, at most.
+/// The maximum size of a frame without its batch.
 const FRAME_BYTES: usize = 32;
 
 const STOPPING: &str = "the peer is stopping";
 
 /// One lane of key-value batches.
 pub(super) struct KvLink {
-    /// Calls that wait for a stream, or for room in it.
+    /// Calls that wait for a stream to open, or for space in its send queue.
     queue: mpsc::Sender<Call>,
     stream: Mutex<Option<Stream>>,
     limits: Limits,
 }
 
-/// A stream that is open, and the batches under way on it.
+/// An open stream and its batches in flight.
 struct Stream {
     writer: Arc<FrameWriter>,
     pending: HashMap<u64, Caller>,
-    /// Number of the latest batch.
+    /// The id of the latest batch.
     id: u64,
     /// The peer is about to stop.
     is_closing: bool,
 }
 
 impl KvLink {
-    /// The link, and the end of its queue that [`Self::run`] takes.
+    /// Returns the link, and the receiver to pass to [`Self::run`].
     pub(super) fn new(limits: Limits) -> (Arc<Self>, mpsc::Receiver<Call>) {
         let (queue, queued) = mpsc::channel(limits.kv_link_batches);
         (Arc::new(Self { queue, stream: Mutex::new(None), limits }), queued)
     }
 
-    /// Sends a batch, or queues it; false if too many wait. Never blocks.
+    /// Sends or queues a batch without blocking. Returns false if the queue is full.
     pub(super) fn call(&self, call: Call) -> bool {
-        // It passes nobody in the queue, or those there would starve on a busy connection.
+        // Never overtake queued calls, or they would starve on a busy connection.
         let is_next = self.queue.capacity() == self.queue.max_capacity();
         let left = if is_next { self.send(call) } else { Some(call) };
         left.is_none_or(|call| self.queue.try_send(call).is_ok())
     }
 
-    /// Hands a batch to the stream; gives it back if there is none, or no room in it.
+    /// Hands a batch to the stream. Returns the call if no stream is open or its send queue is
+    /// full.
     fn send(&self, call: Call) -> Option<Call> {
         let max = self.limits.message_bytes_max;
         let bytes = call.batch.encoded_len() + FRAME_BYTES;
         if bytes > max {
-            // The connection would end at it, and all others with it.
+            // The peer would close the connection, failing all other batches on it.
             call.caller.tell(Ok(too_large(bytes, max)));
             return None;
         }
@@ -163,7 +166,7 @@ impl KvLink {
         self.end("this node is stopping");
     }
 
-    /// Sends what waits and hands out answers until the stream ends; returns why.
+    /// Sends queued batches and delivers responses until the stream ends; returns the reason.
     async fn carry(
         &self,
         stream: NetStream,
@@ -196,7 +199,8 @@ impl KvLink {
         reason
     }
 
-    /// Forgets the stream. The batches under way on it may have been received.
+    /// Drops the stream and fails its batches in flight as lost, since the peer may have received
+    /// them.
     fn end(&self, reason: &str) {
         let stream = self.stream.lock().take();
         for caller in stream.into_iter().flat_map(|stream| stream.pending.into_values()) {
@@ -204,7 +208,8 @@ impl KvLink {
         }
     }
 
-    /// Hands out answers until the stream ends, or is closing and none is missing; returns why.
+    /// Delivers responses until the stream ends, or is closing with no batch in flight; returns the
+    /// reason.
     async fn receive(&self, mut reader: FrameReader) -> String {
         loop {
             let frame: KvFrame = match reader.next().await {
@@ -229,14 +234,14 @@ impl KvLink {
         }
     }
 
-    /// Tells the peer which of the batches that it was sent nobody waits for any more.
+    /// Periodically sends the peer a cancellation for each batch whose caller is gone.
     async fn tell_given_up(&self) {
         loop {
             tokio::time::sleep(self.limits.kv_cancel_check_interval).await;
             let mut guard = self.stream.lock();
             let Some(Stream { writer, pending, .. }) = guard.as_mut() else { return };
             pending.retain(|id, caller| {
-                // A connection that takes no more now is asked again in the next round.
+                // If the send queue is full, the next sweep retries.
                 let tells = caller.is_gone() && writer.has_room();
                 if tells {
                     let frame = KvFrame { id: *id, given_up: true, ..KvFrame::default() };
@@ -252,7 +257,7 @@ fn refuse(call: Call, reason: &str) {
     call.caller.tell(Err(TransportError::NotSent(reason.to_owned())));
 }
 
-/// The answer to a batch that no message can hold: it was not sent.
+/// The error response for a batch that exceeds the message size limit and was not sent.
 fn too_large(bytes: usize, max: usize) -> BatchResponse {
     let message = format!("a batch of {bytes} bytes is too large to send, the most is {max}");
     let kind = Some(Kind::Invalid(Invalid {}));

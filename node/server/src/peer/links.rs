@@ -1,4 +1,4 @@
-//! All links of this node to its peers, made when first used.
+//! This node's outgoing connections to its peers, opened on first use.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use super::streams::is_sign_of_life;
 use super::{AddressBook, Identity, PeerHandler, SnapshotLink, snapshot};
 use crate::limits::Limits;
 
-/// A scan for so many rows at most is no long one.
+/// The largest row limit with which a scan still uses the quick lane.
 const ROWS_QUICK: u64 = 16;
 
 /// The outgoing side of the peer transport.
@@ -36,18 +36,19 @@ pub struct PeerLinks {
 }
 
 struct Link {
-    /// For raft batches that wait for no others.
+    /// The lane for latency-sensitive raft batches.
     raft: Arc<RaftLink>,
     raft_bulk: Arc<RaftLink>,
-    /// For signs of life: no row travels here, and a single one may have 16 MiB.
+    /// The lane for liveness and transaction heartbeats. It never carries rows, which can have 16
+    /// MiB each.
     vital: Arc<KvLink>,
-    /// For batches that are small, as their answers mostly are.
+    /// The lane for small batches whose responses are usually small too.
     quick: Arc<KvLink>,
     bulk: Arc<KvLink>,
 }
 
 impl PeerLinks {
-    /// Links that run on `io` until `stop`.
+    /// Creates links whose tasks run on `io` until `stop`.
     pub fn new(
         own: Identity,
         limits: Limits,
@@ -60,15 +61,16 @@ impl PeerLinks {
         Self { own, limits, book, handler, io, tasks, stop, links: Mutex::new(HashMap::new()) }
     }
 
-    /// Sends a raft batch; drops it when too much waits. Callable from any thread; never blocks.
+    /// Sends a raft batch, or drops it if the send queue is full. Callable from any thread; never
+    /// blocks.
     pub fn send_raft(&self, to: NodeId, batch: &RaftBatch) {
         let link = self.link(to);
         let lane = if batch.prompt { &link.raft } else { &link.raft_bulk };
         lane.send(batch);
     }
 
-    /// Sends a batch and waits for its answer; `sign` is called each time the peer says that it
-    /// works on it.
+    /// Sends a batch and waits for its response. `on_keepalive` is called each time the peer
+    /// reports that it is still evaluating the batch.
     pub async fn send_batch(
         &self,
         to: NodeId,
@@ -88,7 +90,7 @@ impl PeerLinks {
             let reason = format!("too many batches wait for the connection to {to}");
             return Err(TransportError::NotSent(reason));
         }
-        // A dropped answer means that the link's task was stopped: what it had sent is unknown.
+        // A dropped sender means that the link's task was stopped, perhaps after it sent the batch.
         let stopped = || TransportError::Lost("this node is stopping".to_owned());
         answered.await.unwrap_or_else(|_| Err(stopped()))
     }
@@ -127,8 +129,8 @@ impl PeerLinks {
     }
 }
 
-/// Whether a batch or its answer is likely to be long, so that short statements would wait behind
-/// it on the same connection, and so would the ends of what others wait for.
+/// Whether a batch or its response is likely to be large. On a shared connection it would delay
+/// short statements, and the commits that other transactions wait for.
 fn is_bulk(batch: &BatchRequest, limits: &Limits) -> bool {
     let reads_rows = |request: &Request| match &request.kind {
         Some(request::Kind::Scan(scan)) => {

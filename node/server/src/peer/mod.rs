@@ -1,17 +1,25 @@
-//! How nodes talk to each other.
+//! The transport between nodes.
 //!
-//! Six kinds of connection a pair of nodes, so that bulk never delays heartbeats: one stream of
-//! raft batches that are prompt, one of those with large entries, one of the signs of life of nodes
-//! and transactions, one of other key-value batches that are small, one of the rest, and one
-//! connection for each snapshot. The first five are hot and go by `framing`; snapshots and single
-//! calls go by gRPC. A stream opens with a [`Hello`](crdb_proto::peer::Hello), and whoever is not
-//! its addressee refuses, because a balancer may have answered in the addressee's place.
+//! A node opens separate connections (*lanes*) to each peer, so that bulk traffic never delays
+//! heartbeats:
 //!
-//! A decommissioned node is fenced: its raft messages and snapshots are refused, also on a stream
-//! that was open before. Its key-value batches are served, as it may have SQL clients.
+//! | lane | protocol |
+//! |---|---|
+//! | latency-sensitive raft batches | `framing` |
+//! | raft batches with large entries | `framing` |
+//! | liveness and transaction heartbeats | `framing` |
+//! | other small key-value batches | `framing` |
+//! | all remaining key-value batches | `framing` |
+//! | one connection for each snapshot or single call | gRPC |
 //!
-//! Bounds: every queue has a length. A full raft queue drops batches (raft repeats itself), a full
-//! key-value queue answers that the batch was not sent.
+//! A stream opens with a [`Hello`](crdb_proto::peer::Hello). Any node but the intended recipient
+//! refuses it, because a load balancer may have routed it there.
+//!
+//! A decommissioned node is fenced: its raft messages and snapshots are refused, even on a stream
+//! that was already open. Its key-value batches are still served, as it may have SQL clients.
+//!
+//! Every queue is bounded. A full raft queue drops batches, which raft retransmits. A full
+//! key-value queue fails the batch as not sent.
 
 mod dial;
 pub(crate) mod framing;
@@ -51,93 +59,94 @@ use tonic::Status;
 /// The identity of this process; known once it belongs to a cluster.
 #[derive(Debug, Clone)]
 pub struct Identity {
-    /// UUID of the cluster.
+    /// The cluster's UUID.
     pub cluster_id: String,
-    /// Number of the node.
+    /// The node id.
     pub node_id: NodeId,
-    /// UUID of its store.
+    /// The store's UUID.
     pub store_uuid: String,
-    /// Random number of this process.
+    /// A random number that distinguishes this process from others on the same store.
     pub incarnation: u64,
-    /// Version of its cluster.
+    /// The active cluster version.
     pub version: Arc<ActiveVersion>,
 }
 
-/// How to reach a node, and how to recognise it.
+/// A peer's address, and the store expected there.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerAddress {
     /// Advertised RPC address.
     pub address: String,
-    /// UUID of its store; empty while unknown.
+    /// The UUID of the peer's store; empty while unknown.
     pub store_uuid: String,
 }
 
-/// Knows where nodes are.
+/// A lookup of peer addresses by node id.
 pub trait AddressBook: Send + Sync + 'static {
     /// The latest known address of a node.
     fn peer_address(&self, node: NodeId) -> Option<PeerAddress>;
 }
 
-/// What the node does with what its peers send.
+/// The node-side handler of incoming peer messages and calls.
 pub trait PeerHandler: Send + Sync + 'static {
     /// The identity of this process; `None` before it belongs to a cluster.
     fn identity(&self) -> Option<Identity>;
 
-    /// UUID of the store a node is known by.
+    /// The UUID of the store that owns the id `node`, if known.
     fn known_store(&self, node: NodeId) -> Option<String>;
 
-    /// That a node was decommissioned, if it was: neither raft messages nor snapshots of it are
-    /// taken.
+    /// The removal of `node`, if it was decommissioned. Its raft messages and snapshots are then
+    /// refused.
     fn removed(&self, node: NodeId) -> Option<Removed>;
 
-    /// Takes in a batch of raft messages; never blocks.
+    /// Delivers a batch of raft messages to the store; never blocks.
     fn raft(&self, from: StoreId, batch: RaftBatch);
 
-    /// Whether this node holds the lease of a range: what waits there is not stuck.
+    /// Whether this node holds the lease of `range`. Only batches for such ranges get keepalives.
     fn serves(&self, range: RangeId) -> bool;
 
     /// Evaluates a batch.
     fn batch(self: Arc<Self>, batch: BatchRequest) -> BoxFuture<'static, BatchResponse>;
 
-    /// Why there is no room for a snapshot, if there is none.
+    /// Checks that there is room for a snapshot; the error gives the reason if not.
     fn has_room(&self, offer: &SnapshotOffer) -> Result<(), String>;
 
-    /// Writes a snapshot down as its frames arrive, the header first, and takes it in.
+    /// Writes a snapshot to disk as its frames arrive, header first, and then applies it.
     fn snapshot(
         self: Arc<Self>,
         from: StoreId,
         frames: mpsc::Receiver<SnapshotFrame>,
     ) -> BoxFuture<'static, SnapshotResult>;
 
-    /// Makes a node a member, or tells a member where the others are.
+    /// Admits a new node to the cluster, or returns the other nodes' addresses to an existing
+    /// member.
     fn join(
         self: Arc<Self>,
         request: JoinRequest,
     ) -> BoxFuture<'static, Result<JoinResponse, Status>>;
 
-    /// Answers a request for a promise.
+    /// Handles a bootstrap vote request.
     fn promise(&self, request: &PromiseRequest) -> PromiseResponse;
 
-    /// Takes in what another node knows and answers with what this one does.
+    /// Merges a peer's gossip and returns this node's.
     fn gossip(&self, message: GossipMessage) -> Result<GossipMessage, Status>;
 
-    /// The ranges with data here. Fails before the store is open: an empty list says that it holds
-    /// nothing.
+    /// Lists the ranges that have data on this node. Fails until the store is open, as an empty
+    /// list would claim that it holds nothing.
     fn replicas(&self) -> Result<ListReplicasResponse, Status>;
 
-    /// The SQL sessions of this node; none before it can serve any.
+    /// The SQL sessions of this node; empty until it serves SQL.
     fn sql_sessions(&self) -> Vec<SqlSession>;
 
-    /// Cancels a statement or a session of this node; false when nothing of that id is here.
+    /// Cancels a statement or a session on this node. Returns false if the id is unknown here.
     fn cancel_sql(&self, target: Target) -> bool;
 
-    /// Interrupts the statement of a session of this node, if the secret that the wire protocol
-    /// told its client is right.
+    /// Handles a forwarded CancelRequest: cancels the session's statement if `secret` matches its
+    /// key.
     fn cancel_backend(&self, process_id: i32, secret: &[u8]) -> bool;
 
-    /// Takes on a catalog version; returns once the liveness record says so, or after a while.
+    /// Adopts a catalog version. Returns once the liveness record shows it, or after a timeout.
     fn adopt_catalog(self: Arc<Self>, version: u64) -> BoxFuture<'static, ()>;
 
-    /// Hears that messages to a store were lost.
+    /// Reports that raft messages to `store` were lost.
     fn unreachable(&self, store: StoreId);
 }

@@ -1,18 +1,16 @@
-//! Look-ups of names.
+//! DNS resolution with deduplication and backoff.
 //!
-//! The system's resolver keeps a thread until it knows, and where a name server is silent that
-//! takes ten seconds and more. Names of nodes that are gone are looked up again and again; were
-//! each time a thread, they would soon have all of them, and nobody could find the nodes that live.
+//! The system resolver blocks a thread, for ten seconds or more if a name server does not respond.
+//! The names of removed nodes are looked up repeatedly. With a thread for each attempt, they would
+//! exhaust the thread pool, and the names of live nodes could not be resolved.
 //!
-//! ```text
-//! caller ─▶ is the latest look-up of the name under way, or failed just now?   yes ─▶ its outcome
-//!                                                                              no  ─▶ another look-up
-//! ```
+//! A caller therefore shares the outcome of the name's latest lookup if that is still in flight or
+//! has just failed. Otherwise it starts a new one.
 //!
 //! Invariants:
-//! 1. No more than [`Limits::lookups_max`] threads wait for one name.
-//! 2. Between look-ups of a name that fail there is a pause, which doubles.
-//! 3. An address is never remembered: a node that starts again may have another.
+//! 1. At most [`Limits::lookups_max`] threads resolve one name at a time.
+//! 2. Failing lookups of a name are separated by an exponential backoff.
+//! 3. Addresses are never cached, as a restarted node may have a new one.
 
 use std::collections::HashMap;
 use std::net::{SocketAddr, ToSocketAddrs as _};
@@ -25,26 +23,26 @@ use tokio::sync::watch;
 use crate::clock::elapsed;
 use crate::limits::Limits;
 
-/// The addresses of a name, or why there are none.
+/// The addresses of a name, or the resolver's error.
 type Found = Result<Vec<SocketAddr>, String>;
 
-/// The names that were looked up. There are no more of them than nodes have ever advertised, and
-/// than `--join` lists.
+/// The lookup state of each name. Its size is bounded by the names that nodes have ever advertised
+/// and those in `--join`.
 #[derive(Debug, Default)]
 struct Names(Mutex<HashMap<String, Name>>);
 
 #[derive(Debug)]
 struct Name {
-    /// What the latest look-up finds.
+    /// The outcome of the latest lookup; `None` while it is in flight.
     latest: watch::Receiver<Option<Found>>,
     begun: Duration,
-    /// From its begin to that of the next one, if it fails.
+    /// The minimum time between the start of the latest lookup and the next, if it fails.
     pause: Duration,
-    /// Each look-up under way holds one more.
+    /// Its reference count, less one, is the number of lookups in flight.
     under_way: Arc<()>,
 }
 
-/// A look-up that has to be made.
+/// A lookup to perform. It counts as in flight until it is dropped.
 #[derive(Debug)]
 struct Order {
     outcome: watch::Sender<Option<Found>>,
@@ -52,15 +50,16 @@ struct Order {
 }
 
 impl Order {
-    /// Tells what was found. The order is kept until then as a whole: it counts as under way.
+    /// Publishes the outcome. Takes `self` whole, so that the lookup counts as in flight until
+    /// then.
     fn end(self, found: Found) {
         self.outcome.send_replace(Some(found));
     }
 }
 
 impl Names {
-    /// The outcome of the latest look-up of `name`. If it is time for another one at `now`,
-    /// `look_up` is told to make it.
+    /// Returns a receiver for the outcome of the latest lookup of `name`, after starting a new one
+    /// with `look_up` if that is due at `now`.
     fn find(
         &self,
         name: &str,
@@ -88,9 +87,9 @@ impl Name {
         let pause = match &*self.latest.borrow() {
             Some(Ok(_)) => Duration::ZERO,
             Some(Err(_)) => self.pause,
-            // Its thread never came to it: the runtime has ended.
+            // The lookup never ran, because its runtime shut down.
             None if self.latest.has_changed().is_err() => Duration::ZERO,
-            // The name may be known by now to a server that this one does not ask any more.
+            // The lookup hangs, but a new one may reach a name server that responds.
             None => self.pause.max(limits.connect_timeout),
         };
         let under_way = Arc::strong_count(&self.under_way) - 1;
@@ -105,16 +104,16 @@ impl Name {
     }
 }
 
-/// The addresses `address` stands for at this moment.
+/// Resolves `address`, given as `host:port`.
 pub(super) async fn resolve(address: &str, limits: &Limits) -> Result<Vec<SocketAddr>, String> {
-    // The threads are the process's, whichever of its nodes asks.
+    // Shared by all nodes in the process, as they share its threads.
     static NAMES: LazyLock<Names> = LazyLock::new(Names::default);
     if let Ok(address) = address.parse() {
         return Ok(vec![address]);
     }
     let mut latest = NAMES.find(address, elapsed(), limits, |order| {
         let name = address.to_owned();
-        // Nobody waits for the thread itself: what it finds is told by the order.
+        // The thread is detached; it publishes its result through the lookup.
         drop(tokio::task::spawn_blocking(move || {
             let found = name.to_socket_addrs().map(Iterator::collect);
             order.end(found.map_err(|error| error.to_string()));
@@ -133,7 +132,7 @@ pub(super) async fn resolve(address: &str, limits: &Limits) -> Result<Vec<Socket
 mod tests {
     use super::*;
 
-    /// A resolver that answers when the test says so.
+    /// A fake resolver whose lookups complete when the test decides.
     #[derive(Default)]
     struct World {
         names: Names,
@@ -142,7 +141,7 @@ mod tests {
     }
 
     impl World {
-        /// Asks at `millis`; returns what is known then.
+        /// Resolves the name at time `millis`, and returns the outcome so far.
         fn ask(&mut self, millis: u64) -> Option<Found> {
             let Self { names, orders, begun } = self;
             let now = Duration::from_millis(millis);
@@ -167,7 +166,7 @@ mod tests {
             assert_eq!(world.ask(millis), None);
         }
         assert_eq!(world.orders.len(), Limits::default().lookups_max);
-        // Each had its second before another one began.
+        // Each lookup had one second before the next began.
         assert_eq!(world.begun[..4], [0, 1_000, 2_000, 3_000]);
         // The name server is back.
         world.answer(&Err("no such name".into()));
@@ -186,7 +185,7 @@ mod tests {
             world.answer(&gone);
         }
         assert_eq!(world.begun, [0, 100, 300, 700, 1_500, 3_100, 5_100, 7_100]);
-        // Once it is there again, each asks anew: the next process may be elsewhere.
+        // Once the name resolves again, every call looks it up, as the address may change.
         world.begun.clear();
         for millis in 9_100..9_103 {
             world.ask(millis);
@@ -202,7 +201,7 @@ mod tests {
             world.ask(5);
         }
         assert_eq!(world.begun, [5]);
-        // Its runtime ended before it came to it.
+        // The runtime shut down before the lookup ran.
         world.orders.clear();
         world.ask(6);
         assert_eq!(world.begun, [5, 6]);

@@ -1,12 +1,13 @@
-//! An encoded message in pieces, so that its large values need no copy on their way to a socket.
+//! An encoding buffer that shares a message's large values instead of copying them.
 
 use bytes::buf::UninitSlice;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-/// Bytes from which on a value stays where it is: a piece costs about as much as such a copy.
+/// The size from which a value is shared. An extra piece costs about as much as copying this many
+/// bytes.
 const SHARED_BYTES: usize = 16 << 10;
 
-/// What is written to it, as pieces that are to be sent one behind the other.
+/// A buffer that collects its contents as a sequence of pieces for a vectored write.
 #[derive(Debug)]
 pub(super) struct Pieces {
     done: Vec<Bytes>,
@@ -14,12 +15,12 @@ pub(super) struct Pieces {
 }
 
 impl Pieces {
-    /// With room for so many bytes of copies.
+    /// Creates a buffer with capacity for `bytes` copied bytes.
     pub(super) fn with_capacity(bytes: usize) -> Self {
         Self { done: Vec::new(), tail: BytesMut::with_capacity(bytes) }
     }
 
-    /// The pieces in their order; none is empty.
+    /// Returns the pieces in order; none is empty.
     pub(super) fn finish(mut self) -> Vec<Bytes> {
         self.end_tail();
         self.done
@@ -53,7 +54,7 @@ unsafe impl BufMut for Pieces {
         self.tail.extend_from_slice(bytes);
     }
 
-    /// prost hands a field of type `Bytes` over as such, and `copy_to_bytes` then copies nothing.
+    /// prost passes a `Bytes` field here unchanged, so `copy_to_bytes` does not copy it.
     fn put<T: Buf>(&mut self, mut value: T) {
         if value.remaining() < SHARED_BYTES {
             self.tail.put(value);

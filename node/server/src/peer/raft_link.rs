@@ -17,7 +17,7 @@ use crate::net::stream::NetStream;
 /// One lane of raft batches.
 #[derive(Debug)]
 pub(super) struct RaftLink {
-    /// Of the connection that is open, or of the next one.
+    /// The writer of the open connection, or of the next one.
     writer: Mutex<Arc<FrameWriter>>,
 }
 
@@ -26,11 +26,11 @@ impl RaftLink {
         Arc::new(Self { writer: Mutex::new(FrameWriter::new(limits.raft_link_bytes)) })
     }
 
-    /// Sends a batch, or drops it if too much waits, as the network may: raft repeats itself.
+    /// Sends a batch, or drops it if the send queue is full. Raft retransmits lost messages.
     pub(super) fn send(&self, batch: &RaftBatch) {
         let writer = Arc::clone(&self.writer.lock());
         if writer.has_room() {
-            // A step of the store has gathered all that there is to gather.
+            // The store has already batched all messages of its step, so waiting gains nothing.
             writer.send(batch, WriteMode::Sender);
         }
     }
@@ -58,7 +58,7 @@ impl RaftLink {
                     Err(reason) => reason,
                 };
                 debug!(peer = %node, %reason, "raft stream closed");
-                // What waited is old by the time the stream is open again.
+                // Drop the queued batches, which will be stale when the stream reopens.
                 *self.writer.lock() = FrameWriter::new(limits.raft_link_bytes);
                 handler.unreachable(StoreId(node.get()));
                 tokio::time::sleep(backoff).await;
@@ -66,11 +66,11 @@ impl RaftLink {
             }
         };
         stop.run_until_cancelled(sessions).await;
-        // The link outlives this task, its connection must not.
+        // Close the connection, as the link outlives this task.
         *self.writer.lock() = FrameWriter::new(0);
     }
 
-    /// Sends until either side ends; returns why.
+    /// Sends batches until either side closes the stream; returns the reason.
     async fn carry(&self, stream: NetStream, limits: &Limits) -> String {
         let writer = Arc::clone(&self.writer.lock());
         let mut reader = writer.connect(stream, limits);

@@ -26,16 +26,16 @@ use super::{KvStreams, PeerHandler, SnapshotSlots, hello, snapshot};
 use crate::limits::Limits;
 use crate::net::slots::Activity;
 
-/// A peer that is refused tries again and again: it is logged once in this time.
+/// The minimum interval between log entries for refused peers, which retry continually.
 const REFUSAL_LOG_PAUSE: Duration = Duration::from_secs(5);
 
 /// Serves the streams and calls of peers.
 pub struct PeerService {
     pub(super) handler: Arc<dyn PeerHandler>,
     pub(super) limits: Limits,
-    /// One for each snapshot that is being received.
+    /// The limit on snapshots that are received concurrently.
     snapshots: SnapshotSlots,
-    /// Where batches are evaluated: not where bytes are carried, but for signs of life.
+    /// The runtime that evaluates batches. Only heartbeat batches run on the I/O runtime instead.
     pub(super) evaluators: Handle,
     pub(super) kv_streams: KvStreams,
     pub(super) tasks: TaskTracker,
@@ -44,8 +44,8 @@ pub struct PeerService {
 }
 
 impl PeerService {
-    /// The service; its streams end with `stop`, its batches are
-    /// evaluated on `evaluators`, or where it is served if they are signs of life.
+    /// Creates the service. Its streams end on `stop`. Batches are evaluated on `evaluators`,
+    /// except for heartbeat batches, which stay on the runtime that serves the stream.
     pub fn new(
         handler: Arc<dyn PeerHandler>,
         limits: Limits,
@@ -68,7 +68,7 @@ impl PeerService {
         })
     }
 
-    /// Its calls, to be added to a gRPC server.
+    /// Returns the gRPC service, to be added to a server.
     pub fn calls(self: &Arc<Self>) -> PeerServer<Self> {
         let max = self.limits.message_bytes_max;
         let server = PeerServer::from_arc(Arc::clone(self));
@@ -88,7 +88,7 @@ impl PeerService {
         })
     }
 
-    /// Checks who wants to take part in ranges.
+    /// Validates a hello for raft traffic, which also refuses decommissioned nodes.
     pub(super) fn check_member(&self, hello: Option<&Hello>) -> Result<NodeId, Status> {
         let from = self.check(hello)?;
         match self.handler.removed(from) {

@@ -1,11 +1,12 @@
-//! One snapshot over a connection of its own, from either end.
+//! The transfer of one raft snapshot over its own connection: sender and receiver.
 //!
 //! ```text
-//! sender    hello, offer ─▶ ... waits ... ◀─ there is room   header, entries, ... done ─▶  ◀─ taken
+//! sender:    hello, offer ─▶                    header, entries, ..., done ─▶
+//! receiver:       (waits for room) ◀─ accepted                                ◀─ applied
 //! ```
 //!
-//! The wait for room has no limit, nor has the whole way: it fails when nothing moves for
-//! [`Limits::snapshot_stall`].
+//! Neither the wait for room nor the whole transfer has a timeout. A transfer fails when it makes
+//! no progress for [`Limits::snapshot_stall`].
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +22,7 @@ use super::dial::dial_any;
 use super::{AddressBook, Identity, PeerHandler, hello};
 use crate::limits::Limits;
 
-/// A limit on concurrent snapshots that each [`SnapshotQueue`] has for itself.
+/// A separate limit on concurrent snapshots for each [`SnapshotQueue`].
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotSlots {
     normal: Arc<Semaphore>,
@@ -44,7 +45,7 @@ impl SnapshotSlots {
     }
 }
 
-/// A peer that has room for a snapshot.
+/// The sending end of a snapshot transfer that the peer has accepted.
 pub struct SnapshotLink {
     /// None once the last frame was sent.
     frames: Option<mpsc::Sender<SnapshotFrame>>,
@@ -66,7 +67,7 @@ pub(super) async fn offer(
     let greeting = hello::hello(own, to, &peer.store_uuid);
     let opening =
         SnapshotFrame { hello: Some(greeting), offer: Some(offer), ..SnapshotFrame::default() };
-    // It has just been made, and has room.
+    // Cannot fail, as the channel is new and empty.
     frames.try_send(opening).map_err(|error| error.to_string())?;
     let call = timeout(limits.call_timeout, client.snapshot(ReceiverStream::new(stream)));
     let answers = call.await.map_err(|_| format!("{to} did not answer"))?;
@@ -77,18 +78,18 @@ pub(super) async fn offer(
 }
 
 impl SnapshotLink {
-    /// Sends the next frame, once the peer took those before.
+    /// Sends the next frame, waiting while the peer falls behind.
     pub async fn send(&mut self, frame: SnapshotFrame) -> Result<(), String> {
         let Some(frames) = &self.frames else { return Err("it has ended".to_owned()) };
         match timeout(self.stall, frames.send(frame)).await {
             Ok(Ok(())) => Ok(()),
-            // The answer says why.
+            // The peer closed the stream; its response has the reason.
             Ok(Err(_)) => self.last().await.and(Err("the peer wants no more of it".to_owned())),
             Err(_) => Err(format!("the peer took nothing for {:?}", self.stall)),
         }
     }
 
-    /// Ends the stream, and waits until the peer took the whole snapshot.
+    /// Ends the stream, and waits until the peer has applied the snapshot.
     pub async fn close(mut self) -> Result<(), String> {
         self.frames = None;
         self.last().await
@@ -110,8 +111,8 @@ impl SnapshotLink {
     }
 }
 
-/// Takes a snapshot in that the store `from` offered, as soon as there is room; says so, and in the
-/// end what became of it, to `answers`.
+/// Receives a snapshot that the store `from` offered, once there is room. Sends two results to
+/// `responses`: the acceptance, and the final outcome.
 pub(super) async fn receive(
     handler: Arc<dyn PeerHandler>,
     from: StoreId,
@@ -127,7 +128,7 @@ pub(super) async fn receive(
     };
     let refused = |message| SnapshotResult { accepted: false, message };
     if let Err(why) = handler.has_room(&offer) {
-        // The caller that asked may be gone.
+        // The sender may have disconnected.
         drop(answers.send(Ok(refused(why))).await);
         return;
     }
@@ -138,7 +139,7 @@ pub(super) async fn receive(
     let (frames, queue) = mpsc::channel(limits.snapshot_frames);
     let fence = Arc::clone(&handler);
     let carry = async move {
-        // The writer notices by itself that an end is missing.
+        // The handler detects a truncated snapshot by itself.
         while let Ok(Ok(Some(frame))) = timeout(limits.snapshot_stall, stream.message()).await {
             let removed = fence.removed(NodeId(from.get())).is_some();
             if removed || frames.send(frame).await.is_err() {

@@ -22,23 +22,23 @@ use super::framing::{self, FrameReader, FrameWriter, WriteMode};
 use crate::net::slots::Slot;
 use crate::net::stream::NetStream;
 
-/// Most requests of a batch that is evaluated where bytes are carried.
+/// The maximum number of requests in a heartbeat batch, which is evaluated on the I/O runtime.
 const SIGN_REQUESTS: usize = 4;
 
-/// The evaluation of a batch.
+/// The task that evaluates one batch.
 struct Task {
     handle: AbortHandle,
     range: RangeId,
 }
 
-/// The batches of one stream that are not answered yet. One that is given up leaves the queues it
-/// waits in; what it has proposed goes on.
+/// The batches in flight on one stream. A cancelled batch leaves the queues that it waits in, but a
+/// command that it has proposed proceeds.
 #[derive(Default)]
 struct Running {
     tasks: HashMap<u64, Task>,
-    /// How many there may be before those that are done are taken out.
+    /// The number of tasks above which the finished ones are removed.
     sweep_at: usize,
-    /// Cloned for each of them, so that its task can tell whether it is nearly alone.
+    /// Cloned by each task, so that its reference count gives the number of batches in flight.
     unanswered: Arc<()>,
 }
 
@@ -50,13 +50,13 @@ impl Running {
         }
     }
 
-    /// Looks at each batch once for every so many that came: the cost of one does not grow.
+    /// Removes finished tasks. Doubling the threshold keeps the amortized cost per batch constant.
     fn sweep(&mut self) {
         self.tasks.retain(|_, task| !task.handle.is_finished());
         self.sweep_at = (2 * self.tasks.len()).max(64);
     }
 
-    /// Whether there are fewer than `max`.
+    /// Whether fewer than `max` batches are in flight.
     fn has_room(&mut self, max: usize) -> bool {
         if self.tasks.len() >= max {
             self.sweep();
@@ -70,8 +70,8 @@ impl Running {
         }
     }
 
-    /// Those that are worked on in ranges that are served here: a leaseholder that was cut off may
-    /// never come to an end, and says so by its silence.
+    /// Returns the ids of the batches to send keepalives for: those whose range has its lease here.
+    /// A partitioned leaseholder may never finish a batch, and the missing keepalives reveal that.
     fn working(&mut self, serves: impl Fn(RangeId) -> bool) -> Vec<u64> {
         self.sweep();
         let mut served: HashMap<RangeId, bool> = HashMap::new();
@@ -87,8 +87,8 @@ impl Drop for Running {
     }
 }
 
-/// Whether a batch is a sign of life of a node or a transaction, or asks for one. It is small, and
-/// what comes of it late is that somebody is taken for dead.
+/// Whether a batch is small and only writes or checks the heartbeat of a node or transaction.
+/// Delaying it could make a live node or transaction appear dead.
 pub(super) fn is_sign_of_life(batch: &BatchRequest) -> bool {
     let liveness = layout::liveness_span();
     (1..=SIGN_REQUESTS).contains(&batch.requests.len())
@@ -108,14 +108,14 @@ fn failed(message: String, kind: Kind) -> BatchResponse {
     BatchResponse { error, ..BatchResponse::default() }
 }
 
-/// The answer to a batch for which there is no room: it was not looked at.
+/// The error response for a batch that exceeds the in-flight limit and was not evaluated.
 fn refused(max: usize) -> BatchResponse {
     let message = format!("{max} batches of the node are not answered yet");
     failed(message, Kind::Unavailable(Unavailable {}))
 }
 
-/// `frame`, or one that says that the answer is too large for a message, at which the stream would
-/// end with all batches on it. What a batch that `writes` wrote is written.
+/// Returns `frame`, or an error frame if it exceeds the message size limit and would end the stream
+/// with all its batches. The error is ambiguous if the batch `writes`, as its writes stand.
 fn sendable(frame: KvFrame, writes: bool, max: usize) -> KvFrame {
     let bytes = frame.encoded_len();
     if bytes <= max {
@@ -126,7 +126,7 @@ fn sendable(frame: KvFrame, writes: bool, max: usize) -> KvFrame {
     KvFrame { response: Some(failed(message, kind)), ..frame }
 }
 
-/// The key-value streams that peers have open here.
+/// The incoming key-value streams of this node.
 #[derive(Clone, Debug, Default)]
 pub struct KvStreams {
     closing: CancellationToken,
@@ -134,9 +134,9 @@ pub struct KvStreams {
 }
 
 impl KvStreams {
-    /// Refuses new streams, asks the peers to end theirs, and waits until they have. A stream that
-    /// is simply cut leaves the outcome of each write on it unknown, even of one that was never
-    /// read.
+    /// Refuses new streams, asks the peers to close theirs, and waits until they have. Cutting a
+    /// stream instead would make the outcome of each write on it ambiguous, even of one that was
+    /// never read.
     pub async fn close(&self) {
         self.closing.cancel();
         self.open.close();
@@ -167,7 +167,7 @@ impl PeerService {
         let offer = handshake.until_evicted(framing::read_offer(&mut stream));
         let offer = tokio::time::timeout(self.limits.handshake_timeout, offer).await?;
         let offer = offer.ok_or(io::ErrorKind::ConnectionAborted)??;
-        // Taken before the look at `closing`, so that `close` misses no stream.
+        // Taken before `closing` is checked, so that `close` misses no stream.
         let _open = (offer.kind() == StreamKind::Kv).then(|| self.kv_streams.open.token());
         let from = self.admit(&offer);
         let refusal = from.as_ref().err().cloned().unwrap_or_default();
@@ -188,7 +188,7 @@ impl PeerService {
         }
     }
 
-    /// Who offers a stream, or why it is refused.
+    /// Validates an offer. Returns the sender's node id, or the reason for refusing it.
     fn admit(&self, offer: &StreamOffer) -> Result<NodeId, String> {
         let hello = offer.hello.as_ref();
         let checked = match offer.kind() {
@@ -207,7 +207,7 @@ impl PeerService {
     async fn take_raft(&self, from: NodeId, mut reader: FrameReader) -> io::Result<()> {
         loop {
             let batch = reader.next().await?;
-            // Opened anew, the stream is refused with the reason.
+            // When the peer reconnects, the handshake reports the reason.
             if self.handler.removed(from).is_some() {
                 return Ok(());
             }
@@ -234,7 +234,7 @@ impl PeerService {
                 }
                 _ = signs.tick() => {
                     let working = running.working(|range| self.handler.serves(range));
-                    // A connection that takes no more has answers, which say as much.
+                    // If the send queue is full, the responses in it serve as keepalives.
                     if !working.is_empty() && writer.has_room() {
                         writer.send(&KvFrame { working, ..KvFrame::default() }, WriteMode::Task);
                     }
@@ -257,7 +257,8 @@ impl PeerService {
         }
     }
 
-    /// Starts the task that answers a batch; the end of the stream ends it.
+    /// Spawns the task that evaluates a batch and sends the response. It is aborted when the stream
+    /// ends.
     fn evaluate(
         &self,
         id: u64,

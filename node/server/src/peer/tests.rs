@@ -1,4 +1,4 @@
-//! The peer transport over real sockets, with a handler that only takes notes.
+//! Tests of the peer transport over real sockets, with a handler that records what it receives.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -39,15 +39,15 @@ use crate::net::stream::NetStream;
 
 struct Notes {
     identity: Identity,
-    /// Batches are answered only when this is off.
+    /// If set, batches get no response.
     silent: bool,
     /// Node 1 counts as decommissioned.
     removed: AtomicBool,
     raft: Mutex<Vec<(StoreId, u64)>>,
-    /// The ranges that batches were for, in the order they came.
+    /// The range id of each batch, in arrival order.
     batches: Mutex<Vec<u64>>,
     got_batch: Notify,
-    /// Batches that were dropped without an answer.
+    /// Notified when a batch is dropped without a response.
     given_up: Notify,
 }
 
@@ -204,12 +204,12 @@ struct World {
     links: PeerLinks,
 }
 
-/// Node 1's links to node 2, behind whose address `server` answers.
+/// Connects node 1's links to `server`, which listens at the address of node 2.
 async fn world(server: &Arc<Notes>) -> World {
     world_with(server, Handle::current()).await
 }
 
-/// The same; the server evaluates on `evaluators`.
+/// Like [`world`], but the server evaluates batches on `evaluators`.
 async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
     let limits = Limits { keepalive_interval: Duration::from_millis(50), ..Limits::default() };
     let (tasks, stop, server_stop) =
@@ -298,7 +298,7 @@ async fn a_peer_that_closes_before_it_stops_loses_no_batch() {
     world.end().await;
 }
 
-/// Sends raft batches from `first` on until the server has one of them; returns its number.
+/// Sends raft batches numbered from `first` until the server receives one, and returns its number.
 async fn heard(world: &World, server: &Notes, first: u64) -> u64 {
     let sending = async {
         for sequence in first.. {
@@ -320,7 +320,7 @@ async fn a_decommissioned_node_is_cut_off_from_ranges_but_for_its_batches() {
     let world = world(&server).await;
     let last = heard(&world, &server, 1).await;
     server.removed.store(true, Ordering::SeqCst);
-    // On the stream that is open, and on each that is opened then.
+    // Raft batches are refused on the open stream and on every new one.
     for sequence in last + 1_000..last + 1_050 {
         world.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
         world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap();
@@ -329,7 +329,7 @@ async fn a_decommissioned_node_is_cut_off_from_ranges_but_for_its_batches() {
     let refused = world.links.offer_snapshot(NodeId(2), offer).await.err().unwrap();
     assert!(refused.starts_with("n1 was permanently removed from the cluster at "), "{refused}");
     assert!(server.raft.lock().iter().all(|(_, sequence)| *sequence < last + 1_000));
-    // It came back.
+    // The node is recommissioned.
     server.removed.store(false, Ordering::SeqCst);
     heard(&world, &server, last + 2_000).await;
     world.end().await;
@@ -389,7 +389,7 @@ async fn the_peer_stops_what_its_caller_gave_up() {
             } => {}
         }
         tokio::time::timeout(Duration::from_secs(10), server.given_up.notified()).await.unwrap();
-        // The other one, which somebody waits for, goes on until the stream ends.
+        // The batch that still has a caller runs until the stream ends.
         let other = tokio::time::timeout(Duration::from_millis(300), server.given_up.notified());
         assert!(other.await.is_err(), "a batch was stopped that nobody gave up");
         world.stop.cancel();
@@ -400,7 +400,7 @@ async fn the_peer_stops_what_its_caller_gave_up() {
     world.end().await;
 }
 
-/// A batch to a range.
+/// An empty batch addressed to `range_id`.
 fn batch_to(range_id: u64) -> BatchRequest {
     let header = BatchHeader { range_id, ..BatchHeader::default() };
     BatchRequest { header: Some(header), requests: Vec::new() }
@@ -451,7 +451,7 @@ async fn what_no_message_can_hold_is_answered_and_the_stream_goes_on() {
 async fn what_is_small_does_not_wait_behind_what_is_long() {
     let server = notes(2, false);
     let world = world(&server).await;
-    // Both connections are there.
+    // Open both connections first.
     let long = |range_id, bytes| {
         let put = PutRequest { key: "k".into(), value: vec![0; bytes].into() };
         let requests = vec![Request { kind: Some(request::Kind::Put(put)) }];
@@ -486,7 +486,7 @@ async fn signs_of_life_do_not_wait_behind_large_rows() {
     };
     let get = || send("row", request::Kind::Get(GetRequest::default()));
     let beat = || send("heartbeat", request::Kind::HeartbeatTxn(HeartbeatTxnRequest::default()));
-    // Both connections are there.
+    // Open both connections first.
     tokio::join!(get(), beat());
     let beats = async {
         for _ in 0..3 {
@@ -540,7 +540,7 @@ async fn a_snapshot_waits_for_room_and_is_taken_whole_or_not_at_all() {
     let offer = |bytes| offer_in(SnapshotQueue::Normal, bytes);
     assert_eq!(offer(1_001).await.err().unwrap(), "the disk is full");
     let (mut first, mut second) = (offer(5).await.unwrap(), offer(5).await.unwrap());
-    // There is room for two: the third waits for the end of one of them.
+    // The limit is two, so the third waits until one of them ends.
     let mut third = Box::pin(offer(5));
     for _ in 0..20 {
         first.send(SnapshotFrame::default()).await.unwrap();

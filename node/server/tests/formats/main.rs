@@ -1,14 +1,15 @@
 //! Fails when a stored or wire format changes without a version gate.
 //!
-//! Every format is listed as [`Form`]s, and compared with the lists in `compat/formats`. Those of
-//! released versions never change; `cargo xtask freeze formats` rewrites the unreleased one.
+//! Every format is described by [`Form`]s, which are compared with the lists in `compat/formats`.
+//! The lists of released versions never change; `cargo xtask freeze formats` rewrites the
+//! unreleased one.
 //!
-//! | module | finds |
+//! | module | role |
 //! |---|---|
-//! | `source` | protobuf schemas, tags, key prefixes and column types, in the source text |
-//! | `samples` | the bytes of hand-written encodings |
-//! | `node` | what a running node writes and answers, at each released cluster version |
-//! | `rules` | the verdict |
+//! | `source` | extracts protobuf schemas, tags, key prefixes and column types from the source text |
+//! | `samples` | encodes fixed values with the hand-written encodings |
+//! | `node` | records what a running node stores and sends, at each released cluster version |
+//! | `rules` | decides which changes are allowed |
 
 #![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 

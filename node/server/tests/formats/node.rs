@@ -31,7 +31,7 @@ use crate::rules::Form;
 const TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_OFFSET: Duration = Duration::from_millis(500);
 
-/// The forms of the first version, and those that differ in each later one.
+/// Returns the forms of the first version, and those that differ in each later one.
 pub(crate) async fn forms(versions: &[Version]) -> Vec<Form> {
     let run = |version: &Version| tokio::time::timeout(TIMEOUT, run_at(*version));
     let (mut forms, mut before) = (Vec::new(), BTreeMap::new());
@@ -68,7 +68,8 @@ async fn run_at(version: Version) -> Vec<Form> {
     [stored(&RocksEngine::open_read_only(&db).unwrap()), vec![stream]].concat()
 }
 
-/// Creates a cluster with a second node that never starts, and whose binary holds the version.
+/// Creates a cluster that is held at `version` by a second node, which never starts and supports no
+/// later version.
 fn bootstrap(store: &StoreDir, version: Version) {
     let member = Some(StoreMembership { cluster_id: "c".into(), node_id: 1, bootstrap: None });
     store.save(&StoreIdent { store_uuid: "s".into(), version, member }, || true).unwrap();
@@ -105,7 +106,8 @@ fn config(store: &Path) -> NodeConfig {
     }
 }
 
-/// Opens a raft stream as a peer does, and returns the bytes of the answer and of the first ping.
+/// Opens a raft stream as a peer does, and returns the bytes of the handshake response and the
+/// first ping.
 async fn open_stream(address: &Address, version: Version) -> Form {
     let hello = Hello {
         cluster_id: "c".into(),
@@ -138,7 +140,7 @@ fn scan(engine: &RocksEngine, span: &Span) -> BTreeMap<Key, Vec<u8>> {
     found
 }
 
-/// Descriptors, rows, names, zone configurations and settings.
+/// Returns the forms of the stored descriptors, rows, names, zone configurations and settings.
 fn stored(engine: &RocksEngine) -> Vec<Form> {
     let mut forms = Vec::new();
     let mut list = |name: &str, span: &Span| {

@@ -17,9 +17,9 @@ pub(crate) struct Form {
     /// The form of the message, enum or service that this is a member of.
     pub(crate) parent: Option<String>,
     pub(crate) comment: String,
-    /// Its place in the source, for error messages.
+    /// The source location, for error messages.
     pub(crate) origin: String,
-    /// Why it may be added without a gate.
+    /// The reason why the form may be added without a version gate, if there is one.
     pub(crate) exempt: Option<&'static str>,
 }
 
@@ -71,7 +71,7 @@ impl Released {
     }
 }
 
-/// Returns the lines for the forms that are not released, or every offence against the rules.
+/// Returns the lines for the unreleased forms, or all violations of the rules.
 pub(crate) fn check(
     forms: &[Form],
     released: &Released,
@@ -103,7 +103,7 @@ pub(crate) fn check(
     if offences.is_empty() { Ok(additions.concat()) } else { Err(offences) }
 }
 
-/// Why a new form may be added, or else what to do about it.
+/// Returns the reason why a new form is allowed, or else an error that explains the fix.
 fn justify(
     form: &Form,
     forms: &[Form],

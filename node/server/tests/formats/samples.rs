@@ -136,7 +136,8 @@ fn records() -> Vec<Form> {
             DatabaseDesc { id: 104, name: "d".into(), state, modified: 2, modified_nanos: 3 };
         Form::bytes(name, database.encode())
     };
-    // A leaseholder hands the hashes of the keys that were read to the next one.
+    // A lease transfer carries the hashes of the keys that were read, so the hash function is a
+    // format.
     let mut reads = TimestampCache::new(&crdb_concurrency::Limits::default());
     reads.add(&Span::point(&b"a key of 17 bytes"[..]), TIME, None);
     let summary = prost::Message::encode_to_vec(&reads.summary(1, 1 << 10));

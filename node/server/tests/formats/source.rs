@@ -49,7 +49,7 @@ fn files(extension: &str) -> Vec<(String, String)> {
 /// A line of code.
 struct Line<'a> {
     code: &'a str,
-    /// The comment above it, and above its attributes.
+    /// The comment above the line and its attributes.
     comment: String,
     attributes: String,
     origin: String,
@@ -86,7 +86,7 @@ fn lines<'a>(path: &str, text: &'a str) -> Vec<Line<'a>> {
 
 /// The messages, enums, services and their members in a `.proto` file.
 pub(crate) fn proto_forms(path: &str, text: &str) -> Vec<Form> {
-    // Programs of users are generated from this file, so its names are part of the format.
+    // Users generate clients from this file, so its names are part of the format.
     let is_public = path.ends_with("admin.proto");
     let (mut forms, mut scope, mut oneof) = (Vec::new(), Vec::<&str>::new(), None);
     for line in lines(path, text) {
@@ -145,7 +145,7 @@ fn derived_forms(package: &str, lines: &[Line<'_>]) -> Vec<Form> {
                 None,
             ));
         } else if let Some((_, attribute)) = line.attributes.split_once("#[prost(") {
-            // How Rust holds a value is no part of its encoding.
+            // Boxing does not affect the encoding.
             let is_format = |word: &&str| !["boxed", "tag", "tags"].contains(word);
             let words = identifiers(attribute.split(")]").next().unwrap()).filter(is_format);
             let (tags, mut value): (Vec<&str>, Vec<&str>) =
