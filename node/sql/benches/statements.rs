@@ -6,7 +6,8 @@
 #![expect(clippy::print_stdout, reason = "the figures are the purpose")]
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
 
-#[path = "../tests/harness/mod.rs"]
+#[expect(dead_code, reason = "the benchmark uses only a part of the test harness")]
+#[path = "../tests/it/harness.rs"]
 mod harness;
 
 use std::sync::Arc;

@@ -1,14 +1,11 @@
 //! Prepared statements: inferred parameters, reuse across schema changes, cancelling, timeouts.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_sql::{CancelFlag, Datum, SqlState, SqlType};
-use harness::{Cluster, block_on, run, run_params, show};
+
+use crate::harness::{Cluster, block_on, run, run_params, show};
 
 fn parsed(sql: &str) -> Arc<crdb_sqlfront::Parsed> {
     Arc::new(crdb_sqlfront::parse(sql).unwrap().remove(0))

@@ -1,17 +1,14 @@
 //! Results that are larger than what is held back: read piece by piece, as their statement found
 //! things, in little memory.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Arc;
 use std::time::Duration;
 
 use crdb_kv::Sender;
 use crdb_kv::local::LocalSender;
 use crdb_sql::{Answer, CancelFlag, Datum, Limits, Rest, Row, Session, SqlError, SqlState};
-use harness::{Cluster, block_on, run};
+
+use crate::harness::{Cluster, block_on, run};
 
 /// Rows of the table `t`, each of a kilobyte.
 const ROWS: i64 = 2_000;
@@ -239,7 +236,7 @@ fn what_readers_saw_is_what_their_transaction_read() {
                 }
             }));
         }
-        harness::interleave(seed, tasks);
+        crate::harness::interleave(seed, tasks);
         for outcome in outcomes.lock().unwrap().drain(..) {
             match outcome {
                 Ok(sum) => {

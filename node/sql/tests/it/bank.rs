@@ -2,19 +2,17 @@
 //! computing on their side, while others add it all up. Whatever runs again by itself, what a
 //! client was told in a transaction that committed was so.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-#![expect(clippy::print_stdout, reason = "a failed seed is to be known")]
-
-mod harness;
+#![expect(clippy::print_stdout, reason = "a failed test shows its seed")]
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crdb_sql::{Datum, Session, SqlError, SqlState};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use harness::{Cluster, block_on, interleave, run};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+
+use crate::harness::{Cluster, block_on, interleave, run};
 
 const ACCOUNTS: i64 = 4;
 const START: i64 = 100;

@@ -1,10 +1,6 @@
 //! Zone configurations beside schema changes, interleaved by seeds: none outlives the rows of its
 //! table, and none that was acknowledged is lost.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Arc;
 
 use crdb_keys::layout;
@@ -12,7 +8,8 @@ use crdb_proto::kv;
 use crdb_sql::{Datum, SqlState};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use harness::{Cluster, block_on, interleave, put, run};
+
+use crate::harness::{Cluster, block_on, interleave, put, run};
 
 const SEEDS: u64 = 60;
 

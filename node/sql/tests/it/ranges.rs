@@ -1,7 +1,5 @@
 //! What SQL says about ranges and asks of them, over ranges that only keep their books.
 
-mod harness;
-
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -12,9 +10,10 @@ use crdb_kv::{SendError, Sender};
 use crdb_proto::kv::{self, RangeDescriptor, ReplicaDescriptor, request, response};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, ready};
-use harness::{Cluster, block_on, run, run_params, show};
 use parking_lot::Mutex;
 use prost::Message as _;
+
+use crate::harness::{Cluster, block_on, run, run_params, show};
 
 /// Ranges by their first key: what they are, and who holds the lease.
 struct Books {

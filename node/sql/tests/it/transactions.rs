@@ -15,8 +15,6 @@
 #![expect(clippy::disallowed_methods, reason = "a test that hangs should fail after some time")]
 #![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
 
-mod harness;
-
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::atomic::Ordering;
@@ -24,14 +22,14 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 use crdb_sql::Session;
+use crdb_testkit::Timeout;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use harness::{Cluster, run, show};
+
+use crate::harness::{Cluster, run, show};
 
 /// How long a statement that has to wait is watched for not ending.
 const WATCH: Duration = Duration::from_millis(30);
-/// How long any other may take.
-const DEADLINE: Duration = Duration::from_secs(30);
 
 /// A session, or the statement it runs.
 enum Seat {
@@ -110,7 +108,7 @@ fn script(name: &str) {
         }
         if let Some((name, statement)) = line.split_once("> ") {
             sessions.start(&cluster, name, statement);
-            let text = sessions.wait(name, DEADLINE);
+            let text = sessions.wait(name, Timeout::Short.duration());
             out.push_str(&text.unwrap_or_else(|| panic!("{line}: it never ends\n{out}")));
         } else if let Some((name, statement)) = line.split_once("& ") {
             sessions.start(&cluster, name, statement);
@@ -118,14 +116,14 @@ fn script(name: &str) {
                 panic!("{line}: it did not wait\n{out}{text}");
             }
         } else if let Some(name) = line.strip_suffix('.') {
-            let text = sessions.wait(name, DEADLINE);
+            let text = sessions.wait(name, Timeout::Short.duration());
             out.push_str(&text.unwrap_or_else(|| panic!("{line}: it never ends\n{out}")));
         } else if let Some((to, gateway)) = line.split_once(' ')
             && let "down" | "up" = to
         {
             let gateway: usize = gateway.parse().expect("the number of a gateway");
             cluster.down[gateway].store(to == "down", Ordering::Relaxed);
-            harness::block_on(cluster.heartbeat());
+            crate::harness::block_on(cluster.heartbeat());
         } else if let Some(millis) = line.strip_prefix("watch ") {
             let until = Instant::now() + Duration::from_millis(millis.parse().expect("millis"));
             while Instant::now() < until {
@@ -133,7 +131,7 @@ fn script(name: &str) {
             }
         } else if let Some(millis) = line.strip_prefix("advance ") {
             cluster.advance(Duration::from_millis(millis.parse().expect("milliseconds")));
-            harness::block_on(cluster.heartbeat());
+            crate::harness::block_on(cluster.heartbeat());
         } else {
             panic!("not a step: {line}");
         }

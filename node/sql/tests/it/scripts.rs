@@ -4,16 +4,13 @@
 //! Each runs twice, the second time with bounds drawn at random, which change no answer;
 //! `CRDB_SEED` repeats a draw.
 
-mod harness;
-
 use std::path::Path;
 use std::sync::Arc;
 
-use harness::{Cluster, block_on, run, show};
+use crate::harness::{Cluster, block_on, run, show};
 
 fn script(name: &str) {
-    let seed = std::env::var("CRDB_SEED").ok().and_then(|seed| seed.parse().ok());
-    let drawn = Cluster::drawn(1, seed.unwrap_or_else(rand::random));
+    let drawn = Cluster::drawn(1, crdb_testkit::seed());
     for cluster in [Cluster::new(1), drawn] {
         match name {
             "zones" | "zone_errors" => cluster.settle(&["eu", "us"]),

@@ -1,11 +1,8 @@
 //! Orders: rows that are sorted in runs, and the first few of them, are as if sorted at once.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use crdb_sql::{Datum, Session};
-use harness::{Cluster, block_on, run};
+
+use crate::harness::{Cluster, block_on, run};
 
 /// Rows in an order of few values, which says nothing about most pairs: `(place, value)`.
 const ROWS: &str = "SELECT g, g * 7919 % 13 FROM generate_series(1, 5000) AS g";

@@ -1,10 +1,6 @@
 //! TRUNCATE and DROP against statements of every gateway, interleaved by seeds: no acknowledged row
 //! of a truncated table comes back or is lost, none of a dropped table is seen.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -14,7 +10,8 @@ use crdb_proto::kv;
 use crdb_sql::{Datum, SqlState};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use harness::{Cluster, block_on, interleave, run, turn};
+
+use crate::harness::{Cluster, block_on, interleave, run, turn};
 
 const GATEWAYS: usize = 3;
 const SEEDS: u64 = 60;

@@ -1,8 +1,7 @@
 //! Gateways over one state in memory, with a clock that moves only when someone sleeps, and an
 //! executor that interleaves tasks by a seed.
 
-#![allow(dead_code, unreachable_pub, reason = "each test binary uses its part")]
-#![allow(clippy::print_stdout, reason = "what is drawn is to be known")]
+#![allow(clippy::print_stdout, reason = "a failed test shows the limits that were drawn")]
 #![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
 
 use std::future::Future;
@@ -33,7 +32,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 /// 2024-01-01 00:00:00 UTC.
-pub const START_NANOS: u64 = 1_704_067_200_000_000_000;
+pub(crate) const START_NANOS: u64 = 1_704_067_200_000_000_000;
 const VALIDITY: Duration = Duration::from_secs(6);
 /// What a statement may hold, whatever else is drawn: scripts show what happens beyond.
 const MEMORY_BYTES: usize = 8 << 20;
@@ -41,23 +40,23 @@ const MEMORY_BYTES: usize = 8 << 20;
 const NODE_MEMORY_BYTES: usize = 256 << 20;
 
 /// Several gateways over one state.
-pub struct Cluster {
-    pub nodes: Vec<Arc<SqlNode>>,
+pub(crate) struct Cluster {
+    pub(crate) nodes: Vec<Arc<SqlNode>>,
     /// The transactions of each gateway.
-    pub txns: Vec<TxnClient>,
+    pub(crate) txns: Vec<TxnClient>,
     /// A gateway that is down neither heartbeats nor adopts versions.
-    pub down: Vec<AtomicBool>,
-    pub local: Arc<LocalSender>,
+    pub(crate) down: Vec<AtomicBool>,
+    pub(crate) local: Arc<LocalSender>,
     /// The stores that the gateways believe in; none unless a test says so. They share one engine.
-    pub stores: OnceLock<Vec<crdb_allocator::StoreInfo>>,
+    pub(crate) stores: OnceLock<Vec<crdb_allocator::StoreInfo>>,
     wall: Arc<ManualClock>,
     clock: Clock,
 }
 
 /// Ends once polled a second time, so that others get a turn.
-pub struct Turn(bool);
+pub(crate) struct Turn(bool);
 
-pub fn turn() -> Turn {
+pub(crate) fn turn() -> Turn {
     Turn(false)
 }
 
@@ -199,13 +198,13 @@ impl SqlPeers for Peers {
 }
 
 impl Cluster {
-    pub fn new(gateways: u32) -> Arc<Self> {
+    pub(crate) fn new(gateways: u32) -> Arc<Self> {
         Self::over(gateways, |local| Arc::new(TurningSender(local)))
     }
 
     /// Gateways with bounds as in other tests for most seeds, and for some with such as they draw:
     /// but the node runs statements again as often as it does elsewhere.
-    pub fn of_seed(gateways: u32, seed: u64) -> Arc<Self> {
+    pub(crate) fn of_seed(gateways: u32, seed: u64) -> Arc<Self> {
         if seed % 4 != 1 {
             return Self::new(gateways);
         }
@@ -215,7 +214,7 @@ impl Cluster {
     }
 
     /// Gateways whose bounds are drawn by a seed.
-    pub fn drawn(gateways: u32, seed: u64) -> Arc<Self> {
+    pub(crate) fn drawn(gateways: u32, seed: u64) -> Arc<Self> {
         Self::changed(gateways, seed, |limits| limits)
     }
 
@@ -231,18 +230,21 @@ impl Cluster {
     }
 
     /// The sender that gives others a turn around each batch.
-    pub fn turning(local: Arc<LocalSender>) -> Arc<dyn Sender> {
+    pub(crate) fn turning(local: Arc<LocalSender>) -> Arc<dyn Sender> {
         Arc::new(TurningSender(local))
     }
 
     /// Gateways that reach the state by a sender of the test's own.
-    pub fn over(gateways: u32, sender: impl Fn(Arc<LocalSender>) -> Arc<dyn Sender>) -> Arc<Self> {
+    pub(crate) fn over(
+        gateways: u32,
+        sender: impl Fn(Arc<LocalSender>) -> Arc<dyn Sender>,
+    ) -> Arc<Self> {
         let limits = Limits { memory_bytes: MEMORY_BYTES, scan_rows: 500, ..Limits::default() };
         Self::with(gateways, (limits, crdb_kv::Limits::default()), sender)
     }
 
     /// Gateways with bounds of the test's own.
-    pub fn with(
+    pub(crate) fn with(
         gateways: u32,
         (limits, kv_limits): (Limits, crdb_kv::Limits),
         sender: impl Fn(Arc<LocalSender>) -> Arc<dyn Sender>,
@@ -294,7 +296,7 @@ impl Cluster {
     }
 
     /// Every gateway that is up adopts the catalog and renews its liveness record.
-    pub async fn heartbeat(&self) {
+    pub(crate) async fn heartbeat(&self) {
         for at in 0..self.nodes.len() {
             self.heartbeat_of(at).await;
         }
@@ -319,7 +321,7 @@ impl Cluster {
     }
 
     /// Has a node in each of the `regions`, and all of them run the newest version.
-    pub fn settle(&self, regions: &[&str]) {
+    pub(crate) fn settle(&self, regions: &[&str]) {
         for (id, region) in (1..).zip(regions) {
             let tier = kv::Tier { key: "region".to_owned(), value: (*region).to_owned() };
             let node =
@@ -333,17 +335,17 @@ impl Cluster {
         }
     }
 
-    pub fn advance(&self, by: Duration) {
+    pub(crate) fn advance(&self, by: Duration) {
         self.wall.advance(by);
     }
 
-    pub fn session(&self, gateway: usize) -> Session {
+    pub(crate) fn session(&self, gateway: usize) -> Session {
         let args = SessionArgs { user: "root".to_owned(), ..SessionArgs::default() };
         Session::new(Arc::clone(&self.nodes[gateway]), args).expect("a session starts")
     }
 }
 
-pub fn put(local: &LocalSender, key: Bytes, value: Bytes) {
+pub(crate) fn put(local: &LocalSender, key: Bytes, value: Bytes) {
     let put = kv::PutRequest { key, value };
     let request = kv::Request { kind: Some(kv::request::Kind::Put(put)) };
     local
@@ -352,7 +354,7 @@ pub fn put(local: &LocalSender, key: Bytes, value: Bytes) {
 }
 
 /// Runs one future.
-pub fn block_on<T>(future: impl Future<Output = T>) -> T {
+pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     let mut future = std::pin::pin!(future);
     let mut cx = Context::from_waker(Waker::noop());
     loop {
@@ -363,7 +365,7 @@ pub fn block_on<T>(future: impl Future<Output = T>) -> T {
 }
 
 /// Runs tasks to their end, each step of a task chosen by the seed.
-pub fn interleave(seed: u64, mut tasks: Vec<BoxFuture<'_, ()>>) {
+pub(crate) fn interleave(seed: u64, mut tasks: Vec<BoxFuture<'_, ()>>) {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut cx = Context::from_waker(Waker::noop());
     while !tasks.is_empty() {
@@ -375,7 +377,7 @@ pub fn interleave(seed: u64, mut tasks: Vec<BoxFuture<'_, ()>>) {
 }
 
 /// Runs one statement.
-pub async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, SqlError> {
+pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, SqlError> {
     let mut parsed = match crdb_sqlfront::parse(sql) {
         Ok(parsed) => parsed,
         Err(error) => {
@@ -410,7 +412,7 @@ pub async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, SqlErro
 }
 
 /// Reads an answer to its end, as a client does.
-pub async fn whole(
+pub(crate) async fn whole(
     session: &mut Session,
     answer: Answer,
     flag: &CancelFlag,
@@ -430,7 +432,7 @@ pub async fn whole(
 }
 
 /// Runs one statement with parameters given as text.
-pub async fn run_params(
+pub(crate) async fn run_params(
     session: &mut Session,
     sql: &str,
     params: &[Option<&str>],
@@ -450,7 +452,7 @@ pub async fn run_params(
 }
 
 /// A result as text.
-pub fn show(session: &Session, result: &Result<ExecResult, SqlError>) -> String {
+pub(crate) fn show(session: &Session, result: &Result<ExecResult, SqlError>) -> String {
     let mut out = String::new();
     match result {
         Err(error) => {

@@ -1,10 +1,6 @@
 //! Rows that are read by their keys, where large ones follow small ones, at the own node and at
 //! another one.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -13,8 +9,9 @@ use crdb_kv::{SendError, Sender};
 use crdb_proto::kv;
 use crdb_sql::{Datum, Limits, Session};
 use futures::future::{BoxFuture, join};
-use harness::{Cluster, block_on, run};
 use prost::Message as _;
+
+use crate::harness::{Cluster, block_on, run};
 
 /// Rows of `t`. The first 40 are small, the others have `LARGE` bytes.
 const ROWS: i64 = 100;

@@ -1,10 +1,6 @@
 //! ALTER TABLE ... ADD PRIMARY KEY against statements of every gateway, interleaved by seeds, and
 //! its gateway's end half way: no acknowledged row is lost, none comes twice.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -12,7 +8,8 @@ use std::time::Duration;
 use crdb_sql::{Datum, SqlError};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use harness::{Cluster, block_on, interleave, run, turn};
+
+use crate::harness::{Cluster, block_on, interleave, run, turn};
 
 const GATEWAYS: usize = 3;
 const SEEDS: u64 = 40;

@@ -1,9 +1,5 @@
 //! Rows that a schema change leaves behind keep their zone configuration until they are collected.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -16,7 +12,8 @@ use crdb_keys::{Key, NodeId, Span, layout};
 use crdb_proto::kv;
 use crdb_sql::{Session, SqlState};
 use crdb_storage::{Family, Reader as _, mvcc};
-use harness::{Cluster, block_on, run};
+
+use crate::harness::{Cluster, block_on, run};
 
 const BY_REGION: &str = "PARTITION BY LIST (region) (\
     PARTITION eu VALUES IN ('eu'), PARTITION us VALUES IN ('us'))";

@@ -1,12 +1,9 @@
 //! Statements that mean harm: too long, too deep, too large. Each is answered, none ends the
 //! process.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use crdb_sql::{Datum, SqlState};
-use harness::{Cluster, block_on, run};
+
+use crate::harness::{Cluster, block_on, run};
 
 /// What a statement fails with; none when it succeeds.
 fn code(sql: &str) -> Option<SqlState> {

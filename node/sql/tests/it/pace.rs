@@ -1,14 +1,11 @@
 //! Statements that compute for long give way again and again, whatever they do, and stop there.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crdb_sql::{ExecResult, Limits, Session, SqlError, SqlState};
-use harness::{Cluster, block_on, run};
+
+use crate::harness::{Cluster, block_on, run};
 
 /// Rows after which a statement gives way in these tests.
 const SLICE_ROWS: usize = 32;

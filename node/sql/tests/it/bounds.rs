@@ -1,15 +1,12 @@
 //! Bounds that users meet: what is too large is refused with the bound and the row, and what is
 //! only large in all needs no memory for all of it.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Arc;
 
 use crdb_sql::{CancelFlag, Datum, Limits, Session, SqlError, SqlState};
 use crdb_sqlfront::ast::Statement;
-use harness::{Cluster, block_on, run};
+
+use crate::harness::{Cluster, block_on, run};
 
 /// A session with a table, under bounds of the test's own.
 fn session(limits: Limits) -> (Arc<Cluster>, Session) {

@@ -1,10 +1,6 @@
 //! What statements send to the ranges, batch by batch, and what becomes of a commit whose outcome
 //! nobody knows.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -17,8 +13,9 @@ use crdb_sql::{Datum, Session, SqlState, TransactionStatus};
 use expect_test::expect;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use harness::{Cluster, block_on, run, turn};
 use parking_lot::Mutex;
+
+use crate::harness::{Cluster, block_on, run, turn};
 
 /// Notes the batches about tables of users.
 struct Watch {

@@ -4,16 +4,14 @@
 //! is known. Of values that are equal and look different (0 and -0) either may come out.
 //! `CRDB_SEED` repeats a draw.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
 #![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
-#![expect(clippy::print_stdout, reason = "what is drawn is to be known")]
-
-mod harness;
+#![expect(clippy::print_stdout, reason = "a failed test shows the tables that were drawn")]
 
 use crdb_sql::{Datum, Session};
-use harness::{Cluster, block_on, run};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+
+use crate::harness::{Cluster, block_on, run};
 
 type Type = (&'static str, &'static [&'static str]);
 
@@ -153,11 +151,14 @@ fn check_joins(session: &mut Session) {
     check(session, thrice, false);
 }
 
+fn seeds() -> impl Iterator<Item = u64> {
+    let first = crdb_testkit::seed();
+    (0..12).map(move |offset| first.wrapping_add(offset))
+}
+
 #[test]
 fn answers_do_not_depend_on_what_is_known_of_the_order() {
-    let seed = std::env::var("CRDB_SEED").ok().and_then(|seed| seed.parse().ok());
-    let first: u64 = seed.unwrap_or_else(rand::random);
-    for seed in (first..).take(if seed.is_some() { 1 } else { 12 }) {
+    for seed in seeds() {
         let cluster = Cluster::drawn(1, seed);
         let mut rng = StdRng::seed_from_u64(seed);
         check_all(&mut cluster.session(0), &mut rng);
@@ -167,8 +168,7 @@ fn answers_do_not_depend_on_what_is_known_of_the_order() {
 /// The least and greatest keys, as `min` and `max` of a column whose order is known or not.
 #[test]
 fn the_ends_of_a_key_are_its_least_and_greatest_values() {
-    let first: u64 = rand::random();
-    for seed in (first..).take(12) {
+    for seed in seeds() {
         let cluster = Cluster::drawn(1, seed);
         let (mut session, mut rng) = (cluster.session(0), StdRng::seed_from_u64(seed));
         let table = tables(&mut session, &mut rng, &TYPES[..TYPES.len() - 1]);
@@ -189,8 +189,7 @@ fn the_ends_of_a_key_are_its_least_and_greatest_values() {
 
 #[test]
 fn keys_are_counted_as_rows_are() {
-    let first: u64 = rand::random();
-    for seed in (first..).take(12) {
+    for seed in seeds() {
         let cluster = Cluster::drawn(1, seed);
         let (mut session, mut rng) = (cluster.session(0), StdRng::seed_from_u64(seed));
         let table = tables(&mut session, &mut rng, TYPES);

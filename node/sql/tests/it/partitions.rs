@@ -1,10 +1,6 @@
 //! Partitioned tables: they answer like plain ones, their declared key stays unique under races,
 //! and their zone configurations compile to the right spans.
 
-#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
-
-mod harness;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -17,9 +13,10 @@ use crdb_sql::{Datum, Row, Session, SqlState};
 use crdb_sqlfront::ast::Statement;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
-use harness::{Cluster, block_on, interleave, run};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+
+use crate::harness::{Cluster, block_on, interleave, run};
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, r INT NOT NULL DEFAULT 0, v INT)";
 const BY_R: &str =

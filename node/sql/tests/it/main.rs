@@ -1,0 +1,25 @@
+//! Integration tests of the SQL layer: sessions on several gateways over one in-memory store.
+//!
+//! All tests share one process, so none may set environment variables or other global state.
+
+#![expect(clippy::unwrap_used, reason = "a failed step fails the test")]
+
+mod bank;
+mod batches;
+mod bounds;
+mod ddl_race;
+mod harness;
+mod hostile;
+mod lookups;
+mod order;
+mod pace;
+mod partitions;
+mod prepared;
+mod ranges;
+mod rekey_race;
+mod results;
+mod retention;
+mod scripts;
+mod sorting;
+mod transactions;
+mod zones;
