@@ -1,7 +1,8 @@
-//! Microseconds per statement of the SQL layer alone: one session over a state in memory.
+//! A benchmark of the SQL layer alone, in microseconds per statement, with one session over an
+//! in-memory store.
 //!
-//! What the state in memory itself takes is printed first, to be subtracted. Run with
-//! `cargo bench -p crdb-sql`; a number after `--` sets how often each statement runs.
+//! The cost of the store itself is printed first, so that it can be subtracted. Run with `cargo
+//! bench -p crdb-sql`; a number after `--` sets the iterations per statement.
 
 #![expect(clippy::print_stdout, reason = "the figures are the purpose")]
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures real time")]
@@ -36,7 +37,7 @@ fn parsed(sql: &str) -> Arc<crdb_sqlfront::Parsed> {
     Arc::new(statements.pop().expect("one statement"))
 }
 
-/// The requests that the statements make, without SQL.
+/// Measures the KV requests that the statements send, without SQL.
 async fn bare(report: &Report, cluster: &Cluster) {
     let key = |i: u32| {
         let mut key = crdb_keys::layout::index_prefix(999, 1);

@@ -1,4 +1,4 @@
-//! What the analyzer and the executor get from the session above them.
+//! The context that a session passes down to the analyzer and the executor.
 
 use std::sync::Arc;
 
@@ -12,23 +12,23 @@ use crate::memory::SessionMemory;
 use crate::node::SqlNode;
 use crate::plan::Column;
 
-/// A session as its statements see it.
+/// The session state that statements can read.
 #[derive(Clone)]
 pub(crate) struct SessionInfo {
     pub(crate) node: Arc<SqlNode>,
     pub(crate) env: Env,
-    /// What the accounts of its statements draw on.
+    /// The memory pool from which the session's statements reserve.
     pub(crate) memory: Arc<SessionMemory>,
     pub(crate) tables: &'static SystemTables,
 }
 
-/// Rows that may have to come from ranges or peers.
+/// A future of rows that may have to be fetched from ranges or other nodes.
 pub(crate) type FetchedRows<'a> = BoxFuture<'a, Result<Vec<Row>>>;
 
-/// The way to virtual tables and SHOW. Their rows are computed with the analyzer's help, so they
-/// live above it, and the session hands this down.
+/// Callbacks for virtual tables and SHOW. Computing their rows needs the analyzer, so they live in
+/// a higher layer and the session passes them down.
 pub(crate) struct SystemTables {
-    /// A virtual table by database, schema and name.
+    /// Finds a virtual table by database, schema and name.
     pub(crate) find: fn(&str, Option<&str>, &str) -> Option<VirtualDesc>,
     pub(crate) rows: for<'a> fn(&'a SessionInfo, &'a VirtualDesc) -> FetchedRows<'a>,
     pub(crate) show_columns: fn(&Show) -> Result<Vec<Column>>,

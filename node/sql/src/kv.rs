@@ -1,4 +1,4 @@
-//! Requests to the key-value layer, and what its errors mean to a statement.
+//! KV batches and their replies, and the conversion of KV errors into SQL errors.
 
 use bytes::Bytes;
 use crdb_keys::pretty::Pretty;
@@ -7,7 +7,7 @@ use crdb_kv::{AsOf, ReadOptions, RetryCause, SendError, TxnClient, TxnError, Txn
 use crdb_proto::kv;
 use crdb_value::{Result, Retry, SqlError, SqlState};
 
-/// The way to the ranges, with this node's name on every batch.
+/// A client for non-transactional batches, which tags each with this node as the gateway.
 #[derive(Clone)]
 pub(crate) struct Kv(TxnClient);
 
@@ -31,7 +31,7 @@ impl Batch {
         self.get_locked(key, kv::LockStrength::LockNone, false);
     }
 
-    /// A get that locks its key, with `absent` also if nothing is there.
+    /// Adds a get that locks its key. With `absent`, it locks the key even if it has no value.
     pub(crate) fn get_locked(
         &mut self,
         key: impl Into<Bytes>,
@@ -50,7 +50,7 @@ impl Batch {
         self.scan_locked(span, max_rows, max_bytes, reverse, kv::LockStrength::LockNone);
     }
 
-    /// A scan that locks the keys it returns.
+    /// Adds a scan that locks the keys it returns.
     pub(crate) fn scan_locked(
         &mut self,
         span: &Span,
@@ -70,7 +70,7 @@ impl Batch {
         }));
     }
 
-    /// A scan that returns only how many keys there are.
+    /// Adds a scan that returns only the number of keys.
     pub(crate) fn count(&mut self, span: &Span, max_rows: u64) {
         self.push(kv::request::Kind::Scan(kv::ScanRequest {
             start: span.start.clone(),
@@ -85,7 +85,7 @@ impl Batch {
         self.push(kv::request::Kind::Put(kv::PutRequest { key, value: value.into() }));
     }
 
-    /// A put that fails unless the key holds `expected`; none means absent.
+    /// Adds a put that fails unless the key holds `expected`, where `None` means absent.
     pub(crate) fn conditional_put(&mut self, key: Bytes, value: Bytes, expected: Option<Bytes>) {
         self.push(kv::request::Kind::ConditionalPut(kv::ConditionalPutRequest {
             key,
@@ -128,25 +128,25 @@ impl Batch {
     }
 }
 
-/// What came back for a batch.
+/// The responses to a batch.
 pub(crate) struct Reply {
-    /// One answer per request.
+    /// One response per request.
     pub(crate) responses: Vec<kv::Response>,
 }
 
-/// What of a span an answer left out. It says so by this alone: a range may stop before any bound
-/// of the request is reached.
+/// The part of a request's span that its response does not cover. This is the only sign of a
+/// partial response, because a range may stop before it reaches any limit of the request.
 #[derive(Debug)]
 #[must_use = "what is left of the span is to be asked for, or to be an error"]
 pub(crate) enum Rest {
-    /// The answer covers the span.
+    /// The response covers the whole span.
     Nothing,
-    /// The answer covers the span up to here.
+    /// This part of the span is still to be read.
     More(Span),
 }
 
 impl Rest {
-    /// Makes what is left the next one of `spans`, which end with it.
+    /// Pushes the remaining span, if any, onto the stack of spans to read.
     pub(crate) fn leaving(self, spans: &mut Vec<Span>) {
         match self {
             Self::Nothing => {}
@@ -155,8 +155,8 @@ impl Rest {
     }
 }
 
-/// The answer to a scan. Its rows come with where the rest goes, or with the claim that there is
-/// none.
+/// The response to a scan. To get the rows, the caller must either handle the resume span or assert
+/// that there is none.
 #[derive(Debug)]
 #[must_use]
 pub(crate) struct Page {
@@ -165,13 +165,13 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// The rows; what is left of the span becomes the next one of `spans`, which end with it.
+    /// Returns the rows, and pushes the resume span, if any, onto the stack of spans to read.
     pub(crate) fn leaving(self, spans: &mut Vec<Span>) -> Vec<kv::KeyValue> {
         self.rest.leaving(spans);
         self.rows
     }
 
-    /// The rows of a request without a bound, which are answered whole.
+    /// Returns the rows of a scan without limits. Fails if the response is partial.
     pub(crate) fn whole(self) -> Result<Vec<kv::KeyValue>> {
         match self.rest {
             Rest::Nothing => Ok(self.rows),
@@ -185,7 +185,7 @@ impl Reply {
         self.responses.get_mut(index)?.kind.take()
     }
 
-    /// The value a get at `index` found. Can be asked once.
+    /// Takes the value of the get at `index`. Each response can be taken once.
     pub(crate) fn value(&mut self, index: usize) -> Result<Option<Bytes>> {
         match self.take(index) {
             Some(kv::response::Kind::Get(get)) => Ok(get.value),
@@ -193,7 +193,7 @@ impl Reply {
         }
     }
 
-    /// What a scan at `index` found. Can be asked once.
+    /// Takes the result of the scan at `index`.
     pub(crate) fn page(&mut self, index: usize) -> Result<Page> {
         match self.take(index) {
             Some(kv::response::Kind::Scan(scan)) => {
@@ -203,7 +203,7 @@ impl Reply {
         }
     }
 
-    /// How many keys a scan at `index` counted, up to where. Can be asked once.
+    /// Takes the count and the resume span of the counting scan at `index`.
     pub(crate) fn count(&mut self, index: usize) -> Result<(u64, Rest)> {
         match self.take(index) {
             Some(kv::response::Kind::Scan(scan)) => Ok((scan.count, scan.resume.into())),
@@ -211,7 +211,7 @@ impl Reply {
         }
     }
 
-    /// What a bounded deletion at `index` left. Can be asked once.
+    /// Takes the resume span of the limited range deletion at `index`.
     pub(crate) fn deleted(&mut self, index: usize) -> Result<Rest> {
         match self.take(index) {
             Some(kv::response::Kind::DeleteRange(deleted)) => Ok(deleted.resume.into()),
@@ -245,8 +245,8 @@ impl Kv {
         self.send_timed(batch, read_at, deadline).await.map(|(reply, _)| reply)
     }
 
-    /// The same; says also at which time reads were served, if any were. It holds for all of them
-    /// if they are of one range.
+    /// Like [`Self::send`], but also returns the read timestamp, if there were reads. It applies to
+    /// all of them if they went to one range.
     pub(crate) async fn send_timed(
         &self,
         batch: Batch,
@@ -279,7 +279,7 @@ impl Kv {
         Ok((Reply { responses: response.responses }, at))
     }
 
-    /// Reads at a time in the past.
+    /// Reads a batch at a historical timestamp.
     pub(crate) async fn read_past(&self, batch: Batch, as_of: AsOf) -> Result<Reply> {
         let options = TxnOptions {
             read_only: true,
@@ -294,7 +294,7 @@ impl Kv {
     }
 }
 
-/// The error a client gets for a failed batch that is not handled otherwise.
+/// Converts the error of a failed batch into a SQL error.
 pub(crate) fn to_sql_error(error: SendError) -> SqlError {
     match error {
         SendError::ReadConflict { .. } => {
@@ -343,14 +343,14 @@ pub(crate) fn to_sql_error(error: SendError) -> SqlError {
         )
         .with_detail(format!("Key {:.200}", Pretty(&key).to_string()))
         .with_hint("Write less to one row, or release savepoints before."),
-        // Only look-ups name a budget, and they ask again.
+        // Only lookups set a budget, and they handle this error by retrying.
         error @ SendError::OverBudget { .. } => SqlError::internal(error.to_string()),
         SendError::Invalid { message } => SqlError::internal(message),
     }
 }
 
-/// What a failed call of a transaction means to its statement. A key that exists is for the caller
-/// to name, if it is the caller's; here it is one that was locked as absent and is there now.
+/// Converts a transaction's error into a SQL error. Callers report duplicates of their own inserts,
+/// so a duplicate here is a key that was locked as absent and has appeared since.
 pub(crate) fn txn_error(error: TxnError) -> SqlError {
     match error {
         TxnError::Retry { cause: RetryCause::Aborted(reason) } => {
@@ -381,7 +381,7 @@ pub(crate) fn txn_error(error: TxnError) -> SqlError {
     }
 }
 
-/// The error of a transaction that lost too many races, or one in sight of the client.
+/// Returns error 40001, for a conflict that could not be retried automatically.
 pub(crate) fn retry_error(cause: &str) -> SqlError {
     SqlError::new(
         SqlState::SERIALIZATION_FAILURE,
@@ -390,7 +390,7 @@ pub(crate) fn retry_error(cause: &str) -> SqlError {
     .with_hint("Run the transaction again from its BEGIN, or from SAVEPOINT cockroach_restart.")
 }
 
-/// The result of a batch as a statement's result.
+/// Converts the error in a batch's result into a SQL error.
 pub(crate) fn sql<T>(result: std::result::Result<T, SendError>) -> Result<T> {
     result.map_err(to_sql_error)
 }

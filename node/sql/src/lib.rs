@@ -1,52 +1,51 @@
-//! SQL: from a syntax tree to rows and batches of keys.
+//! The SQL layer: catalog, analyzer, planner, executor, and the session that ties them together.
 //!
-//! What it is: the catalog, the analyzer, the planner and the executor of SQL, and the
-//! session that ties them together. What it is not: it parses no text (`crdb-sqlfront`), speaks no
-//! wire protocol (`crdb-pgwire`), owns no socket, clock or timer, and knows ranges only through the
-//! transactions of `crdb_kv`.
+//! Parsing is in `crdb-sqlfront` and the wire protocol in `crdb-pgwire`. This crate owns no socket,
+//! clock or timer, and reaches the ranges only through `crdb_kv`.
 //!
 //! ```text
 //! Parsed -> analyze (names, types, operators) -> plan (spans, joins, order) -> exec -> rows
 //!               ^ catalog snapshot, pinned          reads and writes: crdb_kv::Txn <-/
 //! ```
 //!
-//! The way of `UPDATE t SET v = v + 1 WHERE k = $1`, outside of any transaction:
-//! 1. [`Session::prepare`] hands the syntax tree to `analyze`, which looks up `t` in a catalog
-//!    snapshot, types `$1` and `v + 1`, and turns `k = $1` into a look-up by key. The result is a
-//!    [`Prepared`], which serves until the catalog changes.
-//! 2. [`Session::answer`] gets the value of `$1`, begins a transaction and pins the catalog.
+//! The path of `UPDATE t SET v = v + 1 WHERE k = $1` outside an explicit transaction:
+//! 1. [`Session::prepare`] passes the syntax tree to `analyze`, which resolves `t` in a catalog
+//!    snapshot, types `$1` and `v + 1`, and turns `k = $1` into a key lookup. The result is a
+//!    [`Prepared`], which stays valid until the catalog changes.
+//! 2. [`Session::execute_streaming`] receives the value of `$1`, begins a transaction and pins the
+//!    catalog.
 //! 3. `exec` builds the key, reads and locks the row, and has `expr` compute the new value.
 //! 4. The `RowWriter` encodes the row, and the transaction buffers that write.
-//! 5. The session commits. If the transaction lost a race and the client has seen no row yet, the
-//!    session runs the statement again.
+//! 5. The session commits. After a conflict it retries the statement, unless the client has already
+//!    received rows.
 //!
-//! A module uses only its own floor and the floors below, which a tidy rule checks. From the top:
+//! A module uses only its own layer and those below, which a tidy rule checks. From the top:
 //!
-//! | floor | holds |
+//! | layer | contents |
 //! |---|---|
 //! | `session` | transactions, retries, statements that need no plan |
 //! | `tables` | `pg_catalog`, `information_schema`, `crdb_internal`, SHOW |
-//! | `schema` | schema changes, and the work that follows them |
+//! | `schema` | schema changes and their background work |
 //! | `exec` | operators that pull rows, and writes |
 //! | `analyze` | from a syntax tree to a plan |
-//! | `context`, `pace`, `ranges` | what a running statement may ask for |
-//! | `node` | what the sessions of a node share |
+//! | `context`, `ranges`, `yield_budget` | services for a running statement |
+//! | `node` | state that the sessions of a node share |
 //! | `activity` | the registry of sessions, cancellation |
 //! | `plan` | plans as data |
 //! | `expr`, `func` | expressions, operators and functions |
 //! | `catalog`, `encoding` | descriptors, and rows as keys and values |
-//! | `kv`, `memory` | the key-value layer as SQL sees it, memory budgets |
-//! | `limits`, `timer` | bounds and waiting; values and errors are in `crdb-value` |
+//! | `kv`, `memory` | KV batches and errors, memory accounting |
+//! | `limits`, `timer` | limits and sleeping; values and errors are in `crdb-value` |
 //!
 //! Invariants:
-//! 1. A statement uses one catalog version from its first look-up to its last batch, and its
-//!    transaction neither reads nor commits after the deadline of the liveness record under which
-//!    that version was adopted.
-//! 2. A statement belongs to a transaction of the key-value layer, which is serializable unless it
-//!    was asked to be READ COMMITTED; the session alone begins, commits and rolls back.
-//! 3. A commit whose fate is unknown is reported as such (40003) and never sent again.
-//! 4. What is not served answers 0A000 and names the feature.
-//! 5. Whatever goes over rows gives way to all others after a slice of time (`pace`).
+//! 1. A statement uses one catalog version from its first lookup to its last batch. Its transaction
+//!    neither reads nor commits after the expiration of the liveness record under which that
+//!    version was adopted.
+//! 2. Every statement runs in a KV transaction, which is serializable unless READ COMMITTED was
+//!    requested. Only the session begins, commits and rolls back.
+//! 3. A commit with an unknown outcome is reported as ambiguous (40003) and never sent again.
+//! 4. An unsupported feature fails with 0A000, and the error names the feature.
+//! 5. Every loop over rows yields to other tasks after a time slice (`yield_budget`).
 
 mod activity;
 mod analyze;

@@ -1,18 +1,16 @@
-//! The memory that statements hold: an account for each, which draws on that of its session and of
-//! its node.
+//! Memory accounting for statements, sessions and the node.
 //!
-//! What it is: numbers. The caller that holds rows says how many bytes they are before it takes
-//! more, and is refused with 53200 where that is too much. What it is not: it allocates nothing,
-//! and does not see what nobody accounts for (syntax trees, one batch on its way between two
-//! operators).
+//! Code that buffers rows reports their size before it buffers more, and fails with 53200 if that
+//! exceeds a limit. This module only counts; it allocates nothing. Syntax trees and the batch in
+//! transit between two operators are not counted.
 //!
 //! ```text
-//! Account (a statement, at most its share) ─▶ SessionMemory (for the lists) ─▶ NodeMemory (the limit)
+//! Account (per-statement limit) ─▶ SessionMemory (statistics only) ─▶ NodeMemory (node limit)
 //! ```
 //!
 //! Invariants:
-//! 1. What all accounts of a node have taken is never more than its limit.
-//! 2. What an account has taken goes back when it is dropped, however its statement ended.
+//! 1. The accounts of a node never reserve more than its limit in total.
+//! 2. An account releases its reservation when it is dropped, however its statement ended.
 
 use std::fmt;
 use std::sync::Arc;
@@ -22,7 +20,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use crate::limits::Limits;
 
-/// What all sessions of a node may hold together.
+/// The memory pool that all sessions of a node share.
 #[derive(Debug)]
 pub(crate) struct NodeMemory {
     limit: usize,
@@ -34,19 +32,19 @@ impl NodeMemory {
         Arc::new(Self { limit, used: AtomicUsize::new(0) })
     }
 
-    /// Bytes that are taken.
+    /// Returns the reserved bytes.
     pub(crate) fn used(&self) -> usize {
         self.used.load(Ordering::Relaxed)
     }
 
-    /// Takes bytes if there are as many.
+    /// Reserves bytes, and returns false if that would exceed the limit.
     fn take(&self, bytes: usize) -> bool {
         let taken = |used: usize| used.checked_add(bytes).filter(|used| *used <= self.limit);
         self.used.fetch_update(Ordering::AcqRel, Ordering::Relaxed, taken).is_ok()
     }
 }
 
-/// What one session holds.
+/// The memory usage of one session.
 #[derive(Debug)]
 pub(crate) struct SessionMemory {
     node: Arc<NodeMemory>,
@@ -60,7 +58,7 @@ impl SessionMemory {
         Arc::new(Self { node: Arc::clone(node), used, most })
     }
 
-    /// Bytes that it holds, and the most it ever held.
+    /// Returns the current and the peak usage in bytes.
     pub(crate) fn used(&self) -> (usize, usize) {
         (self.used.load(Ordering::Relaxed), self.most.load(Ordering::Relaxed))
     }
@@ -80,10 +78,10 @@ impl SessionMemory {
     }
 }
 
-/// What one statement holds, or one result that is on its way to its client.
+/// The memory reservation of one statement, or of one result that is being sent to its client.
 pub(crate) struct Account {
     session: Arc<SessionMemory>,
-    /// Taken of the node, in steps: the node is asked seldom.
+    /// The bytes reserved from the node, in multiples of `step` to avoid contention.
     taken: usize,
     step: usize,
     share: usize,
@@ -96,19 +94,19 @@ impl fmt::Debug for Account {
 }
 
 impl Account {
-    /// An account that holds nothing yet.
+    /// Creates an empty account.
     pub(crate) fn new(session: &Arc<SessionMemory>, limits: &Limits) -> Self {
         let (step, share) = (limits.memory_step, limits.memory_bytes);
         Self { session: Arc::clone(session), taken: 0, step, share }
     }
 
-    /// Whether nothing is taken.
+    /// Whether nothing is reserved.
     pub(crate) fn is_empty(&self) -> bool {
         self.taken == 0
     }
 
-    /// Says how many bytes are held now. Fails if they are more than the statement may hold, or
-    /// than the node has left.
+    /// Resizes the reservation to cover `held` bytes. Fails if that exceeds the statement's limit
+    /// or the node's free memory.
     pub(crate) fn cover(&mut self, held: usize) -> Result<()> {
         if held > self.share {
             return Err(out_of_memory(self.share));
@@ -116,7 +114,7 @@ impl Account {
         if held > self.taken {
             let whole = held.next_multiple_of(self.step).min(self.share);
             let least = held - self.taken;
-            // The last bytes of the node need not come in whole steps.
+            // If a whole step is not available, reserve only what is needed.
             let more = [whole - self.taken, least];
             let Some(more) = more.into_iter().find(|more| self.session.take(*more)) else {
                 return Err(beyond_node(self.session.node.limit));
@@ -137,16 +135,16 @@ impl Drop for Account {
     }
 }
 
-/// The part of a node's memory that one statement may hold.
+/// Returns the memory limit for one statement on a node with `node_bytes` of SQL memory.
 pub(crate) fn share(node_bytes: usize, limits: &Limits) -> usize {
     let part = node_bytes / limits.memory_part;
-    // A bound below that of production is one that somebody asked for.
+    // A limit below the default was set on purpose, so it is not raised.
     let lowered = limits.memory_bytes < Limits::default().memory_bytes;
     let share = if lowered { limits.memory_bytes } else { limits.memory_bytes.max(part) };
     share.min(node_bytes)
 }
 
-/// The error of a statement that would hold more than it may.
+/// Returns the error for a statement that exceeds its own memory limit.
 pub(crate) fn out_of_memory(share: usize) -> SqlError {
     SqlError::new(
         SqlState::OUT_OF_MEMORY,
@@ -158,7 +156,7 @@ pub(crate) fn out_of_memory(share: usize) -> SqlError {
     )
 }
 
-/// The error of a statement for which the others have left too little.
+/// Returns the error for a statement that finds the node's SQL memory exhausted.
 fn beyond_node(limit: usize) -> SqlError {
     SqlError::new(
         SqlState::OUT_OF_MEMORY,
@@ -170,7 +168,7 @@ fn beyond_node(limit: usize) -> SqlError {
     )
 }
 
-/// The memory that the rows of a result take: it counts as free once this is dropped.
+/// The memory reservation for the rows of a result, released when this is dropped.
 #[derive(Clone, Debug, Default)]
 pub struct HeldMemory {
     _account: Option<Arc<Account>>,

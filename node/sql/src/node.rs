@@ -1,4 +1,4 @@
-//! What the SQL layer of a node shares between its sessions.
+//! The node-wide state of the SQL layer, shared by all sessions.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -20,25 +20,25 @@ use crate::memory::{NodeMemory, share};
 use crate::plan::cache::PlanCache;
 use crate::timer::Timer;
 
-/// What a node gives its SQL layer.
+/// The configuration and dependencies of a node's SQL layer.
 pub struct SqlNodeConfig {
-    /// The node.
+    /// The id of this node.
     pub node_id: NodeId,
-    /// The cluster, as a UUID in text form.
+    /// The cluster id, as a UUID in text form.
     pub cluster_id: String,
-    /// Begins transactions; knows the way to the ranges and the node's clock.
+    /// The client for KV transactions, which also provides the node's clock.
     pub txns: TxnClient,
     /// The node's timer.
     pub timer: Arc<dyn Timer>,
-    /// Seed of what is random: uuids, `random()`, back-off.
+    /// The seed for UUIDs, `random()` and retry backoff.
     pub seed: u64,
     /// Version of the binary, for `version()`.
     pub build_tag: String,
-    /// Bytes that all sessions may hold together.
+    /// The bytes of memory that all sessions may use together.
     pub memory_bytes: usize,
-    /// Bounds.
+    /// The limits of the SQL layer.
     pub limits: Limits,
-    /// The cluster settings as this node knows them; [`SqlNode::refresh_settings`] fills them.
+    /// The node's copy of the cluster settings, which [`SqlNode::refresh_settings`] updates.
     pub settings: Arc<Settings>,
 }
 
@@ -53,7 +53,7 @@ pub struct SqlNode {
     pub(crate) settings: Arc<Settings>,
     pub(crate) kv: Kv,
     pub(crate) txns: TxnClient,
-    /// How often statements and transactions ran again, unseen by their clients.
+    /// The number of automatic retries of statements and transactions.
     auto_retries: AtomicU64,
     pub(crate) plans: PlanCache,
     pub(crate) activity: Arc<Registry>,
@@ -62,7 +62,7 @@ pub struct SqlNode {
 }
 
 impl SqlNode {
-    /// The SQL layer of a node. Nothing is read until [`Catalog::adopt_latest`] is called.
+    /// Creates the SQL layer of a node. It reads nothing until [`Catalog::adopt_latest`] is called.
     #[must_use]
     pub fn new(config: SqlNodeConfig) -> Arc<Self> {
         let clock = config.txns.clock().clone();
@@ -99,20 +99,20 @@ impl SqlNode {
         })
     }
 
-    /// The catalog as this node knows it.
+    /// Returns this node's view of the catalog.
     #[must_use]
     pub fn catalog(&self) -> &Catalog {
         &self.catalog
     }
 
-    /// How often statements and transactions of this node ran again unseen by their clients. Why is
-    /// counted by the transactions of the key-value layer.
+    /// Returns the number of automatic retries of statements and transactions on this node. The KV
+    /// layer counts their causes.
     #[must_use]
     pub fn auto_retries(&self) -> u64 {
         self.auto_retries.load(Ordering::Relaxed)
     }
 
-    /// Bytes that the sessions of this node hold.
+    /// Returns the bytes of memory that this node's sessions have reserved.
     #[must_use]
     pub fn memory_used(&self) -> usize {
         self.memory.used()
@@ -122,8 +122,8 @@ impl SqlNode {
         self.auto_retries.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Shows the way to the sessions of the other nodes. Before, the node believes that it is
-    /// alone; after the first, further calls change nothing.
+    /// Connects the SQL layer to the other nodes. Until then it acts as if it were the only node.
+    /// Only the first call has an effect.
     pub fn connect_peers(&self, peers: Arc<dyn SqlPeers>) {
         drop(self.peers.set(peers));
     }
@@ -132,20 +132,20 @@ impl SqlNode {
         self.peers.get().map(|peers| &**peers)
     }
 
-    /// The sessions of this node, oldest first.
+    /// Lists the sessions of this node, oldest first.
     #[must_use]
     pub fn sessions(&self) -> Vec<SqlSession> {
         self.activity.list()
     }
 
-    /// Cancels a statement or a session of this node; false when nothing of that id is here.
+    /// Cancels a statement or session on this node, and returns whether the id was found.
     #[must_use]
     pub fn cancel(&self, target: Target) -> bool {
         self.activity.cancel(target)
     }
 
-    /// Passes the request of a client to cancel a statement on to the node of its session; false
-    /// when nothing came of it.
+    /// Forwards a client's CancelRequest to the node that has its session. Returns whether that
+    /// node was reached and accepted the request.
     pub async fn cancel_elsewhere(&self, node: u32, process_id: i32, secret: Bytes) -> bool {
         let node = NodeId(node);
         let Some(peers) = self.peers().filter(|peers| peers.nodes().contains(&node)) else {
@@ -154,15 +154,15 @@ impl SqlNode {
         peers.cancel_backend(node, process_id, secret).await.unwrap_or(false)
     }
 
-    /// How many statements of this node run, and how many transactions are open.
+    /// Returns the numbers of running statements and of open transactions on this node.
     #[must_use]
     pub fn activity_counts(&self) -> (u64, u64) {
         self.activity.counts()
     }
 
-    /// Tells the SQL layer until when this node's liveness record is valid, as soon as the record
-    /// is written. Statements carry it as their deadline, so that a node that was cut off can
-    /// neither read nor write by an outdated catalog.
+    /// Records the expiration of this node's liveness record; call it after each heartbeat.
+    /// Statements use it as their deadline, so a partitioned node can neither read nor write with a
+    /// stale catalog.
     pub fn set_liveness_expiration(&self, expiration: Timestamp) {
         self.catalog.set_liveness_expiration(expiration);
     }

@@ -1,21 +1,21 @@
-//! How a statement that computes for long lets others run.
+//! Cooperative yielding for statements that compute for a long time.
 //!
-//! The tasks of all sessions share the threads of their node with much that cannot wait: other
-//! sessions, heartbeats, the clock of time limits. So whatever goes over rows counts them here, and
-//! gives way once it has computed for a slice of time. That is also when a statement sees that it
-//! is cancelled, and when it is dropped because its time is over.
+//! Sessions share the node's threads with work that cannot wait: other sessions, heartbeats and
+//! timers. Every loop over rows therefore charges each row to a [`YieldBudget`], which yields after
+//! a time slice. That is also when a statement notices a cancellation, and when a timeout can drop
+//! it.
 //!
 //! ```text
 //! for row in rows {
-//!     pace.row().await?;      an addition and a comparison per row,
-//!     ...                     a look at flag and clock every few rows,
-//! }                           a turn of all others after every slice
+//!     yield_budget.spend().await?;    per row: an addition and a comparison
+//!     ...                             every few rows: a check of the cancel flag and the clock
+//! }                                   after each time slice: a yield
 //! ```
 //!
 //! Invariants:
-//! 1. Between two looks at the clock lie no more than [`STEP_MAX`] rows, and so few of them that
-//!    they take a part of a slice if they cost what the ones before did.
-//! 2. After `slice_rows` rows others get their turn, whatever the clock says.
+//! 1. At most [`STEP_MAX`] rows pass between two clock checks, and few enough that they take only a
+//!    fraction of a slice if they cost as much as the previous rows.
+//! 2. A statement yields after `slice_rows` rows, whatever the clock says.
 
 use crdb_value::Result;
 
@@ -23,10 +23,10 @@ use crate::activity::CancelFlag;
 use crate::limits::Limits;
 use crate::node::SqlNode;
 
-/// Most rows between two looks at the clock: a look costs as much as a cheap row or two.
+/// The maximum number of rows between clock checks. A check costs as much as one or two cheap rows.
 const STEP_MAX: usize = 64;
 
-/// Counts what a statement does, and lets others run in between.
+/// Counts a statement's work and yields to other tasks after each time slice.
 pub(crate) struct Pace<'a> {
     node: &'a SqlNode,
     cancel: &'a CancelFlag,
@@ -38,8 +38,8 @@ impl<'a> Pace<'a> {
         Self { node, cancel, slice: Slice::begin(node.clock.wall_nanos(), 1) }
     }
 
-    /// Counts a row, or a step of work that takes about as long, and lets others run where a slice
-    /// ends. Fails if the statement is to stop.
+    /// Charges one row or a similar unit of work, and yields if the time slice has ended. Fails if
+    /// the statement was cancelled.
     #[inline]
     pub(crate) async fn row(&mut self) -> Result<()> {
         if self.slice.spend() { self.look().await } else { Ok(()) }
@@ -57,18 +57,18 @@ impl<'a> Pace<'a> {
     }
 }
 
-/// How far a statement has come since others had their turn.
+/// A statement's progress since it last yielded.
 #[derive(Debug)]
 struct Slice {
-    /// Rows so far.
+    /// The number of rows charged in this slice.
     spent: usize,
-    /// At so many of them the clock is looked at.
+    /// The value of `spent` at which the clock is checked next.
     look_at: usize,
-    /// Rows between two looks.
+    /// The number of rows between clock checks.
     step: usize,
-    /// When the slice began.
+    /// The start of the slice, in nanoseconds.
     began: u64,
-    /// When the clock was last looked at.
+    /// The time of the last clock check, in nanoseconds.
     looked: u64,
 }
 
@@ -77,17 +77,17 @@ impl Slice {
         Self { spent: 0, look_at: step, step, began: now, looked: now }
     }
 
-    /// Counts a row; true when the clock is to be looked at.
+    /// Counts a row, and returns whether the clock should be checked.
     #[inline]
     fn spend(&mut self) -> bool {
         self.spent += 1;
         self.spent >= self.look_at
     }
 
-    /// Takes note of the time. True when the slice is over.
+    /// Adapts the check interval to the elapsed time, and returns whether the slice has ended.
     fn look(&mut self, now: u64, limits: &Limits) -> bool {
         let slice = crdb_keys::nanos(limits.slice);
-        // A clock that was set back has nothing to say about the slice: it is over.
+        // If the clock went backwards, end the slice.
         let since = |then| now.checked_sub(then).unwrap_or(u64::MAX);
         self.step = if since(self.looked) < slice / 4 {
             (2 * self.step).min(STEP_MAX).min(limits.slice_rows)
@@ -104,8 +104,8 @@ impl Slice {
 mod tests {
     use super::*;
 
-    /// Goes over rows of given costs: how long the longest slice was, and how often the clock was
-    /// looked at.
+    /// Simulates rows with the given costs. Returns the longest slice and the number of clock
+    /// checks.
     fn longest(costs: impl IntoIterator<Item = u64>) -> (u64, usize) {
         let limits = Limits::default();
         let (mut now, mut longest, mut looks) = (1_000, 0, 0);

@@ -1,4 +1,4 @@
-//! Time as an argument: the SQL layer has no timer of its own.
+//! The timer interface through which the host provides sleeping and yielding.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 
-/// Waits on behalf of the SQL layer, which has no timer of its own.
+/// The source of sleeps and yields for the SQL layer, which has no runtime of its own.
 pub trait Timer: Send + Sync + 'static {
-    /// A future that ends after `duration`.
+    /// Returns a future that completes after `duration`.
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
 
-    /// A future that ends after all else that is ready has had a turn. This one is right on any
-    /// executor; a runtime may know one that also looks at sockets and timers first.
+    /// Returns a future that completes after other ready tasks have run. The default works on any
+    /// executor; a runtime can override it to also poll its sockets and timers.
     fn yield_now(&self) -> BoxFuture<'static, ()> {
         let mut again = false;
         Box::pin(poll_fn(move |cx| match std::mem::replace(&mut again, true) {

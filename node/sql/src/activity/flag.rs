@@ -1,4 +1,4 @@
-//! Asks a session to stop what it does.
+//! The flags that a session shares with its connection: cancellation, and writes in flight.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -8,50 +8,50 @@ use std::task::Poll;
 use crdb_value::{Result, SqlError, SqlState};
 use futures::task::AtomicWaker;
 
-/// A client asked for it, by a cancel request.
+/// The client sent a cancel request.
 const REQUEST: u8 = 1;
-/// CANCEL QUERY.
+/// A CANCEL QUERY statement named the running statement.
 const QUERY: u8 = 2;
-/// CANCEL SESSION.
+/// A CANCEL SESSION statement named the session.
 const SESSION: u8 = 4;
-/// Its time is over, while a write of it was on its way: nothing else is begun.
+/// The statement timed out while a write was in flight, so it must not start anything new.
 const OVERDUE: u8 = 8;
 
-/// Asks a session to stop its statement, or to end. Clones share one flag. Any number of callers
-/// may raise it; one task, that of the session, waits for it.
+/// The signal that cancels a session's statement or closes the session. Clones share one flag. Any
+/// number of callers may raise it; only the session's task waits for it.
 #[derive(Clone, Debug, Default)]
 pub struct CancelFlag(Arc<Shared>);
 
 #[derive(Debug, Default)]
 struct Shared {
-    /// What was asked for, a bit for each.
+    /// The reasons for which the flag is raised, one bit each.
     asked: AtomicU8,
     waker: AtomicWaker,
 }
 
 impl CancelFlag {
-    /// A flag that is not raised.
+    /// Creates a flag that is not raised.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Asks the statement to stop, as its own client wishes.
+    /// Cancels the statement at the request of its own client.
     pub fn cancel(&self) {
         self.ask(REQUEST);
     }
 
-    /// Asks the statement to stop, as somebody's CANCEL QUERY wishes.
+    /// Cancels the statement on behalf of a CANCEL QUERY.
     pub(super) fn cancel_query(&self) {
         self.ask(QUERY);
     }
 
-    /// Asks the session to end, as somebody's CANCEL SESSION wishes.
+    /// Closes the session on behalf of a CANCEL SESSION.
     pub(super) fn close_session(&self) {
         self.ask(SESSION);
     }
 
-    /// Says that the statement, which is being waited for, begins nothing more; or takes that back.
+    /// Sets or clears the mark that keeps a timed-out statement from starting new work.
     pub(crate) fn set_overdue(&self, overdue: bool) {
         if overdue {
             self.0.asked.fetch_or(OVERDUE, Ordering::AcqRel);
@@ -65,31 +65,31 @@ impl CancelFlag {
         self.0.waker.wake();
     }
 
-    /// Lowers the flag for the next statement. A session that is to end stays asked to.
+    /// Lowers the flag for the next statement. A request to close the session stays in force.
     pub fn reset(&self) {
         if self.0.asked.load(Ordering::Acquire) != 0 {
             self.0.asked.fetch_and(SESSION, Ordering::AcqRel);
         }
     }
 
-    /// Whether somebody asked the statement to stop.
+    /// Whether the statement was cancelled.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
         self.0.asked.load(Ordering::Acquire) & !OVERDUE != 0
     }
 
-    /// Whether the session is to end.
+    /// Whether the session must close.
     #[must_use]
     pub fn is_closed(&self) -> bool {
         self.0.asked.load(Ordering::Acquire) & SESSION != 0
     }
 
-    /// Waits until the statement is to stop.
+    /// Waits until the statement is cancelled.
     pub async fn cancelled(&self) {
         self.wait(Self::is_cancelled).await;
     }
 
-    /// Waits until the session is to end.
+    /// Waits until the session must close.
     pub async fn closed(&self) {
         self.wait(Self::is_closed).await;
     }
@@ -97,13 +97,13 @@ impl CancelFlag {
     async fn wait(&self, raised: fn(&Self) -> bool) {
         poll_fn(|cx| {
             self.0.waker.register(cx.waker());
-            // Looked at after the waker is in place: nobody raises it unseen.
+            // Check after registering the waker, so that no wake-up is lost.
             if raised(self) { Poll::Ready(()) } else { Poll::Pending }
         })
         .await;
     }
 
-    /// What the client of the statement or the session is told.
+    /// Returns the error that the client receives for the cancellation.
     #[must_use]
     pub fn error(&self) -> SqlError {
         let asked = self.0.asked.load(Ordering::Acquire);
@@ -122,18 +122,18 @@ impl CancelFlag {
         SqlError::new(SqlState::QUERY_CANCELED, message)
     }
 
-    /// An error if the statement is to stop, whoever asked.
+    /// Fails if the statement must stop for any reason, including a timeout.
     pub(crate) fn check(&self) -> Result<()> {
         if self.0.asked.load(Ordering::Acquire) == 0 { Ok(()) } else { Err(self.error()) }
     }
 }
 
-/// Whether a batch with writes of a session is on its way. While it is, dropping the statement's
-/// future leaves it unknown whether the statement took effect. Clones share one flag.
+/// Whether a session has a write batch in flight. Dropping the statement's future during that time
+/// leaves its outcome unknown. Clones share one flag.
 #[derive(Clone, Debug, Default)]
 pub struct WriteFlag(Arc<AtomicBool>);
 
-/// Lowers the flag when the batch has returned, or its wait was given up.
+/// A guard that lowers the flag when the batch returns or its future is dropped.
 pub(crate) struct WriteGuard<'a>(&'a AtomicBool);
 
 impl WriteFlag {

@@ -1,25 +1,23 @@
-//! What the sessions of a node are doing, for those who look on, and for those who stop them.
+//! The registry of a node's sessions, with their running statements and open transactions.
 //!
-//! What it is: the registry of a node's sessions, what each says of its statement and its
-//! transaction, the lists made of it (SHOW SESSIONS, QUERIES, TRANSACTIONS and the tables of
-//! `crdb_internal`), and the way of a CANCEL to the node that an id belongs to. What it is not: it
-//! stops nothing by itself (the task that runs the statement watches the session's [`CancelFlag`]),
-//! and it knows no socket ([`SqlPeers`] does).
+//! SHOW SESSIONS, QUERIES and TRANSACTIONS and the matching `crdb_internal` tables read it, and
+//! CANCEL finds its target in it. The registry only raises a session's [`CancelFlag`]; the task
+//! that runs the statement watches the flag. Other nodes are reached through [`SqlPeers`].
 //!
 //! ```text
-//! Session ── Seat ──▶ Entry { who, State } ◀── Registry ◀── list, cancel ◀── SHOW, CANCEL here
-//!   statement: Busy     one short lock            ▲
-//!                                                 └── SqlPeers ◀── SHOW, CANCEL elsewhere
+//! Session ── SessionGuard ────▶ Entry ◀── Registry ◀── SHOW and CANCEL on this node
+//! statement: StatementGuard ──▶   │          ▲
+//!                           one short lock   └── SqlPeers ◀── SHOW and CANCEL on other nodes
 //! ```
 //!
 //! Invariants:
-//! 1. A session is listed from its start to its drop, however it ends; a statement from its start
-//!    until its future has ended or is dropped.
-//! 2. A CANCEL of a statement's id stops that statement or none: it is checked and raised under the
-//!    lock that the statement's end takes.
-//! 3. The lower 32 bits of an id are the node that gave it; no node gives an id twice.
-//! 4. What a statement costs here is three short locks that nobody else wants, and no memory: its
-//!    text is the one it was parsed from. Of a long one that is over only the shown part is kept.
+//! 1. A session is listed from its start until it is dropped, however it ends. A statement is
+//!    listed until its future completes or is dropped.
+//! 2. CANCEL QUERY never hits a later statement: the id is checked and the flag raised under the
+//!    same lock that ends a statement.
+//! 3. The low 32 bits of an id are the node that issued it. No node issues an id twice.
+//! 4. Tracking a statement costs three short uncontended locks and no allocation, because the entry
+//!    shares the parsed text. After a long statement ends, only its truncated text is kept.
 
 mod flag;
 
@@ -40,21 +38,21 @@ use parking_lot::Mutex;
 
 use crate::memory::{NodeMemory, SessionMemory};
 
-/// The way to the SQL layers of the other nodes.
+/// The interface to the SQL layers of the other nodes.
 pub trait SqlPeers: Send + Sync + 'static {
-    /// The other nodes of the cluster.
+    /// Returns the other nodes of the cluster.
     fn nodes(&self) -> Vec<NodeId>;
 
-    /// The sessions of a node; fails with the reason why it cannot be asked, at the latest after a
-    /// few seconds.
+    /// Lists the sessions of a node. If the node is unreachable, fails with the reason within a few
+    /// seconds.
     fn sessions(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<SqlSession>, String>>;
 
-    /// Cancels what an id of a node means; false when nothing of that id is there. Fails as
-    /// [`Self::sessions`] does, and then it is unknown.
+    /// Cancels a statement or session on a node, and returns whether the id was found. Fails like
+    /// [`Self::sessions`], in which case the outcome is unknown.
     fn cancel(&self, node: NodeId, target: Target) -> BoxFuture<'_, Result<bool, String>>;
 
-    /// Interrupts the statement of a session of a node, by what the wire protocol told its client.
-    /// Fails as [`Self::sessions`] does.
+    /// Forwards a CancelRequest of the wire protocol to the node that has the session. Fails like
+    /// [`Self::sessions`].
     fn cancel_backend(
         &self,
         node: NodeId,
@@ -62,27 +60,28 @@ pub trait SqlPeers: Send + Sync + 'static {
         secret: Bytes,
     ) -> BoxFuture<'_, Result<bool, String>>;
 
-    /// What is known here of all nodes, without asking anybody.
+    /// Returns the locally cached status of all nodes.
     fn status(&self) -> Vec<NodeStatus>;
 
-    /// The same as the allocator sees it.
+    /// Returns the locally cached status of all stores, in the form that the allocator uses.
     fn stores(&self) -> Vec<StoreInfo>;
 
-    /// The ranges of which a node, also this one, holds data, in the order of their keys. Fails as
-    /// [`Self::sessions`] does.
+    /// Lists, in key order, the ranges for which a node holds data. The node may be this one. Fails
+    /// like [`Self::sessions`].
     fn replicas(&self, node: NodeId) -> BoxFuture<'_, Result<Vec<RangeDescriptor>, String>>;
 
-    /// Has all nodes, this one too, take on a catalog version now. Ends when their liveness records
-    /// say that they have, or after a while without that: it is the records that count.
+    /// Asks all nodes, including this one, to adopt a catalog version. Completes when their
+    /// liveness records show the version, or after a timeout, so the caller must still check the
+    /// records.
     fn adopt_catalog(&self, version: u64) -> BoxFuture<'_, ()>;
 }
 
-/// What is cancelled.
+/// The statement or session to cancel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// The statement of an id.
+    /// The statement with this id.
     Query(u128),
-    /// The session of an id.
+    /// The session with this id.
     Session(u128),
 }
 
@@ -90,7 +89,7 @@ pub enum Target {
 pub(crate) struct Registry {
     node: NodeId,
     ids: AtomicU32,
-    /// Bytes of a statement's text that others are shown.
+    /// The length in bytes to which listed statement texts are truncated.
     shown_bytes: usize,
     memory: Arc<NodeMemory>,
     sessions: Mutex<BTreeMap<u128, Arc<Entry>>>,
@@ -103,7 +102,7 @@ pub(crate) struct Who {
     pub(crate) backend_pid: u32,
 }
 
-/// A session as others see it.
+/// The registry's record of one session.
 struct Entry {
     id: u128,
     who: Who,
@@ -128,20 +127,20 @@ struct Running {
     text: Text,
     started_micros: i64,
     preparing: bool,
-    /// It counts as one of its transaction.
+    /// Whether it is already counted among the statements of its transaction.
     counted: bool,
-    /// It ended the transaction that was open before.
+    /// Whether it ended the transaction that was open when it started.
     ended_txn: bool,
 }
 
 /// The text of a statement.
 #[derive(Clone, Debug)]
 pub(crate) enum Text {
-    /// As it was sent.
+    /// The text that the client sent.
     Parsed(Arc<Parsed>),
-    /// Of a statement that was put together.
+    /// A text that was assembled or truncated on this node.
     Made(Arc<str>),
-    /// Of a statement that nobody sent.
+    /// A constant text for an implicit statement, such as the COMMIT of an implicit transaction.
     Fixed(&'static str),
 }
 
@@ -158,7 +157,7 @@ impl Text {
         self.whole().len() > most
     }
 
-    /// The text, or its beginning: `most` bytes, at least those that say that it is one.
+    /// Returns the text, truncated to `most` bytes including a trailing ellipsis.
     fn shown(&self, most: usize) -> String {
         let text = self.whole();
         if text.len() <= most {
@@ -170,10 +169,10 @@ impl Text {
     }
 }
 
-/// What a transaction is known by.
+/// The listed properties of a transaction.
 #[derive(Clone, Copy)]
 pub(crate) struct TxnInfo {
-    /// In the key-value layer, once it has begun there.
+    /// The id of the KV transaction, once that has begun.
     pub(crate) id: Option<[u8; 16]>,
     pub(crate) started_micros: i64,
     pub(crate) isolation: &'static str,
@@ -182,7 +181,7 @@ pub(crate) struct TxnInfo {
 
 struct TxnState {
     info: TxnInfo,
-    /// It is that of one statement, and ends with it.
+    /// Whether the transaction consists of one statement and ends with it.
     alone: bool,
     statements: u64,
     restarts: u64,
@@ -207,13 +206,13 @@ impl Registry {
         })
     }
 
-    /// An id; `nanos` is the wall clock's time, which tells processes of a node apart.
+    /// Issues an id. The wall time `nanos` keeps ids unique across restarts of the node.
     fn id(&self, nanos: u64) -> u128 {
         let number = self.ids.fetch_add(1, Ordering::Relaxed);
         u128::from(nanos) << 64 | u128::from(number) << 32 | u128::from(self.node.get())
     }
 
-    /// Adds a session, which is listed until its seat is dropped.
+    /// Adds a session, which stays listed until the returned guard is dropped.
     pub(crate) fn register(self: &Arc<Self>, who: Who, nanos: u64) -> Seat {
         let entry = Arc::new(Entry {
             id: self.id(nanos),
@@ -227,7 +226,7 @@ impl Registry {
         Seat { registry: Arc::clone(self), entry, in_txn: false }
     }
 
-    /// The sessions, oldest first.
+    /// Lists the sessions, oldest first.
     pub(crate) fn list(&self) -> Vec<SqlSession> {
         self.entries().iter().map(|entry| entry.describe(self.shown_bytes)).collect()
     }
@@ -236,7 +235,7 @@ impl Registry {
         self.sessions.lock().values().cloned().collect()
     }
 
-    /// How many statements run and how many transactions are open.
+    /// Returns the numbers of running statements and of open transactions.
     pub(crate) fn counts(&self) -> (u64, u64) {
         let (mut statements, mut txns) = (0, 0);
         for entry in self.entries() {
@@ -247,7 +246,7 @@ impl Registry {
         (statements, txns)
     }
 
-    /// Cancels what an id means; false when nothing of that id is here.
+    /// Cancels a statement or session, and returns whether the id was found.
     pub(crate) fn cancel(&self, target: Target) -> bool {
         match target {
             Target::Session(id) => match self.sessions.lock().get(&id) {
@@ -278,21 +277,21 @@ fn id_bytes(id: u128) -> Bytes {
     Bytes::copy_from_slice(&id.to_be_bytes())
 }
 
-/// An id as users see it.
+/// Formats an id for users.
 pub(crate) fn shown_id(id: u128) -> String {
     format!("{id:032x}")
 }
 
-/// The node that gave an id.
+/// Returns the node that issued an id.
 pub(crate) fn node_of(id: u128) -> NodeId {
     NodeId(u32::try_from(id & u128::from(u32::MAX)).unwrap_or(0))
 }
 
-/// A session's place in the registry.
+/// A session's registration. Dropping it removes the session from the registry.
 pub(crate) struct Seat {
     registry: Arc<Registry>,
     entry: Arc<Entry>,
-    /// A transaction of several statements is listed.
+    /// Whether a multi-statement transaction is listed.
     in_txn: bool,
 }
 
@@ -307,7 +306,7 @@ impl Seat {
         self.entry.id
     }
 
-    /// Whether a target is this session, or its statement.
+    /// Whether `target` is this session or its running statement.
     pub(crate) fn is(&self, target: Target) -> bool {
         match target {
             Target::Session(id) => id == self.entry.id,
@@ -317,17 +316,16 @@ impl Seat {
         }
     }
 
-    /// What stops the session's statements.
     pub(crate) fn cancel_flag(&self) -> CancelFlag {
         self.entry.cancel.clone()
     }
 
-    /// What the accounts of the session's statements draw on.
+    /// Returns the memory pool from which the session's statements reserve.
     pub(crate) fn memory(&self) -> Arc<SessionMemory> {
         Arc::clone(&self.entry.memory)
     }
 
-    /// Says what the session is called and where it is.
+    /// Updates the listed application name and database.
     pub(crate) fn name(&self, application: &str, database: &str) {
         let mut state = self.entry.state.lock();
         if state.application != application {
@@ -338,7 +336,7 @@ impl Seat {
         }
     }
 
-    /// Lists a statement until what is returned is dropped. Statements within it are not listed.
+    /// Lists a statement until the returned guard is dropped. Nested statements are not listed.
     pub(crate) fn begin(&self, text: Text, nanos: u64, preparing: bool) -> Busy {
         let mut state = self.entry.state.lock();
         if state.statement.is_some() {
@@ -352,10 +350,10 @@ impl Seat {
         Busy(Some(Arc::clone(&self.entry)), self.registry.shown_bytes)
     }
 
-    /// Says that the statement runs in a transaction of its own.
+    /// Records that the statement runs in its own autocommit transaction.
     pub(crate) fn alone(&self, info: TxnInfo) {
         let mut state = self.entry.state.lock();
-        // A query within a statement of an open transaction is of no interest.
+        // A query nested in a statement of an open transaction does not replace that transaction.
         if state.txn.as_ref().is_some_and(|txn| !txn.alone) {
             return;
         }
@@ -364,7 +362,7 @@ impl Seat {
         txn.statements = 1;
     }
 
-    /// Says that the statement runs in the open transaction.
+    /// Records that the statement runs in the open transaction.
     pub(crate) fn in_open(&mut self, info: TxnInfo) {
         self.in_txn = true;
         let mut state = self.entry.state.lock();
@@ -377,7 +375,7 @@ impl Seat {
         }
     }
 
-    /// Says which transaction of several statements is open, if any is.
+    /// Records the open multi-statement transaction, or that there is none.
     pub(crate) fn open(&mut self, open: Option<TxnInfo>) {
         if open.is_none() && !self.in_txn {
             return;
@@ -388,7 +386,7 @@ impl Seat {
             Some(info) => {
                 let txn = state.txn.get_or_insert_with(|| TxnState::new(info, false));
                 txn.info = info;
-                // A statement was to be all there is in it, and goes on.
+                // An autocommit transaction may stay open for the rest of a streamed result.
                 txn.alone = false;
             }
             None => {
@@ -401,7 +399,7 @@ impl Seat {
         }
     }
 
-    /// Counts that the gateway runs the transaction, or its statement, again.
+    /// Counts an automatic retry of the transaction or its statement.
     pub(crate) fn retried(&self, reason: &str) {
         if let Some(txn) = &mut self.entry.state.lock().txn {
             txn.auto_retries += 1;
@@ -409,7 +407,7 @@ impl Seat {
         }
     }
 
-    /// Counts that the client runs the transaction again.
+    /// Counts a retry of the transaction by the client.
     pub(crate) fn restarted(&self) {
         if let Some(txn) = &mut self.entry.state.lock().txn {
             txn.restarts += 1;
@@ -417,9 +415,9 @@ impl Seat {
     }
 }
 
-/// A statement that is listed; its drop is its end.
+/// A guard that keeps a statement listed until it is dropped.
 ///
-/// With the bytes of its text that are shown.
+/// The second field is the length in bytes to which the text is truncated.
 pub(crate) struct Busy(Option<Arc<Entry>>, usize);
 
 impl std::fmt::Debug for Busy {
@@ -440,7 +438,7 @@ impl Drop for Busy {
             state.txn = None;
             state.txns_executed += u64::from(!running.ended_txn);
         }
-        // An idle session does not hold the rows of the INSERT it loaded.
+        // Truncate the text, or an idle session would keep a bulk INSERT in memory.
         let (last, long) = if running.text.is_long(self.1) {
             (Text::Made(running.text.shown(self.1).into()), Some(running.text))
         } else {

@@ -1,19 +1,19 @@
-//! The catalog a cluster starts with.
+//! The initial catalog of a new cluster.
 
 use bytes::Bytes;
 use crdb_keys::{Key, layout};
 
 use super::desc::{DatabaseDesc, DescState, VersionRecord};
 
-/// The database of a client that names none.
+/// The database for a client that does not specify one.
 pub const DEFAULT_DATABASE: &str = "defaultdb";
 /// The first id of a user's table or database.
 pub const FIRST_USER_ID: u64 = 104;
 
-/// Parent of the names of databases.
+/// The parent id of database names in the namespace.
 pub(crate) const ROOT: u64 = 0;
 
-/// The keys and values that the bootstrapper writes into the system range.
+/// Returns the keys and values that cluster bootstrap writes into the system range.
 #[must_use]
 pub fn bootstrap() -> Vec<(Key, Bytes)> {
     let record = VersionRecord { version: 1, next_id: FIRST_USER_ID, recent: Vec::new() };

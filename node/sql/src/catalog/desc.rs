@@ -11,14 +11,14 @@ use super::Partitioning;
 /// First byte of every stored descriptor.
 const FORMAT: u8 = 1;
 
-/// Where a table or database is in a schema change.
+/// The schema change state of a table or database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DescState {
     /// Usable.
     Public,
-    /// Every access waits for the next version: a TRUNCATE or a new primary key is under way.
+    /// A TRUNCATE or primary key change is in progress. Every access waits for the next version.
     Offline,
-    /// Gone for every statement, its name still taken: a DROP is under way.
+    /// A DROP is in progress. Statements cannot see the object, but its name is still taken.
     Dropping,
 }
 
@@ -29,7 +29,7 @@ pub struct DatabaseDesc {
     pub id: u64,
     /// Name.
     pub name: String,
-    /// Its state.
+    /// The schema change state.
     pub state: DescState,
     /// Catalog version that wrote this descriptor.
     pub modified: u64,
@@ -40,7 +40,7 @@ pub struct DatabaseDesc {
 /// A column of a table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ColumnDesc {
-    /// Id, rising, never reused within the table.
+    /// The column id. Ids increase and are never reused within a table.
     pub id: u32,
     /// Name.
     pub name: String,
@@ -50,7 +50,7 @@ pub struct ColumnDesc {
     pub nullable: bool,
     /// Default expression, as SQL.
     pub default: Option<String>,
-    /// Whether `*` leaves it out.
+    /// Whether `SELECT *` omits the column.
     pub hidden: bool,
 }
 
@@ -59,16 +59,16 @@ pub struct ColumnDesc {
 pub struct KeyColumn {
     /// Position in the table's list of columns.
     pub column: usize,
-    /// Whether the key sorts it largest first.
+    /// Whether the key sorts the column in descending order.
     pub descending: bool,
 }
 
 /// An index: a span of keys under `/Table/<table>/<id>`, ordered by some columns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexDesc {
-    /// Never reused within the table; TRUNCATE takes a new one.
+    /// The index id, never reused within the table. TRUNCATE allocates a new one.
     pub id: u64,
-    /// Also the name of the constraint that the index enforces.
+    /// The name of the index and of the constraint that it enforces.
     pub name: String,
     /// Columns of the stored key: implicit partition columns, then the declared ones.
     pub key: Vec<KeyColumn>,
@@ -91,9 +91,10 @@ pub struct TableDesc {
     pub primary: IndexDesc,
     /// The next free id of an index.
     pub next_index_id: u64,
-    /// While the table is offline: the index that its rows are copied to, for a new primary key.
+    /// The index to which the rows are being copied while the table is offline for a new primary
+    /// key.
     pub rewriting: Option<u64>,
-    /// Its state.
+    /// The schema change state.
     pub state: DescState,
     /// Catalog version that wrote this descriptor.
     pub modified: u64,
@@ -123,49 +124,50 @@ impl TableDesc {
             .with_detail(format!("The indexes of {}: {}.", self.name, self.primary.name)))
     }
 
-    /// Takes the id of a new index.
+    /// Allocates the id of a new index.
     pub(crate) fn take_index_id(&mut self) -> u64 {
         let id = self.next_index_id;
         self.next_index_id += 1;
         id
     }
 
-    /// The id that `pg_class` shows.
+    /// Returns the table's OID in `pg_class`.
     #[must_use]
     pub fn oid(&self) -> u32 {
         u32::try_from(self.id).unwrap_or(u32::MAX)
     }
 }
 
-/// Rows of a dropped or truncated index that still have to be deleted.
+/// A dropped or truncated index whose rows still have to be deleted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DroppedSpan {
     /// Id of the entry.
     pub id: u64,
     /// Table the rows belonged to.
     pub table: u64,
-    /// Index the rows belonged to; none for all of the table.
+    /// The index that the rows belonged to, or `None` for the whole table.
     pub index: Option<u64>,
     /// Wall time at which the rows became garbage.
     pub dropped_nanos: u64,
 }
 
-/// The record that serialises all changes of the catalog.
+/// The record that every catalog change updates, which serializes them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VersionRecord {
-    /// The version.
+    /// The catalog version.
     pub version: u64,
     /// The next free descriptor id.
     pub next_id: u64,
-    /// Marks of the newest changes, to tell whether an ambiguous one took effect.
+    /// Random marks of the latest changes. They reveal whether a change with an ambiguous result
+    /// was applied.
     pub recent: Vec<u64>,
 }
 
-/// How many marks a [`VersionRecord`] keeps.
+/// The number of marks that a [`VersionRecord`] keeps.
 const RECENT: usize = 64;
 
 impl VersionRecord {
-    /// The record after a change with a mark.
+    /// Returns the record that follows this one after the change identified by `mark`.
     #[must_use]
     pub fn successor(&self, mark: u64, next_id: u64) -> Self {
         let mut recent = self.recent.clone();
@@ -175,7 +177,7 @@ impl VersionRecord {
         Self { version: self.version + 1, next_id, recent }
     }
 
-    /// The stored form.
+    /// Encodes the record for storage.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encode(&WireVersion {
@@ -185,7 +187,7 @@ impl VersionRecord {
         })
     }
 
-    /// Reads the stored form.
+    /// Decodes a stored record.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
         let wire: WireVersion = decode(bytes, "catalog version")?;
         Ok(Self { version: wire.version, next_id: wire.next_id, recent: wire.recent })
@@ -240,7 +242,7 @@ struct WireTable {
     key_name: String,
     #[prost(uint64, tag = "7")]
     index_id: u64,
-    /// Absent in descriptors of the first version: the one after `index_id`.
+    /// Absent in descriptors of the first release, where it defaults to `index_id + 1`.
     #[prost(uint64, optional, tag = "8")]
     next_index_id: Option<u64>,
     #[prost(uint64, optional, tag = "9")]
@@ -330,14 +332,14 @@ fn state_of(number: u32) -> Result<DescState> {
 /// A descriptor of any kind.
 #[derive(Clone, Debug)]
 pub enum Descriptor {
-    /// Of a database.
+    /// A database descriptor.
     Database(Arc<DatabaseDesc>),
-    /// Of a table.
+    /// A table descriptor.
     Table(Arc<TableDesc>),
 }
 
 impl Descriptor {
-    /// Reads the stored form.
+    /// Decodes a stored descriptor.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
         let wire: WireDescriptor = decode(bytes, "descriptor")?;
         let state = state_of(wire.state)?;
@@ -396,7 +398,7 @@ impl Descriptor {
 }
 
 impl DatabaseDesc {
-    /// The stored form.
+    /// Encodes the descriptor for storage.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encode(&WireDescriptor {
@@ -410,7 +412,7 @@ impl DatabaseDesc {
 }
 
 impl TableDesc {
-    /// The stored form.
+    /// Encodes the descriptor for storage.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let columns = self.columns.iter().map(|c| WireColumn {
@@ -449,7 +451,7 @@ impl TableDesc {
 }
 
 impl DroppedSpan {
-    /// The stored form.
+    /// Encodes the entry for storage.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         encode(&WireDropped {
@@ -460,7 +462,7 @@ impl DroppedSpan {
         })
     }
 
-    /// Reads the stored form.
+    /// Decodes a stored entry.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
         let wire: WireDropped = decode(bytes, "list of dropped spans")?;
         Ok(Self {

@@ -1,21 +1,21 @@
-//! Until when what was read of the catalog may be used: as long as the node's liveness record is
-//! valid, since schema changes wait for nodes whose record is.
+//! The lease that limits how long a catalog snapshot may be used.
 //!
-//! On a busy machine a record may lapse although nobody is cut off. Then what runs waits for the
-//! next one, and goes on by what it has read if that is still so:
+//! The lease lasts as long as the node's liveness record is valid, because schema changes wait only
+//! for live nodes. On a busy machine the record can expire without any network failure. Running
+//! statements then wait for the next record, and continue if the catalog has not changed:
 //!
 //! ```text
-//! record 1 ──────────┤ lapsed              ┌ record 2, which says that version v is in use
-//! statement on v ────┤ waits ··············│··┬── goes on
-//!                                          └─ the catalog is read: still v
+//! record 1 ──────────┤ expired             ┌ record 2, which reports version v as in use
+//! statement on v ────┤ waits ··············│··┬── continues
+//!                                          └─ the catalog is read again: still v
 //! ```
 //!
-//! Why that is safe. Others may have gone on without this node from the lapse on, until record 2
-//! was written. Had they changed anything the version would be another one. A node that changes
-//! something later finds record 2, and waits for the statement as if the record had never lapsed.
+//! This is safe. Other nodes may have ignored this node between the expiration and record 2, but
+//! any change of theirs would have raised the version. A later schema change sees record 2 and
+//! waits for the statement as if the record had never expired.
 //!
-//! Invariant: a lease that lapsed is renewed only if all that is bound to it uses the version that
-//! the catalog has.
+//! Invariant: an expired lease is renewed only if every snapshot bound to it has the current
+//! catalog version.
 
 use std::fmt;
 use std::sync::Arc;
@@ -29,21 +29,21 @@ use super::{CatalogData, State};
 use crate::limits::Limits;
 use crate::timer::Timer;
 
-/// A lease that nobody renews any more.
+/// The expiration of a lease that will never be renewed.
 const ENDED: u64 = 0;
 
-/// Until when snapshots may be used.
+/// The deadline for using the catalog snapshots that share this lease.
 pub(super) struct Lease {
-    /// Nanoseconds of the wall clock.
+    /// The expiration, in wall clock nanoseconds.
     until: AtomicU64,
     patience: Option<Patience>,
 }
 
-/// How the caller that needs a lease waits for it to be renewed.
+/// The settings for waiting until an expired lease is renewed.
 struct Patience {
     timer: Arc<dyn Timer>,
     wait: Duration,
-    /// Between two looks.
+    /// The interval between checks.
     pause: Duration,
 }
 
@@ -63,7 +63,7 @@ impl Lease {
         Self { until: AtomicU64::new(until.wall_nanos), patience: Some(patience) }
     }
 
-    /// One that needs no renewal.
+    /// Creates a lease that never expires.
     pub(super) fn for_ever() -> Self {
         Self { until: AtomicU64::new(u64::MAX), patience: None }
     }
@@ -76,7 +76,7 @@ impl Lease {
         self.until.fetch_max(until.wall_nanos, Ordering::AcqRel);
     }
 
-    /// Nobody need wait for it any more.
+    /// Ends the lease for good, so that callers stop waiting for its renewal.
     pub(super) fn end(&self) {
         self.until.store(ENDED, Ordering::Release);
     }
@@ -108,9 +108,9 @@ impl crdb_kv::TxnDeadline for Lease {
 }
 
 impl State {
-    /// Has the current snapshot, and all that runs on it, go on under the present liveness record.
-    /// Not if the catalog, which was read under it and is `data`, is another one by now, nor if
-    /// something that still runs on an older version would go on as well.
+    /// Extends the lease of the current snapshot to the current liveness record, so that its
+    /// statements can continue. Returns false if `data`, the catalog read under that record,
+    /// differs from the snapshot, or if an older snapshot that shares the lease is still in use.
     pub(super) fn carry_over(&mut self, data: &Arc<CatalogData>) -> bool {
         let Some(current) = &self.current else { return false };
         let lease = &current.lease;

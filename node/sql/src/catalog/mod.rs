@@ -1,22 +1,21 @@
-//! The catalog: databases and tables, their versions, and how they change under running statements.
+//! The catalog: a node's cache of all database and table descriptors.
 //!
-//! What it is: a cached snapshot of all descriptors at one catalog version, the account of which
-//! versions statements of this node still use, and the versions of the past that are read (`past`).
-//! What it is not: it changes nothing (`schema` does), and watches nothing by itself; the server
-//! calls [`Catalog::adopt_latest`] and writes [`Catalog::min_version_in_use`] into the node's
-//! liveness record.
+//! It holds a snapshot of the current catalog version, tracks which older versions running
+//! statements still use, and caches historical versions for AS OF SYSTEM TIME (`history`). Changes
+//! are made by `schema`. The catalog does not poll: the server calls [`Catalog::adopt_latest`] and
+//! writes [`Catalog::min_version_in_use`] into the node's liveness record.
 //!
 //! Invariants:
-//! 1. One key, the version record, is written by every change, conditionally on its old value: all
-//!    changes of the catalog are in one order.
-//! 2. A statement pins one snapshot from its first look-up to its last batch; the oldest pinned
-//!    version is what the node reports.
-//! 3. A snapshot may be used only under a liveness record: its deadline is that record's
-//!    expiration. Once a record has lapsed the deadline moves again only when the catalog, read
-//!    under the next record, is still that of the snapshot. A node that was counted out thus cannot
-//!    write by an outdated catalog after it came back, see `lease`.
-//! 4. While a table is offline no statement touches its rows; so no row of the old index is written
-//!    after, and none is lost or comes back by, the switch to the new index.
+//! 1. Every change writes the version record, conditionally on its old value, so catalog changes
+//!    are totally ordered.
+//! 2. A statement pins one snapshot from its first lookup to its last batch. The node reports the
+//!    oldest pinned version.
+//! 3. A snapshot's deadline is the expiration of the node's liveness record. After the record has
+//!    expired, the deadline is extended only if the catalog, read under the next record, is
+//!    unchanged. A node that was considered dead therefore cannot write with a stale catalog when
+//!    it returns; see `lease`.
+//! 4. No statement touches the rows of an offline table. So no row is written to the old index
+//!    after the switch to a new one, and the switch neither loses nor resurrects a row.
 
 mod bootstrap;
 mod desc;
@@ -62,7 +61,7 @@ use crate::timer::Timer;
 pub struct CatalogData {
     /// The record that the version was read from.
     pub record: VersionRecord,
-    /// Its stored bytes, what a change is conditional on.
+    /// The stored bytes of `record`, which a change expects in its conditional put.
     pub(crate) record_bytes: Bytes,
     databases: BTreeMap<String, Arc<DatabaseDesc>>,
     tables: HashMap<u64, Arc<TableDesc>>,
@@ -75,8 +74,8 @@ pub struct CatalogData {
     dropped_databases: BTreeMap<u64, Arc<DatabaseDesc>>,
 }
 
-/// The catalog at one version, as statements use it. As long as it is held the node reports its
-/// version as in use.
+/// The catalog at one version, pinned for a statement. The node reports the version as in use while
+/// the snapshot is held.
 #[derive(Debug)]
 pub struct Snapshot {
     data: Arc<CatalogData>,
@@ -86,11 +85,11 @@ pub struct Snapshot {
 struct State {
     current: Option<Arc<Snapshot>>,
     older: Vec<(u64, Weak<Snapshot>)>,
-    /// That of the present liveness record.
+    /// The lease of the current liveness record.
     lease: Arc<Lease>,
 }
 
-/// The catalog as a node knows it.
+/// A node's cached view of the catalog.
 pub struct Catalog {
     pub(crate) kv: Kv,
     pub(crate) clock: Clock,
@@ -101,41 +100,41 @@ pub struct Catalog {
 }
 
 impl CatalogData {
-    /// The version.
+    /// Returns the catalog version.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.record.version
     }
 
-    /// Databases by name, those under a DROP left out.
+    /// Lists the databases in name order, except those being dropped.
     pub fn databases(&self) -> impl Iterator<Item = &Arc<DatabaseDesc>> {
         self.databases.values().filter(|d| d.state == DescState::Public)
     }
 
-    /// A database by name.
+    /// Finds a database by name, unless it is being dropped.
     #[must_use]
     pub fn database(&self, name: &str) -> Option<&Arc<DatabaseDesc>> {
         self.databases.get(name).filter(|d| d.state == DescState::Public)
     }
 
-    /// A database by name, whatever its state.
+    /// Finds a database by name, in any state.
     pub(crate) fn database_any(&self, name: &str) -> Option<&Arc<DatabaseDesc>> {
         self.databases.get(name)
     }
 
-    /// A table by database and name, whatever its state.
+    /// Finds a table by database and name, in any state.
     #[must_use]
     pub fn table(&self, database: u64, name: &str) -> Option<&Arc<TableDesc>> {
         self.tables.get(self.names.get(&(database, name.to_owned()))?)
     }
 
-    /// A table by id, whatever its state.
+    /// Finds a table by id, in any state.
     #[must_use]
     pub fn table_by_id(&self, id: u64) -> Option<&Arc<TableDesc>> {
         self.tables.get(&id)
     }
 
-    /// Tables of a database by name, those under a DROP left out.
+    /// Lists the tables of a database in name order, except those being dropped.
     pub fn tables(&self, database: u64) -> impl Iterator<Item = &Arc<TableDesc>> {
         self.all_tables(database).filter(|t| t.state != DescState::Dropping)
     }
@@ -147,7 +146,7 @@ impl CatalogData {
             .filter_map(|(_, id)| self.tables.get(id))
     }
 
-    /// Reads all of it.
+    /// Returns the batch that reads the whole catalog.
     fn batch() -> Batch {
         let mut batch = Batch::new();
         batch.get(layout::catalog_version_key());
@@ -162,7 +161,7 @@ impl CatalogData {
         batch
     }
 
-    /// What [`Self::batch`] found; none where there is no catalog.
+    /// Decodes the reply to [`Self::batch`]. Returns `None` if there is no catalog.
     fn decode(reply: &mut Reply) -> Result<Option<Arc<Self>>> {
         let Some(record_bytes) = reply.value(0)? else { return Ok(None) };
         let mut data = Self {
@@ -219,12 +218,12 @@ impl CatalogData {
         self.retained.push(record);
     }
 
-    /// Whether the database `id` has a descriptor, whatever its state.
+    /// Whether the database `id` has a descriptor, in any state.
     pub(crate) fn has_database(&self, id: u64) -> bool {
         self.databases.values().any(|database| database.id == id)
     }
 
-    /// What ranges should be like, by their keys, as the stores go by it.
+    /// Compiles the zone configurations into the span configurations that stores apply.
     #[must_use]
     pub fn span_configs(&self) -> SpanConfigs {
         self.zones.span_configs(self.zone_spans())
@@ -247,17 +246,17 @@ fn damaged_zone(why: impl std::fmt::Display) -> SqlError {
 }
 
 impl Snapshot {
-    /// The descriptors alone, which do not count as in use.
+    /// Returns the descriptors without pinning their version.
     pub(crate) fn data(&self) -> Arc<CatalogData> {
         Arc::clone(&self.data)
     }
 
-    /// What its deadline is read from; it moves on while the node's liveness record is renewed.
+    /// Returns the source of the snapshot's deadline, which advances with each liveness heartbeat.
     pub(crate) fn lease(&self) -> Arc<dyn crdb_kv::TxnDeadline> {
         Arc::<Lease>::clone(&self.lease)
     }
 
-    /// The time after which nothing may be read or written by this snapshot.
+    /// Returns the time after which the snapshot may not be used for reads or writes.
     #[must_use]
     pub fn deadline(&self) -> Timestamp {
         crdb_kv::TxnDeadline::until(&*self.lease)
@@ -273,8 +272,8 @@ impl std::ops::Deref for Snapshot {
 }
 
 impl State {
-    /// Makes `data`, which was read under the present lease, the catalog of new statements. Returns
-    /// whether the version rose.
+    /// Makes `data`, read under the current lease, the catalog for new statements. Returns whether
+    /// the version increased.
     fn adopt(&mut self, data: Arc<CatalogData>) -> bool {
         let version = data.version();
         let before = self.current.as_ref().map_or(0, |s| s.version());
@@ -311,14 +310,14 @@ impl Catalog {
         if state.lease.is_valid_at(self.clock.now().wall_nanos) {
             state.lease.renew(expiration);
         } else {
-            // The record lapsed: others may have gone on without this node. What was read under
-            // the old record keeps its deadline until the catalog was read again.
+            // The record expired, so other nodes may have changed the catalog without waiting for
+            // this one. Existing snapshots keep their old deadline until the catalog is read again.
             state.lease = Arc::new(Lease::new(expiration, &self.timer, &self.limits));
         }
     }
 
-    /// The oldest version that a statement of this node uses or may start with; 0 before the first
-    /// adoption. Belongs into the node's liveness record.
+    /// Returns the oldest version that a statement on this node uses or may start with, or 0 before
+    /// the first adoption. The server publishes it in the node's liveness record.
     #[must_use]
     pub fn min_version_in_use(&self) -> u64 {
         let mut state = self.state.lock();
@@ -327,14 +326,14 @@ impl Catalog {
         state.older.iter().map(|(version, _)| *version).fold(current, u64::min)
     }
 
-    /// The newest version this node knows; 0 before the first adoption.
+    /// Returns the newest version that this node knows, or 0 before the first adoption.
     #[must_use]
     pub fn version(&self) -> u64 {
         self.state.lock().current.as_ref().map_or(0, |s| s.version())
     }
 
-    /// The snapshot a statement runs on. Hold it until the statement's last batch has returned.
-    /// Waits for a liveness record that has lapsed to be valid again.
+    /// Pins the snapshot for a statement, which must hold it until its last batch has returned. If
+    /// the liveness record has expired, waits for its renewal.
     pub async fn pin(&self) -> Result<Arc<Snapshot>> {
         if let Some(snapshot) = self.usable() {
             return Ok(snapshot);
@@ -364,7 +363,7 @@ impl Catalog {
         self.state.lock().lease.is_valid_at(self.clock.wall_nanos())
     }
 
-    /// The current snapshot if it was read under the present liveness record.
+    /// Returns the current snapshot if it was read under the current liveness record.
     fn usable(&self) -> Option<Arc<Snapshot>> {
         let state = self.state.lock();
         let current = state.current.as_ref()?;
@@ -373,14 +372,15 @@ impl Catalog {
         valid.then(|| Arc::clone(current))
     }
 
-    /// The newest version that this node knows, whether or not statements may still use it.
+    /// Returns the newest catalog that this node knows, even if its lease has expired.
     #[must_use]
     pub fn latest(&self) -> Option<Arc<CatalogData>> {
         self.state.lock().current.as_ref().map(|snapshot| snapshot.data())
     }
 
-    /// Reads the catalog if it changed and makes it the one that new statements use. True when this
-    /// node's version rose: then its liveness record is best written at once.
+    /// Reads the catalog if it changed, and makes it the one that new statements use. Returns true
+    /// if the version increased, in which case the caller should heartbeat its liveness record at
+    /// once.
     pub async fn adopt_latest(&self) -> Result<bool> {
         loop {
             let (lease, known) = {
@@ -389,15 +389,15 @@ impl Catalog {
             };
             let data = self.read(known).await?;
             let mut state = self.state.lock();
-            // A lease that began during the read does not vouch for it. The first heartbeat of
-            // every node begins one, so the caller would often stay without any catalog.
+            // A lease that began during the read does not cover it, so read again. Returning would
+            // often leave the node without a catalog, because its first heartbeat begins a lease.
             if Arc::ptr_eq(&lease, &state.lease) {
                 return Ok(state.adopt(data));
             }
         }
     }
 
-    /// The catalog at its newest version; `known` if nothing changed.
+    /// Reads the newest catalog version. Returns `known` if nothing changed.
     async fn read(&self, known: Option<Arc<CatalogData>>) -> Result<Arc<CatalogData>> {
         let missing = || {
             SqlError::new(SqlState::OBJECT_NOT_IN_STATE, "the cluster has no catalog")

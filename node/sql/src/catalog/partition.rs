@@ -1,7 +1,7 @@
-//! The partitions of a primary index: names for parts of its key space.
+//! The partitions of a primary index, which are named parts of its key space.
 //!
-//! What it is: the part of a table descriptor that lists the partitions, and the mapping from keys
-//! to partitions. What it is not: a partition moves no data. A zone configuration on it does.
+//! This module has the part of a table descriptor that lists the partitions, and the mapping from
+//! keys to partitions. A partition alone moves no data; a zone configuration on it does.
 //!
 //! When the partition columns do not lead the declared primary key, they are *implicit*: the stored
 //! key is the implicit columns followed by the declared key.
@@ -30,13 +30,13 @@ use prost::{Enumeration, Message};
 use super::{KeyColumn, TableDesc};
 use crate::encoding::encode_key_datum;
 
-/// The partitions of a table; none if it is not partitioned.
+/// The partitions of a table. Empty if the table is not partitioned.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Partitioning {
-    /// In the order of their declaration, each before its subpartitions.
+    /// The partitions in declaration order, each before its subpartitions.
     #[prost(message, repeated, tag = "1")]
     pub(crate) partitions: Vec<Partition>,
-    /// How many leading columns of the stored key are implicit.
+    /// The number of leading columns of the stored key that are implicit.
     #[prost(uint32, tag = "2")]
     pub(crate) implicit_columns: u32,
     /// The listed values of the implicit columns, key-encoded and sorted.
@@ -50,15 +50,15 @@ pub struct Partitioning {
 /// A partition or subpartition.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(crate) struct Partition {
-    /// Its number among the subzones of the table.
+    /// The partition's subzone number within the table.
     #[prost(uint32, tag = "1")]
     pub(crate) id: u32,
     #[prost(string, tag = "2")]
     pub(crate) name: String,
-    /// The partition that it subdivides.
+    /// The parent partition, if this is a subpartition.
     #[prost(uint32, optional, tag = "3")]
     pub(crate) parent: Option<u32>,
-    /// The position of its first column in the stored key.
+    /// The position of the partition's first column in the stored key.
     #[prost(uint32, tag = "4")]
     pub(crate) first_column: u32,
     /// Whether `tuples` are the two bounds of a range rather than a list.
@@ -66,7 +66,7 @@ pub(crate) struct Partition {
     pub(crate) is_range: bool,
     #[prost(message, repeated, tag = "6")]
     pub(crate) tuples: Vec<Tuple>,
-    /// The constraints that `sql.partition.auto_zones` set for it.
+    /// The constraints that `sql.partition.auto_zones` set for the partition.
     #[prost(string, optional, tag = "7")]
     pub(crate) auto_constraints: Option<String>,
 }
@@ -84,7 +84,7 @@ pub(crate) struct Tuple {
     pub(crate) texts: Vec<String>,
 }
 
-/// What follows the constants of a tuple.
+/// The keyword that follows the constants of a tuple.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
 pub(crate) enum Tail {
@@ -95,12 +95,12 @@ pub(crate) enum Tail {
 }
 
 impl Tuple {
-    /// The keys under `prefix` that continue with the constants.
+    /// Returns the span of keys that start with `prefix` followed by the constants.
     fn span(&self, prefix: &[u8]) -> Span {
         layout::prefix_span(&[prefix, &self.constants.concat()].concat())
     }
 
-    /// The key under `prefix` that this bound of a range stands for.
+    /// Returns the key under `prefix` for this bound of a range partition.
     pub(crate) fn bound(&self, prefix: &[u8]) -> Key {
         let span = self.span(prefix);
         if self.tail() == Tail::Max { span.end } else { span.start }
@@ -113,13 +113,13 @@ impl Tuple {
 }
 
 impl Partition {
-    /// Its values as SQL: `('a'), ('b')` or `(1) TO (5)`.
+    /// Formats the partition's values as SQL: `('a'), ('b')` or `(1) TO (5)`.
     pub(crate) fn values_sql(&self) -> String {
         let tuples: Vec<String> = self.tuples.iter().map(Tuple::sql).collect();
         tuples.join(if self.is_range { " TO " } else { ", " })
     }
 
-    /// The names of its columns, separated by commas.
+    /// Returns the names of the partition's columns, separated by commas.
     pub(crate) fn column_names(&self, table: &TableDesc) -> String {
         let width = self.tuples.first().map_or(0, |tuple| tuple.texts.len());
         table.column_names(table.primary.key.iter().skip(self.first_column as usize).take(width))
@@ -127,12 +127,12 @@ impl Partition {
 }
 
 impl Partitioning {
-    /// The partition with an id.
+    /// Finds a partition by id.
     pub(crate) fn get(&self, id: u32) -> Option<&Partition> {
         self.partitions.iter().find(|partition| partition.id == id)
     }
 
-    /// The partition with a name.
+    /// Finds a partition by name.
     pub(crate) fn find(&self, name: &str) -> Option<&Partition> {
         self.partitions.iter().find(|partition| partition.name == name)
     }
@@ -164,9 +164,9 @@ impl Partitioning {
     }
 }
 
-/// The partition of each key, while it is being computed.
+/// A map from keys to partitions, under construction.
 struct PartitionMap<'a> {
-    /// Each entry holds from its key up to the next entry.
+    /// The partition that applies from each key up to the next entry.
     starts: BTreeMap<Key, Option<&'a Partition>>,
     /// The partitions that have subpartitions.
     subdivided: BTreeSet<u32>,
@@ -211,7 +211,7 @@ impl TableDesc {
             || self.primary.partitioning.prefixes.binary_search(&prefix.into()).is_ok()
     }
 
-    /// Every sequence of bytes that may precede a declared key, in key order.
+    /// Returns every prefix under which a declared key may be stored, in key order.
     pub(crate) fn declared_key_prefixes(&self) -> Vec<Vec<u8>> {
         let index = layout::index_prefix(self.id, self.primary.id);
         if !self.is_implicitly_partitioned() {

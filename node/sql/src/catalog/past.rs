@@ -1,22 +1,22 @@
-//! The catalog as it was: what statements of the past are analyzed by.
+//! A cache of historical catalog versions, for analyzing AS OF SYSTEM TIME statements.
 //!
-//! What it is: a few catalog versions, each with the span of time in which it is known to have been
-//! the newest one. What it is not: it does not decide which time is read at (`session::as_of`), and
-//! nothing of it counts as in use: what was true at a timestamp stays true.
+//! Each cached version has the time interval in which it is known to have been current. The read
+//! timestamp is chosen in `session::as_of`. Historical versions never count as in use, because the
+//! state at a past timestamp cannot change.
 //!
 //! ```text
-//! poll of the present ── the record is the same at ts ──▶ widen its span up to ts
-//! read at ts ─┬─ ts within a span ──────────────────────▶ that version, nothing is read
-//!             ├─ the record at ts is of a known version ▶ widen its span to ts
-//!             └─ else ──────────────────────────────────▶ read all descriptors at ts
+//! regular poll ── the version record is unchanged at ts ──▶ extend its interval up to ts
+//! read at ts ─┬─ ts is within an interval ────────────────▶ use that version, read nothing
+//!             ├─ the record at ts is of a cached version ─▶ extend its interval to ts
+//!             └─ otherwise ───────────────────────────────▶ read all descriptors at ts
 //! ```
 //!
 //! Invariants:
-//! 1. Versions only rise: what was the newest version at two timestamps was so all the time
+//! 1. Versions only increase, so a version that was current at two timestamps was current in
 //!    between.
-//! 2. A table that was being truncated, or got a new primary key, had its old rows until the step
-//!    that brought it back: at that time it is read as before. Such a version gets a number of its
-//!    own, so that no statement of the present takes a plan that was made for it.
+//! 2. A table that was offline for a TRUNCATE or a new primary key kept its old rows until it came
+//!    back online, so historical reads treat it as public. Such a version gets a distinct number,
+//!    so that no current statement reuses a plan made for it.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ use super::lease::Lease;
 use super::{Catalog, CatalogData, DescState, Snapshot, TableDesc};
 use crate::kv::Batch;
 
-/// Marks a version in which something is readable that was offline when it was the present.
+/// The bit that marks a historical version in which offline tables were made readable.
 const AS_READ_LATER: u64 = 1 << 63;
 
 struct Known {
@@ -38,23 +38,22 @@ struct Known {
     until: Timestamp,
 }
 
-/// What a node knows of former versions.
+/// A node's LRU cache of historical catalog versions.
 pub(super) struct Past {
-    /// The one used last comes last.
+    /// The cached versions, least recently used first.
     known: Mutex<Vec<Known>>,
-    /// How many are kept.
+    /// The maximum number of cached versions.
     most: usize,
-    /// The past may be read for ever.
+    /// A lease that never expires, shared by all historical snapshots.
     lease: Arc<Lease>,
 }
 
 impl Past {
-    /// Nothing is known; `most` versions are kept.
     pub(super) fn new(most: usize) -> Self {
         Self { known: Mutex::default(), most, lease: Arc::new(Lease::for_ever()) }
     }
 
-    /// The version that was the newest at `at`, if that is known.
+    /// Returns the version that was current at `at`, if it is cached.
     fn find(&self, at: Timestamp) -> Option<Arc<Snapshot>> {
         let mut known = self.known.lock();
         let place = known.iter().rposition(|k| k.from <= at && at <= k.until)?;
@@ -64,13 +63,13 @@ impl Past {
         Some(snapshot)
     }
 
-    /// The version of a stored record, if it is known.
+    /// Returns the cached version that has this stored version record.
     fn of_record(&self, record: &[u8]) -> Option<Arc<CatalogData>> {
         let known = self.known.lock();
         known.iter().find(|k| k.snapshot.record_bytes == record).map(|k| k.snapshot.data())
     }
 
-    /// Takes note that a version was the newest at `at`.
+    /// Records that a version was current at `at`.
     pub(super) fn confirm(&self, data: &Arc<CatalogData>, at: Timestamp) -> Arc<Snapshot> {
         let mut known = self.known.lock();
         if let Some(found) = known.iter_mut().find(|k| k.snapshot.record_bytes == data.record_bytes)
@@ -89,7 +88,7 @@ impl Past {
     }
 }
 
-/// A version with the tables that were offline in it.
+/// Returns the version with its offline tables made public.
 fn as_read_later(data: &Arc<CatalogData>) -> Arc<CatalogData> {
     if data.tables.values().all(|table| table.state != DescState::Offline) {
         return Arc::clone(data);
@@ -118,7 +117,7 @@ fn as_read_later(data: &Arc<CatalogData>) -> Arc<CatalogData> {
 }
 
 impl Catalog {
-    /// The catalog at a time in the past.
+    /// Returns the catalog as of a past timestamp.
     pub(crate) async fn at(&self, as_of: AsOf) -> Result<Arc<Snapshot>> {
         if let Some(snapshot) = self.past.find(as_of.timestamp) {
             return Ok(snapshot);
@@ -144,7 +143,7 @@ impl Catalog {
         Ok(self.past.confirm(&data, as_of.timestamp))
     }
 
-    /// The number of the version that was the newest at a time in the past, if that is known.
+    /// Returns the number of the version that was current at `at`, if it is cached.
     pub(crate) fn version_at(&self, at: Timestamp) -> Option<u64> {
         self.past.find(at).map(|snapshot| snapshot.version())
     }
@@ -241,7 +240,7 @@ mod tests {
             [Some(DescState::Public), Some(DescState::Public), Some(DescState::Dropping)]
         );
         assert_ne!(snapshot.version(), data.version());
-        // It is found again by what is stored.
+        // The stored record still identifies the version.
         let again = past.of_record(&data.record_bytes).map(|found| found.version());
         assert_eq!(again, Some(snapshot.version()));
         assert!(Arc::ptr_eq(&past.confirm(&data, at(20)), &snapshot));

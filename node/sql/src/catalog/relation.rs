@@ -1,4 +1,4 @@
-//! Relations as statements and `pg_catalog` name them.
+//! Names and OIDs of relations, as statements and `pg_catalog` use them.
 
 use std::sync::Arc;
 
@@ -8,20 +8,20 @@ use crdb_value::{SqlError, SqlState, SqlType};
 
 use super::{CatalogData, TableDesc};
 
-/// Indexes get the id of their table with this bit.
+/// The bit that turns a table's OID into the OID of its primary index.
 const INDEX_BIT: u32 = 1 << 30;
 
-/// A table whose rows are computed, as a plan names it.
+/// A plan's reference to a virtual table.
 #[derive(Clone, Debug)]
 pub(crate) struct VirtualDesc {
-    /// The database whose objects it lists.
+    /// The database whose objects the table lists.
     pub(crate) database: String,
     pub(crate) schema: &'static str,
     pub(crate) name: &'static str,
     pub(crate) columns: &'static [(&'static str, SqlType)],
 }
 
-/// A table named by a statement: database id, name and how messages call it.
+/// A table name from a statement: the database id, the name, and its form in messages.
 #[derive(Clone, Debug)]
 pub(crate) struct TableName {
     pub(crate) database: u64,
@@ -37,7 +37,7 @@ pub(crate) fn index_oid(table: &TableDesc) -> u32 {
     table.oid() | INDEX_BIT
 }
 
-/// The statement that would create a table's primary index.
+/// Returns the CREATE INDEX statement for a table's primary index.
 pub(crate) fn index_definition(database: &str, table: &TableDesc) -> String {
     format!(
         "CREATE UNIQUE INDEX {} ON {}.{PUBLIC}.{} USING btree ({})",
@@ -63,7 +63,7 @@ pub(crate) fn key_list(table: &TableDesc) -> String {
 }
 
 impl CatalogData {
-    /// The table whose primary index has an object id.
+    /// Finds a table by the OID of its primary index.
     pub(crate) fn indexed_table(&self, index: u32) -> Option<&Arc<TableDesc>> {
         self.table_by_id(u64::from(index ^ INDEX_BIT)).filter(|table| index_oid(table) == index)
     }
@@ -73,6 +73,6 @@ impl CatalogData {
 pub(crate) struct NewTable {
     pub(crate) database: u64,
     pub(crate) if_not_exists: bool,
-    /// Descriptor without id and version.
+    /// The descriptor, without id and version.
     pub(crate) desc: TableDesc,
 }

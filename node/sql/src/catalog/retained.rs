@@ -1,15 +1,16 @@
-//! Retained keys: rows that no statement can reach, and that still obey their zone configuration.
+//! Retained keys: rows that no statement can reach but that still obey their zone configuration.
 //!
 //! A schema change leaves rows behind in a dropped table, in the old index of a rewritten table, or
-//! under a partition value that is gone. While it copies rows, it also fills an index that is not
-//! the table's yet. A [`Retained`] record gives such keys the same [`ZoneObject`]s as live ones, so
-//! stores and reports need not tell them apart. `schema::retention` writes and removes the records.
+//! under a removed partition value. While it copies rows, it also fills an index that is not yet
+//! the table's. A [`Retained`] record maps such keys to the same zone objects as live keys, so
+//! stores and reports treat both alike. `schema::retention` writes and removes the records.
 //!
 //! Invariants:
 //! 1. The zone configurations of a dropped table or database stay stored while a record needs them.
-//! 2. If the table lives on, a record has private copies of the partitions' configurations, under
-//!    numbers of their own: a partition that keeps its name may come to mean other rows.
-//! 3. The partitions of a live table come before every record, and a newer record before an older.
+//! 2. If the table still exists, a record has private copies of the partitions' configurations
+//!    under new ids, because a partition that keeps its name may later cover other rows.
+//! 3. The partitions of a live table take precedence over every record, and a newer record over an
+//!    older one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,19 +22,20 @@ use crdb_value::Result;
 use super::desc::{damaged, decode, encode};
 use super::{CatalogData, Descriptor, TableDesc, ZoneObject};
 
-/// The record of some keys of one table that are retained until their rows are collected.
+/// A record of keys of one table that are retained until their rows are garbage collected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Retained {
-    /// Rises with the age of the catalog.
+    /// The record's id. Newer records have higher ids.
     pub(crate) id: u64,
-    /// The table as the keys belong to it, without its columns. With implicit partition columns,
-    /// only the keys under its listed prefixes are meant.
+    /// The descriptor under which the keys were written, without its columns. With implicit
+    /// partition columns, the record covers only the keys under the listed prefixes.
     pub(crate) table: Arc<TableDesc>,
-    /// The name of the table's database, which may be gone.
+    /// The name of the table's database, which may have been dropped.
     pub(crate) database_name: String,
-    /// Whether the table was dropped. If not, only the keys of its partitions are meant.
+    /// Whether the table was dropped. If not, the record covers only the keys of its partitions.
     pub(crate) whole_table: bool,
-    /// The wall time until which a copy may add rows, so that empty keys prove nothing.
+    /// The wall time until which a copy may still add rows. Before then, an empty span cannot be
+    /// released.
     pub(crate) writable_until: u64,
 }
 
@@ -56,7 +58,7 @@ impl Retained {
     /// The value of `writable_until` while rows are being copied to the keys.
     pub(crate) const COPYING: u64 = u64::MAX;
 
-    /// The stored form, which needs `Version::CLEANUP`.
+    /// Encodes the record for storage, which needs `Version::CLEANUP`.
     pub(crate) fn encode(&self) -> Bytes {
         encode(&WireRetained {
             id: self.id,
@@ -78,15 +80,15 @@ impl Retained {
     }
 }
 
-/// The innermost object that some keys belong to.
+/// The innermost zone object that a span of keys belongs to.
 #[derive(Clone, Debug)]
 pub(crate) struct KeyOwner<'a> {
     pub(crate) object: ZoneObject,
-    /// The record that retains the keys, unless a live table has them.
+    /// The record that retains the keys, or `None` if they belong to a live table.
     pub(crate) retained: Option<&'a Retained>,
 }
 
-/// Each entry holds from its key up to the next entry.
+/// A map in which each owner applies from its key up to the next entry.
 #[derive(Default)]
 struct Owners<'a>(BTreeMap<Key, Option<KeyOwner<'a>>>);
 

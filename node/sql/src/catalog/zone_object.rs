@@ -17,7 +17,7 @@ use super::partition::Partition;
 use super::{CatalogData, DatabaseDesc, DescState, TableDesc};
 use crate::catalog::undefined_table;
 
-/// What can have a zone configuration.
+/// An object that can have a zone configuration.
 #[derive(Clone, Debug)]
 pub(crate) enum ZoneObject {
     /// A built-in zone.
@@ -41,27 +41,27 @@ pub enum ZoneName {
     Database(String),
     /// A table.
     Table {
-        /// Its database.
+        /// The name of the table's database.
         database: String,
-        /// Its own name.
+        /// The table name.
         name: String,
     },
     /// An index.
     Index {
-        /// The database of its table.
+        /// The name of the table's database.
         database: String,
-        /// Its table.
+        /// The table name.
         table: String,
-        /// Its own name.
+        /// The index name.
         name: String,
     },
     /// A partition of a primary index.
     Partition {
-        /// The database of its table.
+        /// The name of the table's database.
         database: String,
-        /// Its table.
+        /// The table name.
         table: String,
-        /// Its own name.
+        /// The partition name.
         name: String,
     },
 }
@@ -109,7 +109,7 @@ impl ZoneObject {
         whole.into_iter().chain(Self::partitions(table))
     }
 
-    /// Everything that has a configuration of its own.
+    /// Lists every object that has its own zone configuration.
     pub(crate) fn configured(catalog: &CatalogData) -> Vec<Self> {
         let mut objects = NamedZone::ALL.map(Self::Named).to_vec();
         for database in catalog.databases() {
@@ -120,7 +120,7 @@ impl ZoneObject {
         objects
     }
 
-    /// The table that it is, or is a part of.
+    /// Returns the table that this object is or belongs to.
     pub(crate) fn table(&self) -> Option<&Arc<TableDesc>> {
         match self {
             Self::Named(_) | Self::Database(_) => None,
@@ -128,7 +128,7 @@ impl ZoneObject {
         }
     }
 
-    /// The partition, if it is one.
+    /// Returns the partition, if the object is a partition.
     pub(crate) fn partition(&self) -> Option<&Partition> {
         if let Self::Partition(table, id) = self {
             table.primary.partitioning.get(*id)
@@ -137,12 +137,12 @@ impl ZoneObject {
         }
     }
 
-    /// Whether it is a part of a table.
+    /// Whether the object is an index or a partition.
     pub(crate) fn is_subzone(&self) -> bool {
         matches!(self, Self::Index(_) | Self::Partition(..))
     }
 
-    /// The object and those it inherits from.
+    /// Returns the inheritance path of the object.
     pub(crate) fn path(&self) -> ZonePath {
         match self {
             Self::Named(zone) => ZonePath::named(*zone),
@@ -156,7 +156,7 @@ impl ZoneObject {
         }
     }
 
-    /// The innermost object around this one, or this one itself, that has a configuration.
+    /// Returns the nearest object with a configuration, starting from this one and going outwards.
     pub(crate) fn governing(&self, catalog: &CatalogData) -> Self {
         if catalog.zones.is_configured(self.path().id()) {
             return self.clone();
@@ -176,7 +176,6 @@ impl ZoneObject {
         outer.governing(catalog)
     }
 
-    /// Its exact name.
     pub(crate) fn name(&self, catalog: &CatalogData) -> ZoneName {
         let database = self.table().and_then(|table| catalog.database_of(table));
         let database = database.map(|it| it.name.clone()).unwrap_or_default();
@@ -194,7 +193,7 @@ impl ZoneObject {
         }
     }
 
-    /// Its fully qualified name in statements, such as `TABLE d.public.t`.
+    /// Returns the object's fully qualified name in SQL, such as `TABLE d.public.t`.
     pub(crate) fn shown(&self, catalog: &CatalogData) -> String {
         let qualified = |database: &str, table: &str| {
             format!("{}.{PUBLIC}.{}", quote_ident(database), quote_ident(table))
@@ -234,7 +233,7 @@ impl ZoneObject {
 }
 
 impl ZoneName {
-    /// The object of this name.
+    /// Resolves the name to its object.
     pub(crate) fn find(&self, catalog: &CatalogData) -> Result<ZoneObject> {
         let database = |name: &str| catalog.database(name).ok_or_else(|| undefined_database(name));
         let table_of = |of: &str, name: &str| {
@@ -255,7 +254,7 @@ impl ZoneName {
 }
 
 impl CatalogData {
-    /// The keys of a table, by its exact name.
+    /// Returns the key span of a table, found by its exact name.
     ///
     /// # Errors
     /// There is no such database or table.
@@ -265,14 +264,14 @@ impl CatalogData {
         Ok(layout::table_span(table.id))
     }
 
-    /// The database of a live or retained table, whatever its state.
+    /// Returns the database of a live or retained table, in any state.
     pub(crate) fn database_of(&self, table: &TableDesc) -> Option<&Arc<DatabaseDesc>> {
         let found = self.databases.values().find(|database| database.id == table.database);
         found.or_else(|| self.dropped_databases.get(&table.database))
     }
 
-    /// The keys that `RANGE default` does not govern, as sorted and disjoint spans, each with the
-    /// path of the object whose configuration does.
+    /// Returns the sorted, disjoint spans that `RANGE default` does not govern, each with the path
+    /// of the object that governs it.
     #[must_use]
     pub fn zone_spans(&self) -> Vec<(Span, ZonePath)> {
         let named = |zone: NamedZone| Some((zone.span()?, ZonePath::named(zone)));
@@ -285,7 +284,7 @@ impl CatalogData {
     }
 }
 
-/// The error that a client gets for a zone configuration that is refused.
+/// Converts the rejection of a zone configuration into a SQL error.
 pub(crate) fn zone_error(error: ZoneError) -> SqlError {
     let code = match &error {
         ZoneError::Invalid(_) => SqlState::CHECK_VIOLATION,

@@ -1,8 +1,8 @@
-//! Order-preserving bytes of decimals and intervals: what the key primitives do not cover.
+//! Order-preserving key encodings of decimals and intervals, which `crdb_keys` does not provide.
 //!
-//! A decimal is a class byte (minus infinity, negative, zero, positive, infinity; NaN first), the
-//! exponent of its first digit, and its digits in pairs, each as 1 to 100 so that a byte 0 can end
-//! them. Negative ones are complemented.
+//! A decimal is a class byte (NaN, minus infinity, negative, zero, positive, infinity), the
+//! exponent of its first digit, and its digits in pairs. Each pair is a byte from 1 to 100, so that
+//! 0 can terminate them. The bytes of negative numbers are complemented.
 
 use bigdecimal::num_bigint::Sign;
 use crdb_value::{Decimal, Interval};
@@ -38,7 +38,7 @@ pub(super) fn encode(out: &mut Vec<u8>, value: &Decimal) {
     for pair in digits.as_bytes().chunks(2) {
         let tens = pair.first().map_or(0, |b| b - b'0');
         let ones = pair.get(1).map_or(0, |b| b - b'0');
-        // From 1 to 100: never 0, the end mark.
+        // From 1 to 100, because 0 is the terminator.
         out.push(tens * 10 + ones + 1);
     }
     out.push(0);
@@ -49,7 +49,8 @@ pub(super) fn encode(out: &mut Vec<u8>, value: &Decimal) {
     }
 }
 
-/// How many bytes the decimal at the start of `input` has; `flip` for complemented bytes.
+/// Returns the length of the encoded decimal at the start of `input`. Set `flip` if its bytes are
+/// complemented.
 pub(super) fn length(input: &[u8], flip: bool) -> Option<usize> {
     let mask = if flip { 0xff } else { 0 };
     let class = input.first()? ^ mask;
@@ -64,7 +65,7 @@ pub(super) fn length(input: &[u8], flip: bool) -> Option<usize> {
     }
 }
 
-/// Appends an interval by its length.
+/// Appends an interval, ordered by its total duration.
 pub(super) fn encode_interval(out: &mut Vec<u8>, value: Interval) {
     let ordered = value.comparable().cast_unsigned() ^ (1 << 127);
     out.extend(ordered.to_be_bytes());

@@ -1,4 +1,4 @@
-//! One column of a key.
+//! The encoding of one key column.
 
 use crdb_keys::encoding as prim;
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
@@ -11,7 +11,7 @@ const INTERVAL_ASC: u8 = 0x1a;
 const INTERVAL_DESC: u8 = 0x1b;
 const INTERVAL_BYTES: usize = 16;
 
-/// Whether values of a type may stand in a key.
+/// Whether a type can be used in a key.
 pub(crate) fn is_key_type(ty: SqlType) -> bool {
     !matches!(
         ty.vector_as_array(),
@@ -19,12 +19,12 @@ pub(crate) fn is_key_type(ty: SqlType) -> bool {
     )
 }
 
-/// Whether a key does not hold values of a type exactly.
+/// Whether the key encoding of a type is lossy, so that the row's value must store it too.
 pub(super) fn is_composite(ty: SqlType) -> bool {
     matches!(ty, SqlType::Numeric | SqlType::Float4 | SqlType::Float8 | SqlType::Interval)
 }
 
-/// The error of a key that does not decode.
+/// Returns the error for a stored row that cannot be decoded.
 pub(super) fn corrupt(why: impl std::fmt::Display) -> SqlError {
     SqlError::new(SqlState::DATA_CORRUPTED, format!("a stored row is damaged: {why}"))
 }
@@ -63,7 +63,7 @@ pub(crate) fn encode_key_datum(out: &mut Vec<u8>, value: &Datum, descending: boo
             decimal::encode_interval(out, *v);
             flip(out, start, descending);
         }
-        // Refused as key columns by CREATE TABLE; a spelling of their own keeps this total.
+        // CREATE TABLE rejects these as key columns. Any encoding keeps the function total.
         Datum::Json(_) | Datum::Array(_) | Datum::Record(_) => {
             bytes(out, format!("{value:?}").as_bytes());
         }
@@ -78,8 +78,8 @@ fn flip(out: &mut [u8], start: usize, descending: bool) {
     }
 }
 
-/// Reads a value of a key column. A composite one comes back as NULL: its exact value is in the
-/// row's value.
+/// Decodes a key column. A composite value decodes as NULL, because its exact form is in the row's
+/// value.
 pub(super) fn decode_key_datum(input: &mut &[u8], ty: SqlType, descending: bool) -> Result<Datum> {
     if prim::decode_null(input) {
         return Ok(Datum::Null);

@@ -1,13 +1,14 @@
-//! How rows become keys and values.
+//! The encoding of rows as keys and values.
 //!
-//! Key: `/Table/<id>/<index>/<key columns>/0`. Value: a version byte, then for each column that is
-//! not NULL its id as the difference to the one before, a type tag and a payload. A key column is
-//! in the value too when its key does not hold it exactly (`1.0` and `1.00` are one key).
+//! The key is `/Table/<id>/<index>/<key columns>/0`. The value is a version byte followed, for each
+//! non-NULL column, by the delta of its id from the previous one, a type tag and a payload. A key
+//! column is also stored in the value if its key encoding is lossy (`1.0` and `1.00` have the same
+//! key).
 //!
 //! Invariants:
-//! 1. Keys sort like the values of their columns, NULL first (last where descending), and no key of
-//!    a table is a prefix of another.
-//! 2. What is written reads back the same; a damaged value is an error, never a panic.
+//! 1. Keys sort like the values of their columns, NULL first (last if descending), and no key of a
+//!    table is a prefix of another.
+//! 2. Encoding and decoding round-trip. A corrupt value is an error, never a panic.
 
 mod decimal;
 mod key;

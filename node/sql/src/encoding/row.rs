@@ -1,4 +1,4 @@
-//! Whole rows: keys and values of a table's primary index.
+//! The encoding of whole rows as keys and values of a table's primary index.
 
 use bytes::Bytes;
 use crdb_keys::{Key, encoding as prim, layout};
@@ -11,17 +11,17 @@ use crate::limits::Limits;
 
 /// First byte of a row's value.
 const VERSION: u8 = 1;
-/// The column family, of which there is one.
+/// The id of the only column family.
 const FAMILY: u64 = 0;
-/// Characters that an error shows of each value of a key that is too long, or whose row is.
+/// The number of characters of each key column that an error about an oversized key or row shows.
 const SHOWN_CHARS: usize = 100;
 
-/// The key of a row; `row` has a value for every column.
+/// Encodes the key of a row. `row` has a value for every column.
 pub(crate) fn encode_row_key(table: &TableDesc, row: &[Datum]) -> Key {
     finish_key(layout::index_prefix(table.id, table.primary.id), &table.primary.key, row)
 }
 
-/// The end of the key of a row: what follows the implicit partition columns.
+/// Encodes the part of a row's key that follows the implicit partition columns.
 pub(crate) fn encode_declared_key(table: &TableDesc, row: &[Datum]) -> Key {
     finish_key(Vec::new(), table.declared_key(), row)
 }
@@ -36,7 +36,7 @@ fn finish_key(mut key: Vec<u8>, parts: &[KeyColumn], row: &[Datum]) -> Key {
     key.into()
 }
 
-/// The value of a row; `row` has a value for every column.
+/// Encodes the value of a row. `row` has a value for every column.
 pub(crate) fn encode_row_value(table: &TableDesc, row: &[Datum]) -> Bytes {
     let mut out = Vec::with_capacity(16 + row.len() * 8);
     out.push(VERSION);
@@ -53,7 +53,7 @@ pub(crate) fn encode_row_value(table: &TableDesc, row: &[Datum]) -> Bytes {
     out.into()
 }
 
-/// Shows the key of a row, as `(a, b)=(1, 2)`; of long values the beginning, if `most` says so.
+/// Formats key columns as `(a, b)=(1, 2)`, truncating each value to `most` characters.
 fn key_text(
     table: &TableDesc,
     parts: &[KeyColumn],
@@ -77,12 +77,12 @@ fn key_text(
     format!("({})=({})", names.join(", "), values.join(", "))
 }
 
-/// Shows the key of a row, as `(a, b)=(1, 2)`.
+/// Formats the declared key of a row as `(a, b)=(1, 2)`.
 pub(crate) fn shown_key(table: &TableDesc, row: &[Datum], format: &FormatSettings) -> String {
     key_text(table, table.declared_key(), row, format, usize::MAX)
 }
 
-/// Shows the implicit partition columns of a row in the same way.
+/// Formats the implicit partition columns of a row as `(a, b)=(1, 2)`.
 pub(crate) fn shown_implicit_key(
     table: &TableDesc,
     row: &[Datum],
@@ -91,7 +91,7 @@ pub(crate) fn shown_implicit_key(
     key_text(table, table.implicit_key(), row, format, SHOWN_CHARS)
 }
 
-/// The key of a row to be written; 54000 if it is too long.
+/// Encodes the key of a row to be written. Fails with 54000 if it is too long.
 pub(crate) fn checked_row_key(
     limits: &Limits,
     table: &TableDesc,
@@ -106,7 +106,8 @@ pub(crate) fn checked_row_key(
     Err(too_large("primary key of table", bytes, table, row, format))
 }
 
-/// The value of a row to be written under its key; 54000 if they are too large together.
+/// Encodes the value of a row to be written. Fails with 54000 if key and value together are too
+/// large.
 pub(crate) fn checked_row_value(
     limits: &Limits,
     table: &TableDesc,
@@ -137,7 +138,7 @@ fn too_large(
     .with_table(&table.name)
 }
 
-/// Reads the values of the key columns of a stored key, in key order; composite ones are NULL.
+/// Decodes the columns of a stored key, in key order. Composite values decode as NULL.
 pub(super) fn decode_key_values(
     table: &TableDesc,
     key: &[u8],
@@ -158,13 +159,13 @@ pub(super) fn decode_key_values(
     Ok(())
 }
 
-/// Whether keys of a table hold the values of their columns exactly.
+/// Whether all key columns of a table can be decoded exactly from its keys.
 pub(crate) fn has_exact_keys(table: &TableDesc) -> bool {
     let ty = |column: usize| table.columns.get(column).map(|column| column.spec.ty);
     table.primary.key.iter().all(|part| ty(part.column).is_some_and(|ty| !is_composite(ty)))
 }
 
-/// The row of a stored key, without the other columns.
+/// Decodes a stored key into a row whose other columns are NULL.
 pub(crate) fn decode_row_key(table: &TableDesc, key: &[u8]) -> Result<Row> {
     let mut row = vec![Datum::Null; table.columns.len()];
     decode_key_values(table, key, |column, datum| {
@@ -175,17 +176,17 @@ pub(crate) fn decode_row_key(table: &TableDesc, key: &[u8]) -> Result<Row> {
     Ok(row)
 }
 
-/// Reads rows of one table, only the columns that are asked for.
+/// A decoder for selected columns of one table's rows.
 #[derive(Debug)]
 pub(crate) struct RowDecoder<'a> {
     table: &'a TableDesc,
-    /// By position in the table: whether the column is wanted.
+    /// Whether each column of the table is needed, by position.
     wanted: &'a [bool],
     key_wanted: bool,
 }
 
 impl<'a> RowDecoder<'a> {
-    /// A reader of the columns for which `wanted` is true; the others come back as NULL.
+    /// Creates a decoder for the columns for which `wanted` is true. The others decode as NULL.
     pub(crate) fn new(table: &'a TableDesc, wanted: &'a [bool]) -> Self {
         let key_wanted =
             table.primary.key.iter().any(|k| wanted.get(k.column).copied().unwrap_or(false));
@@ -199,7 +200,7 @@ impl<'a> RowDecoder<'a> {
         Ok(row)
     }
 
-    /// Reads one row into the memory of another one, whose values go.
+    /// Decodes one row into `row`, reusing its allocation.
     pub(crate) fn decode_into(&self, row: &mut Row, key: &[u8], value: &[u8]) -> Result<()> {
         let table = self.table;
         row.clear();

@@ -1,4 +1,4 @@
-//! Properties of keys and values.
+//! Property tests of the key and value encodings.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use super::value::{put_datum, skip_datum, take_datum};
 use super::{RowDecoder, encode_row_key};
 use crate::catalog::{ColumnDesc, DescState, IndexDesc, KeyColumn, TableDesc};
 
-/// Values of one type that may stand in a key.
+/// Generates several values of one type that can be used in a key.
 fn key_values() -> impl Strategy<Value = (SqlType, Vec<Datum>)> {
     let many = |ty: SqlType, one: BoxedStrategy<Datum>| {
         let one = prop_oneof![1 => Just(Datum::Null), 9 => one];
@@ -154,7 +154,7 @@ proptest! {
         let mut full = crdb_keys::layout::index_prefix(104, 1);
         full.extend(&key);
         let decoder = RowDecoder::new(&table, &[true; 3]);
-        // Whatever it is, it must not panic.
+        // Decoding arbitrary bytes must not panic.
         let outcome = (
             decoder.decode(&full, &value).is_ok(),
             decode_key_values(&table, &key, |_, _| {}).is_ok(),

@@ -24,7 +24,7 @@ const OID: u8 = 15;
 const ARRAY: u8 = 16;
 const NULL: u8 = 17;
 
-/// Appends an unsigned number, seven bits a byte, lowest first.
+/// Appends an unsigned varint: seven bits per byte, least significant first.
 pub(super) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(u8::try_from(value & 0x7f).unwrap_or(0) | 0x80);
@@ -192,7 +192,7 @@ pub(super) fn take_datum(input: &mut &[u8]) -> Result<Datum> {
     })
 }
 
-/// Moves past tag and payload of a value.
+/// Skips the tag and payload of a value.
 pub(super) fn skip_datum(input: &mut &[u8]) -> Result<()> {
     let (&tag, rest) = input.split_first().ok_or_else(|| corrupt("it ends early"))?;
     match tag {

@@ -1,4 +1,4 @@
-//! Grouping: by hash, or one group at a time where the rows of a group follow each other.
+//! Hash aggregation, and streaming aggregation for input that is ordered by the grouping columns.
 
 use crdb_value::{Datum, Result, Row, RowMap};
 
@@ -8,21 +8,21 @@ use super::sort::sort;
 use crate::expr::{AggCall, EvalCtx, Expr};
 use crate::func::agg::Accumulator;
 
-/// A grouping that runs.
+/// The operator for GROUP BY and aggregates.
 pub(crate) struct AggregateOp<'p> {
     input: Op<'p>,
     groups: &'p [Expr],
     aggs: &'p [AggCall],
-    /// The rows of a group follow each other, so that groups come out one by one.
+    /// Whether the rows of each group are adjacent in the input, so that groups can be streamed.
     pub(super) streams: bool,
-    /// Rows of the input that are in no group yet.
+    /// Input rows that have not been added to a group yet.
     pending: std::vec::IntoIter<Row>,
-    /// The group that the last row was of, with its values and the bytes that are held for it.
+    /// The group being accumulated: its key, its state and the bytes reserved for it.
     current: Option<(Row, Group, usize)>,
     done: bool,
 }
 
-/// One group: running aggregates, and the rows of those that want an order.
+/// The state of one group: its accumulators, and the buffered rows of aggregates with ORDER BY.
 struct Group {
     states: Vec<Accumulator>,
     ordered: Vec<Vec<Row>>,
@@ -41,7 +41,7 @@ impl<'p> AggregateOp<'p> {
         let pending = Vec::new().into_iter();
         let mut op = Self { input, groups, aggs, streams, pending, current: None, done: false };
         if groups.is_empty() {
-            // There is one group, also without rows.
+            // Without GROUP BY there is exactly one group, even for empty input.
             op.current = Some((Vec::new(), op.group(), 0));
         }
         op
@@ -56,7 +56,7 @@ impl<'p> AggregateOp<'p> {
         Group { states, ordered: vec![Vec::new(); self.aggs.len()] }
     }
 
-    /// The next groups, each of which ends where the next one begins.
+    /// Returns the next finished groups of a streaming aggregation.
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         let mut out = Made::new(ctx);
         while !out.is_full() && !self.done {
@@ -87,7 +87,7 @@ impl<'p> AggregateOp<'p> {
         Ok((!out.rows.is_empty()).then_some(out.rows))
     }
 
-    /// Gives a scan the memory of a row back.
+    /// Returns a row's allocation to the input scan for reuse.
     fn recycle(&mut self, ctx: &ExecCtx<'_>, row: Row) {
         if let Op::Scan(scan) = &mut self.input {
             scan.recycle(ctx, row);
@@ -112,9 +112,9 @@ impl<'p> AggregateOp<'p> {
         Ok(())
     }
 
-    /// The rows of all groups: the group's values, then its aggregates.
+    /// Runs a hash aggregation. Each output row has the group's key followed by its aggregates.
     pub(super) async fn run(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
-        // In the order in which groups are first seen.
+        // Groups are output in order of first appearance.
         let mut index: RowMap<usize> = RowMap::default();
         let mut groups: Vec<(Row, Group)> = Vec::new();
         let mut key = Row::with_capacity(self.groups.len());
@@ -152,7 +152,7 @@ impl<'p> AggregateOp<'p> {
     }
 }
 
-/// The row of a group: its values, then its aggregates.
+/// Builds the output row of a group: its key followed by its aggregates.
 async fn finish_group(
     ctx: &mut ExecCtx<'_>,
     aggs: &[AggCall],
@@ -165,7 +165,7 @@ async fn finish_group(
     Ok(row)
 }
 
-/// The value of an aggregate, whose rows that want an order were kept back.
+/// Finishes an aggregate, first feeding it the rows that were buffered for its ORDER BY.
 async fn finish(
     ctx: &mut ExecCtx<'_>,
     agg: &AggCall,

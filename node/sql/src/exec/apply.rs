@@ -1,4 +1,5 @@
-//! Apply: what runs once for each row, and appends its value to the row.
+//! The apply operator: runs correlated subqueries and async functions once per input row, and
+//! appends their values to the row.
 
 use crdb_value::{Datum, Result, Row};
 
@@ -7,8 +8,8 @@ use super::{ExecCtx, column_array, scalar};
 use crate::expr::quantified;
 use crate::plan::{Applied, ApplyItem, Plan, SubqueryKind};
 
-/// The next rows of `input` with their values; `pending` are those that were read and have none
-/// yet.
+/// Returns the next rows of `input` with the values appended. `pending` holds rows that were read
+/// but not processed yet.
 pub(super) async fn next(
     ctx: &mut ExecCtx<'_>,
     input: &mut Op<'_>,
@@ -29,7 +30,7 @@ pub(super) async fn next(
     Ok(Some(out.rows))
 }
 
-/// Appends the value of each item to a row; NULL for one that nothing will read.
+/// Appends the value of each item to a row, or NULL if the item's guard condition is false.
 pub(super) async fn apply(ctx: &mut ExecCtx<'_>, mut row: Row, items: &[ApplyItem]) -> Result<Row> {
     for item in items {
         if let Some(when) = &item.when
@@ -48,7 +49,8 @@ pub(super) async fn apply(ctx: &mut ExecCtx<'_>, mut row: Row, items: &[ApplyIte
                 Box::pin(super::waiting::call(ctx, *function, &operands)).await
             }
         };
-        // Also after an error: a subquery that nothing reads may fail while its statement goes on.
+        // Restore the state on errors too: the statement may survive the failure of a subquery
+        // whose value is never used.
         row = ctx.outer.pop().unwrap_or_default();
         ctx.memory = before;
         row.push(value?);

@@ -1,4 +1,4 @@
-//! Counts of the rows of a scan, which need none of them: the ranges count their keys.
+//! `count(*)` pushed down to the ranges, which count their keys without returning rows.
 
 use crdb_value::{Datum, Result, Row};
 
@@ -6,10 +6,10 @@ use super::ExecCtx;
 use super::scan::ScanOp;
 use crate::plan::Scan;
 
-/// A count that runs.
+/// The operator that counts the rows of a scan.
 pub(crate) struct CountOp<'p> {
     scan: ScanOp<'p>,
-    /// How often the count was asked for.
+    /// The number of output columns, each of which holds the count.
     width: usize,
     done: bool,
 }

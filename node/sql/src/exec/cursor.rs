@@ -1,18 +1,18 @@
-//! A query that runs piece by piece, for a session that does other things in between.
+//! A cursor: a query that is suspended between batches while its session does other work.
 //!
-//! What it is: the operators of one query with all that they read, as one future that stops behind
-//! each batch of rows. What it is not: it has no transaction. It is lent that of its session while
-//! it computes, and everybody else of the session may use it in between.
+//! The operators of the query and everything they read form one future, which pauses after each
+//! batch of rows. The cursor owns no transaction. It borrows the session's while it computes a
+//! batch, and returns it before it pauses.
 //!
 //! ```text
-//! Session::next ── the transaction ──▶ desk ──▶ operators pull, scans read
-//!              ◀── it, and a batch ─── desk ◀── the future stops
+//! Cursor::next ── transaction ─────────▶ TxnSlot ──▶ operators pull, scans read
+//!              ◀─ transaction and batch ─ TxnSlot ◀── the future pauses
 //! ```
 //!
 //! Invariants:
-//! 1. When no call of [`Cursor::next`] runs, the transaction is where it was lent from; also after
-//!    a call that was given up halfway, and then the query is over.
-//! 2. Between two calls the query holds the state of its operators and no batch.
+//! 1. Outside a call of [`Cursor::next`] the session has its transaction. This also holds after a
+//!    call was dropped halfway, which ends the query.
+//! 2. Between calls the query holds the state of its operators but no batch.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -29,9 +29,9 @@ use crate::activity::{CancelFlag, WriteFlag};
 use crate::context::SessionInfo;
 use crate::plan::{CachedPlan, StatementPlan};
 
-/// What a query takes with it.
+/// Everything that a suspended query needs, owned so that it can outlive the call that started it.
 pub(crate) struct Baggage {
-    /// As the session was when the query began.
+    /// The session's state when the query began.
     pub(crate) info: SessionInfo,
     pub(crate) plan: Arc<CachedPlan>,
     pub(crate) params: Box<[Datum]>,
@@ -40,21 +40,21 @@ pub(crate) struct Baggage {
     pub(crate) lock_timeout: Duration,
 }
 
-/// Rows that come at once, and how many bytes they are.
+/// A batch of result rows with their size in bytes.
 pub(crate) struct Batch {
     pub(crate) rows: Vec<Row>,
     pub(crate) bytes: usize,
 }
 
-/// A query that runs piece by piece.
+/// A query that produces its rows batch by batch.
 pub(crate) struct Cursor {
-    /// None once the query is over. Nobody ever waits for the lock: it is there because futures are
-    /// not shared between threads, and sessions are.
+    /// The query's future, or `None` once it has ended. The mutex is never contended; it only makes
+    /// the cursor `Sync`.
     run: Option<Mutex<BoxFuture<'static, Result<()>>>>,
     desk: Arc<Desk>,
 }
 
-/// Where the transaction and the rows change hands.
+/// The slot through which a session and its cursor exchange the transaction and result batches.
 #[derive(Default)]
 struct Desk {
     txn: Mutex<Option<Txn>>,
@@ -62,15 +62,15 @@ struct Desk {
 }
 
 impl Cursor {
-    /// A query that has not begun.
+    /// Creates a cursor for a query without starting it.
     pub(crate) fn new(baggage: Baggage) -> Self {
         let desk = Arc::<Desk>::default();
         let lent = Lent { txn: None, desk: Arc::clone(&desk) };
         Self { run: Some(Mutex::new(Box::pin(run(baggage, lent)))), desk }
     }
 
-    /// The next rows, never none of them; `None` at the end. The transaction is taken out of `home`
-    /// meanwhile. After an error, and when this is dropped, the query is over.
+    /// Returns the next non-empty batch, or `None` at the end. The transaction is moved out of
+    /// `home` for the duration of the call. An error, or dropping the future, ends the query.
     pub(crate) async fn next(&mut self, home: &mut Option<Txn>) -> Result<Option<Batch>> {
         *self.desk.txn.lock() = home.take();
         let mut visit = Visit { cursor: self, home, ended: false };
@@ -78,7 +78,7 @@ impl Cursor {
     }
 }
 
-/// One call of [`Cursor::next`].
+/// One call of [`Cursor::next`]. Dropping it gives the transaction back to the caller.
 struct Visit<'a> {
     cursor: &'a mut Cursor,
     home: &'a mut Option<Txn>,
@@ -109,14 +109,14 @@ impl Visit<'_> {
 impl Drop for Visit<'_> {
     fn drop(&mut self) {
         if !self.ended {
-            // The operators go, and leave what they were lent on the desk.
+            // Dropping the operators puts the borrowed transaction back into the slot.
             self.cursor.run = None;
         }
         *self.home = self.cursor.desk.txn.lock().take();
     }
 }
 
-/// The transaction in the hands of a query, which takes it from the desk when it needs it.
+/// A cursor's handle on the session's transaction, which it takes from the slot on first use.
 pub(super) struct Lent {
     txn: Option<Txn>,
     desk: Arc<Desk>,
@@ -136,12 +136,12 @@ impl Lent {
         }
     }
 
-    /// Hands rows over and stops until more are asked for.
+    /// Publishes a batch and pauses until the caller asks for the next one.
     async fn hand_over(&mut self, batch: Batch) {
         self.give_back();
         *self.desk.batch.lock() = Some(batch);
         let mut stopped = false;
-        // The caller that asks for more polls again by itself: nobody need be woken.
+        // No waker is needed: the next call of `Cursor::next` polls again.
         let asked = |_: &mut Context<'_>| match std::mem::replace(&mut stopped, true) {
             true => Poll::Ready(()),
             false => Poll::Pending,

@@ -1,4 +1,5 @@
-//! Joins: a hash table over the right side, or every pair where nothing is equal.
+//! Hash joins that build on the right side, and nested loop joins if there is no equality
+//! condition.
 
 use crdb_value::{Datum, Result, Row, RowMap};
 
@@ -7,28 +8,28 @@ use super::op::{Made, Op};
 use crate::expr::{EvalCtx, Expr};
 use crate::plan::{Join, JoinKind, KeyLookup, Scan};
 
-/// A join that runs.
+/// The operator for hash, lookup and nested loop joins.
 pub(crate) struct JoinOp<'p> {
     join: &'p Join,
     left: Op<'p>,
     right: Op<'p>,
     built: Option<Built>,
-    /// Which of the join's keys are the leading key columns of the right side, where only the
-    /// partners of each batch of the left side are read: a scan that locks must not touch other
-    /// rows.
+    /// Set for a lookup join, which reads only the right rows that match each left batch, because a
+    /// locking scan must not touch other rows. Maps the join keys to the right table's leading key
+    /// columns.
     lookup: Option<KeyLookup>,
-    /// Memory that the partners of the last batch hold, in bytes.
+    /// The bytes reserved for the right rows that match the current left batch.
     held: usize,
-    /// Rows of the left side that were read and not joined yet.
+    /// Left rows that were read but not joined yet.
     pending: std::vec::IntoIter<Row>,
     left_done: bool,
 }
 
-/// The right side.
+/// The materialized right side of a join, with its hash table.
 struct Built {
     rows: Vec<Row>,
     table: RowMap<Vec<usize>>,
-    /// Which rows found a partner, where that matters.
+    /// Whether each row has matched, for right and full outer joins.
     matched: Vec<bool>,
 }
 
@@ -79,13 +80,13 @@ impl<'p> JoinOp<'p> {
             }
             return lonely(ctx, self.join, built).await.map(Some);
         }
-        // A batch of the left side may have very many partners: only some rows at once.
+        // One left batch may have very many matches, so stop when the output batch is full.
         let mut out = Made::new(ctx);
         while !out.is_full()
             && let Some(left) = self.pending.next()
         {
             ctx.pace.row().await?;
-            // Those with equal values; all where none has to be equal.
+            // The positions of the right rows with equal keys, or `None` if there are no keys.
             let equal = if self.join.keys.is_empty() {
                 None
             } else {
@@ -118,7 +119,8 @@ impl<'p> JoinOp<'p> {
         Ok(Built { rows, table, matched })
     }
 
-    /// A scan of the left side that locks, or has few partners, reads only the keys of partners.
+    /// Restricts a scan on the left side to the keys in the hash table, if the scan locks or the
+    /// keys are few.
     fn narrow_left(&mut self, ctx: &ExecCtx<'_>, table: &RowMap<Vec<usize>>) {
         let keeps_left = matches!(self.join.kind, JoinKind::Left | JoinKind::Full);
         let Some(scan) = whole(&self.left).filter(|_| !keeps_left) else { return };
@@ -132,8 +134,7 @@ impl<'p> JoinOp<'p> {
         }
     }
 
-    /// Reads the next rows of the left side, and by key those rows of the right side that may be
-    /// their partners.
+    /// Reads the next left batch, and looks up by key the right rows that may match it.
     async fn look_up(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let Some(rows) = self.left.next(ctx).await? else {
             self.left_done = true;
@@ -159,12 +160,12 @@ impl<'p> JoinOp<'p> {
     }
 }
 
-/// What an operation scans, if it scans a whole table and read no row yet.
+/// Returns the scan if `op` is a full table scan that has not started.
 fn whole<'p>(op: &Op<'p>) -> Option<&'p Scan> {
     if let Op::Scan(op) = op { op.whole() } else { None }
 }
 
-/// The values that have to be equal; none when one is NULL.
+/// Evaluates the join keys of a row. Returns `None` if any is NULL.
 fn keys<'e>(
     eval: &EvalCtx<'_>,
     exprs: impl Iterator<Item = &'e Expr>,
@@ -181,13 +182,13 @@ fn keys<'e>(
     Ok(Some(out))
 }
 
-/// A row of the left side that found no partner.
+/// Pads a left row that has no match with NULLs.
 pub(super) fn left_alone(join: &Join, mut row: Row) -> Row {
     row.resize(join.left_width + join.right_width, Datum::Null);
     row
 }
 
-/// A row of the right side that found no partner.
+/// Pads a right row that has no match with NULLs.
 pub(super) fn right_alone(join: &Join, row: &[Datum]) -> Row {
     let mut pair = Vec::with_capacity(join.left_width + row.len());
     pair.resize(join.left_width, Datum::Null);
@@ -195,7 +196,7 @@ pub(super) fn right_alone(join: &Join, row: &[Datum]) -> Row {
     pair
 }
 
-/// The rows of the right side that found no partner.
+/// Returns the right rows that have no match, padded with NULLs.
 async fn lonely(ctx: &mut ExecCtx<'_>, join: &Join, built: &Built) -> Result<Vec<Row>> {
     let mut out = Vec::new();
     for (row, matched) in built.rows.iter().zip(&built.matched) {
@@ -207,8 +208,8 @@ async fn lonely(ctx: &mut ExecCtx<'_>, join: &Join, built: &Built) -> Result<Vec
     Ok(out)
 }
 
-/// Adds a row of the left side with each of its partners among `rows`: those at the places in
-/// `equal`, or any, that satisfy the condition. They are marked in `matched`.
+/// Joins a left row with each of `rows` that satisfies the join condition, and marks those in
+/// `matched`. If `equal` is given, only the rows at these positions are candidates.
 pub(super) async fn probe(
     ctx: &mut ExecCtx<'_>,
     join: &Join,

@@ -1,4 +1,4 @@
-//! Joins whose right side reads the row of the left side: it runs anew for each.
+//! Lateral joins, whose right side refers to the left row and runs again for each one.
 
 use crdb_value::{Datum, Result, Row};
 
@@ -6,11 +6,11 @@ use super::ExecCtx;
 use super::op::{Made, Op};
 use crate::plan::LateralJoin;
 
-/// A lateral join that runs.
+/// The operator for lateral joins.
 pub(crate) struct LateralOp<'p> {
     join: &'p LateralJoin,
     left: Op<'p>,
-    /// Rows of the left side that were read and not joined yet.
+    /// Left rows that were read but not joined yet.
     pending: std::vec::IntoIter<Row>,
 }
 
@@ -40,7 +40,7 @@ impl<'p> LateralOp<'p> {
     }
 }
 
-/// Joins a row with its partners.
+/// Joins a left row with the rows that the right side produced for it.
 async fn combine(
     ctx: &mut ExecCtx<'_>,
     join: &LateralJoin,

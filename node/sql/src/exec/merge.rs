@@ -1,5 +1,5 @@
-//! Joins of two sides that come in the order of what is compared: they are read side by side, and
-//! of the right one no more is held than the rows that are equal to one of the left.
+//! Merge joins, for inputs that are both ordered by the join keys. Only one group of right rows
+//! with equal keys is buffered at a time.
 
 use std::cmp::Ordering;
 
@@ -10,21 +10,21 @@ use super::join::{left_alone, probe, right_alone};
 use super::op::{Made, Op};
 use crate::plan::{Join, JoinKind, MergeKey};
 
-/// A merge of two sides that runs.
+/// The operator for merge joins.
 pub(crate) struct MergeOp<'p> {
     join: &'p Join,
     keys: Vec<MergeKey>,
     left: Side<'p>,
     right: Side<'p>,
-    /// Rows of the right side that are equal in the keys.
+    /// The current group: right rows with equal keys.
     group: Vec<Row>,
-    /// Which of them found a partner.
+    /// Whether each row of `group` has matched.
     matched: Vec<bool>,
-    /// Bytes that are held for them.
+    /// The bytes reserved for `group`.
     held: usize,
 }
 
-/// One input, whose next row can be looked at.
+/// One peekable input of the join.
 struct Side<'p> {
     input: Op<'p>,
     rows: std::vec::IntoIter<Row>,
@@ -36,7 +36,7 @@ impl<'p> Side<'p> {
         Self { input, rows: Vec::new().into_iter(), done: false }
     }
 
-    /// Reads on until there is a next row, or none.
+    /// Returns the next row without consuming it, or `None` at the end.
     async fn peek(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<&Row>> {
         while self.rows.len() == 0 && !self.done {
             match self.input.next(ctx).await? {
@@ -52,7 +52,7 @@ fn value(row: &Row, column: usize) -> &Datum {
     row.get(column).unwrap_or(&Datum::Null)
 }
 
-/// Where a row of the left side stands to one of the right side in the order of both.
+/// Compares a left row with a right row in the order of the inputs.
 fn compare(keys: &[MergeKey], left: &Row, right: &Row) -> Ordering {
     keys.iter()
         .map(|key| {
@@ -95,7 +95,7 @@ impl<'p> MergeOp<'p> {
         matches!(self.join.kind, JoinKind::Right | JoinKind::Full)
     }
 
-    /// Goes past one row of a side, or one group; returns whether there may be more.
+    /// Advances past one row or one group. Returns false when the join is finished.
     async fn step(&mut self, ctx: &mut ExecCtx<'_>, out: &mut Made) -> Result<bool> {
         let Some(left) = self.left.peek(ctx).await? else { return self.finish(ctx, out).await };
         // NULL is equal to nothing.
@@ -126,7 +126,8 @@ impl<'p> MergeOp<'p> {
         }
     }
 
-    /// Goes past a row of the left side without a partner.
+    /// Skips a left row that has no match, and outputs it if the join is an outer join on that
+    /// side.
     fn leave_left(&mut self, out: &mut Made) -> Result<bool> {
         if let Some(row) = self.left.rows.next().filter(|_| self.keeps_left()) {
             out.push(left_alone(self.join, row))?;
@@ -134,7 +135,8 @@ impl<'p> MergeOp<'p> {
         Ok(true)
     }
 
-    /// Goes past a row of the right side without a partner.
+    /// Skips a right row that has no match, and outputs it if the join is an outer join on that
+    /// side.
     fn leave_right(&mut self, out: &mut Made) -> Result<bool> {
         if let Some(row) = self.right.rows.next().filter(|_| self.keeps_right()) {
             out.push(right_alone(self.join, &row))?;
@@ -142,7 +144,7 @@ impl<'p> MergeOp<'p> {
         Ok(true)
     }
 
-    /// Holds the rows of the right side that are equal to the next one of the left.
+    /// Buffers the right rows whose keys equal those of the next left row.
     async fn take_group(&mut self, ctx: &mut ExecCtx<'_>) -> Result<bool> {
         while let Some(right) = self.right.peek(ctx).await? {
             let Some(left) = self.left.rows.as_slice().first() else { break };
@@ -161,7 +163,7 @@ impl<'p> MergeOp<'p> {
         Ok(true)
     }
 
-    /// Lets go of the rows that are held.
+    /// Releases the current group, after outputting its unmatched rows for an outer join.
     async fn leave_group(&mut self, ctx: &mut ExecCtx<'_>, out: &mut Made) -> Result<()> {
         if self.keeps_right() {
             for (row, matched) in self.group.iter().zip(&self.matched) {
@@ -177,7 +179,7 @@ impl<'p> MergeOp<'p> {
         Ok(())
     }
 
-    /// The left side is at its end: what is left of the right one has no partners.
+    /// Handles the end of the left input, after which no right row can match.
     async fn finish(&mut self, ctx: &mut ExecCtx<'_>, out: &mut Made) -> Result<bool> {
         self.leave_group(ctx, out).await?;
         if !self.keeps_right() || self.right.peek(ctx).await?.is_none() {

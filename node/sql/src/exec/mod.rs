@@ -1,8 +1,8 @@
-//! Execution: operators that pull batches of rows from each other, and the statements that write.
+//! The executor: a tree of operators that pull batches of rows, and the statements that write.
 //!
-//! Only scans wait for anything; all else computes, and counts its rows with `ExecCtx::pace`, which
-//! lets others run now and then. What an operator holds (hash tables, sorted rows) is accounted
-//! against the statement's memory.
+//! Only scans wait for I/O. The other operators compute, and charge each row to the statement's
+//! yield budget so that other tasks get to run. Buffered state, such as hash tables and sorted
+//! rows, counts against the statement's memory limit.
 
 mod aggregate;
 mod apply;
@@ -40,7 +40,7 @@ use crate::memory::{Account, HeldMemory, out_of_memory};
 use crate::pace::Pace;
 use crate::plan::{Plan, QueryPlan, SlotKind, SlotPlan};
 
-/// What all operators of a statement share.
+/// The execution state that all operators of a statement share.
 pub(crate) struct ExecCtx<'a> {
     pub(crate) info: &'a SessionInfo,
     pub(crate) params: &'a [Datum],
@@ -48,26 +48,26 @@ pub(crate) struct ExecCtx<'a> {
     pub(crate) cancel: &'a CancelFlag,
     pub(crate) write_flag: &'a WriteFlag,
     pub(crate) txn: StatementTxn<'a>,
-    /// Spent by all that goes over rows.
+    /// The budget to which every loop over rows charges its work.
     pub(crate) pace: Pace<'a>,
     outer: Vec<Row>,
     slots: Vec<SlotValue>,
-    /// Bytes that are held. An operator that goes back to what was held before need not tell the
-    /// account, which follows with what is held next.
+    /// The bytes that operators hold. An operator may reset this to an earlier value without
+    /// updating `account`, which catches up at the next reservation.
     memory: usize,
     account: Account,
-    /// Rows of correlated subqueries that may be asked for again, and their bytes.
+    /// Cached scan results of correlated subqueries.
     scans: HashMap<(usize, Vec<Span>), Arc<Vec<Row>>>,
     scan_bytes: usize,
-    /// Rows of WITH queries that run once, and their bytes.
+    /// The rows of materialized WITH queries, by number.
     shared: HashMap<usize, Arc<Vec<Row>>>,
     shared_bytes: usize,
-    /// The rows that the running round of each recursion reads.
+    /// The working table of each running recursive query, by number.
     work_tables: HashMap<usize, Vec<Row>>,
-    /// Of the table that the statement writes to.
+    /// The batch size for lookups in the table that the statement writes.
     lookups: Lookups,
-    /// New rows of that table were not looked up, and are not held for the error of one that
-    /// exists: its key says which it is.
+    /// Whether new rows are inserted without an existence check and without being kept in memory. A
+    /// duplicate key error is then built by decoding the key.
     unseen: bool,
 }
 
@@ -101,23 +101,23 @@ impl<'a> ExecCtx<'a> {
         }
     }
 
-    /// What expressions read.
+    /// Returns the context for evaluating expressions.
     pub(crate) fn eval(&self) -> EvalCtx<'_> {
         EvalCtx { env: &self.info.env, params: self.params, outer: &self.outer, slots: &self.slots }
     }
 
-    /// Accounts for memory that is held.
+    /// Reserves memory, or fails if that exceeds the statement's or the node's limit.
     fn hold(&mut self, bytes: usize) -> Result<()> {
         self.memory = self.memory.saturating_add(bytes);
         self.account.cover(self.memory.saturating_add(self.shared_bytes))
     }
 
-    /// Takes back what was accounted for.
+    /// Releases memory that was reserved with [`Self::hold`].
     fn release(&mut self, bytes: usize) {
         self.memory = self.memory.saturating_sub(bytes);
     }
 
-    /// How many keys of the table that the statement writes to are looked up next.
+    /// Returns the number of keys for the next lookup in the table that the statement writes.
     fn next_lookup(&mut self) -> usize {
         self.lookups.next(&self.limits)
     }
@@ -126,7 +126,7 @@ impl<'a> ExecCtx<'a> {
         self.hold(row_memory(row))
     }
 
-    /// Keeps the rows of a scan, forgetting others when they would become too many.
+    /// Caches the rows of a scan, and clears the cache first if it would grow too large.
     fn keep_scan(&mut self, key: (usize, Vec<Span>), bytes: usize, rows: &Arc<Vec<Row>>) {
         let most = self.limits.memory_bytes / 4;
         if self.scan_bytes.saturating_add(bytes) > most {
@@ -139,11 +139,12 @@ impl<'a> ExecCtx<'a> {
         }
     }
 
-    /// Runs the subqueries that are computed once.
+    /// Runs the uncorrelated subqueries, each once.
     pub(crate) async fn run_slots(&mut self, query: &QueryPlan) -> Result<()> {
         for slot in &query.slots {
             let value = match self.slot_value(slot).await {
-                // It may stand where nobody comes by, as behind the first true branch of a CASE.
+                // Defer the error: the value may never be used, as in a CASE branch that is not
+                // taken.
                 Err(error) if is_of_values(&error) => SlotValue::Failed(error),
                 value => value?,
             };
@@ -162,21 +163,22 @@ impl<'a> ExecCtx<'a> {
         })
     }
 
-    /// The rows of a WITH query that is run once, whoever reads it first.
+    /// Returns the rows of a materialized WITH query, and runs it on first use.
     async fn shared(&mut self, number: usize, plan: &Plan) -> Result<Arc<Vec<Row>>> {
         if let Some(rows) = self.shared.get(&number) {
             return Ok(Arc::clone(rows));
         }
         let before = self.memory;
         let rows = Arc::new(Op::new(plan).drain(self).await?);
-        // They are held to the end, also when what runs now gives back all that it holds.
+        // The rows stay reserved until the statement ends, even if the running operator releases
+        // its memory.
         self.shared_bytes += self.memory.saturating_sub(before);
         self.memory = before;
         self.shared.insert(number, Arc::clone(&rows));
         Ok(rows)
     }
 
-    /// Readies the rows of a subquery for comparisons.
+    /// Prepares the rows of a subquery for IN, ANY and ALL comparisons.
     async fn slot_rows(&mut self, rows: Vec<Row>) -> Result<SlotRows> {
         let mut slot = SlotRows::with_capacity(rows.len());
         for row in rows {
@@ -186,7 +188,7 @@ impl<'a> ExecCtx<'a> {
         Ok(slot)
     }
 
-    /// Runs a query to its end, and holds its rows.
+    /// Runs a query to completion and buffers all its rows.
     pub(crate) async fn run_query(&mut self, query: &QueryPlan) -> Result<Vec<Row>> {
         if let Some(rows) = self.run_small(query).await? {
             return Ok(rows);
@@ -195,7 +197,8 @@ impl<'a> ExecCtx<'a> {
         Op::new(&query.root).drain(self).await
     }
 
-    /// The rows of a query that needs no operators, which is what most are; none for any other.
+    /// Runs a point read or a short VALUES list without building operators, which is the common
+    /// case. Returns `None` for any other query.
     pub(crate) async fn run_small(&mut self, query: &QueryPlan) -> Result<Option<Vec<Row>>> {
         if !query.slots.is_empty() {
             return Ok(None);
@@ -221,12 +224,12 @@ impl<'a> ExecCtx<'a> {
         }))
     }
 
-    /// The account of what is held, for the rows that the statement returns.
+    /// Converts the statement's memory account into a reservation for the rows that it returns.
     pub(crate) fn into_memory(self) -> HeldMemory {
         HeldMemory::of(self.account)
     }
 
-    /// The rows of a short list of values; none for any other plan.
+    /// Evaluates a short VALUES list. Returns `None` for any other plan.
     async fn values(&mut self, plan: &Plan) -> Result<Option<Vec<Row>>> {
         let Plan::Values(exprs) = plan else { return Ok(None) };
         if exprs.len() > self.limits.batch_rows {
@@ -244,18 +247,18 @@ impl<'a> ExecCtx<'a> {
     }
 }
 
-/// How many keys are looked up at once: so many that, going by the rows found before, the answer is
-/// no larger than it should be. Where that guess is far off, the budget ends the request, and the
-/// rows that it met make the next one smaller.
+/// Chooses the number of keys per lookup request from the row sizes seen so far, to keep responses
+/// near `lookup_bytes`. If the estimate is far too low, the request exceeds its budget and fails,
+/// and the next one is smaller.
 #[derive(Debug, Default)]
 struct Lookups {
     asked: bool,
-    /// Bytes of the largest row that was found.
+    /// The size in bytes of the largest row found so far.
     largest: usize,
 }
 
 impl Lookups {
-    /// For the next request.
+    /// Returns the number of keys for the next request.
     fn next(&mut self, limits: &Limits) -> usize {
         let known = std::mem::replace(&mut self.asked, true);
         let fits = limits.lookup_bytes / self.largest.max(1);
@@ -263,13 +266,13 @@ impl Lookups {
         most.min(limits.lookup_keys).min(fits).max(1)
     }
 
-    /// Bytes that a request may find. No less than `lookup_bytes`, so that fewer keys fit than were
-    /// in a request that found more.
+    /// Returns the maximum bytes that a request may read. It is at least `lookup_bytes`, so the
+    /// retry of a request that exceeded it has fewer keys.
     fn budget(limits: &Limits) -> usize {
         limits.lookup_bytes.saturating_mul(limits.lookup_excess)
     }
 
-    /// Takes note of a row that was found.
+    /// Records the size of a row that was found.
     fn found(&mut self, bytes: usize) {
         self.asked = true;
         self.largest = self.largest.max(bytes);
@@ -280,7 +283,8 @@ fn row_memory(row: &[Datum]) -> usize {
     24 + row.iter().map(Datum::memory).sum::<usize>()
 }
 
-/// Whether an error tells of the values that were met, and not of how the statement fares.
+/// Whether an error is caused by the data (SQLSTATE classes 21 and 22) rather than by the
+/// execution.
 fn is_of_values(error: &SqlError) -> bool {
     matches!(error.code.as_str().get(..2), Some("21" | "22"))
 }

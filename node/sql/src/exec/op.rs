@@ -1,4 +1,5 @@
-//! The operators without a file of their own, and how all are pulled.
+//! The operator tree: building it from a plan, pulling batches through it, and the simple
+//! operators.
 
 use crdb_value::{Datum, Result, Row, RowSet, SqlError, SqlState};
 use futures::FutureExt as _;
@@ -19,12 +20,12 @@ use crate::expr::{Expr, SortKey};
 use crate::limits::Limits;
 use crate::plan::{ApplyItem, Plan};
 
-/// An operator that runs.
+/// A node of the operator tree.
 pub(crate) enum Op<'p> {
     Values {
         rows: std::slice::Iter<'p, Vec<Expr>>,
     },
-    /// Rows that are computed already, or will be by an operator that needs all its input first.
+    /// Materialized rows. A blocking operator turns into this once it has consumed its input.
     Rows(std::vec::IntoIter<Row>),
     Virtual(&'p crate::catalog::VirtualDesc),
     Show(&'p crate::plan::ShowPlan),
@@ -36,7 +37,7 @@ pub(crate) enum Op<'p> {
     Project {
         input: Box<Op<'p>>,
         exprs: &'p [Expr],
-        /// Rows of the input that were not projected yet.
+        /// Input rows that have not been projected yet.
         pending: std::vec::IntoIter<Row>,
     },
     ProjectSet(Box<ProjectSetOp<'p>>),
@@ -55,7 +56,7 @@ pub(crate) enum Op<'p> {
     Sort {
         input: Box<Op<'p>>,
         keys: &'p [SortKey],
-        /// Rows that are wanted, if not all.
+        /// The number of rows that a LIMIT above needs, if there is one.
         most: Option<u64>,
     },
     Limit(Box<LimitOp<'p>>),
@@ -69,7 +70,7 @@ pub(crate) enum Op<'p> {
         input: Box<Op<'p>>,
         levels: usize,
     },
-    /// A WITH query that others may have run already.
+    /// A materialized WITH query, which another reference may have run already.
     Shared {
         number: usize,
         plan: &'p Plan,
@@ -77,7 +78,7 @@ pub(crate) enum Op<'p> {
     Apply {
         input: Box<Op<'p>>,
         items: &'p [ApplyItem],
-        /// Rows of the input that no subquery was run for yet.
+        /// Input rows whose subqueries have not run yet.
         pending: std::vec::IntoIter<Row>,
     },
 }
@@ -87,12 +88,12 @@ pub(crate) struct LimitOp<'p> {
     input: Op<'p>,
     limit: Option<&'p Expr>,
     offset: Option<&'p Expr>,
-    /// Rows still to skip and to pass, once known.
+    /// The numbers of rows still to skip and to return, once evaluated.
     left: Option<(u64, u64)>,
 }
 
 impl<'p> Op<'p> {
-    /// Readies a plan to run.
+    /// Builds the operator tree for a plan.
     pub(crate) fn new(plan: &'p Plan) -> Self {
         crdb_value::stack::deep(|| Self::ready(plan))
     }
@@ -157,22 +158,22 @@ impl<'p> Op<'p> {
         }
     }
 
-    /// The next rows; none at the end. A batch may be empty.
+    /// Returns the next batch, which may be empty, or `None` at the end.
     pub(crate) fn next<'s>(
         &'s mut self,
         ctx: &'s mut ExecCtx<'_>,
     ) -> BoxFuture<'s, Result<Option<Vec<Row>>>> {
         let mut pull = async move {
-            // Whatever it does: those above may pull again and again and get no row.
+            // Charge every pull, because a parent may loop over empty batches.
             ctx.pace.row().await?;
             self.pull(ctx).await
         }
         .boxed();
-        // Operators nest as deep as queries do.
+        // Operators nest as deeply as queries do, so the stack may have to grow.
         std::future::poll_fn(move |cx| crdb_value::stack::deep(|| pull.as_mut().poll(cx))).boxed()
     }
 
-    /// Says how many rows will be pulled, before the first is.
+    /// Passes down the number of rows that a LIMIT needs, before the first pull.
     fn expect(&mut self, rows: u64) {
         match self {
             Self::Sort { most, .. } => *most = Some(rows),
@@ -181,7 +182,7 @@ impl<'p> Op<'p> {
         }
     }
 
-    /// Goes on with rows that are all there; returns an empty batch.
+    /// Replaces the operator with its materialized result, and returns an empty batch.
     fn become_rows(&mut self, rows: Vec<Row>) -> Option<Vec<Row>> {
         *self = Self::Rows(rows.into_iter());
         Some(Vec::new())
@@ -265,7 +266,7 @@ impl<'p> Op<'p> {
         }
     }
 
-    /// All rows.
+    /// Pulls all rows, and reserves memory for them.
     pub(crate) fn drain<'s>(
         &'s mut self,
         ctx: &'s mut ExecCtx<'_>,
@@ -289,15 +290,15 @@ impl<'p> Op<'p> {
     }
 }
 
-/// What rows must differ from to come out of a DISTINCT.
+/// The rows that a DISTINCT remembers in order to detect duplicates.
 pub(crate) enum Seen {
-    /// Equal rows may be anywhere.
+    /// All distinct rows, because duplicates may appear anywhere.
     All(RowSet),
-    /// Equal rows follow each other.
+    /// Only the last row, because duplicates are adjacent.
     Last(Option<Row>),
 }
 
-/// Keeps the first of the rows that are equal.
+/// Keeps the first of each set of equal rows.
 async fn distinct(
     ctx: &mut ExecCtx<'_>,
     rows: Vec<Row>,
@@ -354,8 +355,8 @@ pub(super) async fn keep(
     Ok(())
 }
 
-/// The rows that an operator makes for one batch. They are not held for the statement; a batch has
-/// no more than it should, in rows and in bytes, but for its last row.
+/// An operator's output batch under construction. It exceeds the row and byte limits of a batch by
+/// at most its last row, and does not count against the statement's memory.
 pub(super) struct Made {
     pub(super) rows: Vec<Row>,
     bytes: usize,
@@ -367,7 +368,7 @@ impl Made {
         Self { rows: Vec::new(), bytes: 0, limits: ctx.limits }
     }
 
-    /// Adds a row; one that alone takes all memory of the statement is an error.
+    /// Adds a row. Fails if that row alone exceeds the statement's memory limit.
     pub(super) fn push(&mut self, row: Row) -> Result<()> {
         let bytes = super::row_memory(&row);
         if bytes > self.limits.memory_bytes {
@@ -378,13 +379,13 @@ impl Made {
         Ok(())
     }
 
-    /// Whether the batch goes on before another row is made.
+    /// Whether the batch has reached its row or byte limit.
     pub(super) fn is_full(&self) -> bool {
         self.rows.len() >= self.limits.batch_rows || self.bytes >= self.limits.batch_bytes
     }
 }
 
-/// The next rows with the expressions in place of their columns.
+/// Projects the next batch of `rows` through `exprs`.
 pub(super) async fn project(
     ctx: &mut ExecCtx<'_>,
     rows: &mut std::vec::IntoIter<Row>,
@@ -437,7 +438,7 @@ impl LimitOp<'_> {
     }
 }
 
-/// The value of LIMIT or OFFSET; none for NULL.
+/// Evaluates a LIMIT or OFFSET. Returns `None` if it is absent or NULL.
 pub(super) fn row_count(
     ctx: &ExecCtx<'_>,
     e: Option<&Expr>,
@@ -453,7 +454,7 @@ pub(super) fn row_count(
     }
 }
 
-/// The next rows of a list of values.
+/// Evaluates the next batch of a VALUES list.
 async fn values(
     ctx: &mut ExecCtx<'_>,
     rows: &mut std::slice::Iter<'_, Vec<Expr>>,

@@ -1,4 +1,4 @@
-//! `row_number`, `rank` and `dense_rank` over rows that come in the order of their window.
+//! The window functions `row_number`, `rank` and `dense_rank`, over input in window order.
 
 use crdb_value::{Datum, Result, Row};
 
@@ -9,9 +9,9 @@ use crate::plan::{Ranking, Window};
 pub(crate) struct RankOp<'p> {
     input: Op<'p>,
     window: &'p Window,
-    /// The keys of the row before.
+    /// The window keys of the previous row.
     last: Option<Row>,
-    /// Rows of the partition so far.
+    /// The number of rows in the current partition so far.
     rows: i64,
     rank: i64,
 }

@@ -1,4 +1,4 @@
-//! WITH RECURSIVE. It runs one round at a time, so that a LIMIT above ends an endless recursion.
+//! WITH RECURSIVE. Iterations run on demand, so a LIMIT above can end an infinite recursion.
 
 use crdb_value::{Result, Row, RowSet};
 
@@ -8,9 +8,9 @@ use crate::plan::Recursive;
 
 pub(crate) struct RecursiveOp<'p> {
     plan: &'p Recursive,
-    /// The rows of the last round; none before the first.
+    /// The rows of the last iteration, or `None` before the first.
     newest: Option<Vec<Row>>,
-    /// How many of them were handed on.
+    /// The number of rows of `newest` that were already returned.
     sent: usize,
     /// All rows so far, unless the recursion is a UNION ALL.
     seen: RowSet,
@@ -35,8 +35,8 @@ impl<'p> RecursiveOp<'p> {
     async fn round(&mut self, ctx: &mut ExecCtx<'_>) -> Result<()> {
         let plan = if self.newest.is_some() { &self.plan.step } else { &self.plan.first };
         let work = self.newest.take().unwrap_or_default();
-        // A round gives back all that it held, and the rows of the round before unless `seen` has
-        // them.
+        // An iteration releases its own memory, and that of the previous iteration's rows unless
+        // `seen` keeps them.
         let freed = if self.plan.all { work.iter().map(|row| row_memory(row)).sum() } else { 0 };
         let held = ctx.memory.saturating_sub(freed);
         ctx.work_tables.insert(self.plan.number, work);

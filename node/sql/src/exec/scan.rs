@@ -1,12 +1,12 @@
 //! Scans of a table's primary index.
 //!
-//! A scan that locks takes its locks as it reads where every row it reads comes out: single keys,
-//! and spans without a filter. Otherwise it reads first and then locks, by their keys, the rows
-//! that pass the filter, so that rows that nobody asked for stay free.
+//! A locking scan locks while it reads if it returns every row that it reads: point lookups, and
+//! spans without a filter. Otherwise it reads first and then locks by key the rows that pass the
+//! filter, so that other rows stay unlocked.
 //!
-//! A scan without lock and LIMIT filters each row as it decodes it, and hands an aggregate a few
-//! rows at a time: a whole page of decoded rows does not fit into the processor's caches. It
-//! tells its transaction which page or keys it reads next, so that another node can get them ready.
+//! A scan without locks or LIMIT filters each row as it decodes it, and feeds an aggregate in small
+//! batches, because a whole page of decoded rows does not fit in the CPU caches. It also prefetches
+//! the next page or set of keys, so that a remote node can work on it in the meantime.
 
 use std::sync::Arc;
 
@@ -22,29 +22,29 @@ use crate::encoding::RowDecoder;
 use crate::kv::Batch;
 use crate::plan::{LockWait, Point, Scan};
 
-/// A scan that runs.
+/// The operator for table scans and key lookups.
 pub(crate) struct ScanOp<'p> {
     scan: &'p Scan,
     decoder: RowDecoder<'p>,
-    /// Where all wanted rows are, if more is known than the constraint says.
+    /// Spans that replace those of the scan's constraint, if a join narrowed the scan.
     narrowed: Option<Vec<Span>>,
     state: State,
     lookups: Lookups,
-    /// How many of the next keys were asked for ahead: the next look-up has to be of the same.
+    /// The number of keys that were prefetched. The next lookup must request exactly these.
     keys_ahead: Option<usize>,
     /// Rows that were read and not decoded yet.
     page: std::vec::IntoIter<KeyValue>,
-    /// Whether its consumer does better with small batches.
+    /// Whether the consumer is faster with small batches.
     pub(super) in_pieces: bool,
-    /// Emptied rows whose memory the next ones take; no more than a piece has.
+    /// Cleared rows whose allocations are reused, at most one small batch of them.
     spare: Vec<Row>,
 }
 
 enum State {
     Start,
-    /// Spans still to read, the next one last; rows still wanted.
+    /// The spans still to read, the next one last, and the number of rows still needed.
     Spans(Vec<Span>, Option<u64>),
-    /// Rows read before, for the same spans.
+    /// The cached rows of the same spans, and the position of the next one.
     Cached(Arc<Vec<Row>>, usize),
     Done,
 }
@@ -65,7 +65,7 @@ impl<'p> ScanOp<'p> {
         }
     }
 
-    /// What is scanned, if it is a whole table and no row was read yet.
+    /// Returns the plan of this scan if it is a full table scan that has not started.
     pub(super) fn whole(&self) -> Option<&'p Scan> {
         let whole = matches!(self.state, State::Start)
             && self.narrowed.is_none()
@@ -74,12 +74,12 @@ impl<'p> ScanOp<'p> {
         whole.then_some(self.scan)
     }
 
-    /// Has it read nothing but these spans.
+    /// Restricts the scan to `spans`.
     pub(super) fn narrow(&mut self, spans: Vec<Span>) {
         self.narrowed = Some(spans);
     }
 
-    /// Takes back a row that its consumer is done with.
+    /// Takes back a row that the consumer is done with, to reuse its allocation.
     pub(super) fn recycle(&mut self, ctx: &ExecCtx<'_>, mut row: Row) {
         if self.spare.len() < ctx.limits.piece_rows {
             row.clear();
@@ -87,7 +87,7 @@ impl<'p> ScanOp<'p> {
         }
     }
 
-    /// Where this scan stands in its plan, which tells it from others.
+    /// Returns the address of the scan's plan node, which identifies it in the scan cache.
     fn identity(&self) -> usize {
         std::ptr::from_ref(self.scan).addr()
     }
@@ -145,7 +145,7 @@ impl<'p> ScanOp<'p> {
         Ok(Some(rows))
     }
 
-    /// The next rows of the page that pass the filter.
+    /// Decodes the next rows of the page and returns those that pass the filter.
     async fn decode_page(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
         let most = if self.in_pieces { ctx.limits.piece_rows } else { usize::MAX };
         let mut rows = Vec::with_capacity(self.page.len().min(most));
@@ -157,7 +157,7 @@ impl<'p> ScanOp<'p> {
             let mut row = self.spare.pop().unwrap_or_else(|| Row::with_capacity(width));
             self.decoder.decode_into(&mut row, &pair.key, &pair.value)?;
             if self.scan.filter.is_some() {
-                // A filter may cost as much as the decoding, and counts as a step of its own.
+                // A filter can cost as much as decoding, so it is charged separately.
                 ctx.pace.row().await?;
             }
             if self.passes(ctx, &row)? {
@@ -169,8 +169,8 @@ impl<'p> ScanOp<'p> {
         Ok(rows)
     }
 
-    /// How many rows the next part has, none of which is read where the ranges can count; none at
-    /// the end. For a scan without filter, lock and LIMIT.
+    /// Counts the rows in the next part of the scan, without fetching them where the ranges can
+    /// count. Returns `None` at the end. The scan must have no filter, lock or LIMIT.
     pub(super) async fn count(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<u64>> {
         ctx.cancel.check()?;
         if matches!(self.state, State::Start) {
@@ -189,7 +189,7 @@ impl<'p> ScanOp<'p> {
         Ok(rows.map(|rows| u64::try_from(rows.len()).unwrap_or(u64::MAX)))
     }
 
-    /// Whether rows are locked by their keys once they passed the filter.
+    /// Whether rows are locked by key only after they pass the filter.
     fn locks_late(&self) -> bool {
         self.scan.lock.is_some() && self.scan.filter.is_some()
     }
@@ -199,7 +199,7 @@ impl<'p> ScanOp<'p> {
             Some(spans) => spans,
             None => self.scan.constraint.spans(&self.scan.table, &ctx.eval(), self.scan.reverse)?,
         };
-        // A look-up of one key is the common case, and too small to count.
+        // A single span is the common case, and too small to account for.
         if spans.len() > 1 {
             let bytes = spans.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum();
             ctx.hold(bytes)?;
@@ -210,7 +210,7 @@ impl<'p> ScanOp<'p> {
             self.state = State::Spans(spans, limit);
             return Ok(());
         }
-        // Inside a correlated subquery the same rows are asked for again and again.
+        // A correlated subquery often repeats the same scan, so cache its rows.
         let key = (self.identity(), spans.clone());
         if let Some(rows) = ctx.scans.get(&key) {
             self.state = State::Cached(Arc::clone(rows), 0);
@@ -233,7 +233,7 @@ impl<'p> ScanOp<'p> {
         Ok(())
     }
 
-    /// Reads the next rows of the spans; none at their end.
+    /// Reads the next rows of `spans`, or returns `None` at their end.
     async fn read(
         &mut self,
         ctx: &mut ExecCtx<'_>,
@@ -260,7 +260,8 @@ impl<'p> ScanOp<'p> {
         Ok(Some(rows))
     }
 
-    /// Reads the next keys of the spans; `goes_on` says that those behind them are wanted too.
+    /// Looks up the next point keys of `spans`. With `prefetch`, also prefetches the keys after
+    /// them.
     async fn read_points(
         &mut self,
         ctx: &mut ExecCtx<'_>,
@@ -269,7 +270,7 @@ impl<'p> ScanOp<'p> {
     ) -> Result<Vec<Row>> {
         let keys = self.next_keys(ctx, spans);
         let (behind, _) = spans.split_at(spans.len() - keys.len());
-        // Before a row was found, nobody knows how large the next answer would be.
+        // Until a row has been found, the size of the next response cannot be estimated.
         if goes_on && self.lookups.largest > 0 && behind.last().is_some_and(Span::is_point) {
             let next = self.next_keys(ctx, behind);
             let budget = Some(Lookups::budget(&ctx.limits));
@@ -283,7 +284,7 @@ impl<'p> ScanOp<'p> {
         Ok(rows)
     }
 
-    /// The single keys at the end of `spans` that one request looks up.
+    /// Returns the point keys at the end of `spans` that the next request looks up.
     fn next_keys(&mut self, ctx: &ExecCtx<'_>, spans: &[Span]) -> Vec<Bytes> {
         let points = spans.iter().rev().take_while(|span| span.is_point());
         let most = self.keys_ahead.take().unwrap_or_else(|| self.lookups.next(&ctx.limits));
@@ -298,8 +299,8 @@ impl<'p> ScanOp<'p> {
         batch
     }
 
-    /// The rows of keys that are there, locked as the scan says. `None` if they are too large: then
-    /// the keys are still to be read, and the next look-up takes fewer of them.
+    /// Looks up `keys` with the scan's lock, and returns the rows that exist. Returns `None` if the
+    /// rows exceed the budget; the caller then retries with fewer keys.
     async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Option<Vec<Row>>> {
         let (batch, budget) = (self.gets(keys), Lookups::budget(&ctx.limits));
         let looked = ctx.txn.look_up(batch, self.scan.lock, &self.scan.table, budget).await?;
@@ -313,7 +314,7 @@ impl<'p> ScanOp<'p> {
         let mut rows = Vec::with_capacity(keys.len());
         for (i, key) in keys.iter().enumerate() {
             ctx.pace.row().await?;
-            // Absent, or locked by somebody else and to be skipped.
+            // The row does not exist, or SKIP LOCKED skipped it.
             let Some(value) = reply.value(i)? else { continue };
             self.lookups.found(value.len());
             rows.push(self.decoder.decode(key, &value)?);
@@ -321,7 +322,7 @@ impl<'p> ScanOp<'p> {
         Ok(Some(rows))
     }
 
-    /// Rows that one request asks for.
+    /// Returns the row limit for one scan request.
     fn page_rows(&self, ctx: &ExecCtx<'_>) -> u64 {
         let most = ctx.limits.scan_rows;
         if self.scan.lock.is_some() { ctx.limits.lock_rows.min(most) } else { most }
@@ -349,8 +350,8 @@ impl<'p> ScanOp<'p> {
         Ok(rows)
     }
 
-    /// Reads the next part of the spans, and locks the rows that pass the filter, at most as many
-    /// as are wanted.
+    /// Reads the next page of `spans`, then locks the rows that pass the filter, up to `left` of
+    /// them.
     async fn read_then_lock(
         &mut self,
         ctx: &mut ExecCtx<'_>,
@@ -398,7 +399,7 @@ impl<'p> ScanOp<'p> {
     }
 }
 
-/// The row of a scan whose key is known, without the operators: what most statements are.
+/// Reads one row by its full key without building operators, the fast path of most statements.
 pub(super) async fn read_point(
     ctx: &mut ExecCtx<'_>,
     scan: &Scan,

@@ -6,16 +6,16 @@ use super::ExecCtx;
 use super::op::Op;
 use crate::plan::SetKind;
 
-/// A set operation that runs.
+/// The operator for UNION, INTERSECT and EXCEPT.
 pub(crate) struct SetOperation<'p> {
     kind: SetKind,
     all: bool,
     left: Op<'p>,
     right: Op<'p>,
     left_done: bool,
-    /// UNION: rows that came out. Else: how often each row of the right side is left to match.
+    /// For INTERSECT and EXCEPT, the number of unmatched copies of each right row.
     counts: Option<RowMap<usize>>,
-    /// Rows that came out, for the distinct forms of INTERSECT and EXCEPT.
+    /// The rows already returned, for the forms without ALL.
     seen: RowMap<usize>,
 }
 

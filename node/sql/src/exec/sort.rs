@@ -1,5 +1,5 @@
-//! Sorting, in pieces between which others run; and finding the first few rows, which are all that
-//! is held then.
+//! A merge sort that yields to other tasks as it works, and a top-k sort that buffers only the
+//! first rows.
 
 use std::cmp::Ordering;
 
@@ -9,16 +9,16 @@ use super::op::Op;
 use super::{ExecCtx, row_memory};
 use crate::expr::SortKey;
 
-/// Rows that are sorted in one go: some hundred microseconds.
+/// The number of rows sorted without yielding, which takes a few hundred microseconds.
 const RUN: usize = 1024;
 
-/// Most rows that are found without sorting all.
+/// The largest LIMIT for which the top-k sort is used.
 const TOP_ROWS: u64 = 1024;
 
 /// A row with the values of its keys.
 type Keyed = (Vec<Datum>, Row);
 
-/// Order of two values by a key.
+/// Compares two values by one sort key.
 fn compare_key(key: &SortKey, a: &Datum, b: &Datum) -> Ordering {
     match (a.is_null(), b.is_null()) {
         (true, true) => Ordering::Equal,
@@ -45,7 +45,7 @@ fn keyed(ctx: &ExecCtx<'_>, row: Row, keys: &[SortKey]) -> Result<Keyed> {
     Ok((values, row))
 }
 
-/// The rows of an operator in order, of which no more than the first `most` are wanted.
+/// Returns the rows of `input` in order. The caller needs only the first `most`, if that is given.
 pub(super) async fn ordered(
     ctx: &mut ExecCtx<'_>,
     input: &mut Op<'_>,
@@ -61,7 +61,7 @@ pub(super) async fn ordered(
     }
 }
 
-/// The first rows of an operator, in order.
+/// Returns the first `most` rows of `input` in order.
 async fn top(
     ctx: &mut ExecCtx<'_>,
     input: &mut Op<'_>,
@@ -73,7 +73,7 @@ async fn top(
         for row in rows {
             ctx.pace.row().await?;
             let row = keyed(ctx, row, keys)?;
-            // As many in front of it, and in order, as are wanted.
+            // Skip the row if `most` rows already sort before it.
             let last = best.rows.get(most.saturating_sub(1)).filter(|_| best.cut);
             if last.is_some_and(|last| compare(keys, last, &row).is_le()) {
                 continue;
@@ -91,18 +91,18 @@ async fn top(
     Ok(best.rows.into_iter().map(|(_, row)| row).collect())
 }
 
-/// The first of the rows so far, and others that came after the last cut.
+/// The state of a top-k sort: the best rows at the last truncation, followed by later candidates.
 #[derive(Default)]
 struct Best {
     rows: Vec<Keyed>,
-    /// There were more than are wanted: the first of `rows`, as many, are in order.
+    /// Whether `rows` starts with a full, sorted set of k rows.
     cut: bool,
-    /// Bytes that are held for the rows.
+    /// The bytes reserved for `rows`.
     held: usize,
 }
 
 impl Best {
-    /// Puts the rows in order and forgets those that are too many.
+    /// Sorts the rows and keeps the first `most`.
     fn cut(&mut self, ctx: &mut ExecCtx<'_>, keys: &[SortKey], most: usize) {
         self.rows.sort_by(|a, b| compare(keys, a, b));
         self.cut |= self.rows.len() >= most;
@@ -117,7 +117,7 @@ fn memory((values, row): &Keyed) -> usize {
     row_memory(values) + row_memory(row)
 }
 
-/// Sorts rows by keys, those that are equal in the order they came.
+/// Sorts rows by `keys`. The sort is stable.
 pub(super) async fn sort(
     ctx: &mut ExecCtx<'_>,
     rows: Vec<Row>,
@@ -157,14 +157,14 @@ pub(super) async fn sort(
     Ok(sorted)
 }
 
-/// Makes one run of two that follow each other.
+/// Merges two adjacent sorted runs.
 async fn merge(
     ctx: &mut ExecCtx<'_>,
     mut first: Vec<Keyed>,
     second: Vec<Keyed>,
     keys: &[SortKey],
 ) -> Result<Vec<Keyed>> {
-    // Rows that come in order, or nearly so, are moved and not compared.
+    // Runs that are already in order are concatenated without comparing their rows.
     let apart = match (first.last(), second.first()) {
         (Some(last), Some(next)) => compare(keys, last, next).is_le(),
         _ => true,

@@ -1,4 +1,4 @@
-//! Functions that yield rows.
+//! Set-returning functions, such as `generate_series` and `unnest`.
 
 use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType};
 
@@ -7,17 +7,17 @@ use super::op::{Made, Op};
 use crate::expr::{Expr, SrfKind};
 use crate::func::{json, op, regexp_matches, regexp_split};
 
-/// Appends to each row the rows of the calls. A series of integers alone comes piece by piece,
-/// however long it is.
+/// The operator that expands each input row by the results of set-returning functions. A single
+/// integer series is streamed, so its length is not limited by memory.
 pub(crate) struct ProjectSetOp<'p> {
     input: Op<'p>,
     calls: &'p [(SrfKind, Vec<Expr>)],
-    /// Rows that no call was made for.
+    /// Input rows that have not been expanded yet.
     rows: std::vec::IntoIter<Row>,
     series: Option<Series>,
 }
 
-/// What is left of a series of integers.
+/// The remainder of an integer series.
 struct Series {
     row: Row,
     next: Option<i64>,
@@ -61,7 +61,7 @@ impl<'p> ProjectSetOp<'p> {
 }
 
 impl Series {
-    /// None if an argument is NULL.
+    /// Starts a series, or returns `None` if an argument is NULL.
     fn new(ctx: &ExecCtx<'_>, row: Row, args: &[Expr]) -> Result<Option<Self>> {
         let args = args.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<Vec<_>>>()?;
         let (from, to, step) = match args.as_slice() {
@@ -84,7 +84,7 @@ impl Series {
     }
 }
 
-/// Appends to a row the rows of the calls, side by side; the shorter ones end in NULL.
+/// Expands a row by the results of all calls side by side, padding shorter results with NULL.
 async fn project_set(
     ctx: &mut ExecCtx<'_>,
     row: &Row,
@@ -114,7 +114,7 @@ fn zero_step() -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, "step size cannot equal zero")
 }
 
-/// Holds memory for rows before they exist.
+/// Reserves memory for `count` values before they are built.
 fn reserve(ctx: &mut ExecCtx<'_>, count: usize) -> Result<()> {
     ctx.hold(count.saturating_mul(size_of::<Datum>()))
 }

@@ -1,4 +1,4 @@
-//! The transaction as one statement uses it: reads with locks, and writes into its buffer.
+//! A statement's view of its transaction: locking reads and buffered writes.
 
 use std::time::Duration;
 
@@ -14,41 +14,42 @@ use crate::catalog::TableDesc;
 use crate::kv::{Batch, Reply, txn_error};
 use crate::plan::{LockWait, RowLock};
 
-/// What a statement may do with the transaction it belongs to.
+/// The operations that a statement may perform on its transaction.
 pub(crate) struct StatementTxn<'a> {
     held: Held<'a>,
-    /// The statement is all there is in its transaction, which commits with it: whether a new key
-    /// exists already may be left to the commit.
+    /// Whether this is the only statement of its transaction. The check that a new key is absent
+    /// can then be left to the commit.
     pub(crate) alone: bool,
-    /// Plain reads lock their rows too, because the statement keeps losing to writers of them.
+    /// Whether plain reads also lock their rows, because the statement keeps conflicting with
+    /// writers.
     pub(crate) locks_reads: bool,
     lock_timeout: Duration,
 }
 
-/// How a statement has its transaction.
+/// A statement's access to its KV transaction.
 enum Held<'a> {
-    /// Until it ends.
+    /// Exclusive access until the statement ends.
     Borrowed(&'a mut crdb_kv::Txn),
-    /// Others use it between two batches of rows.
+    /// A cursor's access, which other statements may use between its batches.
     Lent(Box<Lent>),
 }
 
-/// What is known so far of the keys that must be new.
+/// The result so far of checking that inserted keys are absent.
 #[must_use]
 pub(crate) enum NewKeys {
     Accepted,
     Exists(Key),
 }
 
-/// What came of a look-up of several keys.
+/// The result of a lookup of several keys.
 #[must_use]
 pub(super) enum Looked {
     Found(Reply),
-    /// The rows are more than the budget, and one of them has so many bytes.
+    /// The rows exceed the byte budget. The value is the size of the largest one seen.
     OverBudget(usize),
 }
 
-/// How strong a lock is at the leaseholder.
+/// Returns the KV lock strength for a row lock.
 pub(super) fn strength(lock: Option<RowLock>) -> LockStrength {
     match lock {
         None => LockStrength::LockNone,
@@ -62,12 +63,12 @@ impl<'a> StatementTxn<'a> {
         Self { held: Held::Borrowed(kv), alone, locks_reads: false, lock_timeout }
     }
 
-    /// For a query that runs piece by piece.
+    /// Creates the view for a cursor.
     pub(super) fn lent(lent: Lent, lock_timeout: Duration) -> Self {
         Self { held: Held::Lent(Box::new(lent)), alone: false, locks_reads: false, lock_timeout }
     }
 
-    /// The other way round.
+    /// Returns the borrowed transaction if the statement is a cursor.
     pub(super) fn as_lent(&mut self) -> Option<&mut Lent> {
         match &mut self.held {
             Held::Borrowed(_) => None,
@@ -82,7 +83,7 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
-    /// Reads rows that the statement does not ask to lock; intents of others are waited for.
+    /// Reads rows without an explicit lock. Waits for the intents of other transactions.
     pub(crate) async fn read(&mut self, mut batch: Batch) -> Result<Reply> {
         if self.locks_reads {
             batch.lock_reads();
@@ -92,15 +93,15 @@ impl<'a> StatementTxn<'a> {
         Ok(Reply { responses })
     }
 
-    /// Says what [`Self::read`], or with a `budget` [`Self::look_up`], will most likely be asked
-    /// soon; returns whether it is sent now.
+    /// Prefetches a batch for a later [`Self::read`], or with a `budget` for a later
+    /// [`Self::look_up`]. Returns whether the prefetch was started.
     pub(super) fn read_ahead(&mut self, batch: Batch, budget: Option<usize>) -> Result<bool> {
         let budget_bytes = budget.unwrap_or(0) as u64;
         let options = ReadOptions { budget_bytes, ..self.options(LockWait::Block) };
         Ok(!self.locks_reads && self.kv()?.read_ahead(batch.into_requests(), options))
     }
 
-    /// Reads rows of a table whose keys the batch locks as `lock` says.
+    /// Reads a batch that locks its keys as `lock` specifies.
     pub(crate) async fn read_locking(
         &mut self,
         batch: Batch,
@@ -113,7 +114,8 @@ impl<'a> StatementTxn<'a> {
         Ok(Reply { responses: read.map_err(|error| read_error(error, table))? })
     }
 
-    /// The same for several gets, whose rows should be no more than `budget` bytes.
+    /// Like [`Self::read_locking`], for a batch of gets whose rows may total at most `budget`
+    /// bytes.
     pub(super) async fn look_up(
         &mut self,
         mut batch: Batch,
@@ -142,8 +144,8 @@ impl<'a> StatementTxn<'a> {
         ReadOptions { wait_policy, lock_timeout: self.lock_timeout, ..ReadOptions::default() }
     }
 
-    /// Locks a key that holds no row, by an intent, which a new leaseholder finds as well. False if
-    /// another transaction has the lock and `wait` says not to wait.
+    /// Locks a key that has no row by writing an intent, so that the lock survives a lease change.
+    /// Returns false if another transaction holds the lock and `wait` forbids waiting.
     pub(super) async fn lock_durably(&mut self, key: Key, wait: LockWait) -> Result<bool> {
         let mut batch = Batch::new();
         batch.get_locked(key.clone(), LockStrength::LockExclusive, true);
@@ -177,8 +179,8 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
-    /// Writes a row whose key must not exist. A full buffer is sent first, which may find an
-    /// earlier key.
+    /// Writes a row whose key must not exist. If the buffer is full it is flushed first, which may
+    /// report an earlier key as a duplicate.
     pub(crate) async fn insert(&mut self, key: Key, value: Bytes) -> Result<NewKeys> {
         loop {
             let result = match self.kv()?.insert(key.clone(), value.clone()) {
@@ -209,7 +211,7 @@ impl<'a> StatementTxn<'a> {
         }
     }
 
-    /// Commits the transaction of a statement that is alone in it.
+    /// Commits the transaction of an autocommit statement.
     pub(crate) async fn commit(
         &mut self,
         flag: &WriteFlag,
@@ -223,7 +225,7 @@ impl<'a> StatementTxn<'a> {
     }
 }
 
-/// What a failed read of a table means to its statement.
+/// Converts a failed read of `table` into a SQL error.
 fn read_error(error: TxnError, table: &TableDesc) -> SqlError {
     match error {
         TxnError::LockConflict { timed_out: false, .. } => SqlError::new(
@@ -234,9 +236,8 @@ fn read_error(error: TxnError, table: &TableDesc) -> SqlError {
     }
 }
 
-/// Commits. `flag` is raised while what is sent may take effect, but not while the transaction
-/// waits for the locks of others. The outer error is that of a statement cancelled before its
-/// commit.
+/// Commits a transaction. `flag` is raised while a request in flight may commit it, but not while
+/// it waits for locks. The outer error means that the statement was cancelled before the commit.
 pub(crate) async fn commit(
     kv: &mut crdb_kv::Txn,
     flag: &WriteFlag,
@@ -244,15 +245,15 @@ pub(crate) async fn commit(
 ) -> Result<std::result::Result<(), TxnError>> {
     loop {
         cancel.check()?;
-        // From here on the fate of the statement is the commit's.
+        // From here on, the commit decides the outcome of the statement.
         let guard = kv.has_writes().then(|| flag.raise());
         let outcome = kv.try_commit().await;
         drop(guard);
         let locked = match outcome {
             Ok(CommitOutcome::Committed(_)) => return Ok(Ok(())),
             Ok(CommitOutcome::Blocked) => {
-                // Nobody is there to end the wait of a statement that was to stop while the flag
-                // was up.
+                // A cancellation that arrived while the flag was raised did not drop this future,
+                // so check before waiting.
                 cancel.check()?;
                 kv.lock_writes().await
             }

@@ -1,4 +1,4 @@
-//! Functions that wait: `pg_sleep`, the sizes of tables, and advisory locks.
+//! SQL functions that wait: `pg_sleep`, table and database sizes, and advisory locks.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::encoding::encode_key_datum;
 use crate::kv::Batch;
 use crate::plan::{LockWait, WaitingFn};
 
-/// The id, below those of users' tables, under which the keys of advisory locks lie.
+/// The reserved table id whose key space holds the advisory locks.
 const ADVISORY_LOCKS: u64 = 90;
 
 pub(super) async fn call(
@@ -54,7 +54,8 @@ pub(super) async fn call(
     }
 }
 
-/// Each database has its own locks, and one number never names the same lock as two.
+/// Returns the key of an advisory lock. Each database has its own locks, and the forms with one and
+/// with two numbers never collide.
 fn advisory_key(database: u64, numbers: &[Datum]) -> Key {
     let mut key = layout::index_prefix(ADVISORY_LOCKS, numbers.len() as u64);
     for number in [Datum::Int(database.cast_signed())].iter().chain(numbers) {
@@ -69,7 +70,7 @@ fn database_id(catalog: &CatalogData, name: &str) -> Result<u64> {
     })
 }
 
-/// Bytes of the live keys and values of one replica.
+/// Returns the bytes of a table's live keys and values in one replica.
 async fn table_size(ctx: &mut ExecCtx<'_>, table: &TableDesc) -> Result<i64> {
     let span = layout::index_span(table.id, table.primary.id);
     let (mut bytes, mut shared) = (0, Vec::new());
@@ -83,7 +84,7 @@ async fn table_size(ctx: &mut ExecCtx<'_>, table: &TableDesc) -> Result<i64> {
             )),
         }
     }
-    // The statistics of the ranges at both ends count other tables too.
+    // The statistics of the first and last range may include other tables, so scan those.
     while let Some(span) = shared.pop() {
         let mut batch = Batch::new();
         batch.scan(&span, ctx.limits.scan_rows, ctx.limits.scan_bytes, false);

@@ -1,14 +1,14 @@
-//! Keys as SHOW RANGES prints them: whole, or from a table or an index on.
+//! The formatting of keys in SHOW RANGES: in full, or relative to a table or an index.
 
 use crdb_keys::layout;
 use crdb_keys::pretty::Pretty;
 
-/// A key as text. The first key of all is called `/Min`.
+/// Formats a key in full. The minimum key is shown as `/Min`.
 pub(crate) fn pretty(key: &[u8]) -> String {
     if *key == *layout::KEY_MIN { "/Min".to_owned() } else { Pretty(key).to_string() }
 }
 
-/// A key without its first parts behind `/Table`: 1 leaves out the table, 2 the index too.
+/// Formats a key without its first `parts` after `/Table`: 1 omits the table, 2 also the index.
 fn from_part(key: &[u8], parts: usize) -> String {
     let text = pretty(key);
     let Some(rest) = text.strip_prefix("/Table/") else { return text };
@@ -22,29 +22,29 @@ fn from_part(key: &[u8], parts: usize) -> String {
     format!("…/{rest}")
 }
 
-/// How the bounds of ranges are printed.
+/// The format in which range boundaries are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Form {
     /// Whole keys.
     Whole,
-    /// From a table on.
+    /// Relative to a table.
     Table,
-    /// From a table on, with the bounds of its index named.
+    /// Relative to a table, with names for the boundaries of its index.
     TableIndexes,
-    /// From an index on.
+    /// Relative to an index.
     Index,
-    /// A row's range: from an index on, with the bounds of its table named.
+    /// For SHOW RANGE FOR ROW: relative to an index, with names for the boundaries of its table.
     Row,
 }
 
-/// Where the range's bounds may coincide with those of a table and its index.
+/// The spans of the table and the index to which keys are shown as relative.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds<'a> {
     pub(crate) table: &'a crdb_keys::Span,
     pub(crate) index: &'a crdb_keys::Span,
 }
 
-/// The first key of a range.
+/// Formats the start key of a range.
 pub(crate) fn start(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
     let before = || format!("<before:{}>", pretty(key));
     let (table, index) = (&*bounds.table.start, &*bounds.index.start);
@@ -60,7 +60,7 @@ pub(crate) fn start(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
     }
 }
 
-/// The first key behind a range.
+/// Formats the exclusive end key of a range.
 pub(crate) fn end(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
     let after = || format!("<after:{}>", pretty(key));
     let (table, index) = (&*bounds.table.end, &*bounds.index.end);
@@ -77,7 +77,7 @@ pub(crate) fn end(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
     }
 }
 
-/// A bound of an object beside a range's.
+/// Formats a boundary of a table or an index.
 pub(crate) fn object(form: Form, key: &[u8]) -> String {
     match form {
         Form::Whole => pretty(key),

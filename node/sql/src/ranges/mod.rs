@@ -1,17 +1,16 @@
-//! Ranges as operators of the database see them: where they start and end, who holds them.
+//! Listing ranges with their boundaries, replicas and leaseholders.
 //!
-//! What it is: the list of ranges with what their leaseholders say of them, and its two faces, SHOW
-//! RANGES and `crdb_internal.ranges`. What it is not: it changes no range (`session::{ranges,
-//! relocate}` ask for that) and it does not place replicas.
+//! This is the source of SHOW RANGES and `crdb_internal.ranges`. It only reads; the statements that
+//! change ranges are in `session::{ranges, relocate}`.
 //!
 //! ```text
-//! meta entries (hints) -> RangeStatus at each start key -> gaps between answers asked for again
+//! read meta entries (hints) -> RangeStatus at each start key -> RangeStatus for any gap that is left
 //! ```
 //!
 //! Invariants:
-//! 1. What is listed covers the span asked for without gap; a range that does not answer is listed
-//!    as its meta entry describes it, without leaseholder.
-//! 2. The descriptor of a range that answered is its own word, never a hint.
+//! 1. The listed ranges cover the requested span without gaps. A range that does not respond is
+//!    listed from its meta entry, without a leaseholder.
+//! 2. The descriptor of a range that responded comes from the range itself, never from a hint.
 
 pub(crate) mod keys;
 
@@ -31,12 +30,12 @@ use prost::Message as _;
 use crate::kv::{Batch, sql, to_sql_error};
 use crate::node::SqlNode;
 
-/// A range and what its leaseholder says of it.
+/// A range's descriptor and the status that its leaseholder reported.
 #[derive(Clone, Debug, Default)]
 pub struct RangeInfo {
-    /// By its own word, or by its meta entry if it did not answer.
+    /// The descriptor from the range itself, or from its meta entry if it did not respond.
     pub descriptor: RangeDescriptor,
-    /// None when the range did not answer.
+    /// The leaseholder's status, or `None` if the range did not respond.
     pub status: Option<RangeStatusResponse>,
 }
 
@@ -60,18 +59,18 @@ impl RangeInfo {
 }
 
 impl SqlNode {
-    /// All ranges, in the order of their keys.
+    /// Lists all ranges in key order.
     pub async fn ranges(&self) -> Result<Vec<RangeInfo>> {
         load(self, &Span::new(layout::KEY_MIN, layout::KEY_MAX), false).await
     }
 
-    /// The descriptors of all ranges by their meta entries; no range but meta has to answer.
+    /// Lists the descriptors in the meta entries, which needs only the meta range to be available.
     pub async fn range_descriptors(&self) -> Result<Vec<RangeDescriptor>> {
         read_meta(self, &Span::new(layout::KEY_MIN, layout::KEY_MAX)).await
     }
 }
 
-/// The ranges that hold keys of the span, in order.
+/// Lists the ranges that overlap `span`, in key order.
 pub(crate) async fn load(node: &SqlNode, span: &Span, with_stats: bool) -> Result<Vec<RangeInfo>> {
     let hints = read_meta(node, span).await?;
     let mut found: BTreeMap<Key, RangeInfo> = BTreeMap::new();
@@ -95,7 +94,7 @@ pub(crate) async fn load(node: &SqlNode, span: &Span, with_stats: bool) -> Resul
         let known = found.range(..=at.clone()).next_back().map(|(_, info)| info);
         let info = match known.filter(|info| at < *info.end()) {
             Some(info) => info.clone(),
-            // It was asked a moment ago, for as long as a call may take.
+            // This range has just timed out, so do not wait for it again.
             None if silent.contains(&at) => believe(&at, &hints)?,
             None => ask_or_believe(node, &at, &hints, with_stats).await?,
         };
@@ -108,7 +107,7 @@ pub(crate) async fn load(node: &SqlNode, span: &Span, with_stats: bool) -> Resul
     Ok(out)
 }
 
-/// The range that holds a key, by its own word if it answers, else by its meta entry.
+/// Returns the range that contains `key`, falling back to its meta entry if it is unavailable.
 async fn ask_or_believe(
     node: &SqlNode,
     key: &Key,
@@ -124,7 +123,7 @@ async fn ask_or_believe(
     }
 }
 
-/// The range that holds a key, by its meta entry.
+/// Returns the range that contains `key` according to the meta entries.
 fn believe(key: &Key, hints: &[RangeDescriptor]) -> Result<RangeInfo> {
     let covers = |hint: &&RangeDescriptor| hint.start_key <= *key && *key < hint.end_key;
     match hints.iter().find(covers) {
@@ -133,7 +132,7 @@ fn believe(key: &Key, hints: &[RangeDescriptor]) -> Result<RangeInfo> {
     }
 }
 
-/// What the leaseholder of the range that holds a key says of it.
+/// Requests the status of the range that contains `key` from its leaseholder.
 pub(crate) async fn status(
     node: &SqlNode,
     key: Key,
@@ -142,7 +141,7 @@ pub(crate) async fn status(
     ask_status(node, kv::RangeStatusRequest { key, with_stats, probe_end: Bytes::new() }).await
 }
 
-/// Whether the leaseholders of a span store nothing in it: no version of any age, and no intent.
+/// Whether the leaseholders store nothing in `span`: no version of any age and no intent.
 pub(crate) async fn is_empty(node: &SqlNode, span: &Span) -> std::result::Result<bool, SendError> {
     let mut key = span.start.clone();
     while key < span.end {
@@ -174,7 +173,7 @@ async fn ask_status(
     }
 }
 
-/// The meta entries of the ranges that hold keys of the span, in order.
+/// Reads the meta entries of the ranges that overlap `span`, in key order.
 async fn read_meta(node: &SqlNode, span: &Span) -> Result<Vec<RangeDescriptor>> {
     let mut left =
         vec![Span::new(layout::meta_lookup_span(&span.start).start, layout::meta_span().end)];

@@ -23,20 +23,21 @@ use crate::catalog::partition::Partition;
 use crate::catalog::{Snapshot, TableDesc, ZoneObject};
 use crate::node::SqlNode;
 
-/// Who the history of a zone names for the changes made here.
+/// The actor that a zone's history records for automatic changes.
 const ACTOR: &str = "sql.partition.auto_zones";
 
-/// What decides the zone configurations of new partitions.
+/// The inputs that determine the zone configurations of new partitions.
 pub(crate) struct Placement {
     topology: Topology,
     /// Whether to set configurations rather than suggest them.
     automatic: bool,
-    /// When the statement began, in nanoseconds since the Unix epoch.
+    /// The start of the statement, in nanoseconds since the Unix epoch.
     began: u64,
 }
 
 impl SqlNode {
-    /// Prepares a statement that writes partitions; fails while some node could not read them.
+    /// Collects the placement inputs for a statement that writes partitions. Fails if the cluster
+    /// version does not support partitions yet.
     pub(crate) async fn placement(&self) -> Result<Placement> {
         self.require_version(Version::PLACEMENT, "partitions").await?;
         let topology = self.topology().await?;
@@ -121,7 +122,8 @@ impl Placement {
     }
 }
 
-/// The configuration that sets only `constraints`; `None` if they cannot spell a region's name.
+/// Returns a configuration that sets only `constraints`, or `None` if a region's name makes them
+/// unparsable.
 fn config_of(constraints: &str) -> Option<ZoneConfig> {
     let mut config = ZoneConfig::default();
     config.set(Field::Constraints, &FieldValue::Text(constraints.to_owned())).ok()?;

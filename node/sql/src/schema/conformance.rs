@@ -1,16 +1,18 @@
-//! Checks where the ranges of all zones are, and stores what that adds to their histories.
+//! Checks the placement of every zone's ranges, and records the result in the residency histories.
 //!
-//! This module is the I/O around [`crdb_zoneconfig::residency`]. Any node may check at any time.
+//! This module is the I/O around [`crdb_zoneconfig::residency`]. Any node may run a check at any
+//! time.
 //!
 //! ```text
 //! read ledgers ─▶ ask ranges and nodes ─▶ read catalog and changes ─▶ advance ─▶ write ledgers
 //! ```
 //!
 //! Invariants:
-//! 1. A ledger is read before the cluster is observed, and replaced only if it is still the same:
-//!    an older observation never overwrites a newer one.
-//! 2. A change record is deleted, and the time of the check stored, only after all ledgers are.
-//! 3. A ledger to which a check adds nothing is not written.
+//! 1. A ledger is read before the cluster is observed, and replaced only if it is unchanged, so an
+//!    older observation never overwrites a newer one.
+//! 2. Change records are deleted, and the time of the check is stored, only after all ledgers have
+//!    been written.
+//! 3. A ledger that a check does not change is not written.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -31,16 +33,16 @@ use crate::catalog::ZoneName;
 use crate::kv::{Batch, retry_error, sql};
 use crate::node::SqlNode;
 
-/// What a check found.
+/// The result of a conformance check.
 #[derive(Clone, Debug)]
 pub struct ConformanceReport {
-    /// When, in nanoseconds since the Unix epoch.
+    /// The time of the check, in nanoseconds since the Unix epoch.
     pub checked_at: u64,
     /// The zones, without a name if they were removed or govern only retained keys.
     pub zones: Vec<(Option<ZoneName>, ZoneConformance)>,
 }
 
-/// By zone: the bytes that are stored, and the ledger as it is now.
+/// The stored bytes and the updated ledger of each zone, by zone id.
 type Ledgers = BTreeMap<u64, (Option<Bytes>, Ledger)>;
 
 impl SqlNode {
@@ -58,8 +60,8 @@ impl SqlNode {
         Err(retry_error("too many concurrent checks of the zones"))
     }
 
-    /// Brings the residency histories up to date. Asks no range unless a zone was changed or
-    /// confines its data.
+    /// Updates the residency histories. Contacts the ranges only if a zone was changed or restricts
+    /// the placement of its data.
     ///
     /// # Errors
     /// The history cannot be read or written.
@@ -71,7 +73,7 @@ impl SqlNode {
         if due { self.conformance(&[]).await.map(drop) } else { Ok(()) }
     }
 
-    /// One check; `None` if another one wrote a ledger meanwhile.
+    /// Runs one check. Returns `None` if a concurrent check wrote a ledger first.
     async fn check_zones(&self, names: &[ZoneName]) -> Result<Option<ConformanceReport>> {
         let mut batch = Batch::new();
         batch.get(layout::residency_check_key());
@@ -121,7 +123,8 @@ impl SqlNode {
         Ok(Some(ConformanceReport { checked_at: check.now, zones: reports.collect() }))
     }
 
-    /// Asks the nodes after the ranges: a replica that moves in between is seen in both places.
+    /// Observes the ranges and then the nodes, so that a replica that moves in between is seen in
+    /// both places.
     async fn observe(&self) -> Result<Observation> {
         let starting = || SqlError::new(SqlState::OBJECT_NOT_IN_STATE, "this node is starting");
         let peers = self.peers().ok_or_else(starting)?;
@@ -150,7 +153,7 @@ impl SqlNode {
         Ok(records)
     }
 
-    /// Writes the ledgers that changed; false if another check came first.
+    /// Writes the ledgers that changed. Returns false if a concurrent check wrote one first.
     async fn store_ledgers(&self, ledgers: &Ledgers) -> Result<bool> {
         let encoded =
             ledgers.values().map(|(old, it)| (it.zone, old, Bytes::from(it.encode_to_vec())));
@@ -174,8 +177,8 @@ impl SqlNode {
         Ok(true)
     }
 
-    /// Deletes the changes that were taken in and the oldest histories of removed zones, and
-    /// stores when the check `began`.
+    /// Deletes the processed change records and the oldest histories of removed zones, and stores
+    /// `began` as the time of the check.
     async fn finish_check(
         &self,
         ledgers: &mut Ledgers,

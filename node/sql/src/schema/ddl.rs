@@ -1,4 +1,4 @@
-//! Schema changes: each a chain of catalog versions, every link one conditional batch.
+//! CREATE, DROP and TRUNCATE of databases and tables, each as a sequence of catalog changes.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -21,21 +21,21 @@ use crate::catalog::{
 use crate::kv::{Batch, retry_error, sql, to_sql_error};
 use crate::node::SqlNode;
 
-/// One link of the chain, computed against one snapshot.
+/// The writes of one catalog version, computed from one snapshot.
 pub(crate) struct Change {
-    /// Keys to write, or with none to delete.
+    /// The keys to write, or to delete if the value is `None`.
     pub(crate) writes: Vec<(Key, Option<Bytes>)>,
-    /// The next free id afterwards.
+    /// The next free descriptor id after the change.
     pub(crate) next_id: u64,
 }
 
-/// What a change decides when it sees a snapshot.
+/// The next step of a schema change, decided from a snapshot.
 pub(crate) enum Decision<T> {
-    /// Publish, and return the value.
+    /// Publish the change and return the value.
     Publish(Change, T),
     /// Nothing to change.
     Done(T),
-    /// Another change of the same object is under way; look again later.
+    /// Another change of the same object is in progress, so try again later.
     Wait,
 }
 
@@ -81,7 +81,7 @@ impl Change {
     }
 }
 
-/// The error of a change that waits for a node.
+/// Returns the error for a schema change that timed out waiting for `nodes`.
 fn wait_timeout(version: u64, nodes: &[NodeId]) -> SqlError {
     let names: Vec<String> = nodes.iter().map(ToString::to_string).collect();
     SqlError::new(
@@ -97,7 +97,7 @@ fn wait_timeout(version: u64, nodes: &[NodeId]) -> SqlError {
     )
 }
 
-/// The error of a change that waits for another one.
+/// Returns the error for a schema change that timed out waiting for another one.
 fn busy_object() -> SqlError {
     SqlError::new(
         SqlState::LOCK_NOT_AVAILABLE,
@@ -107,8 +107,8 @@ fn busy_object() -> SqlError {
 }
 
 impl Catalog {
-    /// Computes a change against the newest snapshot and publishes it, again if another change came
-    /// first. Returns the value and the version at which it holds.
+    /// Computes a change from the newest snapshot and publishes it, retrying if another change wins
+    /// the race. Returns the value of `decide` and the catalog version at which it holds.
     pub(crate) async fn change<T>(
         &self,
         mark: u64,
@@ -142,8 +142,8 @@ impl Catalog {
         Err(retry_error("too many concurrent schema changes"))
     }
 
-    /// Writes a change unless the catalog moved on. An answer that is lost is settled by reading
-    /// the record again: it names the changes that took effect.
+    /// Writes a change, and returns false if the catalog has changed since `snapshot`. An ambiguous
+    /// result is resolved through the version record, which lists the marks of recent changes.
     async fn publish(&self, snapshot: Arc<Snapshot>, change: Change, mark: u64) -> Result<bool> {
         self.check_size(&change)?;
         let record = snapshot.record.successor(mark, change.next_id).encode();
@@ -169,7 +169,8 @@ impl Catalog {
                         .transpose()?;
                     return match found {
                         Some(found) if found.recent.contains(&mark) => Ok(true),
-                        // Too many changes have passed to tell.
+                        // After this many later changes, the mark may have dropped out of the
+                        // record.
                         Some(found)
                             if unknown.is_some() && found.version > snapshot.version() + 60 =>
                         {
@@ -180,8 +181,8 @@ impl Catalog {
                         _ => Ok(false),
                     };
                 }
-                // Sending the same conditional batch again settles it: either the first one took
-                // effect and its mark is found, or this one does, and never both.
+                // Resending the conditional batch resolves the ambiguity: either the first was
+                // applied and its mark is found, or the second is applied, never both.
                 Err(error @ SendError::Ambiguous { .. }) => unknown = Some(error),
                 Err(error) => match unknown {
                     None => return Err(to_sql_error(error)),
@@ -194,7 +195,7 @@ impl Catalog {
         })))
     }
 
-    /// One step of a schema change is one command.
+    /// Checks the size of a change, which must fit in one raft command.
     fn check_size(&self, change: &Change) -> Result<()> {
         let size = |(key, value): &(Key, Option<Bytes>)| {
             key.len() + value.as_ref().map_or(0, |value| value.len())
@@ -216,16 +217,16 @@ impl Catalog {
         Duration::from_nanos(self.clock.wall_nanos().saturating_sub(started))
     }
 
-    /// Pauses between two looks at what is waited for since `started`, longer the longer that is:
-    /// who has waited for half a minute need not look fifty times a second.
+    /// Sleeps between polls of a wait that began at `started`. The interval grows with the wait, so
+    /// that a long wait causes little load.
     pub(super) async fn pause(&self, started: u64) {
         let pause = self.limits.schema_change_pause.max(self.since(started) / 16);
         self.timer.sleep(pause).await;
     }
 
-    /// Waits until no node can act by a catalog older than `version`; `adopted` ends when that is
-    /// likely. A node whose record lapsed counts out once the record is older than any clock may
-    /// disagree about.
+    /// Waits until no node can use a catalog older than `version`. `adopted` completes when that is
+    /// likely, and triggers an early check. A node is ignored once its liveness record has been
+    /// expired for longer than the maximum clock offset.
     pub(crate) async fn wait_for_version(
         &self,
         version: u64,
@@ -267,7 +268,7 @@ impl SqlNode {
         self.catalog().wait_for_version(version, adopted).await
     }
 
-    /// CREATE DATABASE; false when it exists and may.
+    /// Runs CREATE DATABASE. Returns false if IF NOT EXISTS skipped it.
     pub(crate) async fn create_database(&self, name: &str, if_not_exists: bool) -> Result<bool> {
         let (created, version) = self
             .catalog()
@@ -299,7 +300,7 @@ impl SqlNode {
         Ok(created)
     }
 
-    /// CREATE TABLE; none when it exists and may, else the notices.
+    /// Runs CREATE TABLE. Returns the notices, or `None` if IF NOT EXISTS skipped it.
     pub(crate) async fn create_table(&self, new: &NewTable) -> Result<Option<Vec<String>>> {
         let partitioned = !new.desc.primary.partitioning.partitions.is_empty();
         let placement = if partitioned { Some(self.placement().await?) } else { None };
@@ -341,7 +342,7 @@ impl SqlNode {
         Ok(created)
     }
 
-    /// DROP TABLE of several tables at once; the names that did not exist and need not.
+    /// Runs DROP TABLE for several tables at once. Returns the names that IF EXISTS skipped.
     pub(crate) async fn drop_tables(
         &self,
         names: &[TableName],
@@ -383,7 +384,7 @@ impl SqlNode {
         Ok(missing)
     }
 
-    /// DROP DATABASE with its tables.
+    /// Drops a database with its tables. Returns false if IF EXISTS skipped it.
     pub(crate) async fn drop_database(
         &self,
         name: &str,
@@ -436,7 +437,7 @@ impl SqlNode {
         Ok(true)
     }
 
-    /// TRUNCATE of several tables at once.
+    /// Runs TRUNCATE for several tables at once.
     pub(crate) async fn truncate_tables(&self, names: &[TableName]) -> Result<()> {
         let (ids, _) = self
             .catalog()
@@ -468,7 +469,7 @@ impl SqlNode {
         self.finish_tables(&ids).await
     }
 
-    /// The second step of DROP and TRUNCATE. Any node may take it, several at once too.
+    /// Runs the second step of DROP and TRUNCATE. Any node may run it, also concurrently.
     pub(crate) async fn finish_tables(&self, ids: &[u64]) -> Result<()> {
         let started = {
             self.catalog().adopt_latest().await?;
@@ -483,13 +484,13 @@ impl SqlNode {
             .change(self.env.random_u64(), |snapshot, now| {
                 let mut change = Change::new(snapshot);
                 for table in ids.iter().filter_map(|id| snapshot.table_by_id(*id)) {
-                    // A later change of the same table is not this one's to finish.
+                    // The table is in a later schema change, which this call must not finish.
                     if table.modified > started {
                         continue;
                     }
                     match table.state {
                         DescState::Public => {}
-                        // Its rows are being copied, not truncated.
+                        // The table is offline for a primary key change, not for a TRUNCATE.
                         DescState::Offline if table.rewriting.is_some() => {}
                         DescState::Offline => {
                             change.drop_rows(table.id, Some(table.primary.id), now);
@@ -522,7 +523,7 @@ impl SqlNode {
         Ok(())
     }
 
-    /// The second step of DROP DATABASE, after that of its tables.
+    /// Runs the second step of DROP DATABASE, after its tables are gone.
     pub(crate) async fn finish_database(&self, id: u64) -> Result<()> {
         let started = {
             let snapshot = self.catalog().pin().await?;

@@ -1,4 +1,5 @@
-//! Work that a schema change left behind: unfinished steps and rows of dropped indexes.
+//! Catalog maintenance: finishing abandoned schema changes and deleting the rows of dropped
+//! indexes.
 
 use crdb_keys::{Span, layout};
 use crdb_kv::SendError;
@@ -10,9 +11,9 @@ use crate::node::SqlNode;
 use crate::ranges::status;
 
 impl SqlNode {
-    /// Finishes schema changes whose gateway seems gone, deletes rows of dropped indexes, and
-    /// releases the keys of those that were collected. The server calls it every few seconds on
-    /// every node; it does nothing when there is nothing.
+    /// Finishes schema changes whose gateway seems to have died, deletes the rows of dropped
+    /// indexes, and releases retained keys that were garbage collected. The server calls this every
+    /// few seconds on every node.
     pub async fn maintain_catalog(&self) -> Result<()> {
         let now = self.clock.wall_nanos();
         let take_over = crdb_keys::nanos(self.limits.take_over);
@@ -59,7 +60,7 @@ impl SqlNode {
                 continue;
             }
             self.delete_rows(entry.span()).await?;
-            // The entry goes last: a node that dies before leaves it to the next.
+            // Delete the entry last, so that another node resumes the work if this one dies.
             let mut batch = Batch::new();
             batch.delete(layout::dropped_span_key(entry.id));
             sql(self.kv.send(batch, None, None).await)?;

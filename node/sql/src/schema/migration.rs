@@ -1,4 +1,4 @@
-//! Converts stored state of earlier versions that has no reader of its own.
+//! Migrations of stored state from earlier versions that the current code does not read directly.
 
 use std::time::Duration;
 
@@ -38,7 +38,8 @@ impl SqlNode {
     async fn set_default_ttl(&self, ttl: Duration) -> Result<()> {
         let zone = ZoneName::Range(NamedZone::Default.name().to_owned());
         self.catalog().adopt_latest().await?;
-        // A stored default zone is the work of another node, or a user's later choice.
+        // If the default zone is stored, another node has migrated it or a user has changed it
+        // since.
         if self.zone_configs(vec![zone.clone()]).await?.iter().any(|report| report.stored) {
             return Ok(());
         }

@@ -1,8 +1,8 @@
-//! Changes of the catalog: DDL, zone configurations, and the upkeep that finishes what a dead
-//! gateway began. Sessions decide what to change; this module makes it safe across nodes.
+//! Catalog changes: DDL, zone configurations, and the maintenance that finishes the changes of a
+//! dead gateway. Sessions decide what to change; this module makes it safe across nodes.
 //!
-//! A schema change is a chain of catalog versions. The next version of a descriptor is published
-//! only when every node that may still act uses the version of the step before or a later one:
+//! A schema change is a sequence of catalog versions. The next version of a descriptor is published
+//! only when every live node uses the previous step's version or a later one:
 //!
 //! ```text
 //! CREATE    v+1 public, wait                        (visible everywhere when it returns)
@@ -11,7 +11,7 @@
 //! ADD PRIMARY KEY, PARTITION BY  see `rekey`
 //! ```
 //!
-//! Rows on the garbage list keep their zone configuration, see `retention`.
+//! Rows on the garbage list keep their zone configuration; see `retention`.
 //!
 //! The invariants are those of `catalog`.
 

@@ -1,22 +1,22 @@
-//! ALTER TABLE ... ADD PRIMARY KEY and PARTITION BY: changes of the primary index.
+//! Changes of the primary index: ALTER TABLE ... ADD PRIMARY KEY and PARTITION BY.
 //!
 //! New partitions over the same stored key take one catalog version. If the listed values of
 //! implicit columns change, the table goes offline first, so that no statement checks uniqueness
-//! against the old list or writes a removed value. If the stored key changes, the rows move to a
-//! new index:
+//! against the old list or writes a removed value. If the stored key changes, the rows are copied
+//! to a new index:
 //!
 //! ```text
 //! v+1 offline, rewriting = new index; wait
 //! wait until the ranges of the new partitions are on the allowed nodes
-//! copy: rows of the old index, as the new key has them, by conditional puts
+//! copy the rows of the old index to their new keys, with conditional puts
 //! v+n public under the new index, the old rows on the garbage list
 //! ```
 //!
-//! While it copies, the gateway renews the descriptor's time. When it stops doing so, or a row does
-//! not fit the key, the table goes back to its old index as if nothing had been asked, and the rows
-//! copied become garbage. The number of an index that was written to once is never given again, so
-//! a gateway that wakes late writes where nobody reads; and its writes have a deadline, so none
-//! arrives after the garbage was deleted.
+//! During the copy the gateway keeps renewing the descriptor's modification time. If the renewals
+//! stop, or a row violates the new key, the table reverts to its old index and the copied rows
+//! become garbage. Index ids are never reused, so a stalled gateway that resumes writes to an index
+//! that is never read. Its writes also have a deadline, so none arrives after the garbage has been
+//! deleted.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -38,10 +38,10 @@ use crate::encoding::{
 use crate::kv::{Batch, sql, to_sql_error};
 use crate::node::SqlNode;
 
-/// What the new key is computed from: the table as it is.
+/// A function that computes the new descriptor from the table's current one.
 pub(crate) type NewKey<'a> = &'a (dyn Fn(&TableDesc) -> Result<TableDesc> + Sync);
 
-/// How far the first catalog version of a change got.
+/// The outcome of the first catalog version of a primary index change.
 enum Begun {
     /// The change is complete, with these notices.
     Done(Vec<String>),
@@ -52,14 +52,14 @@ enum Begun {
 /// The handling of zone configurations in one change.
 #[derive(Clone, Copy)]
 struct Zoning<'a> {
-    /// Given when the partitions change.
+    /// The placement inputs, if the partitions change.
     placement: Option<&'a Placement>,
-    /// Whether the cluster can retain keys.
+    /// Whether the cluster version supports retained keys.
     retains: bool,
 }
 
 impl Zoning<'_> {
-    /// The zone configurations that there will be once `new` is the table.
+    /// Returns the zone configurations that will apply once `new` replaces the table.
     fn zones_for(self, snapshot: &Snapshot, new: &mut TableDesc) -> Result<ZoneConfigs> {
         let mut draft = Change::new(snapshot);
         if let Some(placement) = self.placement {
@@ -70,8 +70,8 @@ impl Zoning<'_> {
 }
 
 impl SqlNode {
-    /// Changes the key or the partitions of a table. `new_key` yields the table as it is to be;
-    /// `placement` is given when the partitions change. Returns the notices.
+    /// Changes the primary key or the partitions of a table, and returns the notices. `new_key`
+    /// computes the new descriptor; `placement` is given if the partitions change.
     pub(crate) async fn alter_primary_index(
         &self,
         name: &TableName,
@@ -130,7 +130,7 @@ impl SqlNode {
             self.switch_index(&old, &new, zoning).await
         };
         let outcome = Box::pin(outcome).await;
-        // The upkeep of some node repeats either clean-up if it fails here.
+        // If either cleanup fails here, catalog maintenance on some node repeats it.
         match outcome {
             Ok(_) => drop(self.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await),
             Err(_) => drop(self.give_up_rewriting(old.id, old.rewriting, |_| true).await),
@@ -177,7 +177,7 @@ impl SqlNode {
             self.renew_rewriting(old, &mut renewed).await?;
             let deadline =
                 Timestamp::new(renewed, 0).add_nanos(crdb_keys::nanos(self.limits.take_over));
-            // The table is offline: what comes next is the same whenever it is read.
+            // The table is offline and cannot change, so the next chunk can be read concurrently.
             let (written, next) =
                 futures::join!(self.write_rows(new, rows, deadline), self.read_chunk(&mut left));
             written?;
@@ -186,7 +186,7 @@ impl SqlNode {
         Ok(())
     }
 
-    /// Rows at the start of what is left, which they are taken off; none if nothing is.
+    /// Reads the next chunk from the stack of spans `left`, or returns `None` if it is empty.
     async fn read_chunk(&self, left: &mut Vec<Span>) -> Result<Option<Vec<KeyValue>>> {
         let Some(span) = left.pop() else { return Ok(None) };
         let mut batch = Batch::new();
@@ -231,7 +231,7 @@ impl SqlNode {
                         None => duplicate(new, &[]),
                     });
                 }
-                // Whether the rows were written does not matter: nobody will read them.
+                // The outcome of the write does not matter, because the new index is abandoned.
                 Err(SendError::Ambiguous { message }) => {
                     return Err(SqlError::new(
                         SqlState::CANNOT_CONNECT_NOW,
@@ -246,7 +246,8 @@ impl SqlNode {
         Ok(())
     }
 
-    /// Says from time to time that the work goes on; fails when it was given up meanwhile.
+    /// Renews the descriptor if that is due, to show that the rewrite is alive. Fails if another
+    /// node has aborted the rewrite.
     pub(super) async fn renew_rewriting(&self, old: &TableDesc, renewed: &mut u64) -> Result<()> {
         let renew = crdb_keys::nanos(self.limits.rekey_renew);
         if self.clock.wall_nanos().saturating_sub(*renewed) <= renew {
@@ -264,7 +265,7 @@ impl SqlNode {
         Ok(())
     }
 
-    /// Makes the new index the table's.
+    /// Makes the new index the table's primary index.
     async fn switch_index(
         &self,
         old: &TableDesc,
@@ -282,8 +283,8 @@ impl SqlNode {
         Ok(notices)
     }
 
-    /// Takes a table whose rows are being copied back to its old index, if it still is in that
-    /// state and `chosen` agrees.
+    /// Reverts a table to its old index, if it is still being rewritten to `rewriting` and `chosen`
+    /// accepts it.
     pub(crate) async fn give_up_rewriting(
         &self,
         table: u64,
@@ -299,7 +300,7 @@ impl SqlNode {
                 let mut change = Change::new(snapshot);
                 change.drop_rows(found.id, rewriting, now);
                 if let Some(target) = snapshot.copy_target(table) {
-                    // Beyond the deadline of every write that may be on its way.
+                    // Wait out the deadline of every write that may still be in flight.
                     let grace = crdb_keys::nanos(self.limits.take_over + self.clock.max_offset());
                     change.put_retained(&Retained {
                         writable_until: now.saturating_add(grace),
@@ -321,7 +322,7 @@ fn same_rows(old: &TableDesc, new: &TableDesc) -> bool {
     old.primary.key == new.primary.key && old.columns == new.columns
 }
 
-/// The catalog version that replaces `old` with `new`, and its notices.
+/// Returns the change that replaces `old` with `new`, and its notices.
 fn switch(
     snapshot: &Snapshot,
     old: &TableDesc,
@@ -360,7 +361,7 @@ fn switch(
     (change, notices)
 }
 
-/// `old`, reduced to the keys that cannot hold a row of `new`; `None` if there are none.
+/// Returns `old` reduced to the keys that cannot hold a row of `new`, or `None` if there are none.
 fn left_behind(old: &TableDesc, new: &TableDesc) -> Option<TableDesc> {
     let mut left = old.clone();
     if new.primary.id != old.primary.id {
@@ -382,7 +383,7 @@ pub(super) fn implicit_notice(table: &TableDesc) -> Option<String> {
     Some(format!("{columns} {verb} added implicitly to the key of every index partition"))
 }
 
-/// Parts of so many bytes at most, or of one row.
+/// Splits `pairs` into chunks of at most `most` bytes. A larger pair gets its own chunk.
 fn cut_by_bytes(mut pairs: &[(Key, Bytes)], most: u64) -> Vec<&[(Key, Bytes)]> {
     let mut parts = Vec::new();
     while !pairs.is_empty() {
@@ -398,7 +399,7 @@ fn cut_by_bytes(mut pairs: &[(Key, Bytes)], most: u64) -> Vec<&[(Key, Bytes)]> {
     parts
 }
 
-/// The table if its rows are still being copied to that index.
+/// Returns the table if it is still being rewritten to the index `rewriting`, and fails otherwise.
 fn under_rewriting(
     table: Option<&Arc<TableDesc>>,
     rewriting: Option<u64>,
@@ -427,7 +428,7 @@ fn rewritten(old: &TableDesc, new_key: NewKey<'_>) -> Result<TableDesc> {
     Ok(new)
 }
 
-/// A row of the old table as the new one has it.
+/// Converts a row of the old table into one of the new table, and checks it against the new key.
 fn moved(old: &TableDesc, new: &TableDesc, row: Row) -> Result<Row> {
     let mut kept = Vec::with_capacity(new.columns.len());
     for (column, value) in old.columns.iter().zip(row) {

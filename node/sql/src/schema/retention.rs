@@ -1,4 +1,5 @@
-//! Keeps rows under their zone configuration from before they are written until they are collected.
+//! Keeps rows under their zone configuration from before they are written until they are garbage
+//! collected.
 //!
 //! ```text
 //! DROP TABLE, DROP DATABASE ─▶ retain the whole table ──────┐
@@ -8,12 +9,12 @@
 //!                                                └─ succeeds ─▶ release: the keys are live
 //! ```
 //!
-//! Keys that would have the same configuration without a [`Retained`] record get none.
+//! Keys that would have the same configuration without a [`Retained`] record get no record.
 //!
 //! Invariants:
-//! 1. Keys are retained in the catalog version that takes them from their table.
-//! 2. They are released only after their ranges said that they hold no version and no intent there.
-//!    The time that has passed proves nothing: garbage collection may be late.
+//! 1. Keys are retained in the same catalog version that removes them from their table.
+//! 2. Keys are released only after their ranges report that they hold no version and no intent
+//!    there. Elapsed time proves nothing, because garbage collection may be late.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,8 +33,8 @@ use crate::node::SqlNode;
 use crate::ranges::{self, RangeInfo};
 
 impl Change {
-    /// Retains the keys of a table that this change drops. Its zone configurations go at once if
-    /// the cluster is too old for that, as `retains` says.
+    /// Retains the keys of a table that this change drops. If the cluster version does not support
+    /// that (`retains` is false), removes the table's zone configurations instead.
     pub(super) fn drop_table_zones(
         &mut self,
         snapshot: &Snapshot,
@@ -50,7 +51,8 @@ impl Change {
     }
 
     /// Retains the keys of the partitions of `rows` under copies of their configurations in
-    /// `zones`. The copies take their numbers from `owner`, the table as this change stores it.
+    /// `zones`. The ids of the copies are allocated from `owner`, the descriptor that this change
+    /// stores.
     pub(super) fn retain_partitions(
         &mut self,
         catalog: &CatalogData,
@@ -157,7 +159,7 @@ impl CatalogData {
 }
 
 impl SqlNode {
-    /// Whether every node obeys records of retained keys.
+    /// Whether the cluster version supports retained keys.
     pub(super) async fn may_retain(&self) -> Result<bool> {
         self.has_version(Version::CLEANUP).await
     }
@@ -171,13 +173,14 @@ impl SqlNode {
         if due.is_empty() {
             return Ok(());
         }
-        // A random start, so that records with a long gc.ttlseconds keep no others waiting.
+        // Start at a random record, so that records with a long gc.ttlseconds do not starve the
+        // others.
         let start = usize::try_from(self.env.random_u64() % due.len() as u64).unwrap_or(0);
         due.rotate_left(start);
         let spans = catalog.retained_spans();
         let probe = async |id: u64| {
             for span in spans.get(&id).into_iter().flatten() {
-                // A range that does not answer is asked again by a later call.
+                // An unavailable range is checked again by a later call.
                 ranges::is_empty(self, span).await.ok().filter(|empty| *empty)?;
             }
             Some(id)
@@ -200,8 +203,8 @@ impl SqlNode {
         self.catalog().change(self.env.random_u64(), release).await.map(drop)
     }
 
-    /// Waits until the index that the rows of `old` are about to be copied to has no replica on a
-    /// node that its partitions exclude. Its ranges are still empty, so they move quickly.
+    /// Waits until the index to which the rows of `old` will be copied has no replica on a node
+    /// that its partitions exclude. Its ranges are still empty, so they move quickly.
     pub(super) async fn wait_for_placement(
         &self,
         old: &TableDesc,

@@ -1,4 +1,4 @@
-//! Where the nodes of the cluster are, according to their stored descriptors.
+//! The localities of the cluster's nodes, read from their stored descriptors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +17,7 @@ pub(crate) const REGION: &str = "region";
 /// The locality tiers that name an availability zone.
 const ZONES: [&str; 3] = ["zone", "az", "availability-zone"];
 
-/// The nodes that the cluster ever had.
+/// All nodes that ever joined the cluster, including decommissioned ones.
 pub(crate) struct Topology {
     nodes: Vec<NodeDescriptor>,
     decommissioned: BTreeSet<u32>,
@@ -54,8 +54,7 @@ impl Topology {
         self.members().all(|node| node.locality_inferred)
     }
 
-    /// A warning if the constraints of `target` leave it fewer nodes than it needs for its
-    /// replicas.
+    /// Returns a warning if too few nodes satisfy the constraints of `target` to hold its replicas.
     pub(crate) fn shortage(&self, target: &str, config: &ZoneConfig) -> Option<String> {
         let sets = config.constraints.iter().flatten();
         sets.filter(|set| !set.constraints.is_empty()).find_map(|set| {

@@ -1,5 +1,4 @@
-//! What the catalog adds to the history of zones: who changed one, who owns it, and which keys it
-//! governs.
+//! The catalog's input to the residency history: each zone's authors, its owner and its key spans.
 
 use std::collections::BTreeMap;
 
@@ -12,16 +11,16 @@ use prost::Message as _;
 use super::ddl::Change;
 use crate::catalog::{CatalogData, Retained, ZoneName, ZoneObject};
 
-/// Who changes a zone configuration.
+/// The author of a zone configuration change.
 #[derive(Clone, Copy, Debug)]
 pub enum ZoneAuthor<'a> {
-    /// Somebody who may change any, and leaves its owner as it is.
+    /// A user, who may change any configuration and does not change its owner.
     User(&'a str),
-    /// A program that manages configurations, and marks them as its own.
+    /// A controller, such as the operator, that marks the configurations it manages as its own.
     Owner {
-        /// The mark.
+        /// The owner name to store in the configuration.
         name: &'a str,
-        /// Whether it also claims a configuration that somebody else stored.
+        /// Whether to also claim a configuration that a user or another owner stored.
         take_over: bool,
     },
 }
@@ -70,8 +69,8 @@ impl<'a> ZoneAuthor<'a> {
 }
 
 impl Change {
-    /// Records for the history that `actor` gives `object` the configuration `config`, or none, in
-    /// the version that follows `catalog`.
+    /// Records in the history that `actor` sets the configuration of `object` to `config`, or
+    /// discards it, in the version after `catalog`.
     pub(super) fn record_zone(
         &mut self,
         catalog: &CatalogData,
@@ -93,13 +92,13 @@ impl Change {
 }
 
 impl CatalogData {
-    /// The id of the nearest zone with a configuration, from the object `name` upwards.
+    /// Returns the id of the zone that governs the object `name`.
     pub(crate) fn governing_zone(&self, name: &ZoneName) -> Result<u64> {
         Ok(name.find(self)?.governing(self).path().id())
     }
 
-    /// Every object with a configuration of its own; without a name if only retained keys are left
-    /// of it. Their spans divide all keys among them, except those of an unfinished copy.
+    /// Lists every zone with its own configuration. A zone that governs only retained keys has no
+    /// name. Together their spans cover all keys except those of an unfinished copy.
     pub(crate) fn zones_in_force(&self) -> Vec<(Option<ZoneName>, Zone)> {
         let mut spans = self.spans_by_zone();
         let zone = |object: &ZoneObject, name, spans| {
@@ -115,7 +114,7 @@ impl CatalogData {
         for (_, owner) in self.key_owners() {
             let object = owner.object.governing(self);
             let state = match owner.retained.filter(|_| object.partition().is_some()) {
-                // Its ranges start out empty, and are outside until they have moved.
+                // The target ranges of a copy start out empty and misplaced, which is no violation.
                 Some(record) if record.writable_until == Retained::COPYING => continue,
                 Some(record) if !record.whole_table => "old rows",
                 _ => "dropped",

@@ -1,8 +1,8 @@
-//! Changes of zone configurations: each one version of the catalog, so that every node hears at
-//! once.
+//! Reading and changing zone configurations. Each change is one catalog version, so every node
+//! learns of it promptly.
 //!
-//! Unlike a schema change it waits for nobody: a statement that began before reads and writes the
-//! same rows in the same places.
+//! Unlike a schema change, it does not wait for running statements, which read and write the same
+//! keys under either version.
 
 use crdb_keys::layout;
 use crdb_proto::kv::NodeDescriptor;
@@ -20,13 +20,13 @@ use crate::node::SqlNode;
 /// The zone configuration of an object.
 #[derive(Clone, Debug)]
 pub struct ZoneReport {
-    /// Whose it is.
+    /// The name of the object.
     pub name: ZoneName,
-    /// The fields that the object sets itself; none if it has no configuration.
+    /// The fields that the object sets itself, or `None` if it has no configuration.
     pub own: Option<ZoneConfig>,
-    /// Whether anybody set them: a built-in zone has some from the start.
+    /// Whether `own` was set explicitly. A built-in zone has default fields without that.
     pub stored: bool,
-    /// With all it inherits.
+    /// The effective configuration, including inherited fields.
     pub whole: ZoneConfig,
 }
 
@@ -116,16 +116,17 @@ impl SqlNode {
         Ok(known)
     }
 
-    /// Whether the cluster is at the version `needed`, or beyond.
+    /// Whether the cluster version is at least `needed`.
     pub(super) async fn has_version(&self, needed: Version) -> Result<bool> {
         if self.settings.get(CLUSTER_VERSION) < needed {
-            // This node may only not have read it yet.
+            // The cached version may be stale.
             self.refresh_settings().await?;
         }
         Ok(self.settings.get(CLUSTER_VERSION) >= needed)
     }
 
-    /// Fails while a node may not know of `what` came with the version `needed`.
+    /// Fails unless the cluster version is at least `needed`. `what` names the feature in the
+    /// error.
     pub(crate) async fn require_version(&self, needed: Version, what: &str) -> Result<()> {
         if self.has_version(needed).await? {
             return Ok(());
@@ -136,7 +137,7 @@ impl SqlNode {
             .with_hint("Start every node with the newer binary; the version follows by itself."))
     }
 
-    /// The localities of all nodes there ever were.
+    /// Reads the localities of all nodes that ever joined the cluster.
     async fn node_localities(&self) -> Result<Vec<Vec<(String, String)>>> {
         let mut batch = Batch::new();
         batch.scan(&layout::node_descriptor_span(), 0, 0, false);

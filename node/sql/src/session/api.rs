@@ -1,4 +1,4 @@
-//! What a session takes and gives.
+//! The argument and result types of a session.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use crdb_value::{Row, SqlState};
 use crate::memory::HeldMemory;
 use crate::plan::Column;
 
-/// What a client says when it connects.
+/// The parameters with which a client connects.
 #[derive(Clone, Debug, Default)]
 pub struct SessionArgs {
     /// User name.
@@ -16,31 +16,31 @@ pub struct SessionArgs {
     pub database: String,
     /// Address of the client, host:port.
     pub client_address: String,
-    /// Number of the session, unique on its node: what `pg_backend_pid()` is made of.
+    /// A number that is unique on the node, from which `pg_backend_pid()` is derived.
     pub session_id: u64,
     /// Settings of the startup packet, such as `application_name`.
     pub settings: Vec<(String, String)>,
 }
 
-/// How serious a notice is.
+/// The severity of a notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
-    /// Worth knowing.
+    /// Information for the user.
     Notice,
-    /// Probably not what was meant.
+    /// A likely mistake that does not fail the statement.
     Warning,
 }
 
-/// A message beside the result.
+/// A notice or warning that accompanies a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Notice {
-    /// How serious it is.
+    /// The severity.
     pub severity: Severity,
     /// SQLSTATE, `00000` for none.
     pub code: SqlState,
     /// The message.
     pub message: String,
-    /// What to do.
+    /// A suggestion for the user.
     pub hint: Option<String>,
 }
 
@@ -56,7 +56,7 @@ impl Notice {
     }
 }
 
-/// What the connection has to do beside answering.
+/// An action that a statement requires of the connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Effect {
     /// Nothing.
@@ -79,15 +79,15 @@ pub struct ExecResult {
     pub rows: Vec<Row>,
     /// Command tag, such as `INSERT 0 1`.
     pub tag: String,
-    /// Messages beside the result.
+    /// Notices and warnings for the client.
     pub notices: Vec<Notice>,
-    /// Settings that clients are told of and that changed.
+    /// Changed session variables to report in ParameterStatus messages.
     pub parameters: Vec<(String, String)>,
-    /// What the connection has to do.
+    /// The action that the connection must take.
     pub effect: Effect,
-    /// Writes of it, or of what it was the last statement of, are committed: nothing may make it
-    /// fail any more.
+    /// Whether the statement committed writes, its own or those of its implicit transaction. If so,
+    /// it must not be reported as failed.
     pub committed: bool,
-    /// To be kept as long as the rows.
+    /// The memory reservation for `rows`, which must be kept as long as they are.
     pub memory: HeldMemory,
 }

@@ -1,7 +1,7 @@
-//! AS OF SYSTEM TIME: which time an expression means.
+//! AS OF SYSTEM TIME: evaluating its expression to a read timestamp.
 //!
-//! A statement of the past is analyzed by the catalog of that time (`catalog::past`): a table that
-//! was dropped since can be read, one that was created since is not there.
+//! A historical statement is analyzed with the catalog of that time (`catalog::history`). It can
+//! read a table that was dropped since, but not one that was created since.
 
 use crdb_keys::{Timestamp, nanos};
 use crdb_kv::AsOf;
@@ -21,7 +21,7 @@ fn invalid(message: impl Into<String>) -> SqlError {
 }
 
 impl Session {
-    /// The time that a statement asks to read at.
+    /// Evaluates the statement's own AS OF SYSTEM TIME clause, if it has one.
     pub(super) async fn statement_as_of(&mut self, statement: &Statement) -> Result<Option<AsOf>> {
         let Statement::Query(query) = statement else { return Ok(None) };
         match &query.as_of {
@@ -30,8 +30,8 @@ impl Session {
         }
     }
 
-    /// The time in the past that a statement is going to read at if it runs as things are now;
-    /// which catalog it is prepared by.
+    /// Returns the historical timestamp at which the statement would read if it ran now. It selects
+    /// the catalog for preparing the statement.
     pub(super) async fn prepared_as_of(&mut self, statement: &Statement) -> Result<Option<AsOf>> {
         if let Some(as_of) = self.txn_as_of() {
             return Ok(Some(as_of));
@@ -42,20 +42,20 @@ impl Session {
         Ok(as_of.or_else(follower))
     }
 
-    /// The time in the past that the open transaction reads at.
+    /// Returns the historical timestamp of the open transaction, if it has one.
     pub(super) fn txn_as_of(&self) -> Option<AsOf> {
         self.txn.as_ref().and_then(|open| open.modes.as_of)
     }
 
-    /// Where reads go that say nothing of their time, if the session asked to have them served by
-    /// any replica.
+    /// Returns the default read timestamp if `default_transaction_use_follower_reads` is on.
     pub(super) fn follower_read(&self) -> Option<AsOf> {
         let now = self.info.node.clock.now().wall_nanos;
         let timestamp = Timestamp::new(now.saturating_sub(nanos(FOLLOWER_READ_LAG)), 0);
         self.follower_reads.then_some(AsOf { timestamp, nearest: true })
     }
 
-    /// Makes the open transaction read at a time in the past, if it can still be told to.
+    /// Sets the historical timestamp of the open transaction. Fails if it is explicit or has
+    /// already run a statement.
     pub(super) fn set_as_of(&mut self, as_of: Option<AsOf>) -> Result<()> {
         let (Some(as_of), Some(open)) = (as_of, &mut self.txn) else { return Ok(()) };
         if open.modes.as_of == Some(as_of) {
@@ -73,14 +73,14 @@ impl Session {
         Ok(())
     }
 
-    /// The time that an expression means.
+    /// Evaluates an AS OF SYSTEM TIME expression.
     pub(super) async fn as_of(&mut self, e: &Expr) -> Result<AsOf> {
         let now = self.info.node.clock.now();
         let follower = Timestamp::new(now.wall_nanos.saturating_sub(nanos(FOLLOWER_READ_LAG)), 0);
         let (timestamp, nearest) = match function(e) {
             Some(("follower_read_timestamp", [])) => (follower, true),
-            // The latest that any replica has, unless that is too old. A replica that lags behind
-            // is not asked how far it is: the leaseholder serves then.
+            // Use the follower read timestamp unless it is staler than the bound. The timestamp is
+            // not negotiated with a lagging replica; the leaseholder serves the read instead.
             Some((name @ ("with_max_staleness" | "with_min_timestamp"), [bound, rest @ ..])) => {
                 if !matches!(rest, [] | [Expr::Literal(Literal::Bool(false), _)]) {
                     return Err(SqlError::unsupported(format!("{name} with nearest_only"))
@@ -95,12 +95,13 @@ impl Session {
         if timestamp > now {
             return Err(invalid("cannot specify timestamp in the future"));
         }
-        // As old as that, any replica will do.
+        // Any replica can serve a timestamp this old.
         let nearest = nearest || timestamp <= follower;
         Ok(AsOf { timestamp, nearest })
     }
 
-    /// A timestamp, or an interval to the present. `ago` says that the interval counts backwards.
+    /// Evaluates a timestamp, or an interval relative to `now`. With `ago`, a positive interval
+    /// points into the past.
     async fn moment(&mut self, e: &Expr, now: Timestamp, ago: bool) -> Result<Timestamp> {
         let value = match e {
             Expr::Literal(Literal::Number(digits), _) => return hlc(digits),
@@ -153,7 +154,8 @@ fn micros_at(micros: i64) -> Result<Timestamp> {
         .ok_or_else(|| invalid("the timestamp is out of range"))
 }
 
-/// An interval before the present; months count 30 days.
+/// Applies an interval to `now`, and fails if the result is in the future. A month counts as 30
+/// days.
 fn back(now: Timestamp, interval: Interval, ago: bool) -> Result<Timestamp> {
     let micros = interval.comparable();
     let micros = if ago { micros } else { -micros };
@@ -167,8 +169,8 @@ fn back(now: Timestamp, interval: Interval, ago: bool) -> Result<Timestamp> {
     wall.map(|wall| Timestamp::new(wall, 0)).ok_or_else(|| invalid("the timestamp is before 1970"))
 }
 
-/// A timestamp as `cluster_logical_timestamp()` gives it: nanoseconds, then ten decimals of the
-/// logical part.
+/// Parses a timestamp in the format of `cluster_logical_timestamp()`: nanoseconds, then ten
+/// decimals for the logical part.
 fn hlc(text: &str) -> Result<Timestamp> {
     let bad = || invalid(format!("\"{text}\" is not a timestamp"));
     let (wall, logical) = text.trim().split_once('.').unwrap_or((text.trim(), ""));

@@ -20,8 +20,8 @@ fn noun(what: CancelWhat) -> &'static str {
 }
 
 impl Session {
-    /// Cancels statements or sessions, wherever in the cluster they are. Stops at the first that
-    /// cannot be cancelled. What belongs to this session comes last.
+    /// Cancels statements or sessions on any node, and stops at the first failure. Targets in this
+    /// session are cancelled last.
     pub(super) async fn cancel(
         &mut self,
         statement: &ast::Cancel,
@@ -62,7 +62,7 @@ impl Session {
         Ok(ExecResult { tag, ..ExecResult::default() })
     }
 
-    /// The ids as text; NULL names nothing.
+    /// Evaluates the ids to cancel as text, skipping NULLs.
     async fn ids(
         &mut self,
         statement: &ast::Cancel,
@@ -102,7 +102,7 @@ fn parse(id: &str) -> Option<u128> {
     u128::from_str_radix(id, 16).ok().filter(|_| digits)
 }
 
-/// Cancels one; the inner error says that nothing of its id is there.
+/// Cancels one target. The inner error means that the id was not found.
 async fn cancel_one(
     node: &SqlNode,
     what: CancelWhat,

@@ -26,7 +26,7 @@ fn only_in_transaction(what: &str) -> SqlError {
     )
 }
 
-/// Whether a statement is one of this page.
+/// Whether a statement is a transaction control statement.
 pub(super) fn is_control(statement: &Statement) -> bool {
     ends(statement)
         || matches!(
@@ -39,7 +39,7 @@ pub(super) fn is_control(statement: &Statement) -> bool {
         )
 }
 
-/// Whether a statement ends a transaction, or takes it back to where it may go on.
+/// Whether a statement ends a transaction or rolls it back to a savepoint.
 fn ends(statement: &Statement) -> bool {
     matches!(
         statement,
@@ -48,13 +48,14 @@ fn ends(statement: &Statement) -> bool {
 }
 
 impl Session {
-    /// Fails for a statement that the transaction, as it is, has no use for.
+    /// Fails if the transaction is aborted or already committed, and `statement` is not allowed in
+    /// that state.
     pub(super) fn check_usable(&self, statement: &Statement) -> Result<()> {
         let Some(open) = &self.txn else { return Ok(()) };
         if ends(statement) {
             return Ok(());
         }
-        // Clients ask for it to find out.
+        // Clients use SHOW TRANSACTION STATUS to detect these states.
         let asks = matches!(
             statement,
             Statement::Show(ast::Show::Variable { name, .. })
@@ -79,7 +80,7 @@ impl Session {
         self.txn.as_mut().ok_or_else(no_transaction)
     }
 
-    /// Opens a transaction of several statements.
+    /// Opens a multi-statement transaction.
     pub(super) fn open(&mut self, modes: Modes, explicit: bool) {
         let modes = self.allowed(modes);
         let vars = self.info.env.vars.clone();
@@ -91,7 +92,7 @@ impl Session {
         self.show_transaction();
     }
 
-    /// Runs a statement of this page; none for any other.
+    /// Runs a transaction control statement. Returns `None` for any other statement.
     pub(super) async fn control(
         &mut self,
         statement: &Statement,
@@ -204,8 +205,8 @@ impl Session {
         Ok(result)
     }
 
-    /// Commits the open transaction. Returns settings to tell the client of. After an error the
-    /// transaction is still there, but cannot commit.
+    /// Commits the open transaction, and returns the changed variables to report to the client.
+    /// After an error the transaction is still open but cannot commit.
     pub(super) async fn commit(&mut self, cancel: &CancelFlag) -> Result<Vec<(String, String)>> {
         self.commit_open(cancel).await?;
         let open = self.txn.take();
@@ -214,13 +215,13 @@ impl Session {
         Ok(told)
     }
 
-    /// Makes what the open transaction did durable, again after it lost a race where it may.
+    /// Commits the KV transaction, and replays it after a conflict if possible.
     async fn commit_open(&mut self, cancel: &CancelFlag) -> Result<()> {
         let mut tries = Tries::default();
         loop {
             match self.try_commit(cancel).await {
                 Err(error) if retryable(&error) => {
-                    // A conflict at the end concerns all of it, whatever its level.
+                    // A conflict at commit affects the whole transaction, at any isolation level.
                     self.again(&mut tries, &error, true, cancel).await?;
                 }
                 result => return result,
@@ -239,11 +240,11 @@ impl Session {
         exec::commit(kv, &self.write_flag, cancel).await?.map_err(txn_error)
     }
 
-    /// Rolls the open transaction back. Returns settings to tell the client of.
+    /// Rolls back the open transaction, and returns the changed variables to report to the client.
     pub(super) async fn abandon(&mut self) -> Vec<(String, String)> {
         if let Some(open) = &mut self.txn {
-            // A cancel may drop this while it waits. The transaction stays the session's till then,
-            // so that the call of `fail` that follows does the rest.
+            // A cancellation may drop this future while it waits. The session keeps the transaction
+            // until then, so that the following call of `fail` finishes the rollback.
             (open.ends, open.failed) = (true, true);
             open.restart().await;
         }
@@ -284,7 +285,7 @@ impl Session {
         if open.savepoints.get(at).is_some_and(|s| s.id.is_none()) {
             if let Err(error) = self.commit_open(cancel).await {
                 if error.code == SqlState::COMPLETION_UNKNOWN {
-                    // It must not be run again, and what it did cannot be taken back.
+                    // The commit may have succeeded, so it can be neither retried nor rolled back.
                     self.untold = self.abandon().await;
                 }
                 return Err(error);
@@ -324,7 +325,7 @@ impl Session {
             }
             let open = self.open_transaction()?;
             if open.failed {
-                // The client was told an error, which running again would not verify.
+                // The client has seen an error, which a replay could not verify.
                 open.log = None;
             }
             let vars = open.rollback_to(name).await?;
@@ -336,7 +337,7 @@ impl Session {
         Ok(ExecResult { parameters, ..tagged("ROLLBACK") })
     }
 
-    /// Sets all variables to what they were. Returns those to tell the client of.
+    /// Restores all variables, and returns the changed ones to report to the client.
     pub(super) fn restore(&mut self, vars: Vars) -> Vec<(String, String)> {
         let before = std::mem::replace(&mut self.info.env.vars, vars);
         let told = self.info.env.vars.told_since(&before);
@@ -344,7 +345,7 @@ impl Session {
         told
     }
 
-    /// Ends what SET LOCAL has set.
+    /// Reverts the effects of SET LOCAL.
     fn reset_locals(&mut self, locals: Vec<(String, String)>) -> Vec<(String, String)> {
         if locals.is_empty() {
             return Vec::new();
@@ -358,7 +359,7 @@ impl Session {
     }
 }
 
-/// COMMIT and ROLLBACK outside of a transaction.
+/// Handles COMMIT and ROLLBACK outside a transaction.
 fn no_block(what: &str, chain: bool) -> Result<ExecResult> {
     if chain {
         return Err(only_in_transaction(&format!("{what} AND CHAIN")));

@@ -1,9 +1,8 @@
-//! COPY: the rows of a stream as INSERTs of the session's transaction, and the rows of a query as
-//! lines.
+//! COPY FROM STDIN, which runs as a series of INSERTs, and COPY TO STDOUT.
 //!
-//! All of a COPY is one statement of its transaction: outside of BEGIN it takes effect whole or not
-//! at all. A transaction with a COPY in it does not run again by itself after a conflict, since the
-//! lines are not kept.
+//! A COPY counts as one statement of its transaction, so outside BEGIN it is atomic. A transaction
+//! that contains a COPY FROM is not retried automatically after a conflict, because the input is
+//! not kept.
 
 use std::sync::Arc;
 
@@ -19,31 +18,31 @@ use crate::limits::Limits;
 use crate::pace::Pace;
 use crate::plan::{Column, Prepared};
 
-/// A COPY ... FROM STDIN that is going on.
+/// The state of a running COPY ... FROM STDIN.
 #[derive(Debug)]
 pub struct CopyIn {
     reader: Reader,
-    /// `INSERT INTO t (a, b) VALUES `.
+    /// The start of each statement, such as `INSERT INTO t (a, b) VALUES `.
     insert: String,
     /// Values of rows that were not written yet.
     values: Vec<Datum>,
-    /// Their bytes.
+    /// The size of `values` in bytes.
     bytes: usize,
-    /// The INSERT of some number of rows.
+    /// The last prepared INSERT, with its number of rows.
     prepared: Option<(usize, Arc<Prepared>)>,
     count: u64,
-    /// Others see it as one statement.
+    /// Keeps the whole COPY listed as one statement.
     _listed: Busy,
 }
 
 impl CopyIn {
-    /// How many columns each row has.
+    /// Returns the number of columns per row.
     #[must_use]
     pub fn width(&self) -> usize {
         self.reader.width()
     }
 
-    /// Whether the rows that were not written yet are enough for an INSERT.
+    /// Whether enough rows are buffered for an INSERT.
     fn is_full(&self, limits: &Limits) -> bool {
         let rows = (limits.copy_params / self.width().max(1)).clamp(1, limits.copy_rows);
         self.pending() >= rows || self.bytes >= limits.copy_bytes.min(limits.memory_bytes / 4)
@@ -54,24 +53,24 @@ impl CopyIn {
     }
 }
 
-/// What COPY ... TO STDOUT sends.
+/// The output of a COPY ... TO STDOUT.
 #[derive(Debug)]
 pub struct CopyOut {
-    /// The line before those of the rows, if one was asked for.
+    /// The header line, if one was requested.
     pub header: Option<Vec<u8>>,
-    /// What rows look like.
+    /// The formatter for the rows.
     pub lines: CopyLines,
     /// The rows.
     pub answer: Answer,
-    /// Others see it as one statement.
+    /// Keeps the whole COPY listed as one statement.
     pub listed: CopyListed,
 }
 
-/// Lets others see a COPY until it is dropped.
+/// A guard that keeps a COPY listed as a running statement until it is dropped.
 #[derive(Debug)]
 pub struct CopyListed(#[expect(dead_code, reason = "its drop is what it is for")] Busy);
 
-/// How rows become the lines of a COPY.
+/// A formatter that writes rows as COPY lines.
 #[derive(Debug)]
 pub struct CopyLines {
     format: Format,
@@ -79,7 +78,7 @@ pub struct CopyLines {
 }
 
 impl CopyLines {
-    /// How many columns each row has.
+    /// Returns the number of columns per row.
     #[must_use]
     pub fn width(&self) -> usize {
         self.types.len()
@@ -149,12 +148,12 @@ impl Session {
         })
     }
 
-    /// Lets others see a COPY as a whole, not what it is made of.
+    /// Lists the COPY as the running statement, which hides the statements that it runs internally.
     fn listed_copy(&self, copy: &ast::Copy) -> Busy {
         self.listed(Text::Made(copy.to_string().into()), false)
     }
 
-    /// Takes a piece of the stream; writes rows when there are enough.
+    /// Consumes a chunk of the input, and inserts rows whenever enough are buffered.
     pub async fn copy_data(
         &mut self,
         copy: &mut CopyIn,
@@ -165,7 +164,8 @@ impl Session {
         self.take_rows(copy, cancel).await
     }
 
-    /// Ends a COPY ... FROM STDIN; the rows are then as written as those of an INSERT.
+    /// Ends a COPY ... FROM STDIN and inserts the remaining rows. The transaction is not committed
+    /// yet.
     pub async fn copy_done(&mut self, mut copy: CopyIn, cancel: &CancelFlag) -> Result<ExecResult> {
         copy.reader.end();
         self.take_rows(&mut copy, cancel).await?;
@@ -227,7 +227,7 @@ impl Session {
         Ok(())
     }
 
-    /// Runs a COPY ... TO STDOUT; `last` as in [`Self::answer`].
+    /// Runs a COPY ... TO STDOUT. For `last`, see [`Self::execute`].
     pub async fn copy_out(
         &mut self,
         copy: &ast::Copy,
@@ -259,7 +259,7 @@ impl Session {
     }
 }
 
-/// The INSERT of some rows, whose values are parameters.
+/// Builds an INSERT of `rows` rows whose values are all parameters.
 fn insert_of(head: &str, rows: usize, width: usize) -> Result<Parsed> {
     let mut text = String::with_capacity(head.len() + rows * width * 8);
     text.push_str(head);

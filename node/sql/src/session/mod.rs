@@ -1,9 +1,9 @@
-//! A client's session: prepares and executes statements one after the other.
+//! A client's session, which prepares and executes statements one at a time.
 //!
 //! ```text
-//! execute ─┬─ BEGIN, COMMIT, savepoints ──────────▶ control ─▶ txn::Open
+//! execute ─┬─ BEGIN, COMMIT, savepoints ──────────▶ control ─▶ txn::OpenTxn
 //!          ├─ SET, SHOW, schema changes ──────────▶ utility
-//!          ├─ a plan, alone in its transaction ───▶ run_alone ─▶ begin, run, commit
+//!          ├─ a plan, in autocommit mode ─────────▶ run_autocommit ─▶ begin, run, commit
 //!          └─ a plan in an open transaction ──────▶ run_in_transaction ─▶ log, replay
 //! ```
 
@@ -53,12 +53,12 @@ use crate::tables::{CatalogNames, SYSTEM_TABLES};
 /// A client's session.
 pub struct Session {
     info: SessionInfo,
-    /// Where others see what it does.
+    /// The session's entry in the node's registry.
     seat: Seat,
     write_flag: WriteFlag,
-    /// The variables that all below follows.
+    /// The variables from which the fields below were last derived.
     applied: Vars,
-    /// What of the session its plans depend on.
+    /// The session settings that plans depend on.
     plan_settings: Arc<PlanSettings>,
     /// `statement_timeout` and `idle_session_timeout` in milliseconds, 0 for none.
     statement_timeout: u64,
@@ -68,17 +68,17 @@ pub struct Session {
     lock_timeout: Duration,
     /// `default_transaction_use_follower_reads`.
     follower_reads: bool,
-    /// How transactions behave that say nothing of it.
+    /// The default modes for new transactions.
     defaults: Modes,
-    /// The transaction of several statements that is open.
+    /// The open multi-statement transaction, if any.
     txn: Option<Open>,
-    /// What the client is to be told with the next answer.
+    /// Changed variables to report with the next result.
     untold: Vec<(String, String)>,
     untold_notices: Vec<Notice>,
 }
 
 impl Session {
-    /// A session for a client. The database need not exist until it is used.
+    /// Creates a session. The database need not exist until it is used.
     pub fn new(node: Arc<SqlNode>, args: SessionArgs) -> Result<Self> {
         let mut vars = Vars::default();
         vars.set_fixed("session_authorization", args.user.clone());
@@ -120,13 +120,13 @@ impl Session {
         for (name, value) in &args.settings {
             session.set_variable(&name.to_ascii_lowercase(), value)?;
         }
-        // RESET goes back to what the client asked for when it connected; pools rely on that.
+        // RESET restores the values that the client connected with, which connection pools rely on.
         session.info.env.vars.keep_as_initial();
         Ok(session)
     }
 
-    /// Fails with 3D000 when the session's database does not exist. Worth asking once, before the
-    /// client is told that it is connected.
+    /// Fails with 3D000 if the session's database does not exist. Call it once, before confirming
+    /// the connection to the client.
     pub async fn check_database(&mut self) -> Result<()> {
         let snapshot = self.learn_names().await?;
         match snapshot.database(&self.info.env.database) {
@@ -138,52 +138,53 @@ impl Session {
         }
     }
 
-    /// Learns the names of relations as they are now, which parameters of the type `regclass` are
-    /// read by.
+    /// Refreshes the catalog that resolves the relation names in `regclass` parameters.
     pub async fn learn_names(&mut self) -> Result<Arc<Snapshot>> {
         let snapshot = self.info.node.catalog().pin().await?;
         self.use_catalog(&snapshot);
         Ok(snapshot)
     }
 
-    /// The settings a client is told when it connects, as ParameterStatus messages.
+    /// Returns the variables to send as ParameterStatus messages when the client connects.
     #[must_use]
     pub fn parameters(&self) -> Vec<(String, String)> {
         self.info.env.vars.reported()
     }
 
-    /// What text forms of values depend on.
+    /// Returns the settings that determine the text format of values.
     #[must_use]
     pub fn format_settings(&self) -> &FormatSettings {
         &self.info.env.format
     }
 
-    /// Whether a write of this session is on its way: then a statement should not be dropped, or it
-    /// is unknown whether it took effect.
+    /// Returns the flag that shows a write in flight. Dropping a statement while it is raised
+    /// leaves the statement's outcome unknown.
     #[must_use]
     pub fn write_flag(&self) -> WriteFlag {
         self.write_flag.clone()
     }
 
-    /// What stops the session's statements, or the session. The task that runs it watches the flag.
+    /// Returns the flag that cancels the session's statement or closes the session. The task that
+    /// runs the session must watch it.
     #[must_use]
     pub fn cancel_flag(&self) -> CancelFlag {
         self.seat.cancel_flag()
     }
 
-    /// The database.
+    /// Returns the current database.
     #[must_use]
     pub fn database(&self) -> &str {
         &self.info.env.database
     }
 
-    /// `idle_session_timeout`; none when it is off.
+    /// Returns `idle_session_timeout`, or `None` if it is disabled.
     #[must_use]
     pub fn idle_timeout(&self) -> Option<Duration> {
         (self.idle_timeout > 0).then(|| Duration::from_millis(self.idle_timeout))
     }
 
-    /// `idle_in_transaction_session_timeout`; none when it is off or no transaction is open.
+    /// Returns `idle_in_transaction_session_timeout`, or `None` if it is disabled or no transaction
+    /// is open.
     #[must_use]
     pub fn idle_in_transaction_timeout(&self) -> Option<Duration> {
         let timeout = self.idle_in_transaction_timeout;
@@ -197,14 +198,14 @@ impl Session {
         Ok(told)
     }
 
-    /// The same after variables went back to values that were valid before.
+    /// Like [`Self::apply_variables`], for variables that were restored to previously valid values.
     fn follow_variables(&mut self) {
         if self.apply_variables().is_err() {
             self.plan_settings = Arc::default();
         }
     }
 
-    /// Makes what statements read follow the variables and the database.
+    /// Updates the state that is derived from the session variables.
     fn apply_variables(&mut self) -> Result<()> {
         let vars = &self.info.env.vars;
         vars.get("database")?.clone_into(&mut self.info.env.database);
@@ -244,7 +245,7 @@ impl Session {
         }
         if self.applied != self.info.env.vars {
             self.applied.clone_from(&self.info.env.vars);
-            // What ran before might say something else if it ran again.
+            // A replay under different variables could give different results.
             if let Some(open) = &mut self.txn {
                 open.seal();
             }
@@ -253,7 +254,8 @@ impl Session {
         Ok(())
     }
 
-    /// Pins the catalog, as it is or as it was when the open transaction reads.
+    /// Pins the current catalog, or the historical one if the open transaction has an AS OF SYSTEM
+    /// TIME.
     async fn begin_statement(&mut self) -> Result<Arc<Snapshot>> {
         self.begin_statement_at(self.txn_as_of()).await
     }
@@ -271,7 +273,7 @@ impl Session {
         Ok(snapshot)
     }
 
-    /// Makes `snapshot` the catalog that expressions and the text forms of object ids go by.
+    /// Makes `snapshot` the catalog for evaluating expressions and formatting OIDs.
     fn use_catalog(&mut self, snapshot: &Snapshot) {
         let env = &mut self.info.env;
         if !env.catalog.as_deref().is_some_and(|known| std::ptr::eq(known, &**snapshot)) {
@@ -280,7 +282,8 @@ impl Session {
         }
     }
 
-    /// Sets the time of the statement, and that of its transaction unless it began before.
+    /// Sets the statement timestamp, and also the transaction timestamp unless `began` gives an
+    /// earlier one.
     fn set_transaction_time(&mut self, began: Option<i64>) {
         let now = self.now_micros();
         self.info.env.statement_micros = now;
@@ -301,12 +304,12 @@ impl Session {
         Ok(())
     }
 
-    /// Runs a statement, and holds its result whole. `last` says that the implicit transaction, of
-    /// which it is the only or the last statement, commits with it; otherwise [`Self::finish`]
-    /// commits later. It means nothing after BEGIN.
+    /// Runs a statement and buffers its whole result. If `last` is set, the statement ends its
+    /// implicit transaction and commits it; otherwise [`Self::finish`] commits later. Inside BEGIN,
+    /// `last` has no effect.
     ///
-    /// Dropping the future stops it; see [`Self::write_flag`] before doing so, and call
-    /// [`Self::fail`] after.
+    /// Dropping the future cancels the statement. Check [`Self::write_flag`] before doing so, and
+    /// call [`Self::fail`] afterwards.
     pub async fn execute(
         &mut self,
         prepared: &Arc<Prepared>,
@@ -317,8 +320,8 @@ impl Session {
         self.answer_within(prepared, params, cancel, last, usize::MAX).await?.whole()
     }
 
-    /// The same for a client, which gets the first rows of a large result while the others are
-    /// still to be read. [`Self::finish`] commits behind them, whatever `last` says.
+    /// Like [`Self::execute`], but returns the first rows of a large result before the rest is
+    /// read. In that case [`Self::finish`] commits after the last row, whatever `last` is.
     pub async fn answer(
         &mut self,
         prepared: &Arc<Prepared>,
@@ -330,8 +333,8 @@ impl Session {
         self.answer_within(prepared, params, cancel, last, buffer).await
     }
 
-    /// Bytes of results that a transaction keeps, so that it can run again unseen after it lost a
-    /// race.
+    /// Returns the bytes of results that a transaction buffers so that it can be retried
+    /// automatically.
     fn results_buffer(&self) -> usize {
         let setting = self.info.node.settings.get(RESULTS_BUFFER_SIZE);
         usize::try_from(setting.0).unwrap_or(usize::MAX)
@@ -346,7 +349,7 @@ impl Session {
         buffer: usize,
     ) -> Result<Answer> {
         let listed = self.listed(text_of(prepared), false);
-        // Whatever has timed out can be rolled back.
+        // ROLLBACK has no timeout, so that a transaction that timed out can be rolled back.
         let limit = match &prepared.parsed.statement {
             Statement::Rollback { .. } => None,
             _ => self.time_limit(),
@@ -369,7 +372,7 @@ impl Session {
             Ok((mut answer, told)) => {
                 let (Answer::Whole(result) | Answer::Begun(result, _)) = &mut answer;
                 result.parameters.extend(told);
-                // What went before comes first.
+                // Pending reports are older, so they go first.
                 result.parameters.splice(0..0, self.untold.drain(..));
                 result.notices.splice(0..0, self.untold_notices.drain(..));
                 if let Answer::Begun(_, rest) = &mut answer {
@@ -384,7 +387,7 @@ impl Session {
         }
     }
 
-    /// Lets others see a statement until what is returned is dropped.
+    /// Lists a statement as running until the returned guard is dropped.
     fn listed(&self, text: Text, preparing: bool) -> Busy {
         self.seat.begin(text, self.info.node.clock.wall_nanos(), preparing)
     }
@@ -440,8 +443,8 @@ impl Session {
             self.open(self.defaults, false);
         }
         self.set_as_of(as_of)?;
-        // What the implicit transaction has written is committed before the client sees the last
-        // rows.
+        // An implicit transaction that has written must commit before the client sees the rows of
+        // its last statement.
         let commits = last && self.is_unfinished();
         let buffer = if commits && self.has_written() { usize::MAX } else { buffer };
         let ran = Box::pin(self.run_in_transaction(prepared, params, cancel, buffer)).await?;
@@ -466,13 +469,13 @@ impl Session {
         self.txn.as_ref().is_some_and(|open| !open.explicit)
     }
 
-    /// Commits what the statements of an implicit transaction did. To be called where it ends: at
-    /// the end of a string of statements, or at a Sync.
+    /// Commits the implicit transaction, if one is open. Call it at the end of a simple query
+    /// string and at a Sync.
     pub async fn finish(&mut self, cancel: &CancelFlag) -> Result<()> {
         if !self.is_unfinished() {
             return Ok(());
         }
-        // What only read ends at once, and is no news.
+        // A read-only transaction commits instantly, so it is not worth listing.
         let _listed = self.has_written().then(|| self.listed(Text::Fixed("COMMIT"), false));
         let committed = match self.time_limit().map(|limit| self.start(limit)) {
             None => self.commit(cancel).await,
@@ -490,18 +493,18 @@ impl Session {
         }
     }
 
-    /// Tells the session that a statement failed, wherever: a transaction that was begun with BEGIN
-    /// has failed with it, and an implicit one is rolled back.
+    /// Handles the failure of a statement at any stage: marks an explicit transaction as aborted,
+    /// and rolls back an implicit one.
     pub async fn fail(&mut self) {
         let Some(open) = &mut self.txn else { return };
         if open.released {
-            // It is committed, whatever is asked of it now.
+            // The transaction has already committed.
             return;
         }
         if open.explicit && !open.ends {
             open.failed = true;
             open.results.close();
-            // Nothing can make it go on: its locks need not wait for ROLLBACK.
+            // Without a savepoint it cannot recover, so release its locks before the ROLLBACK.
             if open.savepoints.is_empty() {
                 open.restart().await;
             }
@@ -512,31 +515,31 @@ impl Session {
         self.show_transaction();
     }
 
-    /// Takes what the client is to be told beside an error: what happened before the statement
-    /// failed, such as that a transaction was committed.
+    /// Takes the notices to send along with an error. They describe what happened before the
+    /// failure, such as an automatic commit.
     #[must_use]
     pub fn take_notices(&mut self) -> Vec<Notice> {
         std::mem::take(&mut self.untold_notices)
     }
 
-    /// Rolls back what is open. To be called when the client has left.
+    /// Rolls back any open transaction. Call it when the client disconnects.
     pub async fn close(&mut self) {
         drop(self.abandon().await);
     }
 
-    /// Whether the session is in a transaction.
+    /// Returns the transaction status to report to the client.
     #[must_use]
     pub fn status(&self) -> TransactionStatus {
         self.txn.as_ref().map_or(TransactionStatus::Idle, Open::status)
     }
 }
 
-/// What others see of a statement while it runs.
+/// Returns the text under which a running statement is listed.
 fn text_of(prepared: &Prepared) -> Text {
     prepared.sent.clone().map_or_else(|| Text::Parsed(Arc::clone(&prepared.parsed)), Text::Made)
 }
 
-/// Takes a literal out of the value of a SET.
+/// Returns the text of a constant in a SET statement.
 fn literal_text(e: &ast::Expr) -> Result<String> {
     Ok(match e {
         ast::Expr::Literal(ast::Literal::String(s) | ast::Literal::Number(s), _) => s.clone(),

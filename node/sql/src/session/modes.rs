@@ -1,4 +1,5 @@
-//! The modes of transactions: where they come from, and what shows them.
+//! Transaction modes (isolation, priority, read-only, AS OF SYSTEM TIME) and their session
+//! variables.
 
 use crdb_proto::kv::{Isolation, TxnPriority};
 use crdb_settings::READ_COMMITTED_ENABLED;
@@ -9,7 +10,7 @@ use super::Session;
 use super::txn::{Modes, TransactionStatus};
 use crate::expr::{Shown, Vars};
 
-/// The level that is served for a level that is asked for, by the names of variables.
+/// Returns the isolation level that is provided for a requested one, as session variables spell it.
 fn level_name(level: IsolationLevel) -> &'static str {
     match level {
         IsolationLevel::ReadUncommitted | IsolationLevel::ReadCommitted => "read committed",
@@ -42,7 +43,7 @@ fn too_late(what: &str) -> SqlError {
 }
 
 impl Modes {
-    /// The modes of transactions that say nothing of them.
+    /// Reads the default transaction modes from the session variables.
     pub(super) fn defaults(vars: &Vars) -> Result<Self> {
         Ok(Self {
             isolation: isolation(vars.get("default_transaction_isolation")?),
@@ -54,7 +55,7 @@ impl Modes {
 }
 
 impl Session {
-    /// Makes the variables show the transaction as it is now.
+    /// Publishes the current transaction state to the `transaction_*` variables and the registry.
     pub(super) fn show_transaction(&mut self) {
         let modes =
             self.txn.as_ref().map_or_else(|| self.allowed(self.defaults), |open| open.modes);
@@ -71,7 +72,7 @@ impl Session {
             priority: modes.priority_name(),
             read_only: modes.read_only,
             status,
-            // One that reads the past knows when before it reads anything.
+            // A historical transaction has its timestamp before its first read.
             read_timestamp: modes.as_of.map(|as_of| as_of.timestamp).or_else(|| {
                 let kv = self.txn.as_ref().and_then(|open| open.kv.as_ref());
                 kv.and_then(crdb_kv::Txn::read_timestamp)
@@ -80,8 +81,8 @@ impl Session {
         self.seat.open(self.txn.as_ref().map(super::txn::Open::info));
     }
 
-    /// Changes modes as a BEGIN or SET TRANSACTION asks for. `used` says that the transaction read
-    /// or wrote already.
+    /// Applies the modes of a BEGIN or SET TRANSACTION. `used` is whether the transaction has
+    /// already read or written.
     pub(super) async fn with_modes(
         &mut self,
         mut modes: Modes,
@@ -117,7 +118,7 @@ impl Session {
                     }
                     modes.as_of = Some(as_of);
                 }
-                // All transactions may be deferred: none fails for it.
+                // DEFERRABLE is accepted and has no effect.
                 BeginMode::Deferrable(_) => {}
             }
         }
@@ -130,8 +131,7 @@ impl Session {
         Ok(self.allowed(modes))
     }
 
-    /// The modes that are served where these are asked for: a cluster may do without READ
-    /// COMMITTED.
+    /// Upgrades READ COMMITTED to SERIALIZABLE if a cluster setting disables it.
     pub(super) fn allowed(&self, mut modes: Modes) -> Modes {
         if modes.isolation == Isolation::ReadCommitted
             && !self.info.node.settings.get(READ_COMMITTED_ENABLED)
@@ -141,7 +141,7 @@ impl Session {
         modes
     }
 
-    /// SET SESSION CHARACTERISTICS: modes become defaults.
+    /// Runs SET SESSION CHARACTERISTICS, which changes the default modes.
     pub(super) fn set_characteristics(&mut self, asked: &TransactionModes) -> Result<()> {
         for mode in &asked.modes {
             let (name, value) = match mode {
@@ -165,7 +165,8 @@ impl Session {
         Ok(())
     }
 
-    /// SET of a variable that shows a mode of the open transaction; false for any other variable.
+    /// Sets a `transaction_*` variable of the open transaction. Returns false for any other
+    /// variable.
     pub(super) fn set_mode(&mut self, name: &str, value: &str) -> Result<bool> {
         let wanted = value.trim().to_ascii_lowercase();
         let Some(open) = self.txn.as_mut().filter(|_| name.starts_with("transaction_")) else {

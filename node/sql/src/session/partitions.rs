@@ -8,7 +8,7 @@ use crate::analyze::{partitioned, table_name};
 use crate::catalog::TableDesc;
 
 impl Session {
-    /// Carries out ALTER TABLE ... PARTITION BY.
+    /// Runs ALTER TABLE ... PARTITION BY.
     pub(super) async fn repartition(
         &mut self,
         alter: &ast::Repartition,

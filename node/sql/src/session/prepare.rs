@@ -1,5 +1,5 @@
-//! Statements on their way to a plan: analyzed against a version of the catalog, and kept for
-//! a session that sends the same text while that version holds.
+//! Preparing statements: analysis against a catalog version, and the plan cache that skips it for a
+//! repeated text while that version is current.
 
 use std::sync::Arc;
 
@@ -16,12 +16,12 @@ use crate::catalog::Snapshot;
 use crate::plan::{CachedPlan, Column, Prepared, StatementPlan};
 use crate::tables::show::show_columns;
 
-/// Version of a plan that the catalog has nothing to do with.
+/// The version of a plan that does not depend on the catalog.
 const ANY_VERSION: u64 = 0;
 
 impl Session {
-    /// Analyzes a statement. `param_oids` are the types the client gave for `$1`, `$2`, ...; 0 asks
-    /// to infer.
+    /// Analyzes a statement. `param_oids` are the types that the client gave for `$1`, `$2` and so
+    /// on, where 0 means infer.
     pub async fn prepare(&mut self, parsed: &Arc<Parsed>, param_oids: &[u32]) -> Result<Prepared> {
         let _listed = self.listed(Text::Parsed(Arc::clone(parsed)), true);
         let prepared = self.try_prepare(parsed, param_oids).await;
@@ -37,7 +37,7 @@ impl Session {
         param_oids: &[u32],
     ) -> Result<Prepared> {
         self.check_usable(&parsed.statement)?;
-        // A transaction can be ended also when the catalog cannot be read.
+        // A transaction must be able to end even if the catalog cannot be read.
         if control::is_control(&parsed.statement) {
             let plan = CachedPlan {
                 version: ANY_VERSION,
@@ -110,15 +110,15 @@ impl Session {
         })
     }
 
-    /// Whether a plan still holds at a version of the catalog.
+    /// Whether a plan was made for this catalog version and the session's current settings.
     pub(super) fn is_current(&self, version: u64, plan: &CachedPlan) -> bool {
         plan.version == version
             && (Arc::ptr_eq(&plan.settings, &self.plan_settings)
                 || plan.settings == self.plan_settings)
     }
 
-    /// The statement that a text was prepared as before, by whichever session of this node, if
-    /// nothing it depends on has changed since. Saves parsing and analyzing it again.
+    /// Returns the cached statement for a text, which any session of this node may have prepared,
+    /// if its plan is still valid.
     #[must_use]
     pub fn recall(&self, text: &str, param_oids: &[u32]) -> Option<Arc<Prepared>> {
         let node = &self.info.node;
@@ -126,8 +126,8 @@ impl Session {
         self.holds(&found.plan()).then_some(found)
     }
 
-    /// The same for a text that differs from an earlier one only in the numbers of its conditions;
-    /// returns those as the parameters.
+    /// Returns the cached statement for a text that differs from an earlier one only in the numbers
+    /// of its conditions, with those numbers as its parameters.
     #[must_use]
     pub fn recall_template(&self, text: &str) -> Option<(Arc<Prepared>, Vec<Datum>)> {
         let (template, oids) = self.template(text)?;
@@ -142,8 +142,8 @@ impl Session {
         Some((Arc::new(prepared), template.numbers.into_iter().map(Datum::Int).collect()))
     }
 
-    /// Keeps the template of a text that was prepared just now. One that cannot be prepared is not
-    /// kept, so that every error of analysis comes from a text as its client sent it.
+    /// Caches the template of a text that was just prepared. A template that fails to prepare is
+    /// skipped, so that every analysis error refers to a text as the client sent it.
     pub async fn keep_template(&mut self, text: &str) {
         let Some((template, oids)) = self.template(text) else { return };
         let parsed = crdb_sqlfront::parse(&template.text).ok().and_then(|mut all| all.pop());
@@ -153,7 +153,8 @@ impl Session {
         }
     }
 
-    /// The template of a text that is short enough to be kept, and the types of its parameters.
+    /// Returns the template of a text and its parameter types, if the text is short enough to
+    /// cache.
     fn template(&self, text: &str) -> Option<(Template, Vec<u32>)> {
         let is_short = text.len() <= self.info.node.limits.plan_text_bytes;
         let template = is_short.then(|| Template::of(text))??;
@@ -161,7 +162,7 @@ impl Session {
         Some((template, oids))
     }
 
-    /// Whether a plan could run now.
+    /// Whether a plan is valid for the catalog version that a statement would use now.
     fn holds(&self, plan: &CachedPlan) -> bool {
         let catalog = self.info.node.catalog();
         let version = match self.txn_as_of().or_else(|| self.follower_read()) {
@@ -172,12 +173,12 @@ impl Session {
         version.is_some_and(|version| self.is_current(version, plan))
     }
 
-    /// Whether a statement surely still is what its client was told when it was prepared; otherwise
-    /// [`Self::revalidate`] tells.
+    /// Whether a prepared statement certainly still has the result type that its client was given.
+    /// If not, call [`Self::revalidate`].
     #[must_use]
     pub fn is_valid(&self, prepared: &Prepared) -> bool {
         let plan = prepared.plan();
-        // What it reads at a time of its own is looked at when it runs.
+        // A statement with its own AS OF SYSTEM TIME is validated when it runs.
         let own_time = has_own_time(&prepared.parsed.statement);
         matches!(plan.statement, StatementPlan::Utility)
             || own_time
@@ -185,35 +186,34 @@ impl Session {
             || self.holds(&plan)
     }
 
-    /// Plans a statement again after the catalog has changed. Fails if it no longer has the columns
-    /// that its client was told.
+    /// Plans a statement again after a catalog change. Fails if its result columns have changed.
     pub async fn revalidate(&mut self, prepared: &Prepared, cancel: &CancelFlag) -> Result<()> {
         let _listed = self.listed(text_of(prepared), true);
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
         self.plan_of(prepared, cancel, self.txn_as_of()).await.map(drop)
     }
 
-    /// Keeps a statement for a session that sends the same text: one that is prepared now and is
-    /// all there is in the text.
+    /// Adds a statement to the node's plan cache. It must have just been prepared, and be the only
+    /// statement in `text`.
     pub fn keep(&self, text: &str, param_oids: &[u32], prepared: &Arc<Prepared>) {
-        // The time that it reads at is another one at each execution, and so may be the catalog.
+        // Its timestamp, and so possibly its catalog, differs with each execution.
         if has_own_time(&prepared.parsed.statement) {
             return;
         }
         let plan = prepared.plan();
-        // What else runs from the syntax tree is rare or quick to parse.
+        // Utility statements other than transaction control are rare or quick to parse.
         if !matches!(plan.statement, StatementPlan::Utility) || plan.version == ANY_VERSION {
             self.info.node.plans.insert(text, param_oids, &plan.settings, prepared);
         }
     }
 }
 
-/// Whether a statement says AS OF SYSTEM TIME.
+/// Whether a statement has an AS OF SYSTEM TIME clause.
 fn has_own_time(statement: &Statement) -> bool {
     matches!(statement, Statement::Query(query) if query.as_of.is_some())
 }
 
-/// Whether two results look the same to a client.
+/// Whether two results have the same column names and types.
 pub(super) fn same_shape(a: Option<&[Column]>, b: Option<&[Column]>) -> bool {
     match (a, b) {
         (None, None) => true,

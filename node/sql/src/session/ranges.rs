@@ -1,7 +1,7 @@
-//! Statements about ranges: SPLIT AT, UNSPLIT, and RELOCATE LEASE.
+//! SPLIT AT and UNSPLIT, and the dispatch of all statements that change ranges.
 //!
-//! Each split, merge or transfer is a request of its own to its range; a statement that fails half
-//! way has done the first ones. All of them may be repeated.
+//! These statements are not atomic: each split, unsplit or transfer is a separate request, so a
+//! failure leaves the earlier ones in effect. All of them are safe to repeat.
 
 use std::sync::Arc;
 
@@ -24,10 +24,10 @@ use crate::ranges::{load, pretty};
 use crate::tables::range_columns::{Object, enforced_until, micros};
 use crate::tables::ranges::{split_key, table_of};
 
-/// The nanoseconds at which a split that holds for ever ends.
+/// The expiration, in nanoseconds, of a split that never expires.
 const FOR_EVER: u64 = i64::MAX.unsigned_abs();
 
-/// The columns of the statements of this module; none for other statements.
+/// Returns the result columns of a statement that changes ranges, or `None` for other statements.
 pub(super) fn columns(statement: &Statement) -> Option<Vec<Column>> {
     let list: &[(&str, S)] = match statement {
         Statement::SplitAt(_) => {
@@ -48,7 +48,7 @@ pub(super) fn bytes(key: &[u8]) -> Datum {
 }
 
 impl Session {
-    /// Carries out SPLIT AT, UNSPLIT, SCATTER and RELOCATE.
+    /// Runs SPLIT AT, UNSPLIT, SCATTER or RELOCATE.
     pub(super) async fn change_ranges(
         &mut self,
         statement: &Statement,
@@ -78,7 +78,7 @@ impl Session {
         })
     }
 
-    /// Runs a query that is a part of a statement, as a transaction of its own.
+    /// Runs a query that is nested in a utility statement, in its own transaction.
     pub(super) async fn rows_of(
         &mut self,
         query: &ast::Query,
@@ -101,7 +101,7 @@ impl Session {
         table_of(&self.info, &snapshot, of)
     }
 
-    /// The keys that the rows of a query name.
+    /// Runs a query and encodes each of its rows as a key prefix of the table.
     async fn keys_of(
         &mut self,
         object: &Object,
@@ -166,7 +166,7 @@ impl Session {
         Ok(rows)
     }
 
-    /// The time of WITH EXPIRATION.
+    /// Evaluates the timestamp of WITH EXPIRATION.
     async fn expiration(&mut self, at: &ast::Expr, params: Params<'_>) -> Result<Timestamp> {
         let snapshot = self.begin_statement().await?;
         let spec = TypeSpec::plain(S::TimestampTz);
@@ -213,7 +213,7 @@ impl Session {
             let mut batch = Batch::new();
             batch.push(request::Kind::Unsplit(kv::UnsplitRequest { key: key.clone() }));
             match node.kv.send(batch, None, None).await {
-                // All that was named is a key; that of a range that was there a moment ago is gone.
+                // UNSPLIT ALL ignores a range boundary that has disappeared since it was listed.
                 Err(SendError::Invalid { .. }) if unsplit.rows.is_none() => continue,
                 Err(SendError::Invalid { .. }) => return Err(no_range_starts(&key)),
                 answer => drop(sql(answer)?),
@@ -224,7 +224,7 @@ impl Session {
     }
 }
 
-/// Any key that a row may have can be split at, and no longer one.
+/// Fails if a split key is longer than any row's key can be.
 fn check_split_key(node: &SqlNode, object: &Object, key: &Key) -> Result<()> {
     let most = node.limits.key_bytes;
     if key.len() <= most {
@@ -240,7 +240,7 @@ fn check_split_key(node: &SqlNode, object: &Object, key: &Key) -> Result<()> {
     .with_table(table))
 }
 
-/// Makes a range start at a key; returns its descriptor.
+/// Splits at `key`, and returns the descriptor of the range that starts there.
 async fn split_range(node: &SqlNode, key: &Key, until: Timestamp) -> Result<kv::RangeDescriptor> {
     let mut batch = Batch::new();
     batch.push(request::Kind::Increment(kv::IncrementRequest {
@@ -270,7 +270,7 @@ fn first(responses: Vec<kv::Response>) -> Option<response::Kind> {
     responses.into_iter().next()?.kind
 }
 
-/// The error of a key that a range was to start at.
+/// Returns the error for an UNSPLIT key that is not a range boundary.
 fn no_range_starts(key: &[u8]) -> SqlError {
     let message = format!("UNSPLIT AT: {} is not the start of a range", pretty(key));
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)

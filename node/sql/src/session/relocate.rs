@@ -1,9 +1,8 @@
-//! RELOCATE and SCATTER: replicas and leases go where somebody wants them.
+//! RELOCATE and SCATTER, which move replicas and leases on request.
 //!
-//! What it is: the asking. Whether a replica may go there, and each step on its way, is up to the
-//! replicate queue of the leaseholder, which forgets what it was asked for with its lease. So it is
-//! asked again until the range says that it is done. What it is not: a lasting rule. Where a zone
-//! configuration or the level of the stores says otherwise, the queue moves the replica on.
+//! The leaseholder's replicate queue validates and performs each move. It forgets the request when
+//! the lease moves, so this module repeats the request until the range reports that it is done. A
+//! move is not permanent: zone configurations and rebalancing may move the replica again.
 
 use std::sync::Arc;
 
@@ -26,7 +25,7 @@ use crate::ranges::{load, pretty, status};
 use crate::tables::ranges::key_of;
 
 impl Session {
-    /// Carries out RELOCATE.
+    /// Runs RELOCATE.
     pub(super) async fn relocate(
         &mut self,
         relocate: &ast::Relocate,
@@ -73,7 +72,7 @@ impl Session {
         Ok(rows)
     }
 
-    /// Carries out SCATTER.
+    /// Runs SCATTER.
     pub(super) async fn scatter(
         &mut self,
         scatter: &ast::Scatter,
@@ -106,7 +105,7 @@ impl Session {
         Ok(starts.iter().map(|key| vec![bytes(key), Datum::text(pretty(key))]).collect())
     }
 
-    /// A store, which is called as its node.
+    /// Evaluates a store id, which equals the id of its node.
     async fn store(&mut self, value: &ast::Expr, params: Params<'_>) -> Result<u32> {
         let number = self.number(value, "the store", params).await?;
         u32::try_from(number).map_err(|_| {
@@ -127,7 +126,7 @@ impl Session {
     }
 }
 
-/// Gives the lease of the range at a key to a node; says how that went.
+/// Transfers the lease of the range at `key` to a node. Returns the text for the `result` column.
 async fn transfer_lease(node: &SqlNode, key: Key, to_node: u32) -> Result<String> {
     let mut batch = Batch::new();
     batch
@@ -135,7 +134,7 @@ async fn transfer_lease(node: &SqlNode, key: Key, to_node: u32) -> Result<String
     match node.kv.send(batch, None, None).await {
         Ok(_) => Ok("ok".to_owned()),
         Err(error) => {
-            // Asked again, an answer that was lost may turn out well.
+            // The transfer may have succeeded even though its response was lost.
             let now = status(node, key, false).await;
             let done = now.is_ok_and(|range| range.leaseholder() == Some(to_node));
             Ok(if done { "ok".to_owned() } else { error.to_string() })
@@ -152,7 +151,8 @@ async fn enqueue(
     node.kv.send(batch, None, None).await.map(drop)
 }
 
-/// Has a replica of the range at a key move between two nodes; says how that went.
+/// Moves a replica of the range at `key` between two nodes. Returns the text for the `result`
+/// column.
 async fn move_replica(
     node: &SqlNode,
     key: &Key,
@@ -189,8 +189,8 @@ async fn move_replica(
     Ok(format!("not done yet, and getting no further: {why}"))
 }
 
-/// Has the leaseholder of the range at a key level the stores with it, until there is nothing to
-/// gain or something is in the way.
+/// Asks the leaseholder of the range at `key` to rebalance it, until nothing changes or the range
+/// is blocked.
 async fn level_range(node: &SqlNode, key: Key, cancel: &CancelFlag) -> Result<()> {
     let mut before = None;
     for _ in 0..node.limits.relocation_looks {
@@ -205,7 +205,7 @@ async fn level_range(node: &SqlNode, key: Key, cancel: &CancelFlag) -> Result<()
             }
             before = now;
             let request = kv::EnqueueRequest { key: key.clone(), r#move: None, level: true };
-            // It may have lost its lease meanwhile: the next look finds out which node has it.
+            // The lease may have moved meanwhile. The next poll finds the new leaseholder.
             drop(enqueue(node, request).await);
         }
         node.timer.sleep(node.limits.relocation_pause).await;

@@ -1,24 +1,23 @@
-//! Results that are larger than what is held back: their first rows go to the client while the
+//! Streaming of results that exceed the results buffer: the first rows go to the client while the
 //! query still runs.
 //!
 //! ```text
-//! answer ─▶ Cursor fills the results buffer ─┬─ it ended: Answer::Whole, which can run again unseen
-//!                                            └─ no room:  Answer::Begun, and a Rest
-//! Rest ─▶ more, more, ... ─▶ None;  an error ends the transaction as that of any statement does
+//! execute_streaming ─▶ a Cursor fills the buffer ─┬─ it ended: Execution::Complete, can be retried
+//!                                                 └─ it is full: Execution::Partial, RemainingRows
+//! RemainingRows ─▶ fetch, fetch, ... ─▶ None;  an error fails the transaction as in any statement
 //! ```
 //!
-//! A query goes on as one of its transaction, beside others and beside further statements: what is
-//! left of it belongs to the caller that asks for the rows, and the transaction knows of it. A
-//! query that was alone in its transaction becomes an implicit transaction, which ends with
-//! [`Session::finish`].
+//! The query stays open within its transaction, alongside other open queries and later statements.
+//! The caller that fetches the rows owns the query, and the transaction tracks it. An autocommit
+//! query becomes an implicit transaction, which ends with [`Session::finish`].
 //!
 //! Invariants:
-//! 1. A result is what there was when its statement began. Before the transaction writes, takes
-//!    something back, or (under READ COMMITTED) begins another statement, what is left is read and
-//!    held.
-//! 2. Once rows have gone that are not in the log of the transaction, it never runs again by
-//!    itself: a race it loses then is the client's to repeat.
-//! 3. When the transaction ends, or fails, its open results end with it, and their memory is free.
+//! 1. A result shows the data as of the start of its statement. The remaining rows are read and
+//!    buffered before the transaction writes, rolls back to a savepoint, or (under READ COMMITTED)
+//!    begins another statement.
+//! 2. Once the client has rows that are not in the replay log, the transaction is never retried
+//!    automatically. The client must retry after a conflict.
+//! 3. When the transaction ends or fails, its open results are closed and their memory is released.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -37,19 +36,19 @@ use crate::exec::{Batch, Cursor};
 use crate::kv::retry_error;
 use crate::memory::Account;
 
-/// The answer to a statement.
+/// The outcome of a statement whose result may be streamed.
 #[derive(Debug)]
 #[must_use]
 pub enum Answer {
-    /// All of it is here.
+    /// The whole result.
     Whole(ExecResult),
-    /// The first rows of a query are here, whose command tag counts them all. The others come by
-    /// [`Session::more`].
+    /// The first rows of a query, with a command tag that counts only these. [`Session::fetch`]
+    /// returns the others.
     Begun(ExecResult, Rest),
 }
 
 impl Answer {
-    /// The answer to a statement whose result was to be held whatever its size.
+    /// Unwraps the result of a statement that ran with an unlimited buffer.
     pub(super) fn whole(self) -> Result<ExecResult> {
         match self {
             Self::Whole(result) => Ok(result),
@@ -58,16 +57,17 @@ impl Answer {
     }
 }
 
-/// What is left of a result. Dropped, it is not read any further.
+/// A handle on the unread rows of a result. Dropping it stops the query.
 #[derive(Debug)]
 pub struct Rest {
     left: Shared,
     text: Text,
-    /// While the client waits for rows.
+    /// The statement's clock, which runs only while the client waits for rows.
     waiting: Option<Waiting>,
 }
 
-/// None when the transaction has ended.
+/// An open result, shared between its handle and its transaction. `None` once the transaction has
+/// ended.
 #[derive(Clone, Default)]
 struct Shared(Arc<Mutex<Option<Left>>>);
 
@@ -78,18 +78,18 @@ impl fmt::Debug for Shared {
 }
 
 impl Rest {
-    /// The statement runs on, and its time with it.
+    /// Keeps the statement listed and its timeout running.
     pub(super) fn go_on(&mut self, waiting: Waiting) {
         self.waiting = Some(waiting);
     }
 
-    /// Says that the client waits for no more rows, for now.
+    /// Suspends the statement's timeout until the client asks for more rows.
     pub fn pause(&mut self) {
         self.waiting = None;
     }
 
-    /// Ends when the time of the statement is over, with the error that ends it. The task that
-    /// waits for the client to take the rows watches it.
+    /// Returns a future that completes with the error when the statement times out. The task that
+    /// waits for the client to receive rows must watch it.
     #[must_use]
     pub fn overdue(&self) -> BoxFuture<'static, SqlError> {
         match &self.waiting {
@@ -99,16 +99,16 @@ impl Rest {
     }
 }
 
-/// What is left of a query, and what of it was read ahead.
+/// A query that is not finished, with any rows that were buffered ahead of the client.
 pub(super) struct Left {
-    /// None once all is read.
+    /// The running query, or `None` once all rows are buffered.
     cursor: Option<Cursor>,
     held: VecDeque<Batch>,
     held_bytes: usize,
-    /// Bytes of the rows that were handed out last.
+    /// The size in bytes of the batch that was returned last.
     out_bytes: usize,
     memory: Account,
-    /// Why it could not be read to its end; told behind the rows that are held.
+    /// The error that ended the query, reported after the buffered rows.
     failed: Option<SqlError>,
 }
 
@@ -124,7 +124,7 @@ impl Left {
         }
     }
 
-    /// The next rows, which count as held until others are asked for.
+    /// Returns the next batch, whose memory stays reserved until the following call.
     async fn next(&mut self, kv: &mut Option<Txn>) -> Result<Option<Batch>> {
         let next = self.take(kv).await?;
         self.out_bytes = next.as_ref().map_or(0, |batch| batch.bytes);
@@ -144,7 +144,7 @@ impl Left {
         }
     }
 
-    /// Reads what is left and holds it. What goes wrong is for the caller that asks for the rows.
+    /// Reads and buffers all remaining rows. An error is saved for the caller that fetches them.
     async fn hold(&mut self, kv: &mut Option<Txn>) {
         let Some(mut cursor) = self.cursor.take() else { return };
         let failed = loop {
@@ -168,7 +168,7 @@ impl Left {
     }
 }
 
-/// The results of a transaction that are not read to their end.
+/// The open results of a transaction.
 #[derive(Default)]
 pub(super) struct Results(Vec<Weak<Mutex<Option<Left>>>>);
 
@@ -180,7 +180,7 @@ impl Results {
         shared
     }
 
-    /// Ends them all.
+    /// Closes all open results.
     pub(super) fn close(&mut self) {
         for shared in self.0.drain(..).filter_map(|known| known.upgrade()) {
             let left = shared.lock().take();
@@ -196,16 +196,16 @@ impl Drop for Results {
 }
 
 impl Session {
-    /// Makes what is left of a query one of the open results.
+    /// Registers an unfinished query as an open result of the transaction.
     pub(super) fn leave(&mut self, left: Left, text: Text) -> Result<Rest> {
         let open = self.open_transaction()?;
-        // The rows that go now are nowhere to compare with.
+        // Streamed rows are not logged, so a replay could not verify them.
         open.log = None;
         Ok(Rest { left: open.results.add(left), text, waiting: None })
     }
 
-    /// The next rows of a result; `None` at its end. After an error, and when this is dropped, the
-    /// result is over, and so is what the statement did, as for [`Self::execute`].
+    /// Returns the next rows of a result, or `None` at its end. An error, or dropping the future,
+    /// closes the result and fails the statement as for [`Self::execute`].
     pub async fn more(&mut self, rest: &mut Rest, cancel: &CancelFlag) -> Result<Option<Vec<Row>>> {
         let Some(mut left) = rest.left.0.lock().take() else {
             return Err(SqlError::new(
@@ -243,7 +243,7 @@ impl Session {
         }
     }
 
-    /// What a client hears of an error behind rows that it has seen.
+    /// Turns a retryable error into 40001, because the client has already received rows.
     fn too_late(&mut self, error: SqlError) -> SqlError {
         if !retryable(&error) {
             return error;
@@ -254,8 +254,8 @@ impl Session {
         retry_error(&error.message)
     }
 
-    /// Reads what is left of the open results, before the transaction goes on to what they must not
-    /// see.
+    /// Buffers the remaining rows of all open results, before the transaction does something that
+    /// they must not see.
     pub(super) async fn hold_results(&mut self, cancel: &CancelFlag) -> Result<()> {
         let Some(open) = &mut self.txn else { return Ok(()) };
         for shared in open.results.0.iter().filter_map(Weak::upgrade) {

@@ -1,5 +1,4 @@
-//! Statements with a plan: alone in their transaction, or as one of several; and how either runs
-//! again after it lost a race.
+//! Running planned statements, in autocommit mode or within an open transaction.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,46 +21,47 @@ use crate::kv::retry_error;
 use crate::memory::{Account, HeldMemory};
 use crate::plan::{CachedPlan, Prepared, QueryPlan, StatementPlan};
 
-/// What was tried, and why it is tried again.
+/// The automatic retries of one statement or commit: their number and the first cause.
 #[derive(Default)]
 pub(super) struct Tries {
     count: u32,
     cause: String,
 }
 
-/// Whether an error says that a race was lost, or a lease expired, and nothing worse.
+/// Whether an error is a conflict, an abort or an expired catalog lease, all of which a retry may
+/// fix.
 pub(super) fn retryable(error: &SqlError) -> bool {
     matches!(error.retry, Some(Retry::Conflict | Retry::Aborted | Retry::Expired))
 }
 
-/// What makes a statement run, beside its plan.
+/// The inputs for running one plan.
 struct Run<'a> {
     info: &'a SessionInfo,
     write_flag: &'a WriteFlag,
     params: &'a [Datum],
     cancel: &'a CancelFlag,
     lock_timeout: Duration,
-    /// The statement is all there is in its transaction.
+    /// Whether this is the only statement of its transaction.
     alone: bool,
     /// See [`StatementTxn::locks_reads`].
     locks_reads: bool,
-    /// Bytes of rows that a query may come to before it returns what it has.
+    /// The bytes of rows that a query may buffer before it returns a partial result.
     buffer: usize,
 }
 
-/// What came of a plan.
+/// The result of running a plan.
 enum Ran {
     Whole(ExecResult),
-    /// The first rows of a query, and what is left of it.
+    /// The first rows of a query, and the unfinished query.
     Begun(ExecResult, Left),
 }
 
 impl Tries {
-    /// Takes note of another try that failed. Fails with what the client is told once there were
-    /// too many.
+    /// Records a failed attempt. Fails with the error for the client once the retries are
+    /// exhausted.
     pub(super) fn failed(&mut self, session: &Session, error: &SqlError) -> Result<()> {
         self.count += 1;
-        // The first race lost is what the client can make something of.
+        // The first conflict is the most useful one to report.
         if self.cause.is_empty() {
             self.cause.clone_from(&error.message);
         }
@@ -70,20 +70,20 @@ impl Tries {
         if self.count > session.info.node.limits.retries { Err(self.give_up()) } else { Ok(()) }
     }
 
-    /// Whether the next try of a statement that is alone locks what it reads. Only a serializable
-    /// write has to find its reads unchanged at its commit.
+    /// Whether the next attempt of an autocommit statement locks what it reads. This helps only a
+    /// serializable write, whose commit must validate its reads.
     fn locks_reads(&self, session: &Session, isolation: Isolation, plan: &StatementPlan) -> bool {
         self.count >= session.info.node.limits.optimistic_tries
             && isolation == Isolation::Serializable
             && !matches!(plan, StatementPlan::Query(_))
     }
 
-    /// What the client is told.
+    /// Returns the error for the client when retrying stops.
     pub(super) fn give_up(&self) -> SqlError {
         retry_error(&self.cause)
     }
 
-    /// Waits a little, longer and less predictably with each try.
+    /// Sleeps with exponential backoff and jitter.
     pub(super) async fn back_off(&self, session: &Session) {
         if self.count < 2 {
             return;
@@ -95,8 +95,8 @@ impl Tries {
 }
 
 impl Session {
-    /// Runs a statement that is a transaction of its own and commits with it, unless it is a query
-    /// with more than `buffer` bytes of rows.
+    /// Runs a statement in its own transaction and commits it. A query with more than `buffer`
+    /// bytes of rows leaves the transaction open instead.
     pub(super) async fn run_alone(
         &mut self,
         prepared: &Prepared,
@@ -137,8 +137,8 @@ impl Session {
                 }
                 Ok(Ran::Begun(mut result, left)) => {
                     result.columns.clone_from(&prepared.columns);
-                    // The client is about to see rows, so from here on nothing can run again
-                    // unseen.
+                    // The client is about to see rows, so no automatic retry is possible from here
+                    // on.
                     self.open(modes, false);
                     self.open_transaction()?.adopt(home, &snapshot);
                     let rest = self.leave(left, text_of(prepared))?;
@@ -158,7 +158,7 @@ impl Session {
         }
     }
 
-    /// Runs a statement as one of the open transaction; `buffer` as for [`Self::run_alone`].
+    /// Runs a statement in the open transaction. For `buffer`, see [`Self::run_autocommit`].
     pub(super) async fn run_in_transaction(
         &mut self,
         prepared: &Arc<Prepared>,
@@ -184,8 +184,8 @@ impl Session {
         }
     }
 
-    /// Makes the open transaction ready for another try of what failed, its last statement or the
-    /// whole of it.
+    /// Prepares the open transaction for another attempt at the statement or commit that failed.
+    /// With `whole`, the transaction is replayed even under READ COMMITTED.
     pub(super) async fn again(
         &mut self,
         tries: &mut Tries,
@@ -200,7 +200,7 @@ impl Session {
             }
             cancel.check()?;
             tries.back_off(self).await;
-            // Under READ COMMITTED a statement alone can run again: it was taken back already.
+            // Under READ COMMITTED only the statement is retried, and it is already rolled back.
             let open = self.open_transaction()?;
             if !whole
                 && open.modes.isolation == Isolation::ReadCommitted
@@ -220,7 +220,7 @@ impl Session {
         }
     }
 
-    /// Marks the open transaction as one that no savepoint helps.
+    /// Marks the open transaction as beyond recovery by ordinary savepoints.
     fn doom(&mut self, tries: &Tries, error: SqlError) -> SqlError {
         if let Some(open) = &mut self.txn {
             open.doomed = Some(tries.cause.clone());
@@ -228,11 +228,11 @@ impl Session {
         error
     }
 
-    /// Runs the open transaction so far in a new one. False when it may not, or when a statement
-    /// answers differently than before.
+    /// Replays the logged steps in a new KV transaction. Returns false if there is no log or a
+    /// statement gives a different result.
     ///
-    /// However it ends but well, and where it is dropped, what the client was told is no longer
-    /// what the transaction did: no savepoint helps then, of whatever name.
+    /// Unless the replay succeeds, the transaction no longer matches what the client has seen, so
+    /// no savepoint can recover it. This also holds if the future is dropped.
     async fn replay(&mut self, cause: &str, cancel: &CancelFlag) -> Result<bool> {
         let open = self.open_transaction()?;
         let Some(log) = open.log.clone() else { return Ok(false) };
@@ -269,8 +269,8 @@ impl Session {
         Ok(true)
     }
 
-    /// One try at a statement in the open transaction. After a conflict the statement has been
-    /// taken back.
+    /// Makes one attempt at a statement in the open transaction. Under READ COMMITTED, a conflict
+    /// rolls the statement back.
     async fn step(
         &mut self,
         prepared: &Prepared,
@@ -349,8 +349,8 @@ impl Session {
         open.note(step);
     }
 
-    /// Pins the catalog, that of a time in the past if it is read, and makes a plan for it if the
-    /// one at hand is of another version.
+    /// Pins the current or historical catalog, and plans the statement again if its plan is for
+    /// another version.
     pub(super) async fn plan_of(
         &mut self,
         prepared: &Prepared,
@@ -380,11 +380,11 @@ impl Session {
                     SqlState::FEATURE_NOT_SUPPORTED,
                     "cached plan must not change result type",
                 )
-                // Drivers that keep statements prepare this one again when they read it.
+                // Drivers that cache statements recognize this name and prepare again.
                 .with_routine("RevalidateCachedQuery"));
             }
             let plan = again.plan.into_inner();
-            // The next execution starts from here.
+            // Save the plan for the next execution.
             prepared.replace_plan(Arc::clone(&plan));
             return Ok((snapshot, plan));
         }
@@ -402,7 +402,7 @@ impl Session {
     }
 }
 
-/// The error of a statement that writes where nothing may be written.
+/// Returns the error for a write in a read-only transaction.
 pub(super) fn read_only_error(what: &str) -> SqlError {
     SqlError::new(
         SqlState::READ_ONLY_TRANSACTION,
@@ -410,13 +410,13 @@ pub(super) fn read_only_error(what: &str) -> SqlError {
     )
 }
 
-/// A defect: a transaction was expected to be open.
+/// Returns the internal error for a transaction that should be open but is not.
 pub(super) fn no_transaction() -> SqlError {
     SqlError::internal("no transaction is open")
 }
 
 impl Run<'_> {
-    /// Runs a plan, and commits if it is alone in its transaction and not just begun.
+    /// Runs a plan. An autocommit statement also commits, unless it returns a partial result.
     async fn plan(&self, plan: &Arc<CachedPlan>, home: &mut Option<Txn>) -> Result<Ran> {
         if let StatementPlan::Query(query) = &plan.statement {
             return self.query(plan, query, home).await;
@@ -458,7 +458,7 @@ impl Run<'_> {
         Ok(ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn))
     }
 
-    /// Runs a query to its end, or until it has more rows than are held back.
+    /// Runs a query until it ends or its rows exceed the buffer.
     async fn query(
         &self,
         plan: &Arc<CachedPlan>,
@@ -491,12 +491,12 @@ impl Run<'_> {
         Ok(Ran::Whole(selected(rows, HeldMemory::of(memory))))
     }
 
-    /// Gives up the locks of a query that is alone in its transaction.
+    /// Releases the locks of an autocommit query.
     async fn end_locks(&self, ctx: &mut ExecCtx<'_>, query: &QueryPlan) -> Result<()> {
         if self.alone && query.locks { commit_alone(ctx, None, &[]).await } else { Ok(()) }
     }
 
-    /// What a query takes along that runs on when the session does other things.
+    /// Copies the state that a cursor needs to outlive this call.
     fn baggage(&self, plan: &Arc<CachedPlan>) -> Baggage {
         Baggage {
             info: self.info.clone(),

@@ -1,7 +1,7 @@
-//! SET and RESET CLUSTER SETTING, and how a node comes to know the settings.
+//! SET and RESET CLUSTER SETTING, and the refresh of a node's copy of the settings.
 //!
-//! A setting is one replicated key with its value as text. The node that sets it follows at once,
-//! the others with their next poll.
+//! Each setting is one replicated key with its value as text. The node that changes it applies the
+//! change at once, and the others at their next poll.
 
 use crdb_keys::layout;
 use crdb_settings::Kind;
@@ -13,7 +13,7 @@ use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::tables::settings::setting;
 
-/// SET CLUSTER SETTING; without a value RESET CLUSTER SETTING.
+/// Runs SET CLUSTER SETTING, or RESET CLUSTER SETTING if there is no value.
 pub(super) async fn set(
     node: &SqlNode,
     name: &str,
@@ -35,8 +35,8 @@ pub(super) async fn set(
 }
 
 impl SqlNode {
-    /// Gives a cluster setting a value, or without one its default. Not for the version of the
-    /// cluster, which SET CLUSTER SETTING raises step by step.
+    /// Sets a cluster setting, or resets it if `value` is `None`. Rejects `version`, which only SET
+    /// CLUSTER SETTING may raise.
     pub async fn set_cluster_setting(&self, name: &str, value: Option<&str>) -> Result<()> {
         let setting = setting(name)?;
         if setting.kind == Kind::Version {
@@ -61,8 +61,8 @@ impl SqlNode {
         Ok(())
     }
 
-    /// Reads the cluster settings; the server calls it several times a second. Returns what is
-    /// stored and cannot be used, for the log.
+    /// Reloads the cluster settings; the server calls it several times a second. Returns the
+    /// problems with stored values, for the log.
     pub async fn refresh_settings(&self) -> Result<Vec<String>> {
         let mut batch = Batch::new();
         let span = layout::setting_span();

@@ -1,4 +1,4 @@
-//! How long statements may take: `statement_timeout`, `transaction_timeout` and `lock_timeout`.
+//! Enforcement of `statement_timeout`, `transaction_timeout` and `lock_timeout`.
 
 use std::fmt;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::activity::{Busy, CancelFlag, WriteFlag};
 use crate::node::SqlNode;
 
 impl Session {
-    /// Begins to count the time of a statement whose client waits for rows.
+    /// Starts the clock of a statement whose client waits for rows.
     pub(super) fn waiting(&self, listed: Busy, limit: Option<(Duration, &'static str)>) -> Waiting {
         let until = limit.map(|(limit, why)| {
             let micros = i64::try_from(limit.as_micros()).unwrap_or(i64::MAX);
@@ -27,7 +27,7 @@ impl Session {
         Limit { over, why, flag: self.write_flag.clone() }
     }
 
-    /// How long the statement may take, and what is said when it takes longer.
+    /// Returns the time that the statement may take, and the error message for exceeding it.
     pub(super) fn time_limit(&self) -> Option<(Duration, &'static str)> {
         let statement = (self.statement_timeout > 0).then(|| {
             let limit = Duration::from_millis(self.statement_timeout);
@@ -42,28 +42,28 @@ impl Session {
         [statement, transaction].into_iter().flatten().min_by_key(|(limit, _)| *limit)
     }
 
-    /// How long a write may wait for a lock once it is on its way, when nobody stops it any more:
-    /// no longer than the statement may take. Zero: as long as it takes.
+    /// Returns the lock timeout for a write, or zero for none. A write in flight cannot be dropped,
+    /// so this is capped by the statement's timeout.
     pub(super) fn write_patience(&self) -> Duration {
-        // Timers round to milliseconds; that of the statement must be the first to end.
+        // Timers round to milliseconds, and the statement's timer must fire first.
         let limit = self.time_limit().map(|(limit, _)| limit + Duration::from_millis(2));
         let lock = Some(self.lock_timeout).filter(|timeout| !timeout.is_zero());
         [limit, lock].into_iter().flatten().min().unwrap_or_default()
     }
 }
 
-/// A limit on the time of a statement that has begun to run.
+/// The running timeout of a statement.
 pub(super) struct Limit {
-    /// None if no time is left.
+    /// The timer, or `None` if no time is left.
     over: Option<BoxFuture<'static, ()>>,
-    /// What is said then.
+    /// The error message for the timeout.
     why: &'static str,
     flag: WriteFlag,
 }
 
 impl Limit {
-    /// Runs work for no longer than this, after which it is dropped. A write on its way decides by
-    /// itself how it ends; nothing is begun after it.
+    /// Runs `work` and drops it when the timeout fires. A write in flight is awaited instead, and
+    /// nothing new starts after it.
     pub(super) async fn bound<T>(
         self,
         cancel: &CancelFlag,
@@ -73,7 +73,7 @@ impl Limit {
         let timed_out = || SqlError::new(SqlState::QUERY_CANCELED, why);
         let Some(over) = over else { return Err(timed_out()) };
         match select(work, over).await {
-            // The wait of a write ends when this limit does, and may be heard of first.
+            // A write's lock timeout ends together with this timeout, and may be seen first.
             Either::Left((Err(error), over)) if error.code == SqlState::LOCK_NOT_AVAILABLE => {
                 Err(over.now_or_never().map_or(error, |()| timed_out()))
             }
@@ -83,7 +83,7 @@ impl Limit {
                 let result = work.await;
                 cancel.set_overdue(false);
                 result.map_err(|error| {
-                    // It waited for a lock, or was about to begin something.
+                    // The write timed out on a lock, or stopped before starting something new.
                     let waited = error.code == SqlState::LOCK_NOT_AVAILABLE;
                     let stopped = error.code == SqlState::QUERY_CANCELED;
                     if waited || stopped && !cancel.is_cancelled() { timed_out() } else { error }
@@ -94,10 +94,10 @@ impl Limit {
     }
 }
 
-/// A client that waits for rows: its statement is listed, and its time passes.
+/// The clock of a statement whose client waits for rows. It also keeps the statement listed.
 pub(super) struct Waiting {
     _listed: Busy,
-    /// When its time is over, in microseconds since 1970, and what is said then.
+    /// The deadline in microseconds since the Unix epoch, and the error message for exceeding it.
     until: Option<(i64, &'static str)>,
     node: Arc<SqlNode>,
 }
@@ -109,7 +109,7 @@ impl fmt::Debug for Waiting {
 }
 
 impl Waiting {
-    /// The time that is left, if it ends, and what is said then.
+    /// Returns the time until the deadline and its error message, if there is a deadline.
     pub(super) fn left(&self) -> Option<(Duration, &'static str)> {
         let now = i64::try_from(self.node.clock.wall_nanos() / 1000).unwrap_or(i64::MAX);
         self.until.map(|(until, why)| {
@@ -118,7 +118,7 @@ impl Waiting {
         })
     }
 
-    /// Ends when the time is over, with the error that ends the statement.
+    /// Returns a future that completes with the timeout error at the deadline.
     pub(super) fn over(&self) -> BoxFuture<'static, SqlError> {
         let Some((left, why)) = self.left() else { return Box::pin(std::future::pending()) };
         let over = self.node.timer.sleep(left);

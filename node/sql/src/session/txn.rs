@@ -1,4 +1,4 @@
-//! The transaction a session has open: its modes, its savepoints, and what was done in it.
+//! The state of a session's open transaction: its modes, its savepoints and its replay log.
 //!
 //! ```text
 //!            BEGIN                         error
@@ -8,23 +8,22 @@
 //!    └────────────────┴─────────────────────────────────┘
 //! ```
 //!
-//! Outside of BEGIN the statements of one string of the simple protocol, or those up to a Sync of
-//! the extended one, make an *implicit* transaction. It ends with the string, and any error rolls
-//! it back, so it is never seen failed. A statement that is alone in its transaction has none of
-//! this: it begins, runs and commits in one go.
+//! Outside BEGIN, the statements of one simple query string, or those up to a Sync in the extended
+//! protocol, form an *implicit* transaction. Any error rolls it back, so it is never seen as
+//! failed. An *autocommit* statement, the only one in its transaction, needs none of this state: it
+//! begins, runs and commits in one call.
 //!
-//! A transaction that lost a race runs again without its client noticing, as long as its *log*
-//! allows it: all statements so far run again in a new transaction, and each has to give exactly
-//! what it gave before, since the client may have acted on it. So it does not matter whether a
-//! result was sent already. A log that became too large, a change of settings, on which what the
-//! statements before say may depend, or a statement that answers differently now, ends in 40001. So
-//! does one that was stopped while it ran again: half of it is there.
+//! After a conflict the transaction is retried automatically from its *replay log*. All statements
+//! so far run again in a new KV transaction, and each must return exactly its earlier result,
+//! because the client may have acted on it. So a retry is possible even after results were sent.
+//! The conflict is reported as 40001 if the log grew too large, a session variable changed, a
+//! result differs, or the replay was interrupted.
 //!
 //! Invariants:
-//! 1. A transaction holds every catalog version that it used until it ends, and no read or commit
-//!    of it is later than the deadline of any of them: it cannot commit by an outdated catalog.
-//! 2. What a client was told in a transaction that commits is what the transaction that committed
-//!    read, whichever try that was.
+//! 1. A transaction pins every catalog version that it used until it ends, and neither reads nor
+//!    commits after the deadline of any of them. It therefore cannot commit with a stale catalog.
+//! 2. The results that a client saw in a committed transaction are those of the attempt that
+//!    committed.
 
 use std::sync::Arc;
 
@@ -39,24 +38,24 @@ use crate::catalog::{DescState, Snapshot};
 use crate::expr::Vars;
 use crate::plan::Prepared;
 
-/// The savepoint that clients of CockroachDB retry transactions with.
+/// The savepoint name of CockroachDB's client-side retry protocol.
 pub(super) const RESTART_SAVEPOINT: &str = "cockroach_restart";
 
-/// Bytes that the tree of a statement takes for each byte of its text, about.
+/// The approximate size of a syntax tree, in bytes per byte of statement text.
 const TREE_FACTOR: usize = 16;
 
-/// Whether a session is in a transaction, as clients are told.
+/// The transaction status that a session reports to its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionStatus {
-    /// In none that was begun with BEGIN.
+    /// No explicit transaction is open.
     Idle,
-    /// In one.
+    /// An explicit transaction is open.
     Open,
-    /// In one that failed and can only be rolled back.
+    /// An explicit transaction has failed and can only be rolled back.
     Failed,
 }
 
-/// How a transaction behaves.
+/// The modes of a transaction, as set by BEGIN or SET TRANSACTION.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Modes {
     pub(super) isolation: Isolation,
@@ -81,7 +80,7 @@ impl Modes {
         }
     }
 
-    /// What others see of a transaction of these modes.
+    /// Returns the registry's description of a transaction with these modes.
     pub(super) fn info(self, kv: Option<&crdb_kv::Txn>, started_micros: i64) -> TxnInfo {
         TxnInfo {
             id: kv.and_then(|kv| <[u8; 16]>::try_from(&*kv.meta().id).ok()),
@@ -91,12 +90,12 @@ impl Modes {
         }
     }
 
-    /// What the key-value layer is told.
+    /// Returns the options for the KV transaction.
     pub(super) fn options(self, implicit: bool) -> TxnOptions {
         TxnOptions {
             isolation: self.isolation,
             priority: self.priority,
-            // Statements that write are refused before; locks of FOR SHARE are no writes.
+            // Writing statements were rejected earlier, and FOR SHARE locks are not writes.
             read_only: self.read_only,
             as_of: self.as_of,
             implicit,
@@ -104,24 +103,24 @@ impl Modes {
     }
 }
 
-/// A named point of a transaction.
+/// A named savepoint.
 pub(super) struct Savepoint {
     pub(super) name: String,
-    /// None for the restart savepoint, which is the start of the transaction.
+    /// The KV savepoint, or `None` for the restart savepoint at the start of the transaction.
     pub(super) id: Option<SavepointId>,
-    /// Settings to go back to.
+    /// The session variables to restore on rollback.
     vars: Vars,
 }
 
-/// Something that was done in a transaction and can be done again.
+/// An entry of the replay log.
 #[derive(Clone)]
 pub(super) enum Step {
     Statement {
         prepared: Arc<Prepared>,
         params: Box<[Datum]>,
-        /// When it ran, for `statement_timestamp()`.
+        /// The statement's start time, for `statement_timestamp()`.
         micros: i64,
-        /// What it answered.
+        /// The result that a replay must reproduce.
         rows: Vec<Row>,
         tag: String,
     },
@@ -130,53 +129,54 @@ pub(super) enum Step {
     RollbackTo(String),
 }
 
-/// What was done in a transaction so far.
+/// The steps of a transaction so far, for replaying it after a conflict.
 #[derive(Clone, Default)]
 pub(super) struct Log {
     pub(super) steps: Vec<Step>,
-    /// Of answers.
+    /// The size of the logged results in bytes.
     bytes: usize,
-    /// Of statements and parameters.
+    /// The size of the logged statements and parameters in bytes.
     asked: usize,
 }
 
-/// How large a log may become.
+/// The size limits of a replay log.
 #[derive(Clone, Copy)]
 pub(super) struct LogLimits {
     pub(super) steps: usize,
-    /// Bytes of statements and their parameters.
+    /// The maximum bytes of statements and their parameters.
     pub(super) asked: usize,
-    /// Bytes of answers.
+    /// The maximum bytes of results.
     pub(super) answers: usize,
 }
 
-/// A transaction of several statements.
+/// An open multi-statement transaction.
 pub(super) struct Open {
-    /// Begun when a statement needs it.
+    /// The KV transaction, begun when a statement first needs it.
     pub(super) kv: Option<crdb_kv::Txn>,
     pub(super) modes: Modes,
-    /// Begun with BEGIN.
+    /// Whether the transaction began with BEGIN.
     pub(super) explicit: bool,
     pub(super) failed: bool,
-    /// Its commit or rollback has begun: it is over, whatever comes of that.
+    /// Whether its commit or rollback has started, after which it ends whatever the outcome.
     pub(super) ends: bool,
-    /// It has to run again from its start, and why; no savepoint but the first helps.
+    /// The reason why the transaction must restart, if it must. Only the restart savepoint can
+    /// recover it.
     pub(super) doomed: Option<String>,
-    /// RELEASE SAVEPOINT cockroach_restart has committed it.
+    /// Whether RELEASE SAVEPOINT cockroach_restart has committed the transaction.
     pub(super) released: bool,
-    /// A statement ran: its modes are fixed.
+    /// Whether a statement has run, which fixes the modes.
     pub(super) used: bool,
-    /// When it began.
+    /// The start time in microseconds since the Unix epoch.
     pub(super) micros: i64,
-    /// Catalog versions it used.
+    /// The catalog versions that the transaction has used.
     pins: Vec<Arc<Snapshot>>,
     pub(super) savepoints: Vec<Savepoint>,
-    /// None once it cannot run again by itself.
+    /// The replay log, or `None` once the transaction cannot be retried automatically.
     pub(super) log: Option<Log>,
     log_limits: LogLimits,
-    /// Settings before it, which ROLLBACK goes back to.
+    /// The session variables at its start, which ROLLBACK restores.
     pub(super) vars: Vars,
-    /// Settings of SET LOCAL with the values they had.
+    /// The variables changed by SET LOCAL, with their previous values.
     pub(super) locals: Vec<(String, String)>,
     pub(super) results: Results,
 }
@@ -217,21 +217,21 @@ impl Open {
         }
     }
 
-    /// What others see of it.
+    /// Returns the registry's description of the transaction.
     pub(super) fn info(&self) -> TxnInfo {
         self.modes.info(self.kv.as_ref(), self.micros)
     }
 
-    /// Makes the transaction use a catalog version until it ends.
+    /// Pins a catalog version until the transaction ends.
     pub(super) fn pin(&mut self, snapshot: &Arc<Snapshot>) {
         if !self.pins.last().is_some_and(|last| Arc::ptr_eq(last, snapshot)) {
             self.pins.push(Arc::clone(snapshot));
         }
     }
 
-    /// The catalog version that the transaction last used, if a table has gone offline since. That
-    /// schema change waits for the transaction, which must therefore not wait for the table; until
-    /// it ends, the old version stays valid.
+    /// Returns the transaction's last catalog version if a table has gone offline since. The schema
+    /// change waits for this transaction, so waiting for the table would deadlock. The old version
+    /// stays valid until the transaction ends.
     pub(super) fn awaited_pin(&self, newest: &Snapshot) -> Option<Arc<Snapshot>> {
         let last = self.pins.last().filter(|last| last.version() < newest.version())?;
         let was_public = |id| last.table_by_id(id).is_some_and(|it| it.state == DescState::Public);
@@ -239,14 +239,15 @@ impl Open {
         offline.any(|table| was_public(table.id)).then(|| Arc::clone(last))
     }
 
-    /// Goes on with what a statement began that was to be alone.
+    /// Takes over the KV transaction of an autocommit query whose result is streamed.
     pub(super) fn adopt(&mut self, kv: Option<crdb_kv::Txn>, snapshot: &Arc<Snapshot>) {
         self.kv = kv;
         self.used = true;
         self.pin(snapshot);
     }
 
-    /// The transaction of the key-value layer, which ends before any catalog version it used does.
+    /// Returns the KV transaction, beginning it if needed, with the deadlines of all pinned catalog
+    /// versions.
     pub(super) fn txn(&mut self, client: &TxnClient) -> &mut crdb_kv::Txn {
         let options = self.modes.options(!self.explicit);
         let kv = self.kv.get_or_insert_with(|| client.begin(options));
@@ -254,16 +255,16 @@ impl Open {
         kv
     }
 
-    /// The same if it has begun.
+    /// Like [`Self::txn`], but returns `None` if the KV transaction has not begun.
     pub(super) fn begun(&mut self) -> Option<&mut crdb_kv::Txn> {
         let kv = self.kv.as_mut()?;
         self.pins.iter().for_each(|pin| kv.bind_deadline(pin.lease()));
         Some(kv)
     }
 
-    /// Takes back everything, for another try.
+    /// Rolls back all work, in preparation for another attempt.
     pub(super) async fn restart(&mut self) {
-        // First, since nothing may lead back to them if this is dropped.
+        // Close results and savepoints first, so that they are gone even if this future is dropped.
         self.results.close();
         let first = self.savepoints.first().is_some_and(|s| s.id.is_none());
         self.savepoints.truncate(usize::from(first));
@@ -273,14 +274,14 @@ impl Open {
         self.pins.clear();
     }
 
-    /// Takes back everything; only ROLLBACK helps.
+    /// Rolls back all work and removes all savepoints, so that only ROLLBACK is possible.
     pub(super) async fn end(&mut self) {
         self.restart().await;
         self.savepoints.clear();
     }
 
-    /// Forgets all but that it was begun with the restart savepoint. Returns the settings to go
-    /// back to.
+    /// Resets the transaction to its restart savepoint, and returns the session variables to
+    /// restore.
     pub(super) fn start_over(&mut self) -> Vars {
         self.log = Some(Log::default());
         self.doomed = None;
@@ -288,7 +289,8 @@ impl Open {
         self.savepoints.first().map(|s| s.vars.clone()).unwrap_or_default()
     }
 
-    /// Whether the log has room for a statement with these parameters and rows; gives it up if not.
+    /// Whether the log has room for a statement with these parameters and rows. Discards the log if
+    /// not.
     pub(super) fn has_room(
         &mut self,
         statement: &Prepared,
@@ -314,14 +316,14 @@ impl Open {
         self.log.is_some()
     }
 
-    /// Gives up to run again by itself, if anything has run.
+    /// Disables automatic retries if any step has been logged.
     pub(super) fn seal(&mut self) {
         if self.log.as_ref().is_some_and(|log| !log.steps.is_empty()) {
             self.log = None;
         }
     }
 
-    /// Notes a step if there is room for it; gives the log up if not.
+    /// Appends a step to the log, or discards the log if it is full.
     pub(super) fn note(&mut self, step: Step) {
         let most = self.log_limits.steps;
         if let Some(log) = self.log.take().filter(|log| log.steps.len() < most) {
@@ -330,7 +332,7 @@ impl Open {
         }
     }
 
-    /// Where the newest savepoint of a name is.
+    /// Returns the position of the newest savepoint with this name.
     pub(super) fn find(&self, name: &str) -> Result<usize, SqlError> {
         self.savepoints.iter().rposition(|s| s.name == name).ok_or_else(|| {
             SqlError::new(
@@ -346,7 +348,7 @@ impl Open {
         self.savepoints.push(Savepoint { name: name.to_owned(), id, vars });
     }
 
-    /// Adds the restart savepoint, which needs nothing of the key-value layer.
+    /// Adds the restart savepoint, which needs no KV savepoint.
     pub(super) fn restart_savepoint(&mut self, vars: Vars) {
         let name = RESTART_SAVEPOINT.to_owned();
         self.savepoints.push(Savepoint { name, id: None, vars });
@@ -362,8 +364,8 @@ impl Open {
         Ok(())
     }
 
-    /// Takes back what was written after a savepoint, which stays. Returns the settings to go back
-    /// to.
+    /// Rolls back the writes after a savepoint and keeps the savepoint. Returns the session
+    /// variables to restore.
     pub(super) async fn rollback_to(&mut self, name: &str) -> Result<Vars, SqlError> {
         let at = self.find(name)?;
         let savepoint = self.savepoints.get(at);

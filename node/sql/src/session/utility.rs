@@ -1,4 +1,5 @@
-//! Statements that are not plans: schema changes, SET and SHOW, and what is refused.
+//! Utility statements, which run without a plan: schema changes, SET, SHOW and unsupported
+//! statements.
 
 use std::sync::Arc;
 
@@ -22,7 +23,7 @@ fn noticed(tag: &str, notices: Vec<String>) -> ExecResult {
     ExecResult { notices: notices.into_iter().map(Notice::new).collect(), ..tagged(tag) }
 }
 
-/// The answer to an ALTER that ended with notices or an error.
+/// Builds the result of an ALTER. With IF EXISTS, a missing table becomes a notice.
 pub(super) fn altered(
     tag: &str,
     name: &TableName,
@@ -178,14 +179,14 @@ impl Session {
             }
             other => return Err(refused(other)),
         };
-        // The statement has taken effect; the upkeep of the catalog deletes the rows that are left.
+        // The DROP has taken effect. If deleting the rows fails, catalog maintenance does it later.
         if node.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await.is_err() {
             return Ok(result);
         }
         Ok(result)
     }
 
-    /// TRUNCATE outside of a transaction.
+    /// Runs TRUNCATE outside a transaction.
     async fn truncate(
         &mut self,
         truncate: &ast::Truncate,
@@ -199,7 +200,8 @@ impl Session {
             .flat_map(ZoneObject::partitions)
             .any(|partition| catalog.zones.is_stored(partition.path().id()));
         if placed {
-            // A new index would start out in a range that no partition constrains.
+            // Delete the rows instead, because a new index would start in a range without the
+            // partitions' constraints.
             self.open(self.defaults, false);
             let result = self.truncate_rows(truncate, cancel).await?;
             let committed = self.has_written();
@@ -209,7 +211,8 @@ impl Session {
         let node = &self.info.node;
         let started = node.clock.wall_nanos();
         node.truncate_tables(&names).await?;
-        // The statement has taken effect; the upkeep of the catalog deletes the rows that are left.
+        // The TRUNCATE has taken effect. If deleting the rows fails, catalog maintenance does it
+        // later.
         drop(node.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await);
         Ok(tagged("TRUNCATE TABLE"))
     }
@@ -319,7 +322,7 @@ impl Session {
         }
     }
 
-    /// Gives a variable a value; returns what the client is to be told.
+    /// Sets a variable, and returns the change to report to the client, if any.
     async fn assign(&mut self, name: &str, value: &str) -> Result<Option<(String, String)>> {
         if self.set_mode(name, value)? {
             return Ok(None);
@@ -336,14 +339,14 @@ impl Session {
         self.set_variable(name, value)
     }
 
-    /// Takes over what the statement has set by `set_config`; returns what the client is to be
-    /// told.
+    /// Applies the statement's calls of `set_config`, and returns the changes to report to the
+    /// client.
     pub(super) async fn take_changes(&mut self) -> Result<Vec<(String, String)>> {
         let changes = std::mem::take(&mut *self.info.env.changes.lock());
         let mut told = Vec::new();
         for VarChange { name, value, local } in changes {
             if local && !self.remember_local(&name)? {
-                // It was for the statement alone.
+                // Outside BEGIN, a local setting lasts only for its statement.
                 continue;
             }
             told.extend(match value {
@@ -358,12 +361,13 @@ impl Session {
         Ok(told)
     }
 
-    /// Notes what a variable was before SET LOCAL. False outside of BEGIN.
+    /// Saves a variable's value before SET LOCAL changes it. Returns false outside BEGIN.
     fn remember_local(&mut self, name: &str) -> Result<bool> {
         let Some(open) = self.txn.as_mut().filter(|open| open.explicit) else { return Ok(false) };
         if !name.starts_with("transaction_") {
             let before = match self.info.env.vars.get(name) {
-                // Nothing has set it so far; it is empty afterwards, as in PostgreSQL.
+                // A custom variable that was never set reverts to the empty string, as in
+                // PostgreSQL.
                 Err(_) if name.contains('.') => String::new(),
                 before => before?.to_owned(),
             };
@@ -372,9 +376,9 @@ impl Session {
         Ok(true)
     }
 
-    /// Commits the open transaction before a schema change; under `autocommit_before_ddl = off` one
-    /// after BEGIN is refused. TRUNCATE after BEGIN deletes all rows instead, as one of the
-    /// statements of the transaction; its answer comes back.
+    /// Commits the open transaction before a schema change. With `autocommit_before_ddl = off`, a
+    /// schema change inside BEGIN is rejected instead. A TRUNCATE inside BEGIN runs here as a
+    /// DELETE of all rows, and its result is returned.
     async fn before_schema_change(
         &mut self,
         what: &'static str,
@@ -409,8 +413,8 @@ impl Session {
         match self.commit(cancel).await {
             Ok(told) => self.untold.extend(told),
             Err(error) => {
-                // The client does not know that it was to end, so it fails like by any statement.
-                // What did not lose a race is not to be run again from a savepoint.
+                // The client did not ask for this commit, so its failure aborts the transaction
+                // like any error. Only after a conflict may the client retry from a savepoint.
                 if error.code != SqlState::SERIALIZATION_FAILURE {
                     self.open_transaction()?.end().await;
                 }
@@ -424,7 +428,7 @@ impl Session {
         Ok(None)
     }
 
-    /// TRUNCATE as one of the statements of a transaction.
+    /// Runs TRUNCATE as a DELETE in the open transaction.
     async fn truncate_rows(
         &mut self,
         truncate: &ast::Truncate,
@@ -475,7 +479,8 @@ impl Session {
     }
 }
 
-/// The name of a statement that changes the schema, or runs outside of transactions like one.
+/// Returns the name of a statement that changes the schema or otherwise cannot run in a
+/// transaction.
 fn schema_change(statement: &Statement) -> Option<&'static str> {
     Some(match statement {
         Statement::CreateDatabase(_) => "CREATE DATABASE",

@@ -1,10 +1,10 @@
-//! How the version of the cluster is raised: SET CLUSTER SETTING version, or by a node's own upkeep
-//! once every node runs a newer binary.
+//! Raising the cluster version, by SET CLUSTER SETTING version or automatically once every node
+//! runs a newer binary.
 //!
-//! Each node says in its descriptor which versions its binary can run, and says so anew whenever it
-//! starts. The version is raised only to one that each of them can run, down or not, but for those
-//! that were decommissioned. A node that is started with an older binary afterwards, or joins with
-//! one, is refused by the others and ends.
+//! At each start, a node records in its descriptor which versions its binary supports. The cluster
+//! version is raised only to one that all nodes support, including those that are down but not
+//! those that were decommissioned. A node that later starts or joins with an older binary is
+//! rejected by the others and exits.
 
 use std::collections::BTreeMap;
 
@@ -21,18 +21,18 @@ use super::{ExecResult, literal_text};
 use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 
-/// What is stored about the version.
+/// The stored cluster version, and the versions that the nodes support.
 #[derive(Debug)]
 struct Stored {
-    /// The setting, as it is.
+    /// The raw value of the setting, for the conditional put.
     text: Option<Bytes>,
     active: Version,
-    /// The newest version that each node can run, as it said when it started last.
+    /// The newest version that each node supported at its last start.
     newest: BTreeMap<NodeId, Version>,
 }
 
 impl Stored {
-    /// Why the version cannot be raised to `wanted`, if so.
+    /// Returns the reason why the version cannot be raised to `wanted`, if there is one.
     fn refuse(&self, wanted: Version) -> Option<String> {
         if wanted < self.active {
             return Some(format!("the cluster is at version {} and never goes back", self.active));
@@ -49,14 +49,14 @@ impl Stored {
         })
     }
 
-    /// The newest version that every node can run, if that is above the one in force.
+    /// Returns the newest version that all nodes support, if it is above the active one.
     fn next(&self) -> Option<Version> {
         let next = self.newest.values().min().copied()?.min(Version::NEWEST);
         (next > self.active).then_some(next)
     }
 }
 
-/// SET CLUSTER SETTING version; without a value RESET, which there is not.
+/// Runs SET CLUSTER SETTING version. RESET, which has no value, is rejected.
 pub(super) async fn set(node: &SqlNode, value: Option<&ast::Expr>) -> Result<ExecResult> {
     let refused = |message: String| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, message);
     let Some(value) = value else {
@@ -84,8 +84,8 @@ pub(super) async fn set(node: &SqlNode, value: Option<&ast::Expr>) -> Result<Exe
 }
 
 impl SqlNode {
-    /// Raises the version of the cluster as far as every node can run it; returns it if it was
-    /// raised.
+    /// Raises the cluster version to the newest that all nodes support. Returns the new version if
+    /// it changed.
     pub async fn finalize_version(&self) -> Result<Option<Version>> {
         if self.settings.get(crdb_settings::CLUSTER_VERSION) >= Version::NEWEST {
             return Ok(None);
@@ -105,7 +105,8 @@ impl SqlNode {
         let damaged = |what: &str| SqlError::new(SqlState::OBJECT_NOT_IN_STATE, what.to_owned());
         let text = reply.value(0)?;
         let active = match &text {
-            // A cluster of version 0.1 stored none. Its nodes raised their stores as they started.
+            // A cluster created by version 0.1 has no stored version. Its nodes upgraded their
+            // stores at startup.
             None => Version::OLDEST,
             Some(text) => std::str::from_utf8(text)
                 .ok()
@@ -124,7 +125,7 @@ impl SqlNode {
             if record.membership == Membership::Decommissioned {
                 newest.remove(&record.node);
             } else {
-                // It has not said anything yet.
+                // A node without a descriptor has not reported its versions yet.
                 newest.entry(record.node).or_insert(Version::FIRST);
             }
         }
@@ -160,7 +161,7 @@ mod tests {
         assert!(refused(2, &[3, 3, 3], 1).unwrap().contains("never goes back"));
         assert_eq!(stored(0, &[]).next(), None);
         assert_eq!(stored(0, &[0, u32::MAX]).next(), None);
-        // Never above what this binary knows itself.
+        // The version never exceeds the newest that this binary knows.
         assert_eq!(
             stored(0, &[u32::MAX]).next(),
             Some(Version::NEWEST).filter(|v| *v > version(0))

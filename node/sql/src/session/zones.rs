@@ -14,7 +14,7 @@ use crate::context::{Params, SessionInfo};
 use crate::schema::ZoneAuthor;
 use crate::tables::zones::object;
 
-/// The change that a statement asks for.
+/// Evaluates the action of a CONFIGURE ZONE statement.
 fn change(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -49,7 +49,7 @@ fn change(
     })
 }
 
-/// The value given to a field; none for NULL.
+/// Evaluates the value of a field. Returns `None` for NULL.
 fn field_value(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -66,7 +66,7 @@ fn field_value(
 }
 
 impl Session {
-    /// Carries out ALTER ... CONFIGURE ZONE.
+    /// Runs ALTER ... CONFIGURE ZONE.
     pub(super) async fn configure_zone(
         &mut self,
         configure: &ast::ConfigureZone,

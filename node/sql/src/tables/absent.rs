@@ -1,7 +1,7 @@
-//! The tables of `pg_catalog` and `information_schema` about what a database here never has: their
-//! being empty is the answer.
+//! The always empty tables of `pg_catalog` and `information_schema`, for features that this
+//! database does not have.
 //!
-//! When a feature comes, its table moves to where its rows are computed.
+//! When a feature is added, its table moves to a module that computes its rows.
 
 use crdb_value::SqlType;
 use crdb_value::SqlType::{
@@ -19,7 +19,7 @@ const NAMES: SqlType = SqlType::Array(&Name);
 const OIDS: SqlType = SqlType::Array(&Oid);
 const TEXTS: SqlType = SqlType::Array(&Text);
 
-/// Each table with its object id and its columns.
+/// Declares empty tables, each with its OID and columns.
 macro_rules! absent {
     ($schema:ident: $($name:ident $oid:literal { $($column:ident: $ty:ident),* })*) => {
         &[$(VirtualTable {
@@ -46,11 +46,11 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
         oid: Oid, extname: Name, extowner: Oid, extnamespace: Oid, extrelocatable: Bool,
         extversion: Text, extconfig: OIDS, extcondition: TEXTS
     }
-    // Privileges that new objects get.
+    // Default privileges.
     pg_default_acl 826 {
         oid: Oid, defaclrole: Oid, defaclnamespace: Oid, defaclobjtype: QChar, defaclacl: TEXTS
     }
-    // Objects that others need: dropping one never drops another.
+    // Dependencies. Dropping an object never cascades to another.
     pg_depend 2608 {
         classid: Oid, objid: Oid, objsubid: Int4, refclassid: Oid, refobjid: Oid,
         refobjsubid: Int4, deptype: QChar
@@ -62,7 +62,7 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     // Comments.
     pg_description 2609 { objoid: Oid, classoid: Oid, objsubid: Int4, description: Text }
     pg_shdescription 2396 { objoid: Oid, classoid: Oid, description: Text }
-    // Types that users make.
+    // User-defined types.
     pg_enum 3501 { oid: Oid, enumtypid: Oid, enumsortorder: Float4, enumlabel: Name }
     pg_range 3541 {
         rngtypid: Oid, rngsubtype: Oid, rngmultitypid: Oid, rngcollation: Oid, rngsubopc: Oid,
@@ -98,7 +98,7 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     pg_user_mappings 12103 {
         umid: Oid, srvid: Oid, srvname: Name, umuser: Oid, usename: Name, umoptions: TEXTS
     }
-    // Tables that are partitioned the way of PostgreSQL.
+    // PostgreSQL-style partitioning and inheritance.
     pg_inherits 2611 { inhrelid: Oid, inhparent: Oid, inhseqno: Int4, inhdetachpending: Bool }
     pg_partitioned_table 3350 {
         partrelid: Oid, partstrat: QChar, partnatts: Int2, partdefid: Oid, partattrs: INT2S,
@@ -106,7 +106,7 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     }
     // Large objects.
     pg_largeobject_metadata 2995 { oid: Oid, lomowner: Oid, lomacl: TEXTS }
-    // Indexes have one way to compare, that of the type.
+    // Operator classes. An index always uses the ordering of the column's type.
     pg_opclass 2616 {
         oid: Oid, opcmethod: Oid, opcname: Name, opcnamespace: Oid, opcowner: Oid, opcfamily: Oid,
         opcintype: Oid, opcdefault: Bool, opckeytype: Oid
@@ -132,7 +132,7 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
     pg_prepared_xacts 12106 {
         transaction: Text, gid: Text, prepared: TimestampTz, owner: Name, database: Name
     }
-    // Replication to subscribers.
+    // Logical and physical replication.
     pg_publication 6104 {
         oid: Oid, pubname: Name, pubowner: Oid, puballtables: Bool, pubinsert: Bool,
         pubupdate: Bool, pubdelete: Bool, pubtruncate: Bool, pubviaroot: Bool
@@ -204,12 +204,12 @@ pub(super) const OF_PG_CATALOG: &[VirtualTable] = absent! {
 
 pub(super) const OF_INFORMATION_SCHEMA: &[VirtualTable] = absent! {
     INFORMATION_SCHEMA:
-    // Rules on the values of columns.
+    // Check constraints.
     check_constraints 13101 {
         constraint_catalog: Name, constraint_schema: Name, constraint_name: Name,
         check_clause: Text
     }
-    // Functions that users make.
+    // User-defined functions.
     routines 13102 {
         specific_catalog: Name, specific_schema: Name, specific_name: Name, routine_catalog: Name,
         routine_schema: Name, routine_name: Name, routine_type: Text, module_catalog: Name,

@@ -1,7 +1,7 @@
-//! The lists of sessions, statements and transactions, as SHOW and `crdb_internal` have them.
+//! The lists of sessions, statements and transactions in SHOW and `crdb_internal`.
 //!
-//! A node that cannot be asked has a row with its number, and the reason where the statement would
-//! stand, behind `-- `.
+//! An unreachable node gets one row with its id, and with `-- ` and the error in place of the
+//! statement text.
 
 use crdb_keys::NodeId;
 use crdb_proto::peer::{SqlSession, SqlStatement, SqlTransaction};
@@ -15,7 +15,7 @@ use crate::context::SessionInfo;
 use crate::node::SqlNode;
 use crate::plan::Column;
 
-/// What the names of applications begin with that the database is itself.
+/// The prefix of the application names of internal sessions.
 const INTERNAL: &str = "$ internal";
 
 type Columns = &'static [(&'static str, S)];
@@ -74,7 +74,7 @@ pub(crate) const TRANSACTIONS: Columns = &[
     ("priority", S::Text),
 ];
 
-/// The columns that SHOW has, as the table names them.
+/// Returns the names of the table's columns that SHOW displays.
 fn shown(what: Activity) -> &'static [&'static str] {
     match what {
         Activity::Sessions => &[
@@ -116,7 +116,7 @@ fn table(what: Activity) -> Columns {
     }
 }
 
-/// Where the columns of SHOW stand in the table.
+/// Returns the positions in the table of the columns that SHOW displays.
 fn places(what: Activity) -> impl Iterator<Item = usize> {
     shown(what)
         .iter()
@@ -126,14 +126,14 @@ fn places(what: Activity) -> impl Iterator<Item = usize> {
 /// The columns of SHOW SESSIONS, QUERIES or TRANSACTIONS.
 pub(crate) fn columns(what: Activity) -> Vec<Column> {
     let column = |(name, ty): &(&'static str, S)| {
-        // It stands beside ids of other kinds.
+        // Plain `id` would be ambiguous next to the other id columns.
         let name = if *name == "id" { "txn_id" } else { name };
         Column::new(name, *ty)
     };
     places(what).filter_map(|at| table(what).get(at).map(column)).collect()
 }
 
-/// The rows of SHOW; without `all` those of clients only.
+/// Returns the rows of SHOW. Internal sessions are included only with `all`.
 pub(crate) async fn rows(info: &SessionInfo, what: Activity, local: bool, all: bool) -> Vec<Row> {
     let listed = sessions(&info.node, local).await;
     let theirs = |session: &SqlSession| all || !session.application_name.starts_with(INTERNAL);
@@ -148,10 +148,10 @@ pub(crate) async fn table_rows(info: &SessionInfo, what: Activity, local: bool) 
     make(what, &sessions(&info.node, local).await, |_| true)
 }
 
-/// What a node said, or why it said nothing.
+/// A node's sessions, or the error from requesting them.
 type Listed = (NodeId, Result<Vec<SqlSession>, String>);
 
-/// The sessions of this node, and of all others unless they are left out, by node.
+/// Collects the sessions of this node and, unless `local` is set, of all others, in node order.
 async fn sessions(node: &SqlNode, local: bool) -> Vec<Listed> {
     let mut listed: Vec<Listed> = Vec::new();
     if let Some(peers) = node.peers().filter(|_| !local) {
@@ -178,7 +178,7 @@ fn make(what: Activity, listed: &[Listed], wanted: impl Fn(&SqlSession) -> bool)
     rows
 }
 
-/// The row of a node that cannot be asked.
+/// Returns the placeholder row for an unreachable node.
 fn silent(what: Activity, node: NodeId, reason: &str) -> Row {
     let cell = |(name, _): &(&str, S)| match *name {
         "node_id" => number(node.get()),
@@ -231,7 +231,7 @@ fn query_row(node: NodeId, session: &SqlSession, statement: &SqlStatement) -> Ro
         text(statement.text.as_str()),
         text(session.client_address.as_str()),
         text(session.application_name.as_str()),
-        // A statement runs on its gateway alone.
+        // Statements are never distributed.
         if statement.preparing { Datum::Null } else { Datum::Bool(false) },
         text(if statement.preparing { "preparing" } else { "executing" }),
         Datum::Null,

@@ -98,7 +98,7 @@ pub(super) const OF_CRDB_INTERNAL: &[VirtualTable] = &[
     },
 ];
 
-/// The rows that `of` makes of each zone, behind the columns that name the zone.
+/// Returns the rows that `of` builds for each zone, prefixed by the columns that identify the zone.
 async fn rows(info: &SessionInfo, of: fn(ZoneConformance) -> Vec<Row>) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for (_, zone) in info.node.conformance(&[]).await?.zones {

@@ -1,4 +1,4 @@
-//! `crdb_internal`: what ranges and nodes say of themselves.
+//! The `crdb_internal` tables, which show the state of ranges, nodes and sessions.
 
 use crdb_sqlfront::ast::Activity;
 use crdb_value::system_names::CRDB_INTERNAL;
@@ -12,7 +12,7 @@ use crate::func::{CRDB_VERSION, version_text};
 use crate::tables::locks;
 use crate::tables::ranges::{INTERNAL, internal_rows};
 
-/// How many of the columns of `ranges` its sibling without leases has.
+/// The number of columns of `ranges_no_leases`, which are the leading columns of `ranges`.
 const WITHOUT_LEASES: usize = 11;
 
 const fn table(
@@ -54,7 +54,7 @@ const SETTINGS: [(&str, S); settings::COLUMNS.len()] = {
     columns
 };
 
-/// The rows of a list of what sessions do.
+/// Builds the row source of a table of sessions, queries or transactions.
 macro_rules! activity {
     ($what:ident, $local:literal) => {
         Rows::Fetched(|info| table_rows(info, Activity::$what, $local).map(Ok).boxed())
@@ -117,7 +117,8 @@ pub(super) const TABLES: &[VirtualTable] = &[
     ),
 ];
 
-/// What this node is, in the words of CockroachDB's tools; `Version` is that of the dialect.
+/// Returns the build information in the fields that CockroachDB's tools expect. `Version` is that
+/// of the SQL dialect.
 fn build_info(info: &SessionInfo) -> Result<Vec<Row>> {
     let node = &info.node;
     let row = |field: &str, value: &str| {

@@ -1,4 +1,4 @@
-//! `information_schema`.
+//! The `information_schema` tables.
 
 use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PUBLIC};
 use crdb_value::{Datum, Result, Row, SqlType as S};
@@ -216,7 +216,7 @@ const COLUMNS: &[(&str, S)] = &[
     ("dtd_identifier", S::Name),
     ("is_self_referencing", S::Text),
     ("identity_cycle", S::Text),
-    // These describe what no column has, and are always NULL.
+    // The remaining columns describe unsupported features and are always NULL.
     ("column_comment", S::Text),
     ("character_set_catalog", S::Name),
     ("character_set_schema", S::Name),

@@ -1,4 +1,4 @@
-//! `crdb_internal.cluster_locks`: who holds which key, and who waits for it.
+//! `crdb_internal.cluster_locks`, which lists the holders and waiters of all locks.
 
 use bytes::Bytes;
 use crdb_keys::encoding::next_key;
@@ -16,7 +16,7 @@ use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::ranges::{RangeInfo, load, pretty};
 
-/// The columns.
+/// The columns of `cluster_locks`.
 pub(crate) const COLUMNS: [(&str, S); 16] = [
     ("range_id", S::Int8),
     ("table_id", S::Int8),
@@ -36,7 +36,7 @@ pub(crate) const COLUMNS: [(&str, S); 16] = [
     ("isolation_level", S::Text),
 ];
 
-/// The rows: for each lock its holder, then the transactions that wait for it.
+/// Returns, for each lock, a row for its holder followed by one per waiter.
 pub(crate) async fn rows(info: &SessionInfo) -> Result<Vec<Row>> {
     let catalog = info.env.catalog.as_ref();
     let catalog = catalog.ok_or_else(|| SqlError::internal("locks without a catalog"))?;
@@ -51,7 +51,7 @@ pub(crate) async fn rows(info: &SessionInfo) -> Result<Vec<Row>> {
     Ok(out)
 }
 
-/// The locks of a range, asked for by and by: not all of one moment.
+/// Lists the locks of a range page by page, so the result is not a consistent snapshot.
 async fn locks_of(node: &SqlNode, range: &RangeInfo) -> Result<Vec<LockInfo>> {
     let mut out = Vec::new();
     let mut start = range.start().clone();
@@ -85,18 +85,18 @@ async fn locks_of(node: &SqlNode, range: &RangeInfo) -> Result<Vec<LockInfo>> {
     Ok(out)
 }
 
-/// What is asked for after a page.
+/// The request that follows a page of locks.
 enum Next {
-    /// There are no more.
+    /// All locks have been listed.
     End,
     From(Bytes),
-    /// The same again, in a larger page.
+    /// Repeat the request with a larger limit.
     Larger,
 }
 
-/// What follows a page, which may have ended anywhere: a range has bounds of its own. A key may
-/// have several holders, and its last ones be cut off: it is left to the next page; if it is alone
-/// in this one, to a larger one, unless that has no more than the page `before`.
+/// Decides how to continue after a page, which the range may have cut anywhere, even among the
+/// holders of one key. The last key is therefore left to the next page. If it is the only key, it
+/// is requested again with a larger limit, until the page is no longer than `before`.
 fn next_page(locks: &mut Vec<LockInfo>, before: usize) -> Next {
     let Some(last) = locks.last().map(|lock| lock.key.clone()) else { return Next::End };
     if locks.first().is_some_and(|first| first.key < last) {
@@ -155,7 +155,7 @@ fn lock_rows(catalog: &CatalogData, lock: &LockInfo, out: &mut Vec<Row>) {
     }
 }
 
-/// The columns up to the key.
+/// Returns the leading columns, from `range_id` to `lock_key_pretty`.
 fn lock_key(catalog: &CatalogData, lock: &LockInfo) -> Row {
     let object = object(catalog, &lock.key);
     let id = i64::try_from(lock.range_id).unwrap_or(i64::MAX);
@@ -175,7 +175,7 @@ fn lock_key(catalog: &CatalogData, lock: &LockInfo) -> Row {
     row
 }
 
-/// The id of a transaction and its timestamp; NULL for a request outside of any.
+/// Returns a transaction's id and timestamp, or NULLs for a non-transactional request.
 fn transaction(txn: Option<&kv::TxnMeta>) -> [Datum; 2] {
     let Some(txn) = txn else { return [Datum::Null, Datum::Null] };
     let id = <[u8; 16]>::try_from(&*txn.id).map_or(Datum::Null, Datum::Uuid);

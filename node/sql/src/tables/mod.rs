@@ -1,6 +1,7 @@
-//! Rows that are computed and not stored: `pg_catalog` and `information_schema` from the catalog of
-//! the statement, `crdb_internal` and SHOW also from ranges and nodes, and the tables of the
-//! database `system`. Nothing here writes.
+//! Virtual tables and SHOW, whose rows are computed rather than stored.
+//!
+//! `pg_catalog` and `information_schema` come from the statement's catalog. `crdb_internal`, SHOW
+//! and the tables of the `system` database also query ranges and nodes. Nothing here writes.
 
 mod absent;
 mod activity;
@@ -41,16 +42,16 @@ pub(crate) struct VirtualTable {
     pub(crate) rows: Rows,
 }
 
-/// Where the rows of a virtual table come from.
+/// The source of a virtual table's rows.
 #[derive(Clone, Copy)]
 pub(crate) enum Rows {
-    /// The catalog and the session.
+    /// Computed from the catalog and the session.
     Computed(fn(&SessionInfo) -> Result<Vec<Row>>),
-    /// The ranges, or other nodes.
+    /// Fetched from ranges or other nodes.
     Fetched(for<'a> fn(&'a SessionInfo) -> BoxFuture<'a, Result<Vec<Row>>>),
 }
 
-/// All virtual tables.
+/// Lists the virtual tables that every database has.
 pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
     pg_catalog::TABLES
         .iter()
@@ -63,7 +64,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static VirtualTable> {
         .chain(conformance::OF_CRDB_INTERNAL)
 }
 
-/// What sessions hand to the analyzer and the executor.
+/// The callbacks that sessions pass down to the analyzer and the executor.
 pub(crate) static SYSTEM_TABLES: SystemTables = SystemTables {
     find: describe,
     rows,
@@ -91,7 +92,7 @@ fn describe(database: &str, schema: Option<&str>, name: &str) -> Option<VirtualD
 fn rows<'a>(info: &'a SessionInfo, desc: &'a VirtualDesc) -> FetchedRows<'a> {
     Box::pin(async move {
         let mut info = info.clone();
-        // The empty name is how clients of CockroachDB reach tables that belong to no database.
+        // CockroachDB's clients use the empty database name for tables that belong to no database.
         if !desc.database.is_empty() {
             info.env.database.clone_from(&desc.database);
         }
@@ -104,7 +105,7 @@ fn rows<'a>(info: &'a SessionInfo, desc: &'a VirtualDesc) -> FetchedRows<'a> {
     })
 }
 
-/// A virtual table by name; without a schema only those of `pg_catalog`.
+/// Finds a virtual table by name. The default schema is `pg_catalog`.
 pub(crate) fn find(schema: Option<&str>, name: &str) -> Option<&'static VirtualTable> {
     let schema = schema.unwrap_or(PG_CATALOG);
     all().find(|t| t.schema == schema && t.name == name)

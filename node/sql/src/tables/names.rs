@@ -1,4 +1,4 @@
-//! The names that values of `regclass` and `regproc` have in a session.
+//! Name resolution for values of `regclass` and `regproc`.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(crate) struct CatalogNames {
 }
 
 impl CatalogNames {
-    /// The names of a session; none before it has a catalog.
+    /// Returns the resolver for a session, or `None` before it has a catalog.
     pub(crate) fn of(env: &Env) -> Option<Arc<dyn RelationNames>> {
         Some(Arc::new(Self { catalog: env.catalog.clone()?, database: env.database.clone() }))
     }

@@ -1,4 +1,5 @@
-//! What nodes say of themselves: the tables of `crdb_internal` that need no range to answer.
+//! The `crdb_internal` tables about nodes and stores. They use cached status, so they work while
+//! ranges are unavailable.
 
 use crdb_proto::admin::{Liveness, Membership, NodeStatus};
 use crdb_proto::kv::NodeDescriptor;
@@ -58,7 +59,7 @@ pub(super) const KV_STORE_STATUS: [(&str, S); 7] = [
     ("metrics", S::Jsonb),
 ];
 
-/// What is known of each node, with its descriptor, in the order of their numbers.
+/// Returns the descriptor and cached status of each node, in id order.
 fn nodes(info: &SessionInfo) -> Vec<(NodeDescriptor, NodeStatus)> {
     let known = info.node.peers().map(|peers| peers.status()).unwrap_or_default();
     let mut known: Vec<_> = known
@@ -171,7 +172,7 @@ pub(super) fn kv_store_status(info: &SessionInfo) -> Result<Vec<Row>> {
         ]);
         vec![
             Datum::Int(descriptor.node_id.into()),
-            // A node has one store, which is called as it is.
+            // A node has one store, whose id equals the node's.
             Datum::Int(descriptor.node_id.into()),
             attributes(),
             int(node.capacity_bytes),

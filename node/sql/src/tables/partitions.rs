@@ -64,7 +64,7 @@ pub(super) async fn region_rows(info: &SessionInfo) -> Result<Vec<Row>> {
     Ok(rows.collect())
 }
 
-/// What SHOW CREATE TABLE prints after the columns: partitions, then zone configurations.
+/// Returns the end of SHOW CREATE TABLE: the partitions, then the zone configurations.
 pub(super) fn create_suffix(catalog: &CatalogData, table: &Arc<TableDesc>) -> String {
     let statement = |object: ZoneObject| {
         let own = catalog.zones.own(object.path().id())?;

@@ -1,4 +1,4 @@
-//! `pg_catalog`.
+//! The `pg_catalog` tables about databases, tables, indexes, roles and settings.
 
 use crdb_value::system_names::{
     CRDB_INTERNAL, CRDB_INTERNAL_OID, DEFAULT_COLLATION, INFORMATION_SCHEMA,
@@ -483,7 +483,7 @@ fn indexes(info: &SessionInfo) -> Result<Vec<Row>> {
     Ok(rows.collect())
 }
 
-/// The collation of a column; 0 if it is no text.
+/// Returns the collation OID of a column, or 0 if it is not a string.
 fn collation(table: &TableDesc, column: usize) -> u32 {
     let is_text = table.columns.get(column).is_some_and(|c| c.spec.ty.is_string());
     if is_text { DEFAULT_COLLATION } else { 0 }

@@ -1,4 +1,4 @@
-//! The columns of SHOW RANGES: which there are by its form and options, and what stands in them.
+//! The columns of SHOW RANGES and related tables: their names, types and values.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::catalog::TableDesc;
 use crate::ranges::keys::{Bounds, Form};
 use crate::ranges::{RangeInfo, keys};
 
-/// A column of SHOW RANGES and its kin.
+/// A column of SHOW RANGES, SHOW RANGE FOR ROW or `crdb_internal.ranges`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Col {
     StartKey,
@@ -51,7 +51,7 @@ pub(crate) enum Col {
 }
 
 impl Col {
-    /// Its name and type.
+    /// Returns the column's name and type.
     pub(crate) fn header(self) -> (&'static str, S) {
         match self {
             Self::StartKey => ("start_key", S::Text),
@@ -90,7 +90,7 @@ impl Col {
     }
 }
 
-/// A table with keys in a range.
+/// A table with its database name and key spans.
 #[derive(Clone, Debug)]
 pub(crate) struct Object {
     pub(crate) database: String,
@@ -110,7 +110,7 @@ impl Object {
     }
 }
 
-/// What one row is about.
+/// The inputs for one row of SHOW RANGES.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Line<'a> {
     pub(super) range: &'a RangeInfo,
@@ -186,7 +186,7 @@ impl Line<'_> {
         }
     }
 
-    /// The nodes of the replicas of some types, in order.
+    /// Returns the sorted node ids of the replicas whose type satisfies `of`.
     fn nodes(&self, of: impl Fn(ReplicaType) -> bool) -> Vec<u32> {
         let replicas = self.range.descriptor.replicas.iter();
         let mut nodes: Vec<u32> = replicas
@@ -251,13 +251,13 @@ impl Line<'_> {
     }
 }
 
-/// Until when the split at a range's start holds; NULL when it may be merged.
+/// Returns the expiration of the manual split at a range's start, or NULL if there is none.
 pub(crate) fn enforced_until(range: &RangeInfo) -> Datum {
     let until = range.descriptor.sticky_until.map(Timestamp::from);
     until.filter(|until| !until.is_zero()).map_or(Datum::Null, micros)
 }
 
-/// A timestamp as a value, rounded to microseconds.
+/// Converts a timestamp to a SQL value, rounded to microseconds.
 pub(crate) fn micros(at: Timestamp) -> Datum {
     let nanos = at.wall_nanos.saturating_add(500);
     Datum::Timestamp(i64::try_from(nanos / 1000).unwrap_or(i64::MAX))

@@ -15,7 +15,7 @@ use crate::plan::Column;
 use crate::ranges::keys::Form;
 use crate::ranges::{RangeInfo, load, localities};
 
-/// A list of ranges that was asked for.
+/// The target and options of a SHOW RANGES statement.
 struct Request<'a> {
     of: &'a RangesOf,
     tables: bool,
@@ -52,7 +52,7 @@ impl<'a> Request<'a> {
         Ok(request)
     }
 
-    /// Whether each range stands once for each table in it.
+    /// Whether a range gets one row for each table in it.
     fn expands(&self) -> bool {
         self.tables || self.indexes
     }
@@ -131,7 +131,7 @@ pub(crate) fn row_columns() -> Vec<Column> {
     headers(&ROW_COLUMNS)
 }
 
-/// A table, and its primary index if one was named.
+/// Resolves a table name, and checks the index name if there is one.
 pub(crate) fn table_of(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -225,7 +225,7 @@ pub(crate) async fn ranges_rows(
     Ok(rows)
 }
 
-/// What WITH EXPLAIN prints: a query that selects the same ranges from `crdb_internal`.
+/// Returns the output of WITH EXPLAIN: a query that selects the same ranges from `crdb_internal`.
 fn equivalent_query(spans: &[Span], details: bool) -> String {
     let hex = |key: &Key| Datum::Bytes((**key).into()).to_text(SqlType::Bytea, &Default::default());
     let overlaps = |span: &Span| {
@@ -239,7 +239,7 @@ fn equivalent_query(spans: &[Span], details: bool) -> String {
     format!("SELECT * FROM crdb_internal.{table} WHERE {filter} ORDER BY start_key")
 }
 
-/// What WITH ZONE adds: the configuration that a range starting at `key` obeys.
+/// Returns the column that WITH ZONE adds: the configuration of the range that starts at `key`.
 fn zone_config(catalog: &CatalogData, zones: &[(Span, ZonePath)], key: &Key) -> Datum {
     let found = zones.get(zones.partition_point(|(span, _)| span.end <= *key));
     let config = match found.filter(|(span, _)| span.contains_key(key)) {
@@ -257,7 +257,7 @@ fn zone_config(catalog: &CatalogData, zones: &[(Span, ZonePath)], key: &Key) -> 
     Datum::json(Json::Object(fields.collect()))
 }
 
-/// The row of SHOW RANGE ... FOR ROW: the range of a key of a table.
+/// Returns the row of SHOW RANGE ... FOR ROW for an encoded key.
 pub(crate) async fn row_range(info: &SessionInfo, object: &Object, key: Key) -> Result<Vec<Row>> {
     let ranges = load(&info.node, &Span::new(key.clone(), encoding::next_key(&key)), false).await?;
     let localities = localities(&info.node).await?;
@@ -269,7 +269,7 @@ pub(crate) async fn row_range(info: &SessionInfo, object: &Object, key: Key) -> 
     Ok(ranges.iter().map(row).collect())
 }
 
-/// The columns of `crdb_internal.ranges_no_leases`, and what `ranges` has behind them.
+/// The columns of `crdb_internal.ranges`. `ranges_no_leases` omits the last two.
 pub(crate) const INTERNAL: [Col; 13] = [
     Col::RangeId,
     Col::RawStartKey,
@@ -325,7 +325,7 @@ pub(crate) async fn range_of_row(
     row_range(info, &object, key).await
 }
 
-/// The first key of the rows whose key begins with some constants.
+/// Evaluates constants for the leading key columns, and encodes them as a key prefix.
 pub(crate) fn key_of(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -347,7 +347,7 @@ pub(crate) fn key_of(
     Ok(split_key(&object.table, &row))
 }
 
-/// The first key of the rows whose key begins with some values.
+/// Encodes values of the leading key columns as a key prefix.
 pub(crate) fn split_key(table: &TableDesc, values: &[Datum]) -> Key {
     let mut key = layout::index_prefix(table.id, table.primary.id);
     for (value, part) in values.iter().zip(&table.primary.key) {

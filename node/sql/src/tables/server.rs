@@ -1,4 +1,5 @@
-//! What PostgreSQL's tools ask of a server: its users, its sessions, its tablespaces.
+//! The `pg_catalog` tables that PostgreSQL's tools query about users, sessions, locks and
+//! tablespaces.
 
 use std::collections::HashMap;
 
@@ -106,7 +107,8 @@ pub(super) const TABLES: &[VirtualTable] = &[
     },
 ];
 
-/// The sessions of the cluster. Columns that no session tells of are NULL.
+/// Returns the rows of `pg_stat_activity` for the whole cluster. Columns that are not tracked are
+/// NULL.
 fn activity(info: &SessionInfo) -> BoxFuture<'_, Result<Vec<Row>>> {
     async move {
         let sessions = table_rows(info, Activity::Sessions, false).await;
@@ -154,7 +156,7 @@ fn cell(columns: &[(&str, S)], row: &[Datum], name: &str) -> Datum {
     at.and_then(|at| row.get(at)).cloned().unwrap_or_default()
 }
 
-/// The holders and waiters of the rows of tables, with the sessions of their transactions.
+/// Returns the rows of `pg_locks`: the holders and waiters of row locks, with their sessions.
 async fn row_locks(info: &SessionInfo) -> Result<Vec<Row>> {
     let sessions = table_rows(info, Activity::Sessions, false).await;
     let shown = |txn: Datum| txn.to_text(S::Uuid, &info.env.format);
@@ -174,7 +176,7 @@ async fn row_locks(info: &SessionInfo) -> Result<Vec<Row>> {
             "ShareLock"
         };
         let mut row = vec![text("tuple"), oid(table.database.try_into().ok()?), oid(table.oid())];
-        // From `page` to `objsubid`: rows have no address here but their key.
+        // The columns from `page` to `objsubid` are NULL, because a row has no address but its key.
         row.extend(std::iter::repeat_n(Datum::Null, 7));
         row.extend([text(txn), pid, text(mode), of("granted"), Datum::Bool(false), Datum::Null]);
         Some(row)

@@ -1,4 +1,4 @@
-//! SHOW: lists of what exists.
+//! The columns and rows of SHOW statements.
 
 use crdb_sqlfront::ast;
 use crdb_value::names::quote_ident;
@@ -143,7 +143,7 @@ pub(crate) async fn show_rows(
     }
 }
 
-/// The rows of a SHOW that the catalog and the session know.
+/// Returns the rows of a SHOW that needs only the catalog and the session.
 fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) -> Result<Vec<Row>> {
     Ok(match show {
         ast::Show::Databases => snapshot

@@ -1,5 +1,4 @@
-//! The tables of the database `system`: what the cluster keeps for itself, where people look for
-//! it.
+//! `system.eventlog`, the cluster's event log under the name that CockroachDB uses.
 
 use crdb_keys::layout;
 use crdb_proto::kv::Event;

@@ -108,7 +108,7 @@ fn type_row(ty: S) -> Row {
         _ => 0,
     };
     let length = ty.typlen();
-    // Nothing is aligned here; the letter follows the length for drivers that read it.
+    // Alignment has no meaning here. It is derived from the length for drivers that read it.
     let align = match length {
         1 | 16 if ty != S::Interval => "c",
         2 => "s",

@@ -35,7 +35,7 @@ pub(crate) const INTERNAL: [(&str, S); 14] = [
     ("full_config_sql", S::Text),
 ];
 
-/// What a statement names.
+/// Resolves the target of a zone statement.
 pub(crate) fn object(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -63,7 +63,7 @@ pub(crate) fn object(
     }
 }
 
-/// The table of `t@i` or `t`, or of an index of the current database that is named without it.
+/// Resolves the table of `t@i`, of `t`, or of a bare index name in the current database.
 fn indexed_table(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -86,8 +86,8 @@ fn indexed_table(
     Err(error)
 }
 
-/// The row of SHOW ZONE CONFIGURATION FROM: the whole configuration, under the name of the object
-/// that has one.
+/// Returns the row of SHOW ZONE CONFIGURATION FROM: the effective configuration, under the name of
+/// the object that governs the target.
 pub(super) fn row(info: &SessionInfo, catalog: &CatalogData, target: &ZoneTarget) -> Result<Row> {
     let object = object(info, catalog, target)?;
     let governing = object.governing(catalog);
@@ -98,7 +98,8 @@ pub(super) fn row(info: &SessionInfo, catalog: &CatalogData, target: &ZoneTarget
     Ok(vec![text(shown), text(sql)])
 }
 
-/// The rows of SHOW ALL ZONE CONFIGURATIONS: what each object says itself.
+/// Returns the rows of SHOW ALL ZONE CONFIGURATIONS, with only the fields that each object sets
+/// itself.
 pub(super) fn rows(catalog: &CatalogData) -> Vec<Row> {
     let own = |(object, shown): (ZoneObject, String)| {
         let own = catalog.zones.own(object.path().id()).unwrap_or_default();

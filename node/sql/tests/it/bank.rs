@@ -1,6 +1,6 @@
-//! Clients of several gateways move money between accounts in transactions of several statements,
-//! computing on their side, while others add it all up. Whatever runs again by itself, what a
-//! client was told in a transaction that committed was so.
+//! A bank workload. Clients on several gateways transfer money in multi-statement transactions and
+//! compute the balances themselves, while an auditor sums all accounts. Despite automatic retries,
+//! everything that a client read in a committed transaction must be true.
 
 #![expect(clippy::print_stdout, reason = "a failed test shows its seed")]
 
@@ -37,7 +37,7 @@ async fn transfer(
     let to = (from + rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
     let amount = rng.random_range(1..20);
     run(session, &format!("BEGIN ISOLATION LEVEL {isolation}")).await?;
-    // Under READ COMMITTED only what is locked stays as it was read.
+    // Under READ COMMITTED, only locked rows stay as they were read.
     let lock = if isolation == "SERIALIZABLE" { "" } else { " FOR UPDATE" };
     let read = |account| format!("SELECT balance FROM accounts WHERE id = {account}{lock}");
     let from_balance = number(&run(session, &read(from)).await?.rows);
@@ -140,7 +140,8 @@ fn read_committed_transactions_that_lock_lose_no_money() {
     bank("READ COMMITTED");
 }
 
-/// A client changes a row between any two requests of the statement, so no plain try can commit.
+/// Another client updates a row between any two requests of the statement, so no optimistic attempt
+/// can commit.
 #[test]
 fn a_write_that_reads_hot_rows_comes_to_its_end() {
     let cluster = Cluster::new(2);
@@ -168,7 +169,7 @@ fn a_write_that_reads_hot_rows_comes_to_its_end() {
         (0..20).for_each(|_| assert!((&mut updates).now_or_never().is_none()));
     };
     assert_eq!(outcome.unwrap().tag, "INSERT 0 1");
-    // The update that waited for the statement's locks goes on.
+    // The update that waited for the statement's locks can finish.
     done.store(true, Ordering::Relaxed);
     block_on(updates);
 }

@@ -1,5 +1,4 @@
-//! What statements send to the ranges, batch by batch, and what becomes of a commit whose outcome
-//! nobody knows.
+//! Tests of the KV batches that statements send, and of commits that are ambiguous or time out.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,13 +16,13 @@ use parking_lot::Mutex;
 
 use crate::harness::{Cluster, block_on, run, turn};
 
-/// Notes the batches about tables of users.
+/// A sender that logs the batches for user tables.
 struct Watch {
     local: Arc<LocalSender>,
     log: Arc<Mutex<Vec<String>>>,
-    /// Commits are carried out, and their answer is lost.
+    /// Whether commits are applied but their response is lost.
     loses_commits: Arc<AtomicBool>,
-    /// Commits take until the time of a statement is over.
+    /// Whether commits are delayed until the statement has timed out.
     delays_commits: Arc<AtomicBool>,
 }
 
@@ -74,7 +73,7 @@ struct Watched {
     log: Arc<Mutex<Vec<String>>>,
     loses_commits: Arc<AtomicBool>,
     delays_commits: Arc<AtomicBool>,
-    /// Has the clock that statements time out by.
+    /// Keeps alive the clock that statement timeouts use.
     _cluster: Arc<Cluster>,
 }
 
@@ -229,7 +228,8 @@ fn a_statement_whose_time_is_over_as_its_commit_is_refused_waits_no_more() {
         assert_eq!(error.code, SqlState::QUERY_CANCELED);
         assert_eq!(error.message, "canceling statement due to statement timeout");
         assert_eq!(*log.lock(), ["commit: Put"]);
-        // The next statement has its own time, and what commits in spite of it has committed.
+        // The next statement gets a new timeout, and succeeds if its commit does so after the
+        // deadline.
         run(&mut other, "ROLLBACK").await.unwrap();
         run(&mut session, "UPSERT INTO t VALUES (1, 12)").await.unwrap();
     });

@@ -1,5 +1,5 @@
-//! Bounds that users meet: what is too large is refused with the bound and the row, and what is
-//! only large in all needs no memory for all of it.
+//! Tests of user-visible limits. An oversized row is rejected with an error that names the limit
+//! and the key, and a statement over many rows does not need memory for all of them.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crdb_sqlfront::ast::Statement;
 
 use crate::harness::{Cluster, block_on, run};
 
-/// A session with a table, under bounds of the test's own.
+/// Creates a session and two tables under the given limits.
 fn session(limits: Limits) -> (Arc<Cluster>, Session) {
     let bounds = (limits, crdb_kv::Limits::default());
     let cluster = Cluster::with(1, bounds, |local| local);
@@ -119,7 +119,7 @@ fn a_key_beyond_the_bound_is_named_however_it_is_written() {
     assert_eq!(error.code, SqlState::PROGRAM_LIMIT, "{error:?}");
     assert_eq!(error.fields().detail, Some(detail("v")), "{error:?}");
     assert_eq!(number(&mut session, "SELECT count(*) FROM h"), 1, "the table is as it was");
-    // What no row can have, nobody need look for.
+    // Searching for an oversized key is not an error.
     assert_eq!(number(&mut session, "SELECT count(*) FROM s WHERE k = repeat('x', 5000)"), 0);
     assert_eq!(number(&mut session, "SELECT count(*) FROM s"), 2);
 }
@@ -263,7 +263,7 @@ fn a_transaction_runs_again_by_itself_while_its_statements_are_kept() {
         rows(&mut session, "INSERT INTO m VALUES (1, 'a'), (2, 'b')");
         rows(&mut session, "BEGIN");
         assert_eq!(number(&mut session, "SELECT count(*) FROM m"), 2);
-        // What it has read changes, what it was told does not.
+        // Change a row that the transaction read, without changing the result that it returned.
         rows(&mut cluster.session(0), "UPDATE m SET v = 'c' WHERE k = 1");
         rows(&mut session, "UPDATE m SET v = 'd' WHERE k = 2");
         let ended = block_on(run(&mut session, "COMMIT"));
@@ -293,7 +293,7 @@ fn an_existing_key_fails_its_own_statement_and_a_savepoint_takes_the_rest_back()
     for text in [create, "INSERT INTO t VALUES (1199, '')", "BEGIN", &insert(0), "SAVEPOINT s"] {
         sql(text).unwrap();
     }
-    // The last row meets a committed one, then an intent of this transaction.
+    // The last row collides first with a committed row, then with an intent of this transaction.
     for from in [1000, -199] {
         let error = sql(&insert(from)).err().unwrap();
         assert_eq!(error.code, SqlState::UNIQUE_VIOLATION, "{error:?}");

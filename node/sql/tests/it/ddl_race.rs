@@ -1,5 +1,5 @@
-//! TRUNCATE and DROP against statements of every gateway, interleaved by seeds: no acknowledged row
-//! of a truncated table comes back or is lost, none of a dropped table is seen.
+//! TRUNCATE and DROP racing with statements on every gateway, under seeded interleavings. No
+//! acknowledged row is lost or resurrected by a TRUNCATE, and no row of a dropped table is visible.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -16,15 +16,15 @@ use crate::harness::{Cluster, block_on, interleave, run, turn};
 const GATEWAYS: usize = 3;
 const SEEDS: u64 = 60;
 
-/// What happened, stamped by a counter that rises with each event.
+/// The history of operations, timed by a logical clock that ticks at each event.
 #[derive(Default)]
 struct History {
     clock: AtomicU64,
-    /// Row, when its insert began, when it was acknowledged.
+    /// The row id, start time and acknowledgement time of each INSERT.
     inserts: Mutex<Vec<(i64, u64, u64)>>,
-    /// When a TRUNCATE began and when it was acknowledged.
+    /// The start time and acknowledgement time of each TRUNCATE.
     truncates: Mutex<Vec<(u64, u64)>>,
-    /// What a SELECT saw, when it began and when it ended.
+    /// The row ids, start time and end time of each SELECT.
     reads: Mutex<Vec<(Vec<i64>, u64, u64)>>,
 }
 
@@ -94,10 +94,10 @@ fn check(history: &History, seed: u64) {
     for (seen, read_began, read_ended) in history.reads.lock().unwrap().iter() {
         for (id, began, ended) in inserts.iter() {
             let is_seen = seen.contains(id);
-            // Acknowledged before a truncate began that was acknowledged before the read began.
+            // The row is gone if a TRUNCATE ran entirely between its insert and the read.
             let surely_gone = truncates.iter().any(|(t0, t1)| ended < t0 && t1 < read_began);
             assert!(!(is_seen && surely_gone), "seed {seed}: row {id} came back");
-            // Begun after every truncate that could have removed it before the read ended.
+            // The row may be gone if a TRUNCATE could be ordered between its insert and the read.
             let maybe_gone = truncates.iter().any(|(t0, t1)| began < t1 && t0 < read_ended);
             let surely_there = ended < read_began && !maybe_gone;
             assert!(is_seen || !surely_there, "seed {seed}: row {id} was lost");
@@ -134,7 +134,7 @@ fn truncate_races_inserts_and_reads_of_every_gateway() {
         totals.1 += history.truncates.lock().unwrap().len();
         totals.2 += history.reads.lock().unwrap().len();
     }
-    // The race is one: enough of everything happened.
+    // Check that enough operations ran for the race to be real.
     assert!(totals.0 > 1000 && totals.1 >= 200 && totals.2 > 1000, "{totals:?}");
 }
 
@@ -143,7 +143,7 @@ fn drop_and_create_race_inserts_of_every_gateway() {
     for seed in 0..SEEDS {
         let cluster = Cluster::new(u32::try_from(GATEWAYS).unwrap());
         let stop = AtomicBool::new(false);
-        // Rows acknowledged, and the generation of the table that could have taken them at most.
+        // Each acknowledged row, with the latest generation of the table that could hold it.
         let acknowledged: Mutex<Vec<(i64, u64)>> = Mutex::new(Vec::new());
         let generation = AtomicU64::new(0);
         block_on(async {
@@ -183,7 +183,7 @@ fn drop_and_create_race_inserts_of_every_gateway() {
                         turn().await;
                     }
                     run(&mut session, "DROP TABLE t").await.unwrap();
-                    // Everywhere at once: the name means nothing.
+                    // The table is gone on every gateway at once.
                     for gateway in 0..GATEWAYS {
                         let mut other = cluster_ref.session(gateway);
                         let error = run(&mut other, "SELECT id FROM t").await.unwrap_err();
@@ -206,7 +206,7 @@ fn drop_and_create_race_inserts_of_every_gateway() {
             ids(&run(&mut session, "SELECT id FROM t").await.unwrap().rows)
         });
         for (id, at) in acknowledged.lock().unwrap().iter() {
-            // Acknowledged before the last DROP was: gone with that table.
+            // A row acknowledged before the last DROP returned must be gone.
             if *at < 3 {
                 assert!(!seen.contains(id), "seed {seed}: row {id} outlived its table");
             }
@@ -215,7 +215,7 @@ fn drop_and_create_race_inserts_of_every_gateway() {
     }
 }
 
-/// How many tables have rows in the table range; the live one counts even when empty.
+/// Counts the tables that have stored rows. The live table counts even if it is empty.
 fn stored_tables(cluster: &Cluster) -> usize {
     let span = layout::tables_span();
     let scan = kv::ScanRequest { start: span.start, end: span.end, ..kv::ScanRequest::default() };
@@ -257,7 +257,7 @@ fn a_gateway_that_died_half_way_is_replaced() {
     drop(truncate);
     drop(session);
     cluster.down[0].store(true, Ordering::Relaxed);
-    // Its record lapses; after a while another node takes over.
+    // The gateway's liveness record expires, and another node takes over.
     cluster.advance(Duration::from_secs(40));
     block_on(async {
         cluster.heartbeat().await;
@@ -282,12 +282,12 @@ fn a_gateway_that_was_cut_off_cannot_use_its_old_catalog() {
         cluster.down[1].store(true, Ordering::Relaxed);
         cluster.advance(Duration::from_secs(20));
         cluster.heartbeat().await;
-        // Without gateway 1 the change goes through.
+        // The change does not wait for the dead gateway 1.
         let mut other = cluster.session(0);
         run(&mut other, "TRUNCATE t").await.unwrap();
         let error = run(&mut session, "INSERT INTO t VALUES (1)").await.unwrap_err();
         assert_eq!(error.code, SqlState::CANNOT_CONNECT_NOW, "{error:?}");
-        // Back again it reads the catalog before it serves.
+        // After it returns, the gateway reads the catalog before it serves statements.
         cluster.down[1].store(false, Ordering::Relaxed);
         cluster.heartbeat().await;
         run(&mut session, "INSERT INTO t VALUES (2)").await.unwrap();
@@ -325,7 +325,7 @@ fn what_ran_before_a_lapse_in_which_the_catalog_changed_runs_again() {
         cluster.down[1].store(true, Ordering::Relaxed);
         cluster.advance(Duration::from_secs(20));
         cluster.heartbeat().await;
-        // It does not wait for gateway 1, whose row would go to the index of before.
+        // The TRUNCATE does not wait for gateway 1, whose row would go to the old index.
         let mut other = cluster.session(0);
         run(&mut other, "TRUNCATE t").await.unwrap();
         cluster.down[1].store(false, Ordering::Relaxed);
@@ -347,7 +347,7 @@ fn a_slow_node_is_named() {
         assert_eq!(error.code, SqlState::LOCK_NOT_AVAILABLE);
         assert!(error.message.contains("n2"), "{}", error.message);
         drop(pinned);
-        // The change goes on once the node has adopted the version.
+        // The change continues once the node has adopted the version.
         cluster.advance(Duration::from_secs(1));
         cluster.heartbeat().await;
         cluster.advance(Duration::from_secs(3));

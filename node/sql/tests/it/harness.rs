@@ -1,5 +1,5 @@
-//! Gateways over one state in memory, with a clock that moves only when someone sleeps, and an
-//! executor that interleaves tasks by a seed.
+//! The test harness: gateways over one in-memory store, a manual clock that sleeping advances, and
+//! an executor that interleaves tasks by a seed.
 
 #![allow(clippy::print_stdout, reason = "a failed test shows the limits that were drawn")]
 #![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
@@ -34,26 +34,27 @@ use rand::{Rng, SeedableRng};
 /// 2024-01-01 00:00:00 UTC.
 pub(crate) const START_NANOS: u64 = 1_704_067_200_000_000_000;
 const VALIDITY: Duration = Duration::from_secs(6);
-/// What a statement may hold, whatever else is drawn: scripts show what happens beyond.
+/// The memory limit of a statement. It is never randomized, because scripts test what happens
+/// beyond it.
 const MEMORY_BYTES: usize = 8 << 20;
-/// What all statements of a node may hold.
+/// The SQL memory of each node.
 const NODE_MEMORY_BYTES: usize = 256 << 20;
 
-/// Several gateways over one state.
+/// Several gateways over one in-memory store.
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<Arc<SqlNode>>,
-    /// The transactions of each gateway.
+    /// The transaction client of each gateway.
     pub(crate) txns: Vec<TxnClient>,
     /// A gateway that is down neither heartbeats nor adopts versions.
     pub(crate) down: Vec<AtomicBool>,
     pub(crate) local: Arc<LocalSender>,
-    /// The stores that the gateways believe in; none unless a test says so. They share one engine.
+    /// The stores that the gateways see, empty unless a test sets them. They share one engine.
     pub(crate) stores: OnceLock<Vec<crdb_allocator::StoreInfo>>,
     wall: Arc<ManualClock>,
     clock: Clock,
 }
 
-/// Ends once polled a second time, so that others get a turn.
+/// A future that yields once, so that other tasks can run.
 pub(crate) struct Turn(bool);
 
 pub(crate) fn turn() -> Turn {
@@ -72,7 +73,7 @@ impl Future for Turn {
     }
 }
 
-/// A sender that gives others a turn before and after each batch.
+/// A sender that yields before and after each batch.
 struct TurningSender(Arc<LocalSender>);
 
 impl Sender for TurningSender {
@@ -87,7 +88,7 @@ impl Sender for TurningSender {
     }
 }
 
-/// Sleeping moves the clock and lets all gateways heartbeat.
+/// A timer whose sleep advances the clock and makes all gateways heartbeat.
 struct TestTimer(OnceLock<Weak<Cluster>>);
 
 impl Timer for TestTimer {
@@ -105,7 +106,7 @@ impl Timer for TestTimer {
     }
 }
 
-/// The way of a gateway to the sessions of the others.
+/// A gateway's direct access to the other gateways.
 struct Peers {
     own: NodeId,
     cluster: Weak<Cluster>,
@@ -126,7 +127,7 @@ impl Peers {
     }
 }
 
-/// What a node says of itself, so that each column of the tables about nodes shows something.
+/// Returns a node status that fills every column of the tables about nodes.
 fn node_status(node_id: u32) -> NodeStatus {
     let tier = kv::Tier { key: "region".to_owned(), value: format!("r{node_id}") };
     NodeStatus {
@@ -174,7 +175,7 @@ impl SqlPeers for Peers {
         _process_id: i32,
         _secret: Bytes,
     ) -> BoxFuture<'_, Result<bool, String>> {
-        // Sessions here have no wire.
+        // These sessions have no pgwire connection.
         async { Ok(false) }.boxed()
     }
 
@@ -202,8 +203,8 @@ impl Cluster {
         Self::over(gateways, |local| Arc::new(TurningSender(local)))
     }
 
-    /// Gateways with bounds as in other tests for most seeds, and for some with such as they draw:
-    /// but the node runs statements again as often as it does elsewhere.
+    /// Creates gateways with the usual limits, or with random ones for every fourth seed. The
+    /// limits on automatic retries are never randomized.
     pub(crate) fn of_seed(gateways: u32, seed: u64) -> Arc<Self> {
         if seed % 4 != 1 {
             return Self::new(gateways);
@@ -213,7 +214,7 @@ impl Cluster {
         Self::changed(gateways, seed, drawn)
     }
 
-    /// Gateways whose bounds are drawn by a seed.
+    /// Creates gateways with random limits derived from `seed`.
     pub(crate) fn drawn(gateways: u32, seed: u64) -> Arc<Self> {
         Self::changed(gateways, seed, |limits| limits)
     }
@@ -229,12 +230,12 @@ impl Cluster {
         Self::with(gateways, (limits, kv_limits), |local| Arc::new(TurningSender(local)))
     }
 
-    /// The sender that gives others a turn around each batch.
+    /// Wraps the store in a sender that yields around each batch.
     pub(crate) fn turning(local: Arc<LocalSender>) -> Arc<dyn Sender> {
         Arc::new(TurningSender(local))
     }
 
-    /// Gateways that reach the state by a sender of the test's own.
+    /// Creates gateways that reach the store through a custom sender.
     pub(crate) fn over(
         gateways: u32,
         sender: impl Fn(Arc<LocalSender>) -> Arc<dyn Sender>,
@@ -243,7 +244,7 @@ impl Cluster {
         Self::with(gateways, (limits, crdb_kv::Limits::default()), sender)
     }
 
-    /// Gateways with bounds of the test's own.
+    /// Creates gateways with custom limits and a custom sender.
     pub(crate) fn with(
         gateways: u32,
         (limits, kv_limits): (Limits, crdb_kv::Limits),
@@ -320,7 +321,7 @@ impl Cluster {
         node.set_liveness_expiration(record.expiration);
     }
 
-    /// Has a node in each of the `regions`, and all of them run the newest version.
+    /// Registers one node in each of `regions`, and sets the cluster to the newest version.
     pub(crate) fn settle(&self, regions: &[&str]) {
         for (id, region) in (1..).zip(regions) {
             let tier = kv::Tier { key: "region".to_owned(), value: (*region).to_owned() };
@@ -353,7 +354,7 @@ pub(crate) fn put(local: &LocalSender, key: Bytes, value: Bytes) {
         .expect("a put into memory");
 }
 
-/// Runs one future.
+/// Polls a future to completion.
 pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     let mut future = std::pin::pin!(future);
     let mut cx = Context::from_waker(Waker::noop());
@@ -364,7 +365,7 @@ pub(crate) fn block_on<T>(future: impl Future<Output = T>) -> T {
     }
 }
 
-/// Runs tasks to their end, each step of a task chosen by the seed.
+/// Runs tasks to completion, polling them in an order chosen by the seed.
 pub(crate) fn interleave(seed: u64, mut tasks: Vec<BoxFuture<'_, ()>>) {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut cx = Context::from_waker(Waker::noop());
@@ -397,7 +398,7 @@ pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, 
         let cancelled = std::pin::pin!(flag.cancelled());
         match select(std::pin::pin!(statement), cancelled).await {
             Either::Left((result, _)) => Some(result),
-            // A write on its way decides by itself how the statement ends.
+            // A write in flight decides the outcome of the statement.
             Either::Right(((), statement)) if write.in_flight() => Some(statement.await),
             Either::Right(((), _)) => None,
         }
@@ -411,7 +412,7 @@ pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, 
     }
 }
 
-/// Reads an answer to its end, as a client does.
+/// Reads a result to its end, as a client does.
 pub(crate) async fn whole(
     session: &mut Session,
     answer: Answer,
@@ -451,7 +452,7 @@ pub(crate) async fn run_params(
     session.execute(&Arc::new(prepared), &values, &CancelFlag::new(), true).await
 }
 
-/// A result as text.
+/// Formats a result or an error for golden files.
 pub(crate) fn show(session: &Session, result: &Result<ExecResult, SqlError>) -> String {
     let mut out = String::new();
     match result {

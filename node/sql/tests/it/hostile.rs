@@ -1,11 +1,11 @@
-//! Statements that mean harm: too long, too deep, too large. Each is answered, none ends the
-//! process.
+//! Hostile statements that are too long, too deep or too large. Each gets a result or an error, and
+//! none crashes the process.
 
 use crdb_sql::{Datum, SqlState};
 
 use crate::harness::{Cluster, block_on, run};
 
-/// What a statement fails with; none when it succeeds.
+/// Runs a statement and returns its SQLSTATE, or `None` if it succeeds.
 fn code(sql: &str) -> Option<SqlState> {
     let cluster = Cluster::new(1);
     let mut session = cluster.session(0);
@@ -16,7 +16,7 @@ fn code(sql: &str) -> Option<SqlState> {
     })
 }
 
-/// Whether a statement is refused because of what it would build.
+/// Whether a statement fails on a size or memory limit.
 fn refused(sql: &str) -> bool {
     matches!(code(sql), Some(SqlState::PROGRAM_LIMIT | SqlState::OUT_OF_MEMORY))
 }
@@ -82,7 +82,7 @@ fn long_lists_are_served() {
     block_on(async {
         run(&mut session, "CREATE TABLE t (id INT PRIMARY KEY, s STRING)").await.unwrap();
         run(&mut session, "INSERT INTO t VALUES (1, 'a'), (2, 'b'), (3, 'c')").await.unwrap();
-        // As points of the key, and beyond their number as a test on the rows.
+        // Lists of both lengths must select the same rows, whether as point lookups or as a filter.
         for length in [10_000i64, 30_000] {
             let list: Vec<String> = (2..length).map(|i| i.to_string()).collect();
             let sql = format!("SELECT id FROM t WHERE id IN ({})", list.join(", "));

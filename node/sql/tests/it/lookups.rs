@@ -1,5 +1,4 @@
-//! Rows that are read by their keys, where large ones follow small ones, at the own node and at
-//! another one.
+//! Key lookups in which large rows follow small ones, with local and with remote leaseholders.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,10 +16,10 @@ use crate::harness::{Cluster, block_on, run};
 const ROWS: i64 = 100;
 const LARGE: i64 = 500_000;
 const BYTES: i64 = 40 + (ROWS - 40) * LARGE;
-/// What one answer may have: the budget, and one answer more of each of the two ranges.
+/// The maximum size of a response: the budget, plus one more response from each of the two ranges.
 const HELD: usize = (1 << 20) + 2 * (5 << 20);
 
-/// Notes the largest answer.
+/// A sender that records the size of the largest response.
 struct Scale {
     local: Arc<LocalSender>,
     is_remote: bool,
@@ -41,7 +40,7 @@ impl Sender for Scale {
     }
 }
 
-/// Runs a test on a table `t` that `create` makes, and checks that no answer was too large.
+/// Runs a test on the table `t` that `create` defines, and checks that no response was too large.
 fn with_table(is_remote: bool, create: &[&str], test: impl AsyncFnOnce(&mut Session)) {
     let largest = Arc::<AtomicUsize>::default();
     let limits = Limits { lookup_bytes: 256 << 10, lookup_excess: 4, ..Limits::default() };
@@ -57,7 +56,7 @@ fn with_table(is_remote: bool, create: &[&str], test: impl AsyncFnOnce(&mut Sess
     for sql in create.iter().chain([&fill.as_str()]) {
         block_on(run(&mut session, sql)).unwrap();
     }
-    // Nothing is read ahead unless somebody works in the background.
+    // Prefetching needs the transaction client's background task.
     let txns = cluster.txns.first().unwrap();
     block_on(join(txns.run_cleanup(), async {
         test(&mut session).await;
@@ -92,7 +91,7 @@ fn a_list_of_keys_finds_each_row_once_and_never_all_at_a_time() {
     let expected: Vec<_> = (1..=ROWS).map(|k| vec![Datum::Int(k), Datum::Int(length(k))]).collect();
     for is_remote in [false, true] {
         with_table(is_remote, PLAIN, async |session| {
-            // Locks go in the background, so what skips them comes before any is taken.
+            // Locks are released in the background, so SKIP LOCKED must run before any is taken.
             for end in ["", "LIMIT 1000", "FOR UPDATE SKIP LOCKED", "FOR UPDATE"] {
                 let keys = all_keys();
                 let sql =

@@ -1,8 +1,9 @@
-//! Operators that make use of the order of a scan answer as those that do not.
+//! Checks that operators that exploit the order of a scan return the same rows as those that do
+//! not.
 //!
-//! Each query is asked twice: as it is, and with key columns as `coalesce(a, a)`, of which no order
-//! is known. Of values that are equal and look different (0 and -0) either may come out.
-//! `CRDB_SEED` repeats a draw.
+//! Each query runs twice: as written, and with key columns wrapped in `coalesce(a, a)`, which hides
+//! their order. Of equal values that print differently (0 and -0), either may be returned.
+//! `CRDB_SEED` repeats a run.
 
 #![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
 #![expect(clippy::print_stdout, reason = "a failed test shows the tables that were drawn")]
@@ -15,7 +16,7 @@ use crate::harness::{Cluster, block_on, run};
 
 type Type = (&'static str, &'static [&'static str]);
 
-/// Types with values among which some are equal and look different, and the ends of each order.
+/// Key types with sample values, including extremes and equal values that print differently.
 const TYPES: &[Type] = &[
     ("INT", &["-300", "-1", "0", "1", "2", "300"]),
     ("TEXT", &["''", "'a'", "'A'", "'aa'", "'b'", "'ä'"]),
@@ -24,11 +25,11 @@ const TYPES: &[Type] = &[
     ("INTERVAL", &["'24 hours'", "'1 day'", "'30 days'", "'1 month'", "'0'", "'-1 day'"]),
     ("DATE", &["'2024-02-29'", "'1969-12-31'", "'2000-01-01'"]),
     ("BYTES", &[r"'\x00'", r"'\x'", r"'\x0001'", r"'\xff'"]),
-    // The last one: it has neither a least nor a greatest value.
+    // Must be last, because it has no `min` or `max`.
     ("BOOL", &["true", "false"]),
 ];
 
-/// Words that say that an operator held all rows, or sorted them.
+/// Words in EXPLAIN output that show a hash or sort operator.
 const GENERAL: &[&str] = &["hash", "sort"];
 
 fn rows(session: &mut Session, sql: &str) -> Vec<Vec<Datum>> {
@@ -45,7 +46,7 @@ fn plan(session: &mut Session, sql: &str) -> String {
     result.rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
-/// Asks a query, with `@` before the columns whose order matters, both ways.
+/// Runs a query both ways. `@` marks the columns whose order is hidden in the second run.
 fn check(session: &mut Session, query: &str, in_order: bool) {
     let mut hidden = String::new();
     let mut parts = query.split('@');
@@ -77,7 +78,7 @@ fn pick<'a>(rng: &mut StdRng, from: &[&'a str]) -> &'a str {
     from[rng.random_range(0..from.len())]
 }
 
-/// Two tables with the same columns and keys, and other rows.
+/// Creates two tables with the same schema and different rows.
 fn tables(session: &mut Session, rng: &mut StdRng, types: &[Type]) -> Table {
     let [first, second] = [0, 1].map(|_| types[rng.random_range(0..types.len())]);
     let descending = [rng.random(), rng.random()];
@@ -165,7 +166,7 @@ fn answers_do_not_depend_on_what_is_known_of_the_order() {
     }
 }
 
-/// The least and greatest keys, as `min` and `max` of a column whose order is known or not.
+/// Checks `min` and `max` of a key column, with its order known and hidden.
 #[test]
 fn the_ends_of_a_key_are_its_least_and_greatest_values() {
     for seed in seeds() {
@@ -194,7 +195,7 @@ fn keys_are_counted_as_rows_are() {
         let (mut session, mut rng) = (cluster.session(0), StdRng::seed_from_u64(seed));
         let table = tables(&mut session, &mut rng, TYPES);
         let one = pick(&mut rng, table.first);
-        // Once as others see it, once with writes of its own that nobody has seen.
+        // Count once without and once with uncommitted writes of the same transaction.
         for change in
             ["UPDATE t SET v = v", "DELETE FROM t WHERE v % 3 = 1", "UPSERT INTO t SELECT * FROM u"]
         {

@@ -1,4 +1,5 @@
-//! Statements that compute for long give way again and again, whatever they do, and stop there.
+//! Checks that every kind of long-running statement yields regularly, and can be cancelled when it
+//! does.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -7,10 +8,10 @@ use crdb_sql::{ExecResult, Limits, Session, SqlError, SqlState};
 
 use crate::harness::{Cluster, block_on, run};
 
-/// Rows after which a statement gives way in these tests.
+/// The number of rows after which a statement yields in these tests.
 const SLICE_ROWS: usize = 32;
 
-/// What statements do, and how many rows they go over with it, of the table's 500 or of their own.
+/// Statements, each with the minimum number of rows that it processes. The table has 500.
 const STATEMENTS: &[(&str, usize)] = &[
     ("SELECT count(k) FROM t", 1_000),
     ("SELECT id FROM t WHERE k < 0 OR s = 'none'", 1_000),
@@ -69,8 +70,8 @@ fn session_with_rows(cluster: &Cluster) -> Session {
     session
 }
 
-/// Runs a statement to its end, whose flag is raised at a turn of others: how it ended, and after
-/// how many turns.
+/// Runs a statement, and cancels it at yield number `cancel_at`. Returns the number of yields and
+/// the result.
 fn turns(
     session: &mut Session,
     sql: &str,

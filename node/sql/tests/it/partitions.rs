@@ -1,5 +1,5 @@
-//! Partitioned tables: they answer like plain ones, their declared key stays unique under races,
-//! and their zone configurations compile to the right spans.
+//! Partitioned tables: they return the same results as plain ones, their declared key stays unique
+//! under races, and their zone configurations compile to the right spans.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -102,7 +102,7 @@ fn copy_refuses_an_id_that_another_partition_has() {
     assert_eq!(block_on(load("2\t1\n1\t2\n")).unwrap_err().code, SqlState::UNIQUE_VIOLATION);
 }
 
-/// Takes no locks for reads, like a leaseholder that crashes and forgets them at once.
+/// A sender that takes no locks for reads, like a leaseholder that crashes and loses them.
 struct Forgetful(Arc<dyn Sender>);
 
 impl Sender for Forgetful {
@@ -123,7 +123,8 @@ fn forgetful(local: Arc<LocalSender>) -> Arc<dyn Sender> {
     Arc::new(Forgetful(Cluster::turning(local)))
 }
 
-/// Runs statements on a gateway until one fails with an `expected` code. Counts a complete run.
+/// Runs a script until a statement fails with an `expected` code. Increments `succeeded` if none
+/// fails.
 fn client<'c>(
     mut session: Session,
     script: String,
@@ -254,7 +255,7 @@ fn a_subpartition_keeps_the_constraints_of_the_partitions_around_it() {
     assert_eq!((configs.at(&key).gc_ttl.as_secs(), configs.at(&key).confines()), (7, true));
 }
 
-/// `partitions` list partitions of ten values each; no two values of one are adjacent.
+/// Returns a PARTITION BY clause with ten non-adjacent values in each partition.
 fn many_partitions(partitions: u64) -> String {
     let partition = |p: u64| {
         let values: Vec<String> = (0..10).map(|n| (n * partitions + p).to_string()).collect();

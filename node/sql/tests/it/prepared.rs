@@ -38,7 +38,7 @@ fn parameters_are_inferred() {
             let prepared = Arc::new(session.prepare(&parsed(sql), &[]).await.unwrap());
             assert_eq!(prepared.param_types, types, "{sql}");
         }
-        // A column that shows a parameter has the type the parameter got elsewhere.
+        // A result column that is a bare parameter has the type inferred for it elsewhere.
         for sql in ["SELECT $1, $1::INT8", "SELECT $1 AS a, $1::INT8 ORDER BY 2 LIMIT 1"] {
             let prepared = Arc::new(session.prepare(&parsed(sql), &[]).await.unwrap());
             assert_eq!(prepared.param_types, [SqlType::Int8], "{sql}");
@@ -46,7 +46,7 @@ fn parameters_are_inferred() {
             let types: Vec<u32> = columns.iter().map(|column| column.ty.oid()).collect();
             assert_eq!(types, [SqlType::Int8.oid(); 2], "{sql}");
         }
-        // What the client says wins.
+        // A type given by the client overrides inference.
         let prepared =
             Arc::new(session.prepare(&parsed("SELECT $1"), &[SqlType::Int4.oid()]).await.unwrap());
         assert_eq!(prepared.param_types, [SqlType::Int4]);
@@ -142,14 +142,14 @@ fn texts_are_recalled_while_they_hold() {
             run(&mut b, reset).await.unwrap();
             assert!(b.recall(sql, &[]).is_some(), "{reset}");
         }
-        // A schema change outdates it; running it makes it new again.
+        // A schema change invalidates the cached plan, and executing the statement refreshes it.
         run(&mut elsewhere, "CREATE TABLE u (id INT PRIMARY KEY)").await.unwrap();
         assert!(a.recall(sql, &[]).is_none());
         assert_eq!(a.execute(&prepared, &[], &cancel, true).await.unwrap().rows.len(), 1);
         assert!(a.recall(sql, &[]).is_some());
         run(&mut elsewhere, "DROP TABLE t").await.unwrap();
         assert!(a.recall(sql, &[]).is_none());
-        // Statements that run from the syntax tree are not kept.
+        // Utility statements are not cached.
         let show = Arc::new(a.prepare(&parsed("SHOW timezone"), &[]).await.unwrap());
         a.keep("SHOW timezone", &[], &show);
         assert!(a.recall("SHOW timezone", &[]).is_none());
@@ -203,7 +203,7 @@ fn a_join_yields_its_rows_piece_by_piece() {
     let cluster = Cluster::new(1);
     let mut session = cluster.session(0);
     block_on(async {
-        // All pairs of the first rows of the left side would not fit the memory of the machine.
+        // The join's output for one left batch would not fit in memory.
         let sql = "SELECT a, b FROM generate_series(1, 20000) AS x(a), \
                    generate_series(1, 20000) AS y(b) LIMIT 2";
         let result = run(&mut session, sql).await.unwrap();
@@ -228,7 +228,7 @@ fn the_deepest_expressions_fit_the_stack() {
             nested("coalesce(NULL, ", "1", ")", 180),
             nested("(SELECT ", "1", ")", 60),
         ] {
-            // Refused as too deep or computed; never the end of the process.
+            // The statement may be rejected as too deep, but must not overflow the stack.
             if let Err(error) = run(&mut session, &sql).await {
                 assert_eq!(error.code, SqlState("54001"), "{sql}: {error:?}");
             }

@@ -1,4 +1,5 @@
-//! What SQL says about ranges and asks of them, over ranges that only keep their books.
+//! Statements that list and change ranges, run against fake ranges that keep only descriptors and
+//! leases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,11 +16,11 @@ use prost::Message as _;
 
 use crate::harness::{Cluster, block_on, run, run_params, show};
 
-/// Ranges by their first key: what they are, and who holds the lease.
+/// Fake ranges by start key, each with its descriptor and leaseholder.
 struct Books {
     local: Arc<LocalSender>,
     ranges: Mutex<BTreeMap<Bytes, (RangeDescriptor, u32)>>,
-    /// A range that does not answer, and how often it was asked.
+    /// A range that is unavailable, and the number of requests that it received.
     silent: Mutex<Option<(u64, u32)>>,
 }
 

@@ -1,5 +1,5 @@
-//! ALTER TABLE ... ADD PRIMARY KEY against statements of every gateway, interleaved by seeds, and
-//! its gateway's end half way: no acknowledged row is lost, none comes twice.
+//! ALTER TABLE ... ADD PRIMARY KEY racing with statements on every gateway, and with the death of
+//! its own gateway. No acknowledged row is lost or duplicated.
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -22,7 +22,7 @@ fn ids(rows: &[Vec<Datum>]) -> Vec<i64> {
     rows.iter().map(id).collect()
 }
 
-/// Inserts rows; every acknowledged one is noted.
+/// Inserts rows and records each acknowledged one.
 async fn writer(cluster: &Cluster, gateway: usize, kept: &Mutex<Vec<i64>>, stop: &AtomicBool) {
     let mut session = cluster.session(gateway);
     let mut next = i64::try_from(gateway).unwrap() * 100_000;
@@ -82,7 +82,7 @@ fn a_new_key_races_inserts_of_every_gateway() {
     assert!(total > 400, "only {total} rows were written");
 }
 
-/// Runs an ALTER of gateway 0 for some steps and drops it; true when it had ended by then.
+/// Polls an ALTER on gateway 0 `steps` times and drops it. Returns whether it had finished.
 fn abandon(cluster: &Cluster, steps: usize) -> bool {
     let mut session = cluster.session(0);
     let mut alter = Box::pin(run(&mut session, "ALTER TABLE t ADD PRIMARY KEY (id)"));
@@ -113,12 +113,12 @@ fn a_copy_that_was_abandoned_leaves_the_table_as_it_was() {
             let expected: Vec<i64> = (1..=1300).collect();
             assert_eq!(sorted(&cluster, 1).await.unwrap(), expected, "after {steps} steps");
             let mut session = cluster.session(1);
-            // The next one finds nothing of the first one's rows.
+            // A second ALTER must not see the rows that the first one copied.
             run(&mut session, "DELETE FROM t WHERE id > 1000").await.unwrap();
             let key = "ALTER TABLE t ADD PRIMARY KEY (id)";
             match run(&mut session, key).await {
                 Ok(_) => {}
-                // It had gone through before it was abandoned.
+                // The first ALTER had taken effect before it was dropped.
                 Err(error) => assert_eq!(error.code.as_str(), "42P16", "after {steps} steps"),
             }
             let expected: Vec<i64> = (1..=1000).collect();

@@ -1,5 +1,5 @@
-//! Results that are larger than what is held back: read piece by piece, as their statement found
-//! things, in little memory.
+//! Results that exceed the results buffer: they are streamed in little memory, and show the data as
+//! of the start of their statement.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::harness::{Cluster, block_on, run};
 /// Rows of the table `t`, each of a kilobyte.
 const ROWS: i64 = 2_000;
 
-/// Gateways that hold nothing back and read few rows at once, and a table.
+/// Creates gateways with no results buffer and small scan pages, and the table `t`.
 fn cluster(limits: Limits) -> Arc<Cluster> {
     over(limits, |local| local)
 }
@@ -35,7 +35,7 @@ fn ok(session: &mut Session, sql: &str) -> Vec<Row> {
     block_on(run(session, sql)).unwrap_or_else(|error| panic!("{sql}: {error:?}")).rows
 }
 
-/// Lets time pass, in which the nodes stay alive.
+/// Advances the clock while the nodes keep heartbeating.
 fn pass(cluster: &Cluster, seconds: u64) {
     for _ in 0..seconds {
         cluster.advance(Duration::from_secs(1));
@@ -43,7 +43,7 @@ fn pass(cluster: &Cluster, seconds: u64) {
     }
 }
 
-/// Begins a query whose result does not come at once.
+/// Starts a query whose result must be streamed.
 fn begin(session: &mut Session, sql: &str) -> (Vec<Row>, Rest) {
     let parsed = Arc::new(crdb_sqlfront::parse(sql).unwrap().remove(0));
     let prepared = Arc::new(block_on(session.prepare(&parsed, &[])).unwrap());
@@ -57,7 +57,7 @@ fn more(session: &mut Session, rest: &mut Rest) -> Result<Option<Vec<Row>>, SqlE
     block_on(session.more(rest, &CancelFlag::new()))
 }
 
-/// Reads on to the end.
+/// Reads the remaining rows.
 fn all(session: &mut Session, (mut rows, mut rest): (Vec<Row>, Rest)) -> Vec<Row> {
     while let Some(next) = more(session, &mut rest).unwrap() {
         rows.extend(next);
@@ -99,7 +99,7 @@ fn a_result_of_more_than_the_memory_comes_in_pieces() {
         assert_eq!(node.memory_used(), 0, "{begin_with}");
     }
     ok(&mut session, "COMMIT");
-    // What needs all rows says what it may have.
+    // A query that must buffer all rows fails, and the error names the limit.
     let error = block_on(run(&mut session, "SELECT * FROM t ORDER BY v, k DESC")).unwrap_err();
     assert_eq!(error.code, SqlState::OUT_OF_MEMORY);
     assert!(error.message.contains("1048576"), "{error:?}");
@@ -139,7 +139,7 @@ fn results_that_do_not_fit_when_they_must_be_held_fail_alone() {
     let mut session = cluster.session(0);
     ok(&mut session, "BEGIN");
     let (_, mut rest) = begin(&mut session, "SELECT k, v, s FROM t");
-    // A client that has seen enough of it is not troubled.
+    // The write succeeds, and a client that reads no further sees no error.
     ok(&mut session, "UPDATE t SET v = 1 WHERE k = 1");
     assert!(cluster.nodes[0].memory_used() < 1 << 18, "nothing of it is held");
     ok(&mut session, "COMMIT");
@@ -182,7 +182,7 @@ fn a_race_lost_behind_the_first_rows_is_the_clients() {
         }
         let (rows, mut rest) = begin(&mut reader, "SELECT k, v FROM t");
         assert_eq!(rows.len(), 100);
-        // Right behind the begin of the reader, whose clock may be ahead: uncertain.
+        // A write just after the reader's start falls in its uncertainty interval.
         ok(&mut writer, "UPDATE t SET v = 1 WHERE k = 1 OR k = 2000");
         let error = loop {
             match more(&mut reader, &mut rest) {
@@ -199,7 +199,7 @@ fn a_race_lost_behind_the_first_rows_is_the_clients() {
     }
 }
 
-/// Reads all of the table in pieces, beside others: the sum of what is in it, and how many rows.
+/// Streams the first 60 rows, and returns the sum of their values and their number.
 async fn sum(session: &mut Session) -> Result<(i64, usize), SqlError> {
     let rows = run(session, "SELECT k, v FROM t WHERE k <= 60").await?.rows;
     Ok((pairs(&rows).iter().map(|(_, v)| *v).sum(), rows.len()))
@@ -263,7 +263,7 @@ fn a_result_ends_when_its_time_is_over_and_when_it_is_cancelled() {
         let (_, mut rest) = begin(&mut session, "SELECT k, v FROM t");
         pass(&cluster, 6);
         assert!(more(&mut session, &mut rest).unwrap().is_some());
-        // A client that comes back for more has the whole time again.
+        // The timeout restarts when a client resumes a paused result.
         rest.pause();
         pass(&cluster, 6);
         assert!(more(&mut session, &mut rest).unwrap().is_some());
@@ -297,7 +297,7 @@ fn locks_of_a_result_last_as_long_as_its_transaction() {
     assert!(reader.is_unfinished());
     block_on(reader.finish(&CancelFlag::new())).unwrap();
     ok(&mut writer, update);
-    // And go with a client that reads no further.
+    // The locks are also released if the client stops reading.
     drop(begin(&mut reader, "SELECT k, v FROM t FOR UPDATE"));
     block_on(reader.fail());
     ok(&mut writer, update);
@@ -305,8 +305,8 @@ fn locks_of_a_result_last_as_long_as_its_transaction() {
 
 #[test]
 fn a_transaction_ends_although_a_cancel_drops_its_rollback_halfway() {
-    // Nobody works in the background here, so the session waits for its own clean-up, as it does on
-    // a node whose queue is full.
+    // There is no background task here, so the session waits for its own cleanup, as it does on a
+    // node whose cleanup queue is full.
     let cluster = over(Limits::default(), Cluster::turning);
     let (mut session, mut other) = (cluster.session(0), cluster.session(0));
     let flag = CancelFlag::new();

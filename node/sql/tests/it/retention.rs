@@ -20,7 +20,7 @@ const BY_REGION: &str = "PARTITION BY LIST (region) (\
 const REWRITE: &str = "ALTER TABLE d.t PARTITION BY LIST (region, tier) (\
     PARTITION eu VALUES IN (('eu', 0)), PARTITION us VALUES IN (('us', 0)))";
 const PIN: &str = "CONFIGURE ZONE USING constraints = '[+region=eu]', gc.ttlseconds = 7";
-/// What [`configs`] shows for [`PIN`], and for `RANGE default`.
+/// The output of [`configs`] for [`PIN`], and below for `RANGE default`.
 const PINNED: &str = "[+region=eu] 7";
 const FREE: &str = "[] 14400";
 
@@ -74,19 +74,19 @@ fn stored_configs(cluster: &Cluster) -> Vec<String> {
     configs(cluster, &stored_keys(cluster))
 }
 
-/// Lets more time pass than any step waits for, and runs the upkeep of the catalog.
+/// Advances the clock beyond every schema change timeout, and runs catalog maintenance.
 fn upkeep(cluster: &Cluster) {
     cluster.advance(Duration::from_secs(40));
     block_on(cluster.heartbeat());
     block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
 }
 
-/// Collects all garbage of tables, as the queue of a store would, and runs the upkeep.
+/// Garbage collects all tables, as a store's GC queue would, and runs catalog maintenance.
 fn collect(cluster: &Cluster) {
     let threshold = Some(cluster.local.clock().now().into());
     upkeep(cluster);
     let Span { start, end } = layout::tables_span();
-    // The first command may leave deletions, which only go by name.
+    // The first request may leave tombstones, which are removed only if their keys are listed.
     for bare in [Vec::new(), stored_keys(cluster).into_iter().collect()] {
         let (start, end) = (start.clone(), end.clone());
         let gc = kv::GcRequest { start, end, threshold, bare, ..kv::GcRequest::default() };
@@ -111,7 +111,7 @@ fn records(cluster: &Cluster) -> usize {
     count(layout::zone_config_span()) + count(layout::retained_span())
 }
 
-/// The zones with ranges that no statement can name.
+/// Returns the zones that have ranges but govern only retained keys.
 fn nameless_zones(cluster: &Cluster) -> Vec<String> {
     let report = block_on(cluster.nodes.last().unwrap().conformance(&[])).unwrap();
     let zones = report.zones.into_iter().filter(|(name, it)| name.is_none() && it.ranges.is_some());

@@ -1,8 +1,8 @@
-//! Runs the scripts of `testscripts/`: each `.sql` file is statements separated by blank lines, the
-//! `.out` file beside it what they answer. `UPDATE_EXPECT=1` rewrites the answers.
+//! Runs the golden scripts in `testscripts/`. Each `.sql` file has statements separated by blank
+//! lines, and the `.out` file has their results. `UPDATE_EXPECT=1` rewrites the results.
 //!
-//! Each runs twice, the second time with bounds drawn at random, which change no answer;
-//! `CRDB_SEED` repeats a draw.
+//! Each script runs twice, the second time with random limits, which must not change any result.
+//! `CRDB_SEED` repeats a run.
 
 use std::path::Path;
 use std::sync::Arc;

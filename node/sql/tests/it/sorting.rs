@@ -1,10 +1,10 @@
-//! Orders: rows that are sorted in runs, and the first few of them, are as if sorted at once.
+//! Checks that the merge sort and the top-k sort agree with a plain stable sort.
 
 use crdb_sql::{Datum, Session};
 
 use crate::harness::{Cluster, block_on, run};
 
-/// Rows in an order of few values, which says nothing about most pairs: `(place, value)`.
+/// A query for `(position, value)` rows with few distinct values, so that most comparisons tie.
 const ROWS: &str = "SELECT g, g * 7919 % 13 FROM generate_series(1, 5000) AS g";
 
 fn pairs(session: &mut Session, sql: &str) -> Vec<(i64, i64)> {

@@ -1,16 +1,16 @@
-//! Runs the scripts of `testscripts/transactions/`: statements of several sessions, one a line, and
-//! what they answer in the `.out` file beside. `UPDATE_EXPECT=1` rewrites the answers.
+//! Runs the golden scripts in `testscripts/transactions/`, which interleave several sessions, one
+//! statement per line. The `.out` file has the results, and `UPDATE_EXPECT=1` rewrites it.
 //!
 //! ```text
-//! a> UPDATE t SET v = 1 WHERE k = 1      runs to its end
-//! b& UPDATE t SET v = 2 WHERE k = 1      starts, and has to wait for somebody
-//! b.                                     runs what was started to its end
-//! advance 100                            moves the clock by milliseconds
-//! watch 600                              lets waiting statements go on for a while
-//! down 0, up 0                           cuts a gateway off, and takes it back
+//! a> UPDATE t SET v = 1 WHERE k = 1      runs to completion
+//! b& UPDATE t SET v = 2 WHERE k = 1      starts, and must block
+//! b.                                     waits for the started statement to finish
+//! advance 100                            advances the clock by milliseconds
+//! watch 600                              polls the blocked statements for milliseconds of real time
+//! down 0, up 0                           disconnects and reconnects a gateway
 //! ```
 //!
-//! Each letter is a session of its own, on a gateway of its own.
+//! Each letter is a separate session on its own gateway.
 
 #![expect(clippy::disallowed_methods, reason = "a test that hangs should fail after some time")]
 #![expect(clippy::indexing_slicing, reason = "a test that is out of bounds should fail")]
@@ -28,14 +28,14 @@ use futures::future::BoxFuture;
 
 use crate::harness::{Cluster, run, show};
 
-/// How long a statement that has to wait is watched for not ending.
+/// The time for which a statement must stay blocked to count as blocked.
 const WATCH: Duration = Duration::from_millis(30);
 
-/// A session, or the statement it runs.
+/// A session that is idle, running a statement, or holding its result.
 enum Seat {
     Free(Box<Session>),
     Busy(BoxFuture<'static, (Box<Session>, String)>),
-    /// Ended while another was waited for.
+    /// The statement finished while the script waited for another one.
     Done(Box<Session>, String),
 }
 
@@ -55,7 +55,7 @@ async fn answer(mut session: Box<Session>, statement: String) -> (Box<Session>, 
 }
 
 impl Sessions {
-    /// Lets every running statement go on a little.
+    /// Polls every running statement once.
     fn poll(&mut self) {
         let mut cx = Context::from_waker(Waker::noop());
         for seat in self.seats.values_mut() {
@@ -78,7 +78,7 @@ impl Sessions {
         self.seats.insert(name.to_owned(), Seat::Busy(running));
     }
 
-    /// The answer of a session's statement, once it has ended; none if it takes longer.
+    /// Waits for a session's statement and returns its output, or `None` after `limit`.
     fn wait(&mut self, name: &str, limit: Duration) -> Option<String> {
         let started = Instant::now();
         loop {

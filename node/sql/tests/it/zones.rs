@@ -1,5 +1,5 @@
-//! Zone configurations beside schema changes, interleaved by seeds: none outlives the rows of its
-//! table, and none that was acknowledged is lost.
+//! Zone configuration changes racing with schema changes, under seeded interleavings. No
+//! configuration outlives its table's rows, and no acknowledged one is lost.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::harness::{Cluster, block_on, interleave, put, run};
 
 const SEEDS: u64 = 60;
 
-/// How many zone configurations are stored.
+/// Counts the stored zone configurations.
 fn stored(cluster: &Cluster) -> usize {
     let span = layout::zone_config_span();
     let scan = kv::ScanRequest { start: span.start, end: span.end, ..kv::ScanRequest::default() };
@@ -94,10 +94,11 @@ fn a_zone_configuration_goes_with_its_table_and_no_other_change_takes_it() {
                 statement(&cluster, 0, "TRUNCATE kept"),
             ],
         );
-        // The table never had a row, so the first upkeep finds it collected.
+        // The table never had a row, so the first round of maintenance releases it.
         block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
         assert_eq!(stored(&cluster), 1, "seed {seed}");
-        // No peer service tells gateway 0 of a last change by gateway 1. A schema change reads it.
+        // Nothing notifies gateway 0 of gateway 1's last change, so force a catalog read with a
+        // schema change.
         block_on(run(&mut session, "DROP TABLE IF EXISTS gone")).unwrap();
         let sql = "SELECT raw_config_yaml FROM crdb_internal.zones WHERE table_name = 'kept'";
         let rows = block_on(run(&mut session, sql)).unwrap().rows;

@@ -11,9 +11,9 @@ use crate::encoding::encode_row_key;
 use crate::exec::{ExecCtx, Op};
 use crate::plan::{DeletePlan, Plan, QueryPlan, UpdatePlan};
 
-/// UPDATE.
+/// Runs an UPDATE.
 pub(crate) async fn run_update(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
-    // A row with a new key could be met again.
+    // If the key changed, a streaming scan could find the updated row again.
     let keys_stay = !plan.sets.iter().any(|(column, _)| plan.table.is_key_column(*column));
     if keys_stay && goes_once(ctx, &plan.query)? {
         return update_pieces(ctx, plan).await;
@@ -21,7 +21,7 @@ pub(crate) async fn run_update(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Resu
     update_all(ctx, plan).await
 }
 
-/// Updates rows as they are found, so that they need not be held together.
+/// Updates rows as the scan finds them, without buffering them all.
 async fn update_pieces(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
     let table = &plan.table;
     let width = table.columns.len();
@@ -47,7 +47,7 @@ async fn update_pieces(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<Write
     Ok(outcome)
 }
 
-/// Updates rows that were all found before.
+/// Reads all matching rows first, then updates them.
 async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
     let table = &plan.table;
     let width = table.columns.len();
@@ -64,7 +64,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
             continue;
         }
         let new = assigned(ctx, table, &plan.sets, old, &row)?;
-        // Beside the row that it is made of, which is held already.
+        // The old row is already accounted for.
         ctx.hold_row(&new)?;
         let new_key = ctx.row_key(table, &new)?;
         if plan.returning.is_some() {
@@ -107,7 +107,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
     Ok(WriteOutcome { count, rows, unproven: moved })
 }
 
-/// DELETE.
+/// Runs a DELETE.
 pub(crate) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
     if goes_once(ctx, &plan.query)? {
         return delete_pieces(ctx, plan).await;
@@ -130,7 +130,7 @@ pub(crate) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Resu
     Ok(WriteOutcome { count, rows, ..WriteOutcome::default() })
 }
 
-/// Deletes rows as they are found, so that they need not be held together.
+/// Deletes rows as the scan finds them, without buffering them all.
 async fn delete_pieces(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
     let table = &plan.table;
     ctx.run_slots(&plan.query).await?;
@@ -148,15 +148,15 @@ async fn delete_pieces(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<Write
     Ok(outcome)
 }
 
-/// Whether a query goes over one table from end to end, and so never meets what was done to the
-/// rows it has yielded. What else it reads (the subqueries that are run once) it has read before.
+/// Whether a query is a single pass over one table, so that it never sees writes to rows that it
+/// has already returned. Its uncorrelated subqueries run before the first write.
 fn goes_once(ctx: &ExecCtx<'_>, query: &QueryPlan) -> Result<bool> {
     let mut plan = &query.root;
     while let Plan::Filter { input, .. } | Plan::Limit { input, .. } = plan {
         plan = input;
     }
     match plan {
-        // One row is quicker fetched without operators.
+        // A point read is faster without operators.
         Plan::Scan(scan) if query.slots.is_empty() => Ok(scan.point(&ctx.eval())?.is_none()),
         Plan::Scan(_) => Ok(true),
         _ => Ok(false),

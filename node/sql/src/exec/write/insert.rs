@@ -14,7 +14,7 @@ use crate::encoding::{RowDecoder, has_exact_keys};
 use crate::exec::{ExecCtx, Op};
 use crate::plan::{Conflict, InsertPlan, Plan};
 
-/// INSERT and UPSERT.
+/// Runs an INSERT or UPSERT.
 pub(crate) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
     if comes_in_pieces(plan) {
         return insert_pieces(ctx, plan).await;
@@ -24,8 +24,8 @@ pub(crate) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Resu
     insert_input(ctx, plan, input, alone, &mut Seen::default()).await
 }
 
-/// Whether rows can be inserted while the query still runs: it does not read their table, so nobody
-/// sees them before the end.
+/// Whether rows can be inserted while the source query runs, which is safe if it does not read the
+/// target table.
 fn comes_in_pieces(plan: &InsertPlan) -> bool {
     fn apart(plan: &Plan, table: u64) -> bool {
         match plan {
@@ -58,9 +58,11 @@ fn comes_in_pieces(plan: &InsertPlan) -> bool {
     !matches!(plan.query.root, Plan::Values(_)) && apart(&plan.query.root, plan.table.id)
 }
 
-/// Inserts the rows of a query as they come, so that they need not be held together. They are
-/// looked up unless the commit says the same: it does for a statement that is alone, if its rows
-/// are few and held till then, or if a key is enough to name a row that exists.
+/// Inserts the rows of a query batch by batch, without buffering them all.
+///
+/// Their keys are checked for existence unless the commit can do that. It can for an autocommit
+/// statement, if the rows are few enough to keep until then, or if the key alone is enough for the
+/// duplicate key error.
 async fn insert_pieces(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
     ctx.run_slots(&plan.query).await?;
     let mut query = Op::new(&plan.query.root);
@@ -81,15 +83,15 @@ async fn insert_pieces(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<Write
             insert_input(ctx, plan, input, alone, &mut seen).await?;
         outcome.count += count;
         outcome.rows.extend(rows);
-        // What was looked up, or drawn for it, the commit does not find to exist; any other says
-        // which row it is.
+        // The commit cannot report a checked or generated key as a duplicate, and any other key can
+        // be decoded for the error.
         outcome.unproven.clear();
         piece = query.next(ctx).await?;
     }
     Ok(outcome)
 }
 
-/// The rows of a table with their keys, made of what the query yields.
+/// Builds full table rows and their keys from the rows of the source query.
 async fn new_rows(
     ctx: &mut ExecCtx<'_>,
     plan: &InsertPlan,
@@ -120,9 +122,8 @@ async fn new_rows(
     Ok(rows)
 }
 
-/// Inserts rows. `alone` says that they are all there is in the transaction, whose commit finds out
-/// about keys that exist; `seen` has the keys of the statement's rows before that must not come
-/// again.
+/// Inserts one batch of rows. With `autocommit`, the commit detects duplicate keys. `seen` has the
+/// keys of the statement's earlier rows, which must not repeat.
 async fn insert_input(
     ctx: &mut ExecCtx<'_>,
     plan: &InsertPlan,
@@ -136,12 +137,12 @@ async fn insert_input(
     // The commit checks only the keys that are written, not those in other partitions.
     let alone = alone && !table.is_implicitly_partitioned();
     let look = !alone && !drawn;
-    // Rows that the commit may find to exist, and only by it.
+    // The rows for which only the commit can detect a duplicate key.
     let mut unproven = Vec::new();
     let mut proven = Vec::new();
     match &plan.conflict {
         Conflict::Fail => unproven = insert_new(ctx, table, rows, look).await?,
-        // Should the number ever name a row that exists, that row must stay.
+        // If a generated key ever collides, the existing row must not be overwritten.
         Conflict::Upsert { .. } if drawn => unproven = insert_new(ctx, table, rows, look).await?,
         Conflict::Upsert { .. } => proven = upsert(ctx, plan, rows, seen).await?,
         Conflict::DoNothing | Conflict::DoUpdate { .. } => {
@@ -155,7 +156,7 @@ async fn insert_input(
     Ok(WriteOutcome { count, rows, unproven })
 }
 
-/// Whether a column of the key gets a number that was just drawn, and names no row that exists.
+/// Whether a key column gets a freshly generated unique value, so that the key cannot exist yet.
 fn drawn_key(plan: &InsertPlan) -> bool {
     let drawn = |column: usize| {
         let default = plan.table.columns.get(column).and_then(|c| c.default.as_deref());
@@ -185,8 +186,8 @@ async fn insert_new(
     Ok(rows)
 }
 
-/// Looks up the first of `rows`, as many as one request should find, and locks their keys. Returns
-/// how many those are, and the rows that exist with their stored keys, by identity.
+/// Looks up and locks the keys of as many leading `rows` as fit in one request. Returns that
+/// number, and the existing rows with their stored keys, indexed by [`identity`].
 async fn existing(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
@@ -261,12 +262,12 @@ async fn upsert(
     Ok(out)
 }
 
-/// What ON CONFLICT wrote.
+/// The rows that an INSERT ... ON CONFLICT wrote.
 #[derive(Default)]
 struct Resolved {
     /// All rows.
     rows: Vec<Row>,
-    /// Those of them that were moved to a new key.
+    /// The rows whose key an update changed.
     moved: Vec<Row>,
 }
 
@@ -313,7 +314,7 @@ async fn insert_or_update(
     Ok(out)
 }
 
-/// Writes the new values of a row that exists.
+/// Writes the new values of an existing row.
 async fn change(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,

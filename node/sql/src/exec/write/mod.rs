@@ -1,16 +1,17 @@
-//! Statements that write: rows become writes in the buffer of their transaction.
+//! INSERT, UPSERT, UPDATE and DELETE, which turn rows into writes in the transaction's buffer.
 //!
-//! Whether a new key exists already is found out by a read that locks it, also if it is absent, and
-//! the statement fails at once. Three cases save the read: a statement that is alone in its
-//! transaction, since the commit that follows says the same; many rows of a transaction that has
-//! intents already, which are sent at once; and a key with a number that was just drawn for it. The
-//! write itself always says that the key must be absent. The first two cases do not apply to
-//! implicitly partitioned tables, see `unique`.
+//! A new key is checked by a locking read that also locks an absent key, so a duplicate fails the
+//! statement at once. The write itself always requires the key to be absent, which lets three cases
+//! skip the read:
+//! - an autocommit statement, whose commit reports the duplicate;
+//! - a large insert in a transaction that already has intents, which is flushed at once;
+//! - a key with a freshly generated unique value.
 //!
-//! A key is made once for each row, and goes with it.
+//! The first two do not apply to implicitly partitioned tables; see `unique`.
 //!
-//! Where the query of a statement cannot meet what the statement writes, its rows are written as
-//! they come, and none is held. Else all rows are read first, in the statement's memory.
+//! Each row's key is encoded once and passed along with the row. If a statement's query cannot see
+//! the statement's own writes, rows are written as they are read. Otherwise all rows are first
+//! buffered in the statement's memory.
 
 mod change;
 mod insert;
@@ -37,19 +38,19 @@ use crate::expr::Expr;
 use crate::kv::Batch;
 use crate::plan::RowLock;
 
-/// What a statement that writes did.
+/// The result of a writing statement.
 #[derive(Default)]
 pub(crate) struct WriteOutcome {
     /// Rows written.
     pub(crate) count: usize,
     /// Rows of RETURNING.
     pub(crate) rows: Vec<Row>,
-    /// Rows whose keys must be new and were not looked up: for the error of one that exists.
+    /// Inserted rows whose keys were not checked, kept for the duplicate key error.
     pub(crate) unproven: Vec<Row>,
 }
 
-/// Commits the transaction of a statement that is alone in it. `unproven` are rows of the table
-/// that must be new.
+/// Commits the transaction of an autocommit statement. `unchecked` are the rows of `table` for
+/// which the commit may report a duplicate key.
 pub(crate) async fn commit_alone(
     ctx: &mut ExecCtx<'_>,
     table: Option<&TableDesc>,
@@ -61,19 +62,19 @@ pub(crate) async fn commit_alone(
     }
 }
 
-/// The error of a key that must be new and exists.
+/// Returns the error for an inserted key that turned out to exist.
 fn exists(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: &Key) -> SqlError {
     if let Some(row) = rows.iter().find(|row| encode_row_key(table, row) == *key) {
         return duplicate(ctx, table, row);
     }
     match decode_row_key(table, key) {
         Ok(row) if ctx.unseen => duplicate(ctx, table, &row),
-        // It was absent when it was locked.
+        // The key was absent when it was locked, so this is a conflict with another transaction.
         _ => SqlError::retry(Retry::Conflict, crdb_kv::RetryCause::Serializable.to_string()),
     }
 }
 
-/// Writes rows under their keys, which must be new; with `look` it looks whether they are.
+/// Inserts rows. If `check_absent` is set, first checks that their keys do not exist.
 async fn insert_rows(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
@@ -81,8 +82,8 @@ async fn insert_rows(
     rows: &[Row],
     look: bool,
 ) -> Result<()> {
-    // What a transaction reads, its commit has to read again, with the intents that lie there by
-    // then.
+    // A large transaction flushes instead of reading, because its commit would have to revalidate
+    // the reads among its own intents.
     let sends = look
         && rows.len() >= ctx.limits.sent_unread_rows
         && !table.is_implicitly_partitioned()
@@ -102,8 +103,8 @@ async fn insert_rows(
     Ok(())
 }
 
-/// Reads keys and locks them, those that are absent too. `None` if their rows are too large: then
-/// the next look-up takes fewer.
+/// Reads and locks keys, including absent ones. Returns `None` if the rows exceed the budget; the
+/// caller then retries with fewer keys.
 async fn lock_keys(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
@@ -131,7 +132,7 @@ async fn lock_keys(
     Ok(Some(values))
 }
 
-/// The error of a key that exists.
+/// Returns the unique violation error for a row.
 fn duplicate(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> SqlError {
     SqlError::new(
         SqlState::UNIQUE_VIOLATION,
@@ -143,7 +144,7 @@ fn duplicate(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> SqlError {
 }
 
 impl ExecCtx<'_> {
-    /// The key of a row to be written.
+    /// Encodes the key of a row to be written, and checks that a partition accepts the row.
     fn row_key(&self, table: &TableDesc, row: &[Datum]) -> Result<Key> {
         if !table.accepts(row) {
             let message = format!("no partition of relation \"{}\" found for row", table.name);
@@ -157,12 +158,13 @@ impl ExecCtx<'_> {
     }
 }
 
-/// Keys that a statement must not meet again.
+/// The keys that a statement has already written, to detect a row that is affected twice.
 #[derive(Default)]
 struct Seen(HashSet<Key>);
 
 impl Seen {
-    /// Whether it is met for the first time. They are held to the end of the statement.
+    /// Adds a key and returns whether it is new. Its memory stays reserved until the statement
+    /// ends.
     fn first_time(&mut self, ctx: &mut ExecCtx<'_>, key: &Key) -> Result<bool> {
         let first = self.0.insert(key.clone());
         if first {
@@ -193,7 +195,7 @@ fn check_not_null(ctx: &ExecCtx<'_>, table: &TableDesc, row: &[Datum]) -> Result
     Ok(())
 }
 
-/// A row with new values for some columns.
+/// Returns a copy of `old` with the assignments of a SET clause applied.
 fn assigned(
     ctx: &ExecCtx<'_>,
     table: &TableDesc,

@@ -29,15 +29,15 @@ use crate::catalog::TableDesc;
 use crate::encoding::encode_declared_key;
 use crate::exec::{ExecCtx, Lookups};
 
-/// Bytes that two rows share exactly if their declared keys are equal. `key` is the row's stored
-/// key.
+/// Returns bytes that are equal for two rows exactly if their declared keys are. `key` is the row's
+/// stored key.
 pub(super) fn identity(table: &TableDesc, key: &Key, row: &[Datum]) -> Key {
     if table.is_implicitly_partitioned() { encode_declared_key(table, row) } else { key.clone() }
 }
 
 /// Locks every key under which a row with one of the `identities` could be stored. Returns the key
-/// and value of the rows that exist, by identity; `None` if they are too large, and then the next
-/// look-up takes fewer.
+/// and value of each existing row, by identity. Returns `None` if the rows exceed the budget; the
+/// caller then retries with fewer.
 pub(super) async fn lock_rows(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
@@ -71,7 +71,7 @@ pub(super) async fn lock_rows(
     Ok(Some(found))
 }
 
-/// Fails if a row exists that has the declared key of one of `rows`, whose stored keys are `keys`.
+/// Fails if the declared key of any of `rows` already exists. `keys` are their stored keys.
 pub(super) async fn check_absent(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,

@@ -1,7 +1,7 @@
-//! The one place where a row becomes writes of keys.
+//! The translation of row changes into KV writes.
 //!
-//! Statements decide which rows change. Only [`RowWriter`] knows which keys that touches: today
-//! one key of the primary index.
+//! Statements decide which rows change. Only [`RowWriter`] knows which keys that touches: one key
+//! of the primary index per row.
 
 use crdb_keys::Key;
 use crdb_value::{Datum, Result};
@@ -26,7 +26,7 @@ impl RowWriter<'_> {
         ctx.txn.insert(key, value).await
     }
 
-    /// Writes a row over whatever has its key.
+    /// Writes a row, replacing any row with the same key.
     pub(super) async fn replace(
         &self,
         ctx: &mut ExecCtx<'_>,
