@@ -3,7 +3,7 @@
 //! The session evaluates their expressions when they run, and reports any other mistake then.
 
 use crdb_sqlfront::ast;
-use crdb_sqlfront::ast::{CancelIds, QueryBody, RangeNumbers, SetValue, Statement, ZoneAction};
+use crdb_sqlfront::ast::{CancelIds, QueryBody, RangeIds, SetValue, Statement, ZoneAction};
 use crdb_value::cast::CastContext;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 use crdb_zoneconfig::{Field, FieldKind};
@@ -38,8 +38,8 @@ impl Analyzer<'_> {
             Statement::Relocate(relocate) => {
                 self.value_params(relocate.from.iter().chain([&relocate.to]), SqlType::Int8)?;
                 match &relocate.ranges {
-                    RangeNumbers::One(range) => self.value_params([range], SqlType::Int8),
-                    RangeNumbers::Query(query) => self.query_params(query, &[SqlType::Int8]),
+                    RangeIds::One(range) => self.value_params([range], SqlType::Int8),
+                    RangeIds::Query(query) => self.query_params(query, &[SqlType::Int8]),
                 }
             }
             Statement::Cancel(cancel) => match &cancel.ids {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crdb_sqlfront::ast;
-use crdb_sqlfront::ast::{CancelIds, CancelWhat};
+use crdb_sqlfront::ast::{CancelIds, CancelKind};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
@@ -12,10 +12,10 @@ use crate::analyze::constant;
 use crate::context::Params;
 use crate::node::SqlNode;
 
-fn noun(what: CancelWhat) -> &'static str {
+fn noun(what: CancelKind) -> &'static str {
     match what {
-        CancelWhat::Query => "query",
-        CancelWhat::Session => "session",
+        CancelKind::Query => "query",
+        CancelKind::Session => "session",
     }
 }
 
@@ -28,7 +28,7 @@ impl Session {
         params: Params<'_>,
         cancel: &CancelFlag,
     ) -> Result<ExecResult> {
-        let what = statement.what;
+        let what = statement.kind;
         let ids = self.ids(statement, params, cancel).await?;
         let mut targets = Vec::with_capacity(ids.len());
         for text in ids {
@@ -41,8 +41,8 @@ impl Session {
                 .with_position(statement.pos.0)
             })?;
             targets.push(match what {
-                CancelWhat::Query => Target::Query(id),
-                CancelWhat::Session => Target::Session(id),
+                CancelKind::Query => Target::Query(id),
+                CancelKind::Session => Target::Session(id),
             });
         }
         targets.sort_by_key(|target| self.seat.is(*target));
@@ -56,8 +56,8 @@ impl Session {
             }
         }
         let tag = match what {
-            CancelWhat::Query => format!("CANCEL QUERIES {count}"),
-            CancelWhat::Session => format!("CANCEL SESSIONS {count}"),
+            CancelKind::Query => format!("CANCEL QUERIES {count}"),
+            CancelKind::Session => format!("CANCEL SESSIONS {count}"),
         };
         Ok(ExecResult { tag, ..ExecResult::default() })
     }
@@ -105,7 +105,7 @@ fn parse(id: &str) -> Option<u128> {
 /// Cancels one target. The inner error means that the id was not found.
 async fn cancel_one(
     node: &SqlNode,
-    what: CancelWhat,
+    what: CancelKind,
     target: Target,
 ) -> Result<std::result::Result<(), SqlError>> {
     let (Target::Query(id) | Target::Session(id)) = target;

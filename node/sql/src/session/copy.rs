@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use crdb_sqlfront::ast::{CopyWhat, Statement};
+use crdb_sqlfront::ast::{CopyTarget, Statement};
 use crdb_sqlfront::{Parsed, ast};
 use crdb_value::copy::{Format, Reader, write_header, write_row};
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
@@ -95,7 +95,7 @@ impl Session {
     pub async fn copy_in(&mut self, copy: &ast::Copy) -> Result<CopyIn> {
         let listed = self.listed_copy(copy);
         let format = Format::new(&copy.options)?;
-        let CopyWhat::Table(name, named) = &copy.what else {
+        let CopyTarget::Table(name, named) = &copy.target else {
             return Err(SqlError::syntax("COPY FROM STDIN takes a table"));
         };
         let statement = Statement::Copy(Box::new(copy.clone()));
@@ -236,10 +236,12 @@ impl Session {
     ) -> Result<CopyOut> {
         let listed = CopyListed(self.listed_copy(copy));
         let format = Format::new(&copy.options)?;
-        let text = match &copy.what {
-            CopyWhat::Query(query) => query.to_string(),
-            CopyWhat::Table(name, columns) if columns.is_empty() => format!("SELECT * FROM {name}"),
-            CopyWhat::Table(name, columns) => {
+        let text = match &copy.target {
+            CopyTarget::Query(query) => query.to_string(),
+            CopyTarget::Table(name, columns) if columns.is_empty() => {
+                format!("SELECT * FROM {name}")
+            }
+            CopyTarget::Table(name, columns) => {
                 let columns: Vec<String> = columns.iter().map(ToString::to_string).collect();
                 format!("SELECT {} FROM {name}", columns.join(", "))
             }

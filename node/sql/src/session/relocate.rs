@@ -38,8 +38,8 @@ impl Session {
             Some(from) => Some(self.store(from, params).await?),
         };
         let wanted: Vec<i64> = match &relocate.ranges {
-            ast::RangeNumbers::One(one) => vec![self.number(one, "the range", params).await?],
-            ast::RangeNumbers::Query(query) => {
+            ast::RangeIds::One(one) => vec![self.number(one, "the range", params).await?],
+            ast::RangeIds::Query(query) => {
                 let (_, rows) = self.rows_of(query, params, cancel).await?;
                 let number = |row: Row| match row.into_iter().next() {
                     Some(Datum::Int(number)) => Ok(number),

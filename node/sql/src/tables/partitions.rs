@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crdb_sqlfront::ast::RangesOf;
+use crdb_sqlfront::ast::RangesTarget;
 use crdb_value::names::quote_ident;
 use crdb_value::{Datum, Result, Row, SqlType as S};
 
@@ -29,7 +29,11 @@ pub(super) const REGION_COLUMNS: [(&str, S); 2] =
     [("region", S::Text), ("zones", S::Array(&S::Text))];
 
 /// The rows of SHOW PARTITIONS.
-pub(super) fn rows(info: &SessionInfo, catalog: &CatalogData, of: &RangesOf) -> Result<Vec<Row>> {
+pub(super) fn rows(
+    info: &SessionInfo,
+    catalog: &CatalogData,
+    of: &RangesTarget,
+) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for object in objects(info, catalog, of)? {
         let table = &object.table;

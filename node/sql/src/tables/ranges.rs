@@ -2,7 +2,7 @@
 
 use crdb_keys::{Key, Span, encoding, layout};
 use crdb_sqlfront::ast;
-use crdb_sqlfront::ast::{RangesOf, TableOrIndex};
+use crdb_sqlfront::ast::{RangesTarget, TableOrIndex};
 use crdb_value::{Datum, Json, Result, Row, SqlError, SqlState, SqlType as S, SqlType, TypeSpec};
 use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 
@@ -17,7 +17,7 @@ use crate::ranges::{RangeInfo, load, localities};
 
 /// The target and options of a SHOW RANGES statement.
 struct Request<'a> {
-    of: &'a RangesOf,
+    of: &'a RangesTarget,
     tables: bool,
     indexes: bool,
     details: bool,
@@ -27,7 +27,7 @@ struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    fn new(of: &'a RangesOf, options: &[String]) -> Result<Self> {
+    fn new(of: &'a RangesTarget, options: &[String]) -> Result<Self> {
         let has = |option: &str| options.iter().any(|given| given == option);
         let request = Self {
             of,
@@ -39,8 +39,10 @@ impl<'a> Request<'a> {
             explain: has("EXPLAIN"),
         };
         let refused = match of {
-            RangesOf::Table(of) if request.tables => Some(("TABLES", of.index.is_some())),
-            RangesOf::Table(of) if request.indexes && of.index.is_some() => Some(("INDEXES", true)),
+            RangesTarget::Table(of) if request.tables => Some(("TABLES", of.index.is_some())),
+            RangesTarget::Table(of) if request.indexes && of.index.is_some() => {
+                Some(("INDEXES", true))
+            }
             _ => None,
         };
         if let Some((option, index)) = refused {
@@ -59,16 +61,16 @@ impl<'a> Request<'a> {
 
     fn form(&self) -> Form {
         match self.of {
-            RangesOf::Table(of) if of.index.is_some() => Form::Index,
-            RangesOf::Table(_) if self.indexes => Form::TableIndexes,
-            RangesOf::Table(_) => Form::Table,
+            RangesTarget::Table(of) if of.index.is_some() => Form::Index,
+            RangesTarget::Table(_) if self.indexes => Form::TableIndexes,
+            RangesTarget::Table(_) => Form::Table,
             _ => Form::Whole,
         }
     }
 
     fn columns(&self) -> Vec<Col> {
-        let named = !matches!(self.of, RangesOf::Table(_));
-        let cluster = matches!(self.of, RangesOf::Cluster);
+        let named = !matches!(self.of, RangesTarget::Table(_));
+        let cluster = matches!(self.of, RangesTarget::Cluster);
         let blocks: [(bool, &[Col]); 13] = [
             (true, &[Col::StartKey, Col::EndKey]),
             (self.keys, &[Col::RawStartKey, Col::RawEndKey]),
@@ -116,7 +118,7 @@ fn headers(columns: &[Col]) -> Vec<Column> {
 }
 
 /// The columns of SHOW RANGES.
-pub(crate) fn ranges_columns(of: &RangesOf, options: &[String]) -> Result<Vec<Column>> {
+pub(crate) fn ranges_columns(of: &RangesTarget, options: &[String]) -> Result<Vec<Column>> {
     let request = Request::new(of, options)?;
     if request.explain {
         return Ok(vec![Column::new("query", SqlType::Text)]);
@@ -149,17 +151,17 @@ pub(crate) fn table_of(
 pub(crate) fn objects(
     info: &SessionInfo,
     catalog: &CatalogData,
-    of: &RangesOf,
+    of: &RangesTarget,
 ) -> Result<Vec<Object>> {
     let mut objects: Vec<Object> = match of {
-        RangesOf::Table(of) => vec![table_of(info, catalog, of)?],
-        RangesOf::Cluster => catalog
+        RangesTarget::Table(of) => vec![table_of(info, catalog, of)?],
+        RangesTarget::Cluster => catalog
             .databases()
             .flat_map(|d| catalog.tables(d.id).map(|table| Object::new(&d.name, table)))
             .collect(),
-        RangesOf::CurrentCatalog | RangesOf::Database(_) => {
+        RangesTarget::CurrentCatalog | RangesTarget::Database(_) => {
             let name = match of {
-                RangesOf::Database(name) => name.value.as_str(),
+                RangesTarget::Database(name) => name.value.as_str(),
                 _ => info.env.database.as_str(),
             };
             let database = catalog.database(name).ok_or_else(|| {
@@ -183,7 +185,7 @@ fn all_keys() -> Span {
 pub(crate) async fn ranges_rows(
     info: &SessionInfo,
     catalog: &CatalogData,
-    of: &RangesOf,
+    of: &RangesTarget,
     options: &[String],
 ) -> Result<Vec<Row>> {
     let request = Request::new(of, options)?;
@@ -192,14 +194,14 @@ pub(crate) async fn ranges_rows(
     let span_of = |o: &Object| if by_index { o.index_span.clone() } else { o.table_span.clone() };
     if request.explain {
         let spans = match of {
-            RangesOf::Cluster => vec![all_keys()],
+            RangesTarget::Cluster => vec![all_keys()],
             _ => objects.iter().map(span_of).collect(),
         };
         return Ok(vec![vec![Datum::text(equivalent_query(&spans, request.details))]]);
     }
     let zones = request.zone.then(|| catalog.zone_spans());
     let span = match (of, objects.first(), objects.last()) {
-        (RangesOf::Cluster, _, _) => all_keys(),
+        (RangesTarget::Cluster, _, _) => all_keys(),
         (_, Some(first), Some(last)) => Span::new(span_of(first).start, span_of(last).end),
         _ => return Ok(Vec::new()),
     };
@@ -216,7 +218,7 @@ pub(crate) async fn ranges_rows(
         let inside: Vec<&Object> =
             objects.iter().filter(|object| range.overlaps(&span_of(object))).collect();
         match (inside.as_slice(), of) {
-            ([], RangesOf::Cluster) => line(range, None),
+            ([], RangesTarget::Cluster) => line(range, None),
             ([], _) => {}
             ([first, ..], _) if !request.expands() => line(range, Some(first)),
             (all, _) => all.iter().for_each(|object| line(range, Some(object))),

@@ -86,7 +86,7 @@ pub(crate) fn show_columns(show: &ast::Show) -> Result<Vec<Column>> {
             vec![settings::column(name).map_err(|error| error.with_position(pos.0))?]
         }
         ast::Show::ClusterSettings { .. } => columns(&settings::COLUMNS),
-        ast::Show::Activity { what, .. } => activity::columns(*what),
+        ast::Show::Activity { kind, .. } => activity::columns(*kind),
         ast::Show::Zone { .. } | ast::Show::Zones => columns(&zones::COLUMNS),
         ast::Show::Partitions(_) | ast::Show::DatabasePartitions(_) => {
             columns(&partitions::COLUMNS)
@@ -125,14 +125,14 @@ pub(crate) async fn show_rows(
             let rows = super::ranges::range_of_row(info, &catalog, of, values, params).await;
             rows.map_err(|error| error.with_position(pos.0))
         }
-        ast::Show::Activity { what, local, all } => {
-            Ok(activity::rows(info, *what, *local, *all).await)
+        ast::Show::Activity { kind, local, all } => {
+            Ok(activity::rows(info, *kind, *local, *all).await)
         }
         ast::Show::Partitions(of) => {
-            partitions::rows(info, &catalog, &ast::RangesOf::Table(of.clone()))
+            partitions::rows(info, &catalog, &ast::RangesTarget::Table(of.clone()))
         }
         ast::Show::DatabasePartitions(name) => {
-            partitions::rows(info, &catalog, &ast::RangesOf::Database(name.clone()))
+            partitions::rows(info, &catalog, &ast::RangesTarget::Database(name.clone()))
         }
         ast::Show::Regions => partitions::region_rows(info).await,
         ast::Show::Locality => {

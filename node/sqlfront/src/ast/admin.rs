@@ -47,7 +47,7 @@ pub struct Relocate {
     /// The store that gets it, called as its node.
     pub to: Expr,
     /// The ranges' numbers.
-    pub ranges: RangeNumbers,
+    pub ranges: RangeIds,
     /// Where the statement starts.
     pub pos: Pos,
 }
@@ -65,7 +65,7 @@ pub struct Scatter {
 
 /// Ranges by number.
 #[derive(Clone, Debug)]
-pub enum RangeNumbers {
+pub enum RangeIds {
     /// One.
     One(Expr),
     /// Those in the first column of a query.
@@ -91,7 +91,7 @@ pub struct AddPrimaryKey {
 #[derive(Clone, Debug)]
 pub struct Cancel {
     /// What is cancelled.
-    pub what: CancelWhat,
+    pub kind: CancelKind,
     /// `IF EXISTS`.
     pub if_exists: bool,
     /// The ids.
@@ -103,7 +103,7 @@ pub struct Cancel {
 /// What a CANCEL cancels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant is the object of its name")]
-pub enum CancelWhat {
+pub enum CancelKind {
     Query,
     Session,
 }
@@ -121,7 +121,7 @@ pub enum CancelIds {
 #[derive(Clone, Debug)]
 pub struct Copy {
     /// What is copied.
-    pub what: CopyWhat,
+    pub target: CopyTarget,
     /// `FROM STDIN` (true) or `TO STDOUT`.
     pub from: bool,
     /// The options.
@@ -132,7 +132,7 @@ pub struct Copy {
 
 /// What a COPY copies.
 #[derive(Clone, Debug)]
-pub enum CopyWhat {
+pub enum CopyTarget {
     /// A table, or some columns of it; no columns for all.
     Table(ObjectName, Vec<Ident>),
     /// The rows of a query, or those that a write returns.
@@ -200,7 +200,7 @@ impl Display for UnsplitAt {
 impl Display for Relocate {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("ALTER RANGE ")?;
-        if let RangeNumbers::One(range) = &self.ranges {
+        if let RangeIds::One(range) = &self.ranges {
             write!(f, "{range} ")?;
         }
         match &self.from {
@@ -208,8 +208,8 @@ impl Display for Relocate {
             Some(from) => write!(f, "RELOCATE VOTERS FROM {from} TO {}", self.to)?,
         }
         match &self.ranges {
-            RangeNumbers::One(_) => Ok(()),
-            RangeNumbers::Query(query) => write!(f, " FOR {query}"),
+            RangeIds::One(_) => Ok(()),
+            RangeIds::Query(query) => write!(f, " FOR {query}"),
         }
     }
 }
@@ -242,11 +242,11 @@ impl Display for AddPrimaryKey {
 impl Display for Cancel {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let exists = if self.if_exists { "IF EXISTS " } else { "" };
-        match (self.what, &self.ids) {
-            (CancelWhat::Query, CancelIds::One(id)) => write!(f, "CANCEL QUERY {exists}{id}"),
-            (CancelWhat::Session, CancelIds::One(id)) => write!(f, "CANCEL SESSION {exists}{id}"),
-            (CancelWhat::Query, CancelIds::Query(ids)) => write!(f, "CANCEL QUERIES {exists}{ids}"),
-            (CancelWhat::Session, CancelIds::Query(ids)) => {
+        match (self.kind, &self.ids) {
+            (CancelKind::Query, CancelIds::One(id)) => write!(f, "CANCEL QUERY {exists}{id}"),
+            (CancelKind::Session, CancelIds::One(id)) => write!(f, "CANCEL SESSION {exists}{id}"),
+            (CancelKind::Query, CancelIds::Query(ids)) => write!(f, "CANCEL QUERIES {exists}{ids}"),
+            (CancelKind::Session, CancelIds::Query(ids)) => {
                 write!(f, "CANCEL SESSIONS {exists}{ids}")
             }
         }
@@ -260,8 +260,8 @@ fn quoted(text: &str) -> String {
 impl Display for Copy {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("COPY ")?;
-        match &self.what {
-            CopyWhat::Table(table, columns) => {
+        match &self.target {
+            CopyTarget::Table(table, columns) => {
                 table.fmt(f)?;
                 if !columns.is_empty() {
                     f.write_str(" (")?;
@@ -269,7 +269,7 @@ impl Display for Copy {
                     f.write_char(')')?;
                 }
             }
-            CopyWhat::Query(query) => write!(f, "({query})")?,
+            CopyTarget::Query(query) => write!(f, "({query})")?,
         }
         f.write_str(if self.from { " FROM STDIN" } else { " TO STDOUT" })?;
         let options = &self.options;

@@ -26,8 +26,8 @@ mod statement;
 mod zone;
 
 pub use admin::{
-    AddPrimaryKey, Cancel, CancelIds, CancelWhat, Copy, CopyFormat, CopyOptions, CopyWhat,
-    RangeNumbers, Relocate, Scatter, SplitAt, TableOrIndex, UnsplitAt,
+    AddPrimaryKey, Cancel, CancelIds, CancelKind, Copy, CopyFormat, CopyOptions, CopyTarget,
+    RangeIds, Relocate, Scatter, SplitAt, TableOrIndex, UnsplitAt,
 };
 pub use expr::{
     BinaryOp, CaseBranch, Expr, FunctionArgs, FunctionCall, IsTest, LikeKind, Literal, Quantified,
@@ -40,7 +40,7 @@ pub use query::{
     QueryBody, Select, SelectItem, SetOp, ShowSource, TableAlias, TableExpr, TableFunction,
     TableRef, Values, With,
 };
-pub use show::{Activity, RangesOf, Show};
+pub use show::{Activity, RangesTarget, Show};
 pub use statement::{
     Assignment, AssignmentTarget, BeginMode, ColumnDef, ConflictTarget, CreateDatabase,
     CreateTable, Delete, DiscardTarget, DropBehavior, DropDatabase, DropTable, Explain, ForeignKey,

@@ -69,7 +69,7 @@ pub enum Show {
     /// `SHOW RANGES ...` and `SHOW CLUSTER RANGES ...`.
     Ranges {
         /// Whose ranges.
-        of: RangesOf,
+        of: RangesTarget,
         /// The words after WITH: `DETAILS`, `TABLES`, `KEYS`, ...
         options: Vec<String>,
         /// Where the statement starts.
@@ -97,7 +97,7 @@ pub enum Show {
     /// `SHOW [ALL] [CLUSTER | LOCAL] SESSIONS | QUERIES | TRANSACTIONS`.
     Activity {
         /// What is listed.
-        what: Activity,
+        kind: Activity,
         /// `LOCAL`: of this node alone.
         local: bool,
         /// `ALL`: also what the database does for itself.
@@ -116,7 +116,7 @@ pub enum Show {
 
 /// Whose ranges a SHOW RANGES lists.
 #[derive(Clone, Debug)]
-pub enum RangesOf {
+pub enum RangesTarget {
     /// The cluster's.
     Cluster,
     /// The current database's.
@@ -157,10 +157,10 @@ impl Display for Show {
             Self::ClusterSettings { all: false } => f.write_str("CLUSTER SETTINGS"),
             Self::Ranges { of, options, .. } => {
                 match of {
-                    RangesOf::Cluster => f.write_str("CLUSTER RANGES")?,
-                    RangesOf::CurrentCatalog => f.write_str("RANGES")?,
-                    RangesOf::Database(name) => write!(f, "RANGES FROM DATABASE {name}")?,
-                    RangesOf::Table(of) => write!(f, "RANGES FROM {of}")?,
+                    RangesTarget::Cluster => f.write_str("CLUSTER RANGES")?,
+                    RangesTarget::CurrentCatalog => f.write_str("RANGES")?,
+                    RangesTarget::Database(name) => write!(f, "RANGES FROM DATABASE {name}")?,
+                    RangesTarget::Table(of) => write!(f, "RANGES FROM {of}")?,
                 }
                 if options.is_empty() { Ok(()) } else { write!(f, " WITH {}", options.join(", ")) }
             }
@@ -174,10 +174,10 @@ impl Display for Show {
             Self::Regions => f.write_str("REGIONS FROM CLUSTER"),
             Self::Locality => f.write_str("LOCALITY"),
             Self::Users => f.write_str("USERS"),
-            Self::Activity { what, local, all } => {
+            Self::Activity { kind, local, all } => {
                 f.write_str(if *all { "ALL " } else { "" })?;
                 f.write_str(if *local { "LOCAL " } else { "CLUSTER " })?;
-                f.write_str(match what {
+                f.write_str(match kind {
                     Activity::Sessions => "SESSIONS",
                     Activity::Queries => "QUERIES",
                     Activity::Transactions => "TRANSACTIONS",

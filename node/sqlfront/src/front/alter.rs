@@ -5,7 +5,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use super::cursor::Cursor;
 use super::{create, partition, prepass, unavailable, zone};
 use crate::ast::{
-    AddPrimaryKey, Cancel, CancelIds, CancelWhat, Expr, Pos, Query, RangeNumbers, Relocate,
+    AddPrimaryKey, Cancel, CancelIds, CancelKind, Expr, Pos, Query, RangeIds, Relocate,
     Repartition, Scatter, SplitAt, Statement, TableConstraint, TableOrIndex, UnsplitAt,
     Unsupported,
 };
@@ -175,10 +175,10 @@ fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     cursor.expect_word("TO")?;
     let to = cursor.expr()?;
     let ranges = match one {
-        Some(one) => RangeNumbers::One(one),
+        Some(one) => RangeIds::One(one),
         None => {
             cursor.expect_word("FOR")?;
-            RangeNumbers::Query(rows(cursor)?)
+            RangeIds::Query(rows(cursor)?)
         }
     };
     Ok(Statement::Relocate(Relocate { from, to, ranges, pos: start }))
@@ -187,11 +187,11 @@ fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
 /// CANCEL of queries and sessions.
 pub(super) fn cancel(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let start = cursor.pos();
-    let (what, many) = match cursor.peek_nth_word(1).as_deref() {
-        Some("QUERY") => (CancelWhat::Query, false),
-        Some("QUERIES") => (CancelWhat::Query, true),
-        Some("SESSION") => (CancelWhat::Session, false),
-        Some("SESSIONS") => (CancelWhat::Session, true),
+    let (kind, many) = match cursor.peek_nth_word(1).as_deref() {
+        Some("QUERY") => (CancelKind::Query, false),
+        Some("QUERIES") => (CancelKind::Query, true),
+        Some("SESSION") => (CancelKind::Session, false),
+        Some("SESSIONS") => (CancelKind::Session, true),
         _ => {
             cursor.skip_rest();
             return Err(ParseError::unsupported("CANCEL", start));
@@ -202,7 +202,7 @@ pub(super) fn cancel(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let if_exists = cursor.eat_words(&["IF", "EXISTS"]);
     let pos = cursor.pos();
     let ids = if many { CancelIds::Query(rows(cursor)?) } else { CancelIds::One(cursor.expr()?) };
-    Ok(Statement::Cancel(Cancel { what, if_exists, ids, pos }))
+    Ok(Statement::Cancel(Cancel { kind, if_exists, ids, pos }))
 }
 
 /// A query that is all that is left.

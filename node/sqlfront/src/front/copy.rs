@@ -3,7 +3,7 @@
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::cursor::Cursor;
-use crate::ast::{Copy, CopyFormat, CopyOptions, CopyWhat, Statement};
+use crate::ast::{Copy, CopyFormat, CopyOptions, CopyTarget, Statement};
 use crate::convert::Result;
 use crate::error::ParseError;
 
@@ -15,15 +15,15 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let binary = cursor.peek_word().as_deref() == Some("BINARY")
         && !matches!(cursor.peek_nth_word(1).as_deref(), None | Some("FROM" | "TO"))
         && cursor.eat_word("BINARY");
-    let what = if cursor.at_open_paren() {
-        CopyWhat::Query(query(cursor)?)
+    let target = if cursor.at_open_paren() {
+        CopyTarget::Query(query(cursor)?)
     } else {
         let table = cursor.object_name()?;
         let columns = if cursor.at_open_paren() { cursor.paren_idents()? } else { Vec::new() };
-        CopyWhat::Table(table, columns)
+        CopyTarget::Table(table, columns)
     };
     let from = cursor.eat_word("FROM");
-    if from && matches!(what, CopyWhat::Query(_)) {
+    if from && matches!(target, CopyTarget::Query(_)) {
         return cursor.syntax_here();
     }
     if !from {
@@ -54,7 +54,7 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     if cursor.peek_word().as_deref() == Some("WHERE") {
         return Err(ParseError::unsupported("COPY ... WHERE", cursor.pos()));
     }
-    Ok(Statement::Copy(Box::new(Copy { what, from, options, pos })))
+    Ok(Statement::Copy(Box::new(Copy { target, from, options, pos })))
 }
 
 /// The error for a file or program on the server's machine.

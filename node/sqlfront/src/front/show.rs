@@ -1,7 +1,7 @@
 //! SHOW.
 
 use super::cursor::Cursor;
-use crate::ast::{Activity, Pos, RangesOf, Show, Statement, TableOrIndex};
+use crate::ast::{Activity, Pos, RangesTarget, Show, Statement, TableOrIndex};
 use crate::convert::Result;
 use crate::error::ParseError;
 
@@ -153,7 +153,7 @@ fn cluster(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
     }
     if cursor.eat_word("RANGES") {
         let options = range_options(cursor)?;
-        return Ok(Show::Ranges { of: RangesOf::Cluster, options, pos });
+        return Ok(Show::Ranges { of: RangesTarget::Cluster, options, pos });
     }
     listed(cursor, false, false)
 }
@@ -168,14 +168,14 @@ fn activity(cursor: &mut Cursor<'_>, all: bool) -> Result<Show> {
 }
 
 fn listed(cursor: &mut Cursor<'_>, local: bool, all: bool) -> Result<Show> {
-    let what = match cursor.peek_word().as_deref() {
+    let kind = match cursor.peek_word().as_deref() {
         Some("SESSIONS") => Activity::Sessions,
         Some("QUERIES" | "STATEMENTS") => Activity::Queries,
         Some("TRANSACTIONS") => Activity::Transactions,
         _ => return cursor.syntax_here(),
     };
     cursor.next();
-    Ok(Show::Activity { what, local, all })
+    Ok(Show::Activity { kind, local, all })
 }
 
 /// `TABLE t`, `INDEX t@i` or `t`.
@@ -189,11 +189,11 @@ fn table_or_index(cursor: &mut Cursor<'_>) -> Result<TableOrIndex> {
 fn ranges(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
     cursor.expect_word("RANGES")?;
     let of = if !from(cursor) || cursor.eat_word("CURRENT_CATALOG") {
-        RangesOf::CurrentCatalog
+        RangesTarget::CurrentCatalog
     } else if cursor.eat_word("DATABASE") {
-        RangesOf::Database(cursor.ident()?)
+        RangesTarget::Database(cursor.ident()?)
     } else {
-        RangesOf::Table(table_or_index(cursor)?)
+        RangesTarget::Table(table_or_index(cursor)?)
     };
     let options = range_options(cursor)?;
     Ok(Show::Ranges { of, options, pos })
