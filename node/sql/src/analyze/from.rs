@@ -32,7 +32,7 @@ impl Analyzer<'_> {
     }
 
     fn table_expr(&mut self, e: &ast::TableExpr) -> Result<(Plan, Scope)> {
-        crdb_value::stack::deep(|| self.table_expr_inner(e))
+        crdb_value::stack::maybe_grow(|| self.table_expr_inner(e))
     }
 
     /// A member of FROM behind others, which it may read if it is LATERAL or a function.

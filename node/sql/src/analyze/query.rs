@@ -108,7 +108,7 @@ impl Analyzer<'_> {
 
     fn scoped_query(&mut self, query: &ast::Query) -> Result<Relation> {
         let scoped = self.with(query.with.as_ref())?;
-        let result = crdb_value::stack::deep(|| self.query_inner(query));
+        let result = crdb_value::stack::maybe_grow(|| self.query_inner(query));
         if scoped {
             self.ctes.pop();
         }
@@ -129,7 +129,7 @@ impl Analyzer<'_> {
     }
 
     pub(super) fn body(&mut self, body: &ast::QueryBody) -> Result<Relation> {
-        crdb_value::stack::deep(|| self.body_inner(body))
+        crdb_value::stack::maybe_grow(|| self.body_inner(body))
     }
 
     fn body_inner(&mut self, body: &ast::QueryBody) -> Result<Relation> {

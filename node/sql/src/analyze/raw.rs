@@ -113,7 +113,7 @@ impl Raw {
 
 /// The second stage of an expression. Fails for a part that its clause has not planned.
 pub(super) fn lower(raw: Raw) -> Result<Expr> {
-    let one = |raw: Box<Raw>| crdb_value::stack::deep(|| lower(*raw).map(Box::new));
+    let one = |raw: Box<Raw>| crdb_value::stack::maybe_grow(|| lower(*raw).map(Box::new));
     Ok(match raw {
         Raw::Const(value) => Expr::Const(value),
         Raw::Column(at) => Expr::Column(at),
@@ -158,7 +158,7 @@ pub(super) fn lower(raw: Raw) -> Result<Expr> {
 }
 
 pub(super) fn lower_all(list: Vec<Raw>) -> Result<Vec<Expr>> {
-    crdb_value::stack::deep(|| list.into_iter().map(lower).collect())
+    crdb_value::stack::maybe_grow(|| list.into_iter().map(lower).collect())
 }
 
 fn misplaced(part: &Unplanned) -> SqlError {

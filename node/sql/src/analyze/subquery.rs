@@ -235,7 +235,7 @@ impl Analyzer<'_> {
         if !e.has(|_| true) {
             return Ok(());
         }
-        crdb_value::stack::deep(|| self.detach_parts(e, width, when, items))
+        crdb_value::stack::maybe_grow(|| self.detach_parts(e, width, when, items))
     }
 
     fn detach_parts(

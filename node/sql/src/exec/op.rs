@@ -95,7 +95,7 @@ pub(crate) struct LimitOp<'p> {
 impl<'p> Op<'p> {
     /// Builds the operator tree for a plan.
     pub(crate) fn new(plan: &'p Plan) -> Self {
-        crdb_value::stack::deep(|| Self::ready(plan))
+        crdb_value::stack::maybe_grow(|| Self::ready(plan))
     }
 
     fn ready(plan: &'p Plan) -> Self {
@@ -170,7 +170,8 @@ impl<'p> Op<'p> {
         }
         .boxed();
         // Operators nest as deeply as queries do, so the stack may have to grow.
-        std::future::poll_fn(move |cx| crdb_value::stack::deep(|| pull.as_mut().poll(cx))).boxed()
+        std::future::poll_fn(move |cx| crdb_value::stack::maybe_grow(|| pull.as_mut().poll(cx)))
+            .boxed()
     }
 
     /// Passes down the number of rows that a LIMIT needs, before the first pull.

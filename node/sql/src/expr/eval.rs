@@ -184,7 +184,7 @@ impl Expr {
                 Some(SlotValue::Failed(error)) => return Err(error.clone()),
                 _ => return Err(missing("subquery result")),
             },
-            _ => Cow::Owned(crdb_value::stack::deep(|| self.compute(ctx, row))?),
+            _ => Cow::Owned(crdb_value::stack::maybe_grow(|| self.compute(ctx, row))?),
         })
     }
 

@@ -80,13 +80,13 @@ impl<U> Expr<U> {
             return true;
         }
         let mut found = false;
-        self.each_part(&mut |part| found = found || crdb_value::stack::deep(|| part.any(f)));
+        self.each_part(&mut |part| found = found || crdb_value::stack::maybe_grow(|| part.any(f)));
         found
     }
 
     /// Rewrites bottom-up, parts first.
     pub(crate) fn rewrite(&mut self, f: &mut dyn FnMut(&mut Self) -> Result<()>) -> Result<()> {
-        self.each_part_mut(&mut |part| crdb_value::stack::deep(|| part.rewrite(f)))?;
+        self.each_part_mut(&mut |part| crdb_value::stack::maybe_grow(|| part.rewrite(f)))?;
         f(self)
     }
 
@@ -98,7 +98,7 @@ impl<U> Expr<U> {
         if f(self)? {
             return Ok(());
         }
-        self.each_part_mut(&mut |part| crdb_value::stack::deep(|| part.rewrite_down(f)))
+        self.each_part_mut(&mut |part| crdb_value::stack::maybe_grow(|| part.rewrite_down(f)))
     }
 
     /// The columns of the input row that are read.
@@ -106,7 +106,7 @@ impl<U> Expr<U> {
         if let Self::Column(i) = self {
             out.push(*i);
         }
-        self.each_part(&mut |part| crdb_value::stack::deep(|| part.columns(out)));
+        self.each_part(&mut |part| crdb_value::stack::maybe_grow(|| part.columns(out)));
     }
 
     /// Moves all columns by an offset.

@@ -7,7 +7,7 @@ use crdb_keys::Timestamp;
 use crdb_value::cast::{from_local, to_local};
 use crdb_value::civil::{Civil, DAY, HOUR, MINUTE, SECOND};
 use crdb_value::datetime::{
-    DATE_INFINITY, DATE_NEG_INFINITY, Reading, TS_INFINITY, TS_NEG_INFINITY,
+    DATE_INFINITY, DATE_NEG_INFINITY, DateTimeContext, TS_INFINITY, TS_NEG_INFINITY,
 };
 use crdb_value::{
     Datum, Decimal, FormatSettings, Interval, Result, SqlError, SqlState, SqlType as S, civil,
@@ -291,7 +291,7 @@ fn wall_now(ctx: &EvalCtx<'_>) -> i64 {
 
 fn make_date(args: &[Datum]) -> Result<Datum> {
     let text = format!("{:04}-{:02}-{:02}", int_at(args, 0), int_at(args, 1), int_at(args, 2));
-    Ok(Datum::Date(datetime::parse_date(&text, &Reading::default())?))
+    Ok(Datum::Date(datetime::parse_date(&text, &DateTimeContext::default())?))
 }
 
 #[expect(clippy::cast_possible_truncation, reason = "the range was checked")]

@@ -112,7 +112,7 @@ impl Scan {
 impl Plan {
     /// The order in which the rows come.
     pub(crate) fn order(&self) -> Order {
-        crdb_value::stack::deep(|| self.known_order())
+        crdb_value::stack::maybe_grow(|| self.known_order())
     }
 
     fn known_order(&self) -> Order {

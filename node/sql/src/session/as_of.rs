@@ -6,7 +6,7 @@
 use crdb_keys::{Timestamp, nanos};
 use crdb_kv::AsOf;
 use crdb_sqlfront::ast::{Expr, FunctionArgs, Literal, Statement};
-use crdb_value::datetime::{Reading, parse_timestamp};
+use crdb_value::datetime::{DateTimeContext, parse_timestamp};
 use crdb_value::{Datum, Interval, Result, SqlError, SqlState};
 
 use super::Session;
@@ -125,8 +125,11 @@ impl Session {
 
     fn text(&self, text: &str, now: Timestamp, ago: bool) -> Result<Timestamp> {
         let format = &self.info.env.format;
-        let reading = Reading { utc_now: self.info.env.statement_micros, ..format.reading() };
-        if let Ok(micros) = parse_timestamp(text, Some(&format.zone), &reading) {
+        let context = DateTimeContext {
+            utc_now: self.info.env.statement_micros,
+            ..format.datetime_context()
+        };
+        if let Ok(micros) = parse_timestamp(text, Some(&format.zone), &context) {
             return micros_at(micros);
         }
         if text.trim().parse::<u64>().is_ok() || text.contains('.') && hlc(text).is_ok() {

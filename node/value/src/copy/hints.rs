@@ -1,6 +1,6 @@
 //! Hints for the usual ways in which a file differs from the options and columns of its COPY.
 
-use super::lines::{MIXED_LINE_ENDS, Record};
+use super::lines::{MIXED_LINE_ENDS, RawRecord};
 use super::{Field, Format};
 use crate::names::quote_ident;
 use crate::types::SqlType;
@@ -11,7 +11,7 @@ const DELIMITERS: [(u8, &str); 4] =
 
 /// The hint for record number `line`, which did not fit `columns`.
 pub(super) fn for_record(
-    record: &Record<'_>,
+    record: &RawRecord<'_>,
     line: u64,
     format: &Format,
     columns: &[(String, SqlType)],

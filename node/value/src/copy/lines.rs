@@ -5,20 +5,20 @@
 
 use crdb_text::{Decoder, EncodingError};
 
-use super::bad;
+use super::bad_format;
 use super::options::{Format, Quoting};
 use crate::error::{Result, SqlError, SqlState};
 
 /// The part of a stream that was not read yet.
 #[derive(Debug)]
-pub(super) struct Lines {
+pub(super) struct RecordSplitter {
     decoder: Decoder,
     buffer: Vec<u8>,
     /// Where the next record starts.
     start: usize,
     /// Up to where its end was looked for.
-    seen: usize,
-    state: State,
+    scanned: usize,
+    state: ScanState,
     csv: Option<Quoting>,
     /// Unknown until the first record has ended.
     line_end: Option<LineEnd>,
@@ -36,7 +36,7 @@ enum LineEnd {
 
 /// The state of the search for the end of one record.
 #[derive(Clone, Copy, Debug, Default)]
-struct State {
+struct ScanState {
     /// Behind a backslash (TEXT), or an escape within quotes (CSV).
     escaped: bool,
     quoted: bool,
@@ -44,20 +44,20 @@ struct State {
 }
 
 /// One record without its line end.
-pub(super) struct Record<'a> {
+pub(super) struct RawRecord<'a> {
     pub(super) text: &'a str,
     /// Whether it holds a CR that is neither quoted nor escaped.
     pub(super) has_bare_cr: bool,
 }
 
-impl Lines {
+impl RecordSplitter {
     pub(super) fn new(format: &Format, record_bytes: usize) -> Self {
         Self {
             decoder: Decoder::default(),
             buffer: Vec::new(),
             start: 0,
-            seen: 0,
-            state: State::default(),
+            scanned: 0,
+            state: ScanState::default(),
             csv: format.csv,
             line_end: None,
             record_bytes,
@@ -68,7 +68,7 @@ impl Lines {
     /// Adds a piece. All records that are there should have been taken before.
     pub(super) fn push(&mut self, piece: &[u8]) -> Result<()> {
         self.buffer.drain(..self.start);
-        self.seen -= self.start;
+        self.scanned -= self.start;
         self.start = 0;
         let most = self.record_bytes;
         if self.buffer.len() > most {
@@ -87,37 +87,37 @@ impl Lines {
     }
 
     /// The next whole record. The last one needs no line end.
-    pub(super) fn next(&mut self) -> Result<Option<Record<'_>>> {
+    pub(super) fn next(&mut self) -> Result<Option<RawRecord<'_>>> {
         let end = match self.find_end()? {
             Some(end) => end,
             None if self.ended && self.start < self.buffer.len() => self.buffer.len(),
             None => return Ok(None),
         };
-        let start = std::mem::replace(&mut self.start, self.seen);
-        let State { has_bare_cr, .. } = std::mem::take(&mut self.state);
+        let start = std::mem::replace(&mut self.start, self.scanned);
+        let ScanState { has_bare_cr, .. } = std::mem::take(&mut self.state);
         let text = self.decoder.validate(self.buffer.get(start..end).unwrap_or_default());
-        Ok(Some(Record { text: text.map_err(encoding)?, has_bare_cr }))
+        Ok(Some(RawRecord { text: text.map_err(encoding)?, has_bare_cr }))
     }
 
-    /// Advances `seen` past the next line end and returns the offset of that line end.
+    /// Advances `scanned` past the next line end and returns the offset of that line end.
     fn find_end(&mut self) -> Result<Option<usize>> {
-        while let Some(&byte) = self.buffer.get(self.seen) {
-            let at = self.seen;
-            self.seen += 1;
+        while let Some(&byte) = self.buffer.get(self.scanned) {
+            let at = self.scanned;
+            self.scanned += 1;
             if !self.state.is_line_break(byte, self.csv) {
                 continue;
             }
-            let line_end = match (byte, self.buffer.get(self.seen), self.line_end) {
+            let line_end = match (byte, self.buffer.get(self.scanned), self.line_end) {
                 (b'\n', _, Some(LineEnd::Cr)) => return Err(self.unexpected_lf(at)),
                 (b'\n', _, _) => LineEnd::Lf,
                 (_, _, Some(LineEnd::Cr)) => LineEnd::Cr,
                 (_, Some(b'\n'), _) => {
-                    self.seen += 1;
+                    self.scanned += 1;
                     LineEnd::Lf
                 }
                 // The next piece may begin with the LF of a CRLF.
                 (_, None, _) if !self.ended => {
-                    self.seen = at;
+                    self.scanned = at;
                     return Ok(None);
                 }
                 (_, None, _) | (_, _, None) => LineEnd::Cr,
@@ -141,7 +141,7 @@ impl Lines {
     }
 }
 
-impl State {
+impl ScanState {
     /// Takes in a byte; true for a CR or LF that is neither quoted nor escaped.
     fn is_line_break(&mut self, byte: u8, csv: Option<Quoting>) -> bool {
         if std::mem::take(&mut self.escaped) {
@@ -174,10 +174,10 @@ const OPEN_QUOTE: &str = "A quote on this line is not closed. Put a value that c
 
 /// The error for a line end that differs from the first one.
 pub(super) fn mixed_line_ends(found: &str) -> SqlError {
-    bad(format!("literal {found} found in data")).with_hint(MIXED_LINE_ENDS)
+    bad_format(format!("literal {found} found in data")).with_hint(MIXED_LINE_ENDS)
 }
 
 /// The error of a quote that is not closed.
 pub(super) fn unterminated() -> SqlError {
-    bad("unterminated CSV quoted field").with_hint(OPEN_QUOTE)
+    bad_format("unterminated CSV quoted field").with_hint(OPEN_QUOTE)
 }

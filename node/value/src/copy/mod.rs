@@ -20,7 +20,7 @@ mod options;
 mod tests;
 mod text;
 
-use lines::Lines;
+use lines::RecordSplitter;
 pub use options::Format;
 
 use crate::datum::{Datum, FormatSettings};
@@ -31,7 +31,7 @@ use crate::types::SqlType;
 type Field = Option<String>;
 
 /// The error of data that is not as the format says.
-fn bad(message: impl Into<String>) -> SqlError {
+fn bad_format(message: impl Into<String>) -> SqlError {
     SqlError::new(SqlState("22P04"), message)
 }
 
@@ -41,7 +41,7 @@ pub struct Reader {
     format: Format,
     table: String,
     columns: Vec<(String, SqlType)>,
-    lines: Lines,
+    lines: RecordSplitter,
     /// Number of the record read last, from 1; a header counts.
     line: u64,
     /// `\.` was read: the rest is ignored.
@@ -57,7 +57,7 @@ impl Reader {
         columns: Vec<(String, SqlType)>,
         record_bytes: usize,
     ) -> Self {
-        let lines = Lines::new(&format, record_bytes);
+        let lines = RecordSplitter::new(&format, record_bytes);
         Self {
             format,
             table: table.to_owned(),
@@ -155,11 +155,11 @@ fn values(
 ) -> Result<()> {
     let counts = || format!("Fields in the line: {}. Columns: {}.", fields.len(), columns.len());
     if fields.len() > columns.len() {
-        let error = bad("extra data after last expected column");
+        let error = bad_format("extra data after last expected column");
         return Err(error.with_detail(counts()).with_context(here()));
     }
     if let Some((missing, _)) = columns.get(fields.len()) {
-        let error = bad(format!("missing data for column \"{missing}\""));
+        let error = bad_format(format!("missing data for column \"{missing}\""));
         return Err(error.with_detail(counts()).with_context(here()));
     }
     for (field, (name, ty)) in fields.into_iter().zip(columns) {

@@ -1,7 +1,7 @@
 //! The TEXT format: fields behind a delimiter, escapes behind backslashes.
 
 use super::options::Format;
-use super::{Field, bad};
+use super::{Field, bad_format};
 use crate::error::{Result, SqlError, SqlState};
 
 /// The fields of a record.
@@ -63,7 +63,7 @@ fn unescape(field: &str) -> Result<String> {
         }
     }
     if out.contains(&0) {
-        return Err(bad("a field contains the byte 0x00"));
+        return Err(bad_format("a field contains the byte 0x00"));
     }
     String::from_utf8(out).map_err(|_| {
         SqlError::new(

@@ -21,7 +21,7 @@ pub const TS_NEG_INFINITY: i64 = i64::MIN;
 
 /// What the text of a date or time means beside what it says.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Reading {
+pub struct DateTimeContext {
     /// Which part of `1/2/2003` is the month.
     pub order: DateOrder,
     /// What `now` means, in microseconds since 1970-01-01 UTC.
@@ -135,7 +135,7 @@ fn out_of_range(text: &str) -> SqlError {
 
 /// What the words of a date and time say.
 #[derive(Default)]
-struct Parsed {
+struct DateTimeFields {
     /// Year as it is written, month and day.
     date: Option<(i64, u32, u32)>,
     bc: bool,
@@ -231,8 +231,8 @@ fn split_clock_zone(text: &str) -> (&str, &str) {
     text.split_at_checked(at).unwrap_or((text, ""))
 }
 
-fn parse_words(text: &str, order: DateOrder) -> Option<Parsed> {
-    let mut parsed = Parsed::default();
+fn parse_words(text: &str, order: DateOrder) -> Option<DateTimeFields> {
+    let mut parsed = DateTimeFields::default();
     let mut words: Vec<String> = Vec::new();
     for word in text.split([' ', '\t', ',']).filter(|w| !w.is_empty()) {
         // `2024-01-02T03:04:05Z` is two words.
@@ -303,8 +303,8 @@ fn checked_days(text: &str, (written, month, day): (i64, u32, u32), bc: bool) ->
 }
 
 /// Reads a DATE as days since 1970-01-01.
-pub fn parse_date(text: &str, reading: &Reading) -> Result<i32> {
-    let today = i32::try_from(reading.local_now.div_euclid(DAY)).unwrap_or(0);
+pub fn parse_date(text: &str, context: &DateTimeContext) -> Result<i32> {
+    let today = i32::try_from(context.local_now.div_euclid(DAY)).unwrap_or(0);
     match text.trim().to_ascii_lowercase().as_str() {
         "infinity" => return Ok(DATE_INFINITY),
         "-infinity" => return Ok(DATE_NEG_INFINITY),
@@ -314,7 +314,7 @@ pub fn parse_date(text: &str, reading: &Reading) -> Result<i32> {
         "yesterday" => return Ok(today - 1),
         _ => {}
     }
-    let parsed = parse_words(text.trim(), reading.order).ok_or_else(|| invalid("date", text))?;
+    let parsed = parse_words(text.trim(), context.order).ok_or_else(|| invalid("date", text))?;
     let date = parsed.date.ok_or_else(|| invalid("date", text))?;
     let days = checked_days(text, date, parsed.bc)?;
     i32::try_from(days)
@@ -324,20 +324,24 @@ pub fn parse_date(text: &str, reading: &Reading) -> Result<i32> {
 }
 
 /// Reads a TIME as microseconds since midnight.
-pub(crate) fn parse_time(text: &str, reading: &Reading) -> Result<i64> {
+pub(crate) fn parse_time(text: &str, context: &DateTimeContext) -> Result<i64> {
     match text.trim().to_ascii_lowercase().as_str() {
-        "now" => return Ok(reading.local_now.rem_euclid(DAY)),
+        "now" => return Ok(context.local_now.rem_euclid(DAY)),
         "allballs" => return Ok(0),
         _ => {}
     }
-    let parsed = parse_words(text.trim(), reading.order);
+    let parsed = parse_words(text.trim(), context.order);
     parsed.and_then(|p| p.micros).ok_or_else(|| invalid("time", text))
 }
 
 /// Reads a TIMESTAMP (zone ignored) or TIMESTAMPTZ (zone applied, the session's if none is given)
 /// as microseconds since 1970-01-01.
-pub fn parse_timestamp(text: &str, zone: Option<&TimeZone>, reading: &Reading) -> Result<i64> {
-    let Reading { order, utc_now, local_now } = *reading;
+pub fn parse_timestamp(
+    text: &str,
+    zone: Option<&TimeZone>,
+    context: &DateTimeContext,
+) -> Result<i64> {
+    let DateTimeContext { order, utc_now, local_now } = *context;
     let ty = if zone.is_some() { "timestamp with time zone" } else { "timestamp" };
     let midnight = local_now.div_euclid(DAY) * DAY;
     let local = match text.trim().to_ascii_lowercase().as_str() {

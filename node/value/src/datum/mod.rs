@@ -27,7 +27,7 @@ pub use record::{Fields, Record};
 pub(crate) use text::format_float;
 pub use text::{parse_bool, push_hex};
 
-use self::datetime::Reading;
+use self::datetime::DateTimeContext;
 use crate::types::SqlType;
 
 /// A row of values.
@@ -145,8 +145,12 @@ impl Default for FormatSettings {
 
 impl FormatSettings {
     /// What the texts of dates and times mean.
-    pub fn reading(&self) -> Reading {
-        Reading { order: self.date_order, utc_now: self.now_micros, local_now: self.local_now() }
+    pub fn datetime_context(&self) -> DateTimeContext {
+        DateTimeContext {
+            order: self.date_order,
+            utc_now: self.now_micros,
+            local_now: self.local_now(),
+        }
     }
 
     /// The local time of `now_micros`, as microseconds since 1970-01-01.

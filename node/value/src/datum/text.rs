@@ -95,14 +95,20 @@ impl Datum {
             SqlType::Float4 | SqlType::Float8 => Self::Float(parse_float(ty, text)?),
             SqlType::Numeric => Self::decimal(Decimal::parse(text)?),
             SqlType::Bytea => Self::Bytes(Arc::from(parse_bytea(text)?)),
-            SqlType::Date => Self::Date(datetime::parse_date(text, &settings.reading())?),
-            SqlType::Time => Self::Time(datetime::parse_time(text, &settings.reading())?),
-            SqlType::Timestamp => {
-                Self::Timestamp(datetime::parse_timestamp(text, None, &settings.reading())?)
-            }
+            SqlType::Date => Self::Date(datetime::parse_date(text, &settings.datetime_context())?),
+            SqlType::Time => Self::Time(datetime::parse_time(text, &settings.datetime_context())?),
+            SqlType::Timestamp => Self::Timestamp(datetime::parse_timestamp(
+                text,
+                None,
+                &settings.datetime_context(),
+            )?),
             SqlType::TimestampTz => {
                 let zone = Some(&settings.zone);
-                Self::TimestampTz(datetime::parse_timestamp(text, zone, &settings.reading())?)
+                Self::TimestampTz(datetime::parse_timestamp(
+                    text,
+                    zone,
+                    &settings.datetime_context(),
+                )?)
             }
             SqlType::Interval => Self::Interval(Interval::parse(text)?),
             SqlType::Uuid => Self::Uuid(
