@@ -7,10 +7,10 @@ use crdb_value::{Datum, Result, SqlError, SqlState, SqlType, TypeSpec};
 use super::raw::{Aggregate, Raw, Typed, Unplanned};
 use super::types::common_type;
 use super::{Analyzer, Place, Scope};
-use crate::expr::{FuncRef, sets_refused};
+use crate::expr::{FuncRef, srf_not_allowed};
 use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};
-use crate::plan::{LockWait, WaitingFn};
+use crate::plan::{BlockingFn, LockWait};
 
 /// Functions that only window clauses give a meaning.
 const WINDOW_ONLY: &[&str] = &[
@@ -79,9 +79,9 @@ impl Analyzer<'_> {
     /// Fails where rows have no place.
     fn check_sets(&self, place: Place) -> Result<()> {
         match place {
-            _ if self.in_aggregate => Err(sets_refused("aggregate functions")),
+            _ if self.in_aggregate => Err(srf_not_allowed("aggregate functions")),
             Place::Grouped("SELECT" | "ORDER BY") | Place::Plain("GROUP BY") => Ok(()),
-            Place::Grouped(clause) | Place::Plain(clause) => Err(sets_refused(clause)),
+            Place::Grouped(clause) | Place::Plain(clause) => Err(srf_not_allowed(clause)),
         }
     }
 
@@ -119,9 +119,9 @@ impl Analyzer<'_> {
             _ => {}
         }
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
-        if let Some((function, takes, result)) = waiting_function(name, args.len()) {
+        if let Some((function, takes, result)) = blocking_function(name, args.len()) {
             self.volatile = true;
-            self.locks |= matches!(function, WaitingFn::AdvisoryLock(_));
+            self.locks |= matches!(function, BlockingFn::AdvisoryLock(_));
             let args = args
                 .into_iter()
                 .map(|arg| self.coerce_implicit(arg, takes))
@@ -143,7 +143,7 @@ impl Analyzer<'_> {
             return Err(SqlError::syntax(format!("{name} needs an argument")));
         }
         if args.iter().any(|arg| arg.expr.yields_rows()) {
-            return Err(sets_refused("COALESCE"));
+            return Err(srf_not_allowed("COALESCE"));
         }
         let types: Vec<SqlType> = args.iter().map(Typed::ty).collect();
         let ty = common_type("COALESCE", &types)?;
@@ -326,17 +326,17 @@ fn moved_out(mut e: Raw, levels: usize) -> Result<Raw> {
 }
 
 /// The function that waits, the type of all its arguments, and that of its result.
-fn waiting_function(name: &str, arguments: usize) -> Option<(WaitingFn, SqlType, SqlType)> {
+fn blocking_function(name: &str, arguments: usize) -> Option<(BlockingFn, SqlType, SqlType)> {
     use SqlType::{Bool, Float8, Int8, Regclass, Void};
     Some(match (name, arguments) {
-        ("pg_sleep", 1) => (WaitingFn::Sleep, Float8, Void),
+        ("pg_sleep", 1) => (BlockingFn::Sleep, Float8, Void),
         ("pg_table_size" | "pg_relation_size" | "pg_total_relation_size", 1) => {
-            (WaitingFn::TableSize, Regclass, Int8)
+            (BlockingFn::TableSize, Regclass, Int8)
         }
-        ("pg_database_size", 1) => (WaitingFn::DatabaseSize, SqlType::Name, Int8),
-        ("pg_advisory_xact_lock", 1 | 2) => (WaitingFn::AdvisoryLock(LockWait::Block), Int8, Void),
+        ("pg_database_size", 1) => (BlockingFn::DatabaseSize, SqlType::Name, Int8),
+        ("pg_advisory_xact_lock", 1 | 2) => (BlockingFn::AdvisoryLock(LockWait::Block), Int8, Void),
         ("pg_try_advisory_xact_lock", 1 | 2) => {
-            (WaitingFn::AdvisoryLock(LockWait::Fail), Int8, Bool)
+            (BlockingFn::AdvisoryLock(LockWait::Fail), Int8, Bool)
         }
         _ => return None,
     })

@@ -8,7 +8,7 @@ use crdb_value::{Datum, Decimal, Interval, Result, SqlError, SqlState, SqlType, 
 use super::raw::{Raw, Typed, lower};
 use super::types::{common_type, type_spec};
 use super::{Analyzer, Place, Scope};
-use crate::expr::{BinaryFn, CmpOp, FuncRef, like, sets_refused};
+use crate::expr::{BinaryFn, CmpOp, FuncRef, like, srf_not_allowed};
 use crate::func::{Arg, Builtin, op, str_at};
 
 static LIKE: Builtin = Builtin::new("like", &[Arg::T(SqlType::Text); 3], SqlType::Bool, |_, a| {
@@ -595,7 +595,7 @@ impl Analyzer<'_> {
             None => Typed::new(Raw::Const(Datum::Null), SqlType::Unknown),
         });
         if conditions.iter().chain(results.iter().map(|r| &r.expr)).any(Raw::yields_rows) {
-            return Err(sets_refused("CASE").with_position(pos.0));
+            return Err(srf_not_allowed("CASE").with_position(pos.0));
         }
         let types: Vec<SqlType> = results.iter().map(Typed::ty).collect();
         let ty = common_type("CASE", &types)?;

@@ -229,7 +229,7 @@ impl Analyzer<'_> {
             right_width,
             keys: Vec::new(),
             condition: None,
-            late: None,
+            subquery_filter: None,
         };
         if let Some(shared) = shared {
             return self.join_using(node, scope, &shared, join.pos);
@@ -246,7 +246,7 @@ impl Analyzer<'_> {
         if let Some(mut late) = Raw::all_of(late) {
             let mut items = Vec::new();
             self.detach(&mut late, left_width + right_width, None, &mut items)?;
-            node.late = Some((items, lower(late)?));
+            node.subquery_filter = Some((items, lower(late)?));
         }
         Ok((Plan::Join(Box::new(node)), scope))
     }
@@ -496,7 +496,7 @@ fn cross(left: Plan, left_scope: Scope, right: Right) -> (Plan, Scope) {
             right_width,
             keys: Vec::new(),
             condition: None,
-            late: None,
+            subquery_filter: None,
         }))
     };
     let mut scope = left_scope;

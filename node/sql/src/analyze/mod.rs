@@ -225,7 +225,7 @@ pub(crate) fn constant(
 }
 
 /// The value of an expression that reads nothing, as its own type.
-pub(crate) fn free_constant(
+pub(crate) fn eval_constant(
     info: &SessionInfo,
     catalog: &CatalogData,
     e: &ast::Expr,
@@ -383,7 +383,7 @@ pub(crate) fn qualify<'n>(
 }
 
 /// A name as messages show it.
-pub(crate) fn shown(name: &ast::ObjectName) -> String {
+pub(crate) fn display_name(name: &ast::ObjectName) -> String {
     name.parts.iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".")
 }
 
@@ -415,7 +415,7 @@ pub(crate) fn table_name(
             ));
         }
     }
-    Ok(TableName { database: found.id, name: object.to_owned(), shown: shown(name) })
+    Ok(TableName { database: found.id, name: object.to_owned(), shown: display_name(name) })
 }
 
 fn lookup_table(
@@ -424,7 +424,7 @@ fn lookup_table(
     name: &ast::ObjectName,
 ) -> Result<Named> {
     let (database, schema, object) = qualify(info, snapshot, name)?;
-    let missing = || undefined_table(&shown(name)).with_position(name.pos().0);
+    let missing = || undefined_table(&display_name(name)).with_position(name.pos().0);
     // Unqualified names find the system's tables first, as in PostgreSQL.
     if let Some(table) = (info.tables.find)(&database, schema, object) {
         let exists = database.is_empty()
@@ -458,7 +458,7 @@ pub(crate) fn user_table(
         Named::Table(table, _) => Ok(table),
         _ => Err(SqlError::new(
             SqlState::WRONG_OBJECT_TYPE,
-            format!("\"{}\" is not a table", shown(name)),
+            format!("\"{}\" is not a table", display_name(name)),
         )),
     }
 }

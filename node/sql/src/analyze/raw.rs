@@ -12,9 +12,9 @@ use std::sync::Arc;
 use crdb_value::{Result, SqlError, SqlState, SqlType, TypeSpec};
 
 use super::window::Ranked;
-use crate::expr::{AggCall, Expr, SortKey, SrfKind, sets_refused};
+use crate::expr::{AggCall, Expr, SortKey, SrfKind, srf_not_allowed};
 use crate::func::agg::AggKind;
-use crate::plan::{Plan, SubqueryKind, WaitingFn};
+use crate::plan::{BlockingFn, Plan, SubqueryKind};
 
 pub(crate) type Raw = Expr<Unplanned>;
 
@@ -22,7 +22,7 @@ pub(crate) type Raw = Expr<Unplanned>;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Unplanned {
     Set(SrfKind),
-    Call(WaitingFn),
+    Call(BlockingFn),
     Window(Box<Ranked>),
     Aggregate(Box<Aggregate>),
     Subquery(Box<Subquery>),
@@ -163,7 +163,7 @@ pub(super) fn lower_all(list: Vec<Raw>) -> Result<Vec<Expr>> {
 
 fn misplaced(part: &Unplanned) -> SqlError {
     match part {
-        Unplanned::Set(_) => sets_refused("this place"),
+        Unplanned::Set(_) => srf_not_allowed("this place"),
         Unplanned::Aggregate(_) => {
             SqlError::new(SqlState::GROUPING_ERROR, "aggregate functions are not allowed here")
         }

@@ -11,7 +11,7 @@ use super::raw::{Raw, Subquery, Typed, Unplanned, lower, lower_all};
 use super::{Analyzer, Frame, Place, Relation, Scope};
 use crate::expr::{CmpOp, Expr, FuncRef};
 use crate::func::op;
-use crate::plan::{Applied, ApplyItem, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};
+use crate::plan::{ApplyItem, ApplyKind, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};
 
 /// A subquery with what it reads of the queries around it.
 struct Nested {
@@ -267,20 +267,20 @@ impl Analyzer<'_> {
             _ => e.each_part_mut(&mut |part| self.detach(part, width, when, items))?,
         }
         let Raw::Unplanned(part, operands) = e else { return Ok(()) };
-        let what = match part {
+        let kind = match part {
             Unplanned::Subquery(sub) if sub.correlated => {
-                Applied::Subquery(sub.kind, Arc::clone(&sub.plan))
+                ApplyKind::Subquery(sub.kind, Arc::clone(&sub.plan))
             }
             Unplanned::Subquery(sub) => {
                 *e = self.slot(sub, std::mem::take(operands));
                 return Ok(());
             }
-            Unplanned::Call(function) => Applied::Call(*function),
+            Unplanned::Call(function) => ApplyKind::Call(*function),
             Unplanned::Set(_) | Unplanned::Aggregate(_) | Unplanned::Window(_) => return Ok(()),
         };
         let (operands, when) =
             (lower_all(std::mem::take(operands))?, so_far.map(lower).transpose()?);
-        items.push(ApplyItem { what, operands, when });
+        items.push(ApplyItem { kind, operands, when });
         *e = Raw::Column(width + items.len() - 1);
         Ok(())
     }

@@ -12,7 +12,7 @@ pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
     let unknown = || {
         SqlError::new(
             SqlState::UNDEFINED_OBJECT,
-            format!("type \"{}\" does not exist", super::shown(&name.name)),
+            format!("type \"{}\" does not exist", super::display_name(&name.name)),
         )
         .with_position(name.pos.0)
     };

@@ -355,7 +355,7 @@ impl Analyzer<'_> {
             right_width: right_scope.columns.len(),
             keys: Vec::new(),
             condition: None,
-            late: None,
+            subquery_filter: None,
         };
         scope.columns.extend(right_scope.columns);
         Ok((table, Plan::Join(Box::new(join)), scope))

@@ -6,7 +6,7 @@ use crdb_value::{Datum, Result, Row};
 use super::op::{Made, Op};
 use super::{ExecCtx, column_array, scalar};
 use crate::expr::quantified;
-use crate::plan::{Applied, ApplyItem, Plan, SubqueryKind};
+use crate::plan::{ApplyItem, ApplyKind, Plan, SubqueryKind};
 
 /// Returns the next rows of `input` with the values appended. `pending` holds rows that were read
 /// but not processed yet.
@@ -43,9 +43,9 @@ pub(super) async fn apply(ctx: &mut ExecCtx<'_>, mut row: Row, items: &[ApplyIte
             item.operands.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?;
         let before = ctx.memory;
         ctx.outer.push(row);
-        let value = match &item.what {
-            Applied::Subquery(kind, plan) => subquery(ctx, *kind, plan, &operands).await,
-            Applied::Call(function) => {
+        let value = match &item.kind {
+            ApplyKind::Subquery(kind, plan) => subquery(ctx, *kind, plan, &operands).await,
+            ApplyKind::Call(function) => {
                 Box::pin(super::waiting::call(ctx, *function, &operands)).await
             }
         };

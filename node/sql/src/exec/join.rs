@@ -231,7 +231,7 @@ pub(super) async fn probe(
         {
             continue;
         }
-        if let Some((items, condition)) = &join.late {
+        if let Some((items, condition)) = &join.subquery_filter {
             pair = super::apply::apply(ctx, pair, items).await?;
             if !condition.eval_bool(&ctx.eval(), &pair)? {
                 continue;

@@ -119,7 +119,7 @@ impl<'p> Op<'p> {
             },
             Plan::LateralJoin(join) => Self::Lateral(Box::new(LateralOp::new(join))),
             Plan::Aggregate { input, groups, aggs } => {
-                if let Some(scan) = input.only_counted(groups, aggs) {
+                if let Some(scan) = input.countable_scan(groups, aggs) {
                     return Self::Count(Box::new(CountOp::new(scan, aggs.len())));
                 }
                 let streams = input.is_grouped(Some(groups));

@@ -9,14 +9,14 @@ use super::ExecCtx;
 use crate::catalog::{CatalogData, TableDesc};
 use crate::encoding::encode_key_datum;
 use crate::kv::Batch;
-use crate::plan::{LockWait, WaitingFn};
+use crate::plan::{BlockingFn, LockWait};
 
 /// The reserved table id whose key space holds the advisory locks.
 const ADVISORY_LOCKS: u64 = 90;
 
 pub(super) async fn call(
     ctx: &mut ExecCtx<'_>,
-    function: WaitingFn,
+    function: BlockingFn,
     args: &[Datum],
 ) -> Result<Datum> {
     let env = &ctx.info.env;
@@ -24,7 +24,7 @@ pub(super) async fn call(
         env.catalog.as_ref().ok_or_else(|| SqlError::internal("a call without a catalog"))?;
     match (function, args) {
         _ if args.iter().any(Datum::is_null) => Ok(Datum::Null),
-        (WaitingFn::Sleep, [Datum::Float(seconds)]) => {
+        (BlockingFn::Sleep, [Datum::Float(seconds)]) => {
             ctx.info
                 .node
                 .timer
@@ -32,20 +32,20 @@ pub(super) async fn call(
                 .await;
             Ok(Datum::text(""))
         }
-        (WaitingFn::TableSize, [Datum::Oid(oid)]) => {
+        (BlockingFn::TableSize, [Datum::Oid(oid)]) => {
             match catalog.table_by_id((*oid).into()).or_else(|| catalog.indexed_table(*oid)) {
                 Some(table) => table_size(ctx, table).await.map(Datum::Int),
                 None => Ok(Datum::Null),
             }
         }
-        (WaitingFn::DatabaseSize, [Datum::Text(name)]) => {
+        (BlockingFn::DatabaseSize, [Datum::Text(name)]) => {
             let mut bytes = 0;
             for table in catalog.tables(database_id(catalog, name)?).cloned().collect::<Vec<_>>() {
                 bytes += table_size(ctx, &table).await?;
             }
             Ok(Datum::Int(bytes))
         }
-        (WaitingFn::AdvisoryLock(wait), numbers) => {
+        (BlockingFn::AdvisoryLock(wait), numbers) => {
             let key = advisory_key(database_id(catalog, &env.database)?, numbers);
             let taken = ctx.txn.lock_durably(key, wait).await?;
             Ok(if wait == LockWait::Block { Datum::text("") } else { Datum::Bool(taken) })

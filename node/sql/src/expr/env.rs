@@ -29,7 +29,7 @@ pub(crate) struct Env {
     /// When the statement began, in microseconds since 1970; `format` has when its transaction did.
     pub(crate) statement_micros: i64,
     /// The transaction, for the variables that show it.
-    pub(crate) shown: Shown,
+    pub(crate) txn: TxnVariables,
     /// Drawn when the transaction first asks for it.
     identity: Arc<OnceLock<TxnIdentity>>,
     /// What the statement sets by `set_config`; the session takes it over once the statement is
@@ -49,7 +49,7 @@ pub(crate) struct VarChange {
 
 /// What variables show of the transaction.
 #[derive(Clone, Copy)]
-pub(crate) struct Shown {
+pub(crate) struct TxnVariables {
     pub(crate) isolation: &'static str,
     pub(crate) priority: &'static str,
     pub(crate) read_only: bool,
@@ -65,7 +65,7 @@ pub(crate) struct TxnIdentity {
     pub(crate) timestamp: crdb_keys::Timestamp,
 }
 
-impl Shown {
+impl TxnVariables {
     /// What variables show outside of transactions, before the session's defaults are known.
     pub(crate) fn none() -> Self {
         Self {
@@ -90,7 +90,7 @@ impl Env {
             format: FormatSettings::default(),
             catalog: None,
             statement_micros: 0,
-            shown: Shown::none(),
+            txn: TxnVariables::none(),
             identity: Arc::default(),
             changes: Arc::default(),
         }
@@ -101,10 +101,10 @@ impl Env {
         let on = |on| if on { "on" } else { "off" };
         Ok(match name {
             "database" => &self.database,
-            "transaction_isolation" => self.shown.isolation,
-            "transaction_priority" => self.shown.priority,
-            "transaction_read_only" => on(self.shown.read_only),
-            "transaction_status" => self.shown.status,
+            "transaction_isolation" => self.txn.isolation,
+            "transaction_priority" => self.txn.priority,
+            "transaction_read_only" => on(self.txn.read_only),
+            "transaction_status" => self.txn.status,
             name => return self.vars.get(name),
         })
     }
@@ -112,7 +112,7 @@ impl Env {
     pub(crate) fn transaction_identity(&self) -> TxnIdentity {
         *self.identity.get_or_init(|| TxnIdentity {
             id: self.node.unique_row_id(),
-            timestamp: self.shown.read_timestamp.unwrap_or_else(|| self.node.clock.now()),
+            timestamp: self.txn.read_timestamp.unwrap_or_else(|| self.node.clock.now()),
         })
     }
 

@@ -343,7 +343,7 @@ impl Expr {
 }
 
 /// The error of a function that yields rows where one value is wanted.
-pub(crate) fn sets_refused(place: &str) -> SqlError {
+pub(crate) fn srf_not_allowed(place: &str) -> SqlError {
     let message = format!("set-returning functions are not allowed in {place}");
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
 }

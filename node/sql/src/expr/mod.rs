@@ -14,8 +14,8 @@ mod walk;
 use std::convert::Infallible;
 
 use crdb_value::{Datum, Fields, Result, SqlType, TypeSpec};
-pub(crate) use env::{Env, NodeEnv, RandomState, Shown, VarChange, backend_pid};
-pub(crate) use eval::{EvalCtx, SlotRows, SlotValue, any_all, quantified, sets_refused};
+pub(crate) use env::{Env, NodeEnv, RandomState, TxnVariables, VarChange, backend_pid};
+pub(crate) use eval::{EvalCtx, SlotRows, SlotValue, any_all, quantified, srf_not_allowed};
 pub(crate) use vars::Vars;
 
 use crate::func::Builtin;

@@ -379,7 +379,7 @@ impl Vars {
     }
 
     /// The variables that clients are told of and that have other values than in `before`.
-    pub(crate) fn told_since(&self, before: &Self) -> Vec<(String, String)> {
+    pub(crate) fn reported_changes(&self, before: &Self) -> Vec<(String, String)> {
         let before = before.reported();
         self.reported().into_iter().filter(|now| !before.contains(now)).collect()
     }

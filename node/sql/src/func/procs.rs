@@ -20,15 +20,19 @@ const CSTRING: u32 = 2275;
 
 /// What a function does with the values of a type; the order is that of the object ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Use {
+pub(crate) enum IoFunction {
     Input,
     Output,
     Receive,
     Send,
 }
 
-const USES: [(Use, &str); 4] =
-    [(Use::Input, "in"), (Use::Output, "out"), (Use::Receive, "recv"), (Use::Send, "send")];
+const IO_FUNCTIONS: [(IoFunction, &str); 4] = [
+    (IoFunction::Input, "in"),
+    (IoFunction::Output, "out"),
+    (IoFunction::Receive, "recv"),
+    (IoFunction::Send, "send"),
+];
 
 /// One row of `pg_proc`.
 pub(crate) struct Proc {
@@ -47,7 +51,7 @@ fn types() -> impl Iterator<Item = SqlType> {
     SqlType::scalars().iter().copied().chain(SqlType::Text.array_of())
 }
 
-fn name_of_use(ty: SqlType, suffix: &str) -> String {
+fn io_function_name(ty: SqlType, suffix: &str) -> String {
     use SqlType as T;
     let (stem, joint) = match ty {
         T::Array(_) => ("array", "_"),
@@ -59,28 +63,28 @@ fn name_of_use(ty: SqlType, suffix: &str) -> String {
 }
 
 /// The object id of the function that reads or writes a type.
-pub(crate) fn of_type(ty: SqlType, wanted: Use) -> u32 {
+pub(crate) fn of_type(ty: SqlType, wanted: IoFunction) -> u32 {
     let same = |other: SqlType| {
         other == ty || matches!((other, ty), (SqlType::Array(_), SqlType::Array(_)))
     };
-    let number = types().position(same).unwrap_or(0) * USES.len()
-        + USES.iter().position(|(one, _)| *one == wanted).unwrap_or(0);
+    let number = types().position(same).unwrap_or(0) * IO_FUNCTIONS.len()
+        + IO_FUNCTIONS.iter().position(|(one, _)| *one == wanted).unwrap_or(0);
     FIRST_OF_TYPES + u32::try_from(number).unwrap_or(0)
 }
 
 /// All functions.
 pub(crate) fn all() -> impl Iterator<Item = Proc> {
     let of_types = types().flat_map(|ty| {
-        USES.iter().map(move |(wanted, suffix)| {
+        IO_FUNCTIONS.iter().map(move |(wanted, suffix)| {
             let (arg, result) = match wanted {
-                Use::Input => (CSTRING, ty.oid()),
-                Use::Output => (ty.oid(), CSTRING),
-                Use::Receive => (INTERNAL, ty.oid()),
-                Use::Send => (ty.oid(), SqlType::Bytea.oid()),
+                IoFunction::Input => (CSTRING, ty.oid()),
+                IoFunction::Output => (ty.oid(), CSTRING),
+                IoFunction::Receive => (INTERNAL, ty.oid()),
+                IoFunction::Send => (ty.oid(), SqlType::Bytea.oid()),
             };
             Proc {
                 oid: of_type(ty, *wanted),
-                name: name_of_use(ty, suffix),
+                name: io_function_name(ty, suffix),
                 args: vec![arg],
                 result,
                 strict: true,

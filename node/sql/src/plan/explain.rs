@@ -16,7 +16,7 @@ fn detail(out: &mut Vec<String>, depth: usize, text: &str) {
 /// How rows are grouped.
 fn grouping(input: &Plan, groups: &[Expr], aggs: &[AggCall]) -> &'static str {
     match input.is_grouped(Some(groups)) {
-        _ if input.only_counted(groups, aggs).is_some() => "count keys",
+        _ if input.countable_scan(groups, aggs).is_some() => "count keys",
         _ if groups.is_empty() => "group (scalar)",
         true => "group (streaming)",
         false => "group (hash)",

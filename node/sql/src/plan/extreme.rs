@@ -89,7 +89,7 @@ fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[End]) -> Option<Plan> {
                 right_width,
                 keys: Vec::new(),
                 condition: None,
-                late: None,
+                subquery_filter: None,
             };
             Some(Plan::Project { input: Box::new(Plan::Join(Box::new(join))), exprs })
         }

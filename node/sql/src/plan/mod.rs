@@ -105,7 +105,7 @@ pub(crate) struct Join {
     /// The rest of the condition, over both rows.
     pub(crate) condition: Option<Expr>,
     /// Subqueries that run for each pair that is left, and the condition over what they append.
-    pub(crate) late: Option<(Vec<ApplyItem>, Expr)>,
+    pub(crate) subquery_filter: Option<(Vec<ApplyItem>, Expr)>,
 }
 
 /// A join whose right side reads the row of the left side, one level out.
@@ -162,7 +162,7 @@ pub(crate) enum SubqueryKind {
 
 /// A function that waits for time, locks or ranges, and so cannot be part of an expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WaitingFn {
+pub(crate) enum BlockingFn {
     Sleep,
     TableSize,
     DatabaseSize,
@@ -171,15 +171,15 @@ pub(crate) enum WaitingFn {
 
 /// What an Apply runs.
 #[derive(Clone, Debug)]
-pub(crate) enum Applied {
+pub(crate) enum ApplyKind {
     Subquery(SubqueryKind, Arc<Plan>),
-    Call(WaitingFn),
+    Call(BlockingFn),
 }
 
 /// A value that is computed for each row.
 #[derive(Clone, Debug)]
 pub(crate) struct ApplyItem {
-    pub(crate) what: Applied,
+    pub(crate) kind: ApplyKind,
     /// Over the row and what the items before have appended.
     pub(crate) operands: Vec<Expr>,
     /// Over the same: the item runs only if this is true.
@@ -188,9 +188,9 @@ pub(crate) struct ApplyItem {
 
 impl ApplyItem {
     pub(crate) fn plan(&self) -> Option<&Plan> {
-        match &self.what {
-            Applied::Subquery(_, plan) => Some(plan),
-            Applied::Call(_) => None,
+        match &self.kind {
+            ApplyKind::Subquery(_, plan) => Some(plan),
+            ApplyKind::Call(_) => None,
         }
     }
 }
@@ -407,7 +407,7 @@ impl Plan {
     }
 
     /// The scan whose rows are all that aggregates over them count: its keys say as much.
-    pub(crate) fn only_counted(&self, groups: &[Expr], aggs: &[AggCall]) -> Option<&Scan> {
+    pub(crate) fn countable_scan(&self, groups: &[Expr], aggs: &[AggCall]) -> Option<&Scan> {
         let Self::Scan(scan) = self else { return None };
         let is_set = |e: &Expr| match e {
             Expr::Column(at) => scan.table.columns.get(*at).is_some_and(|column| !column.nullable),

@@ -10,7 +10,7 @@ use crdb_value::datetime::{DateTimeContext, parse_timestamp};
 use crdb_value::{Datum, Interval, Result, SqlError, SqlState};
 
 use super::Session;
-use crate::analyze::free_constant;
+use crate::analyze::eval_constant;
 use crate::func::FOLLOWER_READ_LAG;
 
 fn invalid(message: impl Into<String>) -> SqlError {
@@ -69,7 +69,7 @@ impl Session {
         }
         open.modes.as_of = Some(as_of);
         open.modes.read_only = true;
-        self.info.env.shown.read_timestamp = Some(as_of.timestamp);
+        self.info.env.txn.read_timestamp = Some(as_of.timestamp);
         Ok(())
     }
 
@@ -108,7 +108,7 @@ impl Session {
             Expr::Literal(Literal::String(text), _) => Datum::text(text.as_str()),
             _ => {
                 let snapshot = self.begin_statement().await?;
-                free_constant(&self.info, &snapshot, e, "AS OF SYSTEM TIME")?
+                eval_constant(&self.info, &snapshot, e, "AS OF SYSTEM TIME")?
             }
         };
         match value {

@@ -340,7 +340,7 @@ impl Session {
     /// Restores all variables, and returns the changed ones to report to the client.
     pub(super) fn restore(&mut self, vars: Vars) -> Vec<(String, String)> {
         let before = std::mem::replace(&mut self.info.env.vars, vars);
-        let told = self.info.env.vars.told_since(&before);
+        let told = self.info.env.vars.reported_changes(&before);
         self.follow_variables();
         told
     }

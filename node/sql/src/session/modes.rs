@@ -8,7 +8,7 @@ use crdb_value::{Result, SqlError, SqlState};
 
 use super::Session;
 use super::txn::{Modes, TransactionStatus};
-use crate::expr::{Shown, Vars};
+use crate::expr::{TxnVariables, Vars};
 
 /// Returns the isolation level that is provided for a requested one, as session variables spell it.
 fn level_name(level: IsolationLevel) -> &'static str {
@@ -67,7 +67,7 @@ impl Session {
                 TransactionStatus::Failed => "Aborted",
             },
         };
-        self.info.env.shown = Shown {
+        self.info.env.txn = TxnVariables {
             isolation: modes.isolation_name(),
             priority: modes.priority_name(),
             read_only: modes.read_only,

@@ -229,7 +229,9 @@ impl Session {
                 Ok(name) => found.push(name),
                 Err(error) if if_exists && error.code == SqlState::INVALID_CATALOG_NAME => {}
                 Err(error) if error.code == SqlState::INVALID_CATALOG_NAME => {
-                    return Err(crate::catalog::undefined_table(&crate::analyze::shown(name)));
+                    return Err(crate::catalog::undefined_table(&crate::analyze::display_name(
+                        name,
+                    )));
                 }
                 Err(error) => return Err(error),
             }

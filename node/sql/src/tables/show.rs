@@ -6,7 +6,7 @@ use crdb_value::system_names::{CRDB_INTERNAL, INFORMATION_SCHEMA, PG_CATALOG, PU
 use crdb_value::{Datum, Result, Row, SqlError, SqlState, SqlType as S};
 
 use super::{activity, partitions, settings, text, zones};
-use crate::analyze::{shown, user_table};
+use crate::analyze::{display_name, user_table};
 use crate::catalog::{CatalogData, TableDesc, key_list};
 use crate::context::{Params, SessionInfo};
 use crate::plan::Column;
@@ -187,7 +187,7 @@ fn catalog_rows(info: &SessionInfo, snapshot: &CatalogData, show: &ast::Show) ->
         ast::Show::CreateTable { table } => {
             let desc = user_table(info, snapshot, table)?;
             let statement = create_table(&desc) + &partitions::create_suffix(snapshot, &desc);
-            vec![vec![text(shown(table)), text(statement)]]
+            vec![vec![text(display_name(table)), text(statement)]]
         }
         ast::Show::CreateDatabase { database } => {
             database_id(snapshot, &database.value)?;

@@ -7,7 +7,7 @@ use super::pg_catalog::{char1, oid, table};
 use super::{VirtualTable, int, text};
 use crate::context::SessionInfo;
 use crate::func::procs;
-use crate::func::procs::Use;
+use crate::func::procs::IoFunction;
 
 /// Object id of the language in which PostgreSQL's own functions are written.
 const INTERNAL_LANGUAGE: u32 = 12;
@@ -131,10 +131,10 @@ fn type_row(ty: S) -> Row {
         oid(0),
         oid(elem),
         oid(ty.array_oid()),
-        function(Use::Input),
-        function(Use::Output),
-        function(Use::Receive),
-        function(Use::Send),
+        function(IoFunction::Input),
+        function(IoFunction::Output),
+        function(IoFunction::Receive),
+        function(IoFunction::Send),
         oid(0),
         oid(0),
         oid(0),

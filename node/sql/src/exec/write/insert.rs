@@ -43,7 +43,9 @@ fn comes_in_pieces(plan: &InsertPlan) -> bool {
             | Plan::Rank { input, .. }
             | Plan::Limit { input, .. } => apart(input, table),
             Plan::Join(join) => {
-                join.late.is_none() && apart(&join.left, table) && apart(&join.right, table)
+                join.subquery_filter.is_none()
+                    && apart(&join.left, table)
+                    && apart(&join.right, table)
             }
             Plan::LateralJoin(join) => apart(&join.left, table) && apart(&join.right, table),
             Plan::SetOp { left, right, .. } => apart(left, table) && apart(right, table),
