@@ -1,7 +1,7 @@
-//! Cancel keys: which running statement a CancelRequest means.
+//! The registry of cancel keys, which maps a CancelRequest to its session.
 //!
-//! The process id of a key holds the node's id in its upper bits, so that a node behind a balancer
-//! can tell whose session a request is about.
+//! The upper bits of a key's process id hold the node id, so that any node behind a load balancer
+//! can forward the request to the session's node.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -13,15 +13,15 @@ use pgwire::messages::startup::SecretKey;
 use rand::rngs::StdRng;
 use rand::{RngCore, SeedableRng};
 
-/// Bits of the process id that number the sessions of a node; the node's id is above them.
+/// The number of low bits of a process id that number a node's sessions. The node id is above them.
 const SESSION_BITS: u32 = 20;
 
-/// The node that gave a session its process id.
+/// Returns the id of the node that issued a process id.
 pub(crate) fn node_of(pid: i32) -> u32 {
     pid.cast_unsigned() >> SESSION_BITS
 }
 
-/// The sessions of a node that can be cancelled.
+/// The cancellable sessions of a node, by process id.
 pub(crate) struct Registry {
     node: u32,
     next: AtomicU32,
@@ -33,7 +33,7 @@ struct State {
     rng: StdRng,
 }
 
-/// A session's entry; leaving it out of the registry is its drop.
+/// A session's entry in the registry, removed on drop.
 pub(crate) struct Registered<'a> {
     registry: &'a Registry,
     pub(crate) pid: i32,
@@ -46,12 +46,12 @@ impl Registry {
         Registry { node, next: AtomicU32::new(1), state: Mutex::new(state) }
     }
 
-    /// The part of the node's id that process ids hold.
+    /// Returns the node id, truncated to the bits that a process id holds.
     pub(crate) fn node(&self) -> u32 {
         self.node & (u32::MAX >> 1 >> SESSION_BITS)
     }
 
-    /// Adds a session; protocol 3.2 has room for a key that cannot be guessed.
+    /// Registers a session. `long_key` selects the 32-byte secret that protocol 3.2 allows.
     pub(crate) fn register(&self, flag: CancelFlag, long_key: bool) -> Registered<'_> {
         let mut state = self.state.lock();
         let mut bytes = vec![0_u8; if long_key { 32 } else { 4 }];
@@ -71,8 +71,8 @@ impl Registry {
         Registered { registry: self, pid, key }
     }
 
-    /// Interrupts a session's statement if the key is right; says nothing if not, as anyone may
-    /// ask.
+    /// Cancels a session's statement and returns true if the secret matches. The request is
+    /// unauthenticated, so its sender gets no response either way.
     pub(crate) fn cancel(&self, pid: i32, key: &[u8]) -> bool {
         match self.state.lock().sessions.get(&pid) {
             Some((known, flag)) if equal(known, key) => flag.cancel(),
@@ -82,7 +82,7 @@ impl Registry {
     }
 }
 
-/// Compares keys in a time that does not tell where they differ.
+/// Compares secrets in constant time.
 fn equal(left: &[u8], right: &[u8]) -> bool {
     left.len() == right.len()
         && left.iter().zip(right).fold(0, |differs, (left, right)| differs | (left ^ right)) == 0

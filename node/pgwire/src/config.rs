@@ -1,39 +1,39 @@
-//! The bounds of a connection.
+//! The limits of a connection.
 //!
-//! What a client meets as a refusal is a promise of the product: its least value is that of
-//! production, so that no draw of a test moves it.
+//! Limits that clients see as errors are part of the product's behaviour. Their minimum equals the
+//! production value, so tests that draw random limits do not change them.
 
 use std::time::Duration;
 
 crdb_settings::limits! {
-    /// Bounds of a connection.
+    /// The limits of a connection.
     pub struct Config {
-        /// How long a client may take for its startup packets; then it is told 08006.
+        /// The timeout for a client's startup packets, after which it gets 08006.
         pub startup_deadline: Duration = Duration::from_secs(5), min Duration::from_secs(5);
-        /// Bytes of a startup packet; more is 08P01, and the connection ends.
+        /// The maximum size of a startup packet. A larger one ends the connection with 08P01.
         pub startup_bytes_max: usize = 10_000, min 10_000;
-        /// Bytes of any later message, such as one with a statement's text or its parameters; more
-        /// is 54000.
+        /// The maximum size of any later message, such as a statement or its parameters. A larger
+        /// one fails with 54000.
         pub message_bytes_max: usize = 64 << 20, min 64 << 20;
-        /// Bytes of a message that is skipped because it is too long; a longer one ends the
-        /// session: what claims to be of that size is not what it seems.
+        /// The maximum size of an oversized message that is read and discarded. A larger length is
+        /// probably garbage, and ends the session.
         pub skipped_bytes_max: usize = 0x3fff_ffff, min 0x3fff_ffff;
-        /// Prepared statements of one session; one more is 54000.
+        /// The maximum number of prepared statements in a session. One more fails with 54000.
         pub statements_max: usize = 10_000, min 10_000;
-        /// Open portals of one session; one more is 54000.
+        /// The maximum number of open portals in a session. One more fails with 54000.
         pub portals_max: usize = 1000, min 1000;
-        /// How long the last answer may take to reach a client that has hung up or must go.
+        /// The timeout for sending the last response on a connection that is closing.
         pub farewell: Duration = Duration::from_secs(2), min Duration::from_secs(1);
-        /// How many reads of a refused client's bytes are made before it is cut off.
+        /// The maximum number of reads that discard a client's input before the socket is closed.
         pub linger_reads: usize = 4096, min 256;
-        /// Bytes of answers that are gathered before they are written.
+        /// The size at which the output buffer is flushed.
         pub output_bytes: usize = 64 << 10, min 1;
-        /// An output buffer larger than this is given back once it is written.
+        /// The maximum capacity that the output buffer keeps after a flush.
         pub output_keep_bytes: usize = 1 << 20, min 0;
-        /// Messages that may wait while a statement runs; a client that pipelines more waits
-        /// itself.
+        /// The maximum number of messages queued while a statement runs. A client that pipelines
+        /// more gets backpressure.
         pub queue_messages: usize = 64, min 1;
-        /// Bytes that are read at once, at least.
+        /// The minimum free space in the input buffer for one read, in bytes.
         pub read_bytes: usize = 8 << 10, min 16;
     }
 }

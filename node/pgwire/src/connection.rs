@@ -1,4 +1,4 @@
-//! One connection: startup, then the read half and the worker side by side in one task.
+//! One client connection: startup, then a reader and a worker that run concurrently in one task.
 
 use std::collections::HashMap;
 use std::future::Future;
@@ -29,16 +29,16 @@ use crate::rows::Rows;
 use crate::server::PgServer;
 use crate::startup::{Opening, Startup, StartupError, open};
 
-/// Why the worker leaves what it does.
+/// An error that interrupts the worker.
 #[derive(Debug)]
 pub(crate) enum End {
-    /// The statement failed; the session goes on.
+    /// The statement failed, and the session continues.
     Sql(SqlError),
-    /// The session ends, and the client is told why.
+    /// The session ends with this error to the client.
     Fatal(Fatal),
-    /// The client is gone, or took its leave.
+    /// The client disconnected or sent Terminate.
     Gone,
-    /// The stream broke.
+    /// Reading or writing the stream failed.
     Io(io::Error),
 }
 
@@ -54,10 +54,9 @@ impl From<io::Error> for End {
     }
 }
 
-/// Outcome of a step of the worker.
 pub(crate) type Step<T = ()> = Result<T, End>;
 
-/// Serves one connection to its end.
+/// Serves one connection until it closes.
 pub(crate) async fn serve<S>(server: &PgServer, mut stream: S, peer: &str, retirement: &Retirement)
 where
     S: AsyncRead + AsyncWrite + Unpin + Send,
@@ -105,8 +104,8 @@ where
     }
 }
 
-/// Reads what the client has sent already, until it closes its side: closing a socket over unread
-/// bytes resets the connection, and the client would not see the last answer.
+/// Discards the client's input until it closes its side. Closing a socket with unread bytes resets
+/// the connection, and the client would lose the last response.
 async fn linger<R: AsyncRead + Unpin>(server: &PgServer, reader: &mut R) {
     let mut bytes = [0; 1024];
     let drained = async {
@@ -123,7 +122,7 @@ async fn linger<R: AsyncRead + Unpin>(server: &PgServer, reader: &mut R) {
     }
 }
 
-/// What a client hears of a message that cannot be read.
+/// Converts a framing error to the error that the client receives.
 pub(crate) fn unreadable(error: &FrameError) -> SqlError {
     match error {
         FrameError::TooLong(..) | FrameError::Skipped(..) => {
@@ -150,7 +149,7 @@ impl From<Fatal> for StartupError {
     }
 }
 
-/// Runs a session: greets the client, then reads and works until either ends.
+/// Runs a session: completes the handshake, then runs the reader and the worker until they end.
 async fn session<S>(
     server: &PgServer,
     stream: S,
@@ -180,7 +179,7 @@ where
         session.check_database().await?;
         Ok::<_, SqlError>(session)
     };
-    // The check of the database may wait for ranges, which must not hold up a shutdown.
+    // Checking the database may wait for unavailable ranges, which must not delay a shutdown.
     let session = tokio::select! {
         session = opened => session,
         () = server.stopping.cancelled() => Err(shutting_down().0),
@@ -242,17 +241,17 @@ where
     outcome
 }
 
-/// The write half.
+/// The write half of a connection.
 pub(crate) struct Writer<W> {
     half: W,
     closed: CancellationToken,
     stopping: CancellationToken,
-    /// The session's, once there is one.
+    /// The session's cancel flag, or a placeholder during startup.
     flag: CancelFlag,
     farewell: Duration,
-    /// Bytes of the buffer that are kept for the next answers.
+    /// The maximum capacity that the output buffer keeps after a flush.
     keep_bytes: usize,
-    /// Bytes of the buffer that are written.
+    /// The number of buffered bytes that are already written.
     written: usize,
 }
 
@@ -270,8 +269,9 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
         }
     }
 
-    /// Writes all that is gathered. A client that has hung up gets a little time to read it, and so
-    /// does one whose session is to end. Dropped halfway, the next call goes on where this stopped.
+    /// Writes all buffered output. If the client has hung up or the session is ending, waits no
+    /// longer than the close timeout. Cancellation-safe: the next call resumes where a dropped one
+    /// stopped.
     pub(crate) async fn flush(&mut self, output: &mut Output) -> Step {
         if let Err(error) = output.check() {
             return Err(End::Fatal(Fatal(SqlError::internal(error.to_string()))));
@@ -290,7 +290,7 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
             half.flush().await
         });
         let ends = tokio::select! {
-            // Mostly it is done at once.
+            // The write usually completes at once.
             biased;
             written = &mut write => {
                 written?;
@@ -314,7 +314,7 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
         Ok(())
     }
 
-    /// Writes the last answers and closes.
+    /// Flushes the last responses and shuts the stream down.
     async fn last(&mut self, output: &mut Output) -> Step {
         self.flush(output).await?;
         if let Ok(closed) = timeout(self.farewell, self.half.shutdown()).await {
@@ -324,10 +324,10 @@ impl<W: AsyncWrite + Unpin> Writer<W> {
     }
 }
 
-/// What may interrupt a statement.
+/// The signals that can interrupt a statement.
 #[derive(Clone)]
 pub(crate) struct Guard {
-    /// Raised by whoever cancels the statement or the session.
+    /// Set when the statement or the session is cancelled.
     pub(crate) flag: CancelFlag,
     write: WriteFlag,
     closed: CancellationToken,
@@ -335,8 +335,8 @@ pub(crate) struct Guard {
 }
 
 impl Guard {
-    /// Runs a statement until it ends or is interrupted. A write on its way is waited for: it
-    /// decides how the statement ended.
+    /// Runs a statement until it ends or is interrupted. Waits for a write in flight, because its
+    /// result decides the statement's outcome.
     pub(crate) async fn run<T>(
         &self,
         statement: impl Future<Output = Result<T, SqlError>>,
@@ -354,13 +354,13 @@ impl Guard {
             return Err(end);
         }
         match statement.await {
-            // It had no effect, and stopped for the same reason.
+            // The statement saw the same cancellation and had no effect.
             Err(error) if error.code == SqlState::QUERY_CANCELED => Err(end),
             result => self.ended(result),
         }
     }
 
-    /// How a statement ended by itself, or because it saw the flag.
+    /// Converts a statement's result. The error of a cancelled session becomes fatal.
     fn ended<T>(&self, result: Result<T, SqlError>) -> Step<T> {
         result.map_err(|error| {
             let closed = self.flag.is_closed() && error.code == SqlState::ADMIN_SHUTDOWN;
@@ -368,21 +368,21 @@ impl Guard {
         })
     }
 
-    /// Whether an answer goes on. That of what is committed is sent to the end: cancelled, it would
-    /// seem to have done nothing.
+    /// Fails if sending a result must stop. Cancelling a query does not cut off a committed result,
+    /// because the client would believe that the statement had no effect.
     pub(crate) fn check(&self, committed: bool) -> Step {
         let stop = self.flag.is_closed() || (self.flag.is_cancelled() && !committed);
         if stop { Err(self.cancelled()) } else { Ok(()) }
     }
 
-    /// What becomes of a statement whose flag is raised.
+    /// Returns the error for a set cancel flag, which is fatal if the whole session was cancelled.
     pub(crate) fn cancelled(&self) -> End {
         let error = self.flag.error();
         if self.flag.is_closed() { End::Fatal(Fatal(error)) } else { End::Sql(error) }
     }
 }
 
-/// Answers the messages of one client.
+/// The protocol state of one session, which handles the client's messages in order.
 pub(crate) struct Worker<'a, W> {
     pub(crate) server: &'a PgServer,
     retirement: &'a Retirement,
@@ -392,13 +392,13 @@ pub(crate) struct Worker<'a, W> {
     pub(crate) guard: Guard,
     pub(crate) statements: HashMap<String, Arc<Statement>>,
     pub(crate) portals: HashMap<String, Portal>,
-    /// Times of the last statement of the simple protocol.
+    /// The latencies of the last statement of the simple protocol.
     pub(crate) latencies: Latencies,
-    /// An error was answered; everything up to the next Sync is ignored.
+    /// Whether messages are skipped until the next Sync, after an error.
     skipping: bool,
-    /// Messages of the extended protocol came after the last Sync.
+    /// Whether extended-protocol messages have arrived since the last Sync.
     in_batch: bool,
-    /// Where the answer of the last statement begins, until it is written.
+    /// The offset of the last statement's result in the output buffer, until it is flushed.
     pub(crate) answer: Option<usize>,
 }
 
@@ -409,7 +409,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let end = match end {
             Err(End::Fatal(fatal)) => {
                 self.output.error(error_fields(&fatal.0, "FATAL"));
-                // The client may be busy sending: what it sends no longer matters.
+                // Unblock a client that is still sending. Its input is no longer needed.
                 drop(inbox);
                 self.writer.closed.cancel();
                 self.writer.last(&mut self.output).await
@@ -420,7 +420,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             }
             end => end,
         };
-        // Nobody waits for the locks of a client that is gone.
+        // Release the session's locks, so that other transactions do not wait for them.
         self.session.close().await;
         end
     }
@@ -429,14 +429,14 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         self.flush().await?;
         loop {
             let queued = self.next(inbox).await?;
-            // Short statements wait for nothing, however many there are.
+            // A pipeline of short statements never blocks, so yield to other tasks here.
             tokio::task::consume_budget().await;
             let last = queued.kind == b'E' && (queued.before_sync || inbox.sync_is_next());
             match self.message(queued.kind, queued.message, last, inbox).await {
                 Err(End::Sql(error)) => {
                     self.failed(&error).await;
                     self.skipping = true;
-                    // A client may wait for it behind a Flush, which is skipped with all the rest.
+                    // The client may be waiting for the error after a Flush, which is skipped too.
                     self.flush().await?;
                 }
                 step => step?,
@@ -444,7 +444,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
     }
 
-    /// Answers an error; a transaction that is open fails with it.
+    /// Sends an error, and fails the open transaction if there is one.
     pub(crate) async fn failed(&mut self, error: &SqlError) {
         self.session.fail().await;
         let notices = self.session.take_notices();
@@ -452,8 +452,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         self.output.error(error_fields(error, "ERROR"));
     }
 
-    /// Commits what was done in a string of statements or up to a Sync. An error takes the place of
-    /// the last answer if that is still here.
+    /// Commits the implicit transaction at the end of a simple query or at a Sync. If the commit
+    /// fails, its error replaces the last result, provided that is still buffered.
     pub(crate) async fn finish(&mut self) -> Step {
         if !self.session.is_unfinished() {
             return Ok(());
@@ -467,10 +467,10 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         finished
     }
 
-    /// Waits for the next message; between statements also for whatever ends the session.
+    /// Waits for the next message, or for a shutdown, cancellation or idle timeout.
     async fn next(&mut self, inbox: &mut Inbox) -> Step<Queued> {
-        // In the middle of a batch nothing ends the session, and statements watch for the stop
-        // themselves: the waits below, on tokens that all sessions share, are saved.
+        // Fast path. Nothing ends a session in the middle of a batch, and statements check for
+        // shutdown themselves, so skip the waits on tokens that all sessions share.
         if self.in_batch
             && let Some(queued) = inbox.try_next()
         {
@@ -512,19 +512,19 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         self.writer.flush(&mut self.output).await
     }
 
-    /// Writes if enough is gathered, in the middle of the answer of a statement that may have
-    /// committed.
+    /// Flushes in the middle of a result if the buffer is full. `committed` is set if the statement
+    /// has already committed.
     pub(crate) async fn flush_full(&mut self, committed: bool) -> Step {
         if self.output.buffer.len() < self.server.config.output_bytes {
             return Ok(());
         }
         self.flush().await?;
-        // A client that reads as fast as rows are encoded is never waited for.
+        // Writes to a fast client never block, so yield explicitly.
         tokio::task::yield_now().await;
         self.guard.check(committed)
     }
 
-    /// Does what a message asks for; `last` says that a Sync is next.
+    /// Handles one message. `last` is set if a Sync follows it.
     async fn message(
         &mut self,
         kind: u8,
@@ -566,7 +566,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                 self.failed(&error).await;
                 return self.ready().await;
             }
-            // A client goes on sending after its COPY has failed; the protocol says to drop that.
+            // A client keeps sending after its COPY has failed. The protocol says to drop that
+            // data.
             Message::CopyData(_) | Message::CopyDone | Message::CopyFail(_) => return Ok(()),
             _ => {}
         }
@@ -600,7 +601,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         self.flush().await
     }
 
-    /// Runs a bound statement; `last` says that a Sync is next.
+    /// Runs a bound statement. `last` is set if a Sync follows it.
     pub(crate) async fn run_prepared(
         &mut self,
         prepared: &Arc<Prepared>,
@@ -617,7 +618,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         Ok((result, rows))
     }
 
-    /// Messages beside the result.
+    /// Sends notices and ParameterStatus messages.
     pub(crate) fn aside(&mut self, notices: &[crdb_sql::Notice], parameters: &[(String, String)]) {
         for notice in notices {
             self.output.notice(notice_fields(notice));
@@ -627,7 +628,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
     }
 
-    /// Does what the statement asks of the connection.
+    /// Applies a statement's effect on prepared statements and portals.
     pub(crate) fn effect(&mut self, effect: Effect) -> Step {
         match effect {
             Effect::None => {}

@@ -1,4 +1,4 @@
-//! COPY on the wire: the stream of a client into a table, and the lines of a query to a client.
+//! The COPY subprotocol: `COPY FROM STDIN` and `COPY TO STDOUT`.
 
 use crdb_sql::{CopyOut, SqlError, SqlState};
 use crdb_sqlfront::ast;
@@ -11,7 +11,7 @@ use crate::report::{Fatal, violation};
 use crate::rows::{Rows, Shape};
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
-    /// Carries out a COPY; `last` says that a Sync is next, or that no statement follows.
+    /// Runs a COPY. `last` is set if a Sync follows it or it ends a simple query.
     pub(crate) async fn copy(&mut self, copy: &ast::Copy, last: bool, inbox: &mut Inbox) -> Step {
         self.guard.flag.reset();
         let tag = if copy.from {
@@ -60,7 +60,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                     let message = format!("COPY from stdin failed: {why}");
                     return Err(SqlError::new(SqlState::QUERY_CANCELED, message).into());
                 }
-                // Sent before the client knew that a COPY begins.
+                // The client sent these before it knew that a COPY had begun.
                 Ok(Message::Flush | Message::Sync) => {}
                 Ok(Message::Terminate) => return Err(End::Gone),
                 Ok(_) => {

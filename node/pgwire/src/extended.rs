@@ -14,7 +14,7 @@ use crate::output::Formats;
 use crate::report::{from_parse, violation};
 use crate::rows::{Rows, Shape, tag};
 
-/// A prepared statement; none for an empty string.
+/// A prepared statement. `prepared` is `None` for an empty query string.
 #[derive(Debug)]
 pub(crate) struct Statement {
     prepared: Option<Arc<Prepared>>,
@@ -29,11 +29,11 @@ pub(crate) struct Portal {
     state: State,
 }
 
-/// How far a portal has run.
+/// The execution state of a portal.
 #[derive(Debug)]
 enum State {
     Bound,
-    /// Rows are left to send, of the result that they are of.
+    /// The statement's result, and the rows that are still to be sent.
     Suspended(Box<(ExecResult, Rows)>),
     Done,
 }
@@ -74,7 +74,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         Ok(())
     }
 
-    /// Prepares the only statement of a text; none for an empty one.
+    /// Prepares a query string with at most one statement. Returns `None` if it is empty.
     async fn prepare(&mut self, query: &str, types: &[u32]) -> Step<Option<Arc<Prepared>>> {
         let mut parsed = crdb_sqlfront::parse(query).map_err(from_parse)?;
         if parsed.len() > 1 {
@@ -121,7 +121,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         Ok(())
     }
 
-    /// Fails if a statement no longer has the columns that its client was told.
+    /// Fails if a statement's result columns have changed since they were described to the client.
     async fn revalidate(&mut self, prepared: Option<&Arc<Prepared>>) -> Step {
         let Some(prepared) = prepared.filter(|one| !self.session.is_valid(one)) else {
             return Ok(());
@@ -153,7 +153,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         Ok(())
     }
 
-    /// Closing what is not there is no error.
+    /// Closes a statement or portal. An unknown name is not an error.
     pub(crate) fn close(&mut self, target: Target, name: &str) {
         match target {
             Target::Statement => {
@@ -166,8 +166,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         self.output.close_complete();
     }
 
-    /// Runs a portal, or goes on with it. It is out of the table meanwhile: one that fails is gone.
-    /// `last` says that a Sync is next.
+    /// Runs or resumes a portal. It is removed from the table while it runs, so a failure drops it.
+    /// `last` is set if a Sync follows.
     pub(crate) async fn execute(
         &mut self,
         name: &str,
@@ -209,7 +209,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         Ok(())
     }
 
-    /// Sends at most `max_rows` rows, all of them for 0.
+    /// Sends at most `max_rows` rows, or all if that is 0.
     async fn send_part(
         &mut self,
         result: ExecResult,
@@ -223,14 +223,13 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         };
         let most = if max_rows == 0 { usize::MAX } else { max_rows };
         let sent = self.send(&mut rows, &Shape::Data(columns, formats), most).await?;
-        // A portal that gave as many rows as were asked for does not tell whether they were the
-        // last.
+        // A portal that returned exactly `max_rows` rows is suspended, even if none are left.
         if !rows.is_over() || sent == max_rows && max_rows > 0 {
             rows.pause();
             self.output.portal_suspended();
             return Ok(State::Suspended(Box::new((result, rows))));
         }
-        // A SELECT that is fetched in parts counts the rows of the last part, as PostgreSQL does.
+        // As in PostgreSQL, the tag of a SELECT fetched in parts counts only the last part.
         self.output.complete(&tag(&result, sent));
         Ok(State::Done)
     }

@@ -1,8 +1,8 @@
-//! Client messages: cut from the stream by their length, then decoded with every field checked.
+//! Framing and decoding of client messages. Every length and field is validated.
 
 use bytes::{Buf, Bytes, BytesMut};
 
-/// What a client sends after startup.
+/// A client message after startup.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Message {
     Query(String),
@@ -27,13 +27,13 @@ pub(crate) enum Message {
     Flush,
     Sync,
     Terminate,
-    /// A password although none was asked for.
+    /// A password, which the server never requests.
     Password,
-    /// Data of a COPY; of one that is not going on it is dropped, as the protocol wants.
+    /// COPY data. Outside a COPY it is dropped, as the protocol requires.
     CopyData(Bytes),
-    /// The end of the data of a COPY.
+    /// The end of the COPY data.
     CopyDone,
-    /// The client gives a COPY up, and why.
+    /// The client aborted a COPY, with its reason.
     CopyFail(String),
     /// The obsolete function call.
     FunctionCall,
@@ -49,48 +49,48 @@ pub(crate) struct Bind {
     pub(crate) result_formats: Vec<i16>,
 }
 
-/// What Describe and Close are about.
+/// The object of a Describe or Close message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Target {
     Statement,
     Portal,
 }
 
-/// Why a frame was refused.
+/// The error for an invalid frame.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FrameError {
-    /// The length counts itself, so it is at least 4.
+    /// The length is below 4, although it includes its own four bytes.
     #[error("invalid message length {0} in a message of type {1}")]
     TooShort(i32, char),
-    /// Above the configured bound.
+    /// The length exceeds the configured limit.
     #[error("message of {0} bytes is longer than the {1} bytes that are allowed")]
     TooLong(usize, usize),
-    /// The same, of a message that was read and dropped. The session survives it.
+    /// An oversized message was read and discarded. The session continues.
     #[error("message of {0} bytes is longer than the {1} bytes that are allowed")]
     Skipped(usize, usize),
-    /// No such message.
+    /// The type byte names no client message.
     #[error("invalid frontend message type {0}")]
     UnknownType(u8),
-    /// A field ends after its message, or text is no UTF-8. The session survives this one.
+    /// A field overruns its message, or text is not UTF-8. The session continues.
     #[error("invalid message format: {0}")]
     Malformed(&'static str),
 }
 
 impl FrameError {
-    /// Whether the stream is still in step: the next frame's start is known.
+    /// Whether the start of the next frame is known, so that the session can continue.
     pub(crate) fn in_step(&self) -> bool {
         matches!(self, FrameError::Malformed(_) | FrameError::Skipped(..))
     }
 }
 
-/// A frame: the message's type and its body, cut to its length.
+/// An undecoded message: its type byte and its body.
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) kind: u8,
     pub(crate) body: Bytes,
 }
 
-/// Cuts the next frame off the buffer; none when it is not complete yet.
+/// Splits the next frame off the buffer. Returns `None` if it is incomplete.
 pub(crate) fn next_frame(
     buffer: &mut BytesMut,
     message_bytes_max: usize,
@@ -116,7 +116,6 @@ pub(crate) fn next_frame(
 }
 
 impl Frame {
-    /// Decodes the frame.
     pub(crate) fn decode(self) -> Result<Message, FrameError> {
         let mut body = Body(self.body);
         let message = match self.kind {
@@ -144,7 +143,7 @@ impl Frame {
             b'H' => Message::Flush,
             b'S' => Message::Sync,
             b'X' => Message::Terminate,
-            // The contents of these do not matter.
+            // These messages are not checked for trailing data.
             b'p' => return Ok(Message::Password),
             b'd' => return Ok(Message::CopyData(body.0)),
             b'c' => return Ok(Message::CopyDone),
@@ -156,7 +155,7 @@ impl Frame {
     }
 }
 
-/// What is left of a frame.
+/// The unread part of a frame's body.
 struct Body(Bytes);
 
 const SHORT: FrameError = FrameError::Malformed("insufficient data left in message");
@@ -174,7 +173,7 @@ impl Body {
         self.take(4).map(|mut bytes| bytes.get_u32())
     }
 
-    /// A number of things to follow, each of two bytes at least.
+    /// Reads an item count, and checks that the body has at least two bytes for each item.
     fn count(&mut self) -> Result<usize, FrameError> {
         let count = usize::from(self.u16()?);
         if count * 2 > self.0.len() { Err(SHORT) } else { Ok(count) }

@@ -1,4 +1,4 @@
-//! The messages of a client on their way to the worker: read, decoded, bounded.
+//! The reader of a connection, and the bounded queue of decoded messages that it fills.
 
 use std::sync::Arc;
 
@@ -9,40 +9,39 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use crate::config::Config;
 use crate::frame::{Frame, FrameError, Message, next_frame};
 
-/// Unit in which the bytes of waiting messages are counted.
+/// The number of queued bytes that one semaphore permit stands for.
 const QUEUE_UNIT: usize = 1024;
 
-/// A Sync as it comes over the wire.
+/// The encoding of a Sync message.
 const SYNC: [u8; 5] = [b'S', 0, 0, 0, 4];
 
-/// A message that waits for the worker.
+/// A message in the worker's queue.
 pub(crate) struct Queued {
     pub(crate) kind: u8,
     pub(crate) message: Result<Message, FrameError>,
-    /// A Sync came right behind it, whether or not it is in the queue yet.
+    /// Whether a Sync directly follows, even if it is not queued yet.
     pub(crate) before_sync: bool,
-    /// Its share of the bytes that may wait.
+    /// The message's share of the queue's byte limit.
     _share: Option<OwnedSemaphorePermit>,
 }
 
-/// The messages that wait, the first of which can be looked at.
+/// The worker's end of the queue, with one message of lookahead.
 pub(crate) struct Inbox {
     queue: mpsc::Receiver<Queued>,
     first: Option<Queued>,
 }
 
 impl Inbox {
-    /// The messages of a connection.
     pub(crate) fn new(queue: mpsc::Receiver<Queued>) -> Inbox {
         Inbox { queue, first: None }
     }
 
-    /// The next message, if it is there already.
+    /// Returns the next message if one is queued.
     pub(crate) fn try_next(&mut self) -> Option<Queued> {
         self.first.take().or_else(|| self.queue.try_recv().ok())
     }
 
-    /// The next message; none once there will be no more.
+    /// Waits for the next message. Returns `None` once the reader has ended.
     pub(crate) async fn next(&mut self) -> Option<Queued> {
         match self.first.take() {
             Some(first) => Some(first),
@@ -50,25 +49,25 @@ impl Inbox {
         }
     }
 
-    /// Whether a Sync is there already and comes next.
+    /// Whether the next queued message is a Sync.
     pub(crate) fn sync_is_next(&mut self) -> bool {
         self.first = self.try_next();
         self.first.as_ref().is_some_and(|first| matches!(first.message, Ok(Message::Sync)))
     }
 }
 
-/// Why the read half ended.
+/// The reason that the reader ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reading {
     /// The client closed its side.
     HungUp,
-    /// What follows cannot be understood; the worker has been told.
+    /// The next frame boundary is unknown. The error is queued for the worker.
     OutOfStep,
     /// The worker has ended.
     Unwanted,
 }
 
-/// Drops the next bytes, which are not held; false if there are no more before.
+/// Discards the next `bytes` bytes without buffering them. Returns false if the stream ends first.
 async fn skip<R: AsyncRead + Unpin>(
     reader: &mut R,
     buffer: &mut BytesMut,
@@ -89,7 +88,7 @@ async fn skip<R: AsyncRead + Unpin>(
     }
 }
 
-/// Cuts and decodes messages and hands them to the worker; waits while too much is waiting.
+/// Reads and decodes messages into the worker's queue, and pauses while the queue is full.
 pub(crate) async fn read<R: AsyncRead + Unpin>(
     reader: &mut R,
     mut buffer: BytesMut,
@@ -126,7 +125,7 @@ pub(crate) async fn read<R: AsyncRead + Unpin>(
                     Ok(_) => {}
                 }
             }
-            // Reading past the message keeps the stream in step, so the session survives the error.
+            // Skip to the next frame, so that the session survives the error.
             Err(FrameError::TooLong(bytes, most)) if bytes <= config.skipped_bytes_max => {
                 if !skip(reader, &mut buffer, bytes + 1, config.read_bytes).await {
                     return Reading::HungUp;

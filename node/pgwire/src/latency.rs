@@ -1,8 +1,7 @@
-//! How long the last statement of a session took, for shells that tell the server's share of a
-//! statement's time from the network's: `SHOW LAST QUERY STATISTICS`.
+//! `SHOW LAST QUERY STATISTICS`, which shells use to separate execution time from network time.
 //!
-//! The connection answers it itself: it is about the protocol's work, and asking must not count as
-//! the last statement.
+//! The connection handles this statement itself, because it measures the protocol's work and must
+//! not count as the last statement.
 
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use crate::rows::{Rows, Shape};
 
 const STATEMENT: [&str; 4] = ["SHOW", "LAST", "QUERY", "STATISTICS"];
 
-/// What can be asked for, in the order of an answer to all of it.
+/// A column of the result, in the default order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Latency {
     Parse,
@@ -40,7 +39,7 @@ impl Latency {
     }
 }
 
-/// Times of the last statement.
+/// The latencies of the last statement.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Latencies {
     pub(crate) parse: Duration,
@@ -55,13 +54,13 @@ impl Latencies {
             Latency::Plan => self.plan,
             Latency::Exec => self.exec,
             Latency::Service => self.parse + self.plan + self.exec,
-            // A schema change ends before its statement is answered.
+            // Schema changes finish before their statement returns.
             Latency::Jobs => Duration::ZERO,
         }
     }
 }
 
-/// What `text` asks for if it is this statement; none if it is another.
+/// Returns the requested columns, or `None` if `text` is another statement.
 pub(crate) fn asked(text: &str) -> Option<Result<Vec<Latency>, SqlError>> {
     let mut words = text.trim_end().trim_end_matches(';').split_whitespace();
     let next_is = |word: Option<&str>, expected: &str| {
@@ -73,7 +72,7 @@ pub(crate) fn asked(text: &str) -> Option<Result<Vec<Latency>, SqlError>> {
     match words.next() {
         None => return Some(Ok(ALL.to_vec())),
         returning if next_is(returning, "RETURNING") => {}
-        // The parser says what is wrong.
+        // Let the SQL parser report the syntax error.
         Some(_) => return None,
     }
     let names = words.collect::<Vec<_>>().join(" ");
@@ -89,7 +88,7 @@ pub(crate) fn asked(text: &str) -> Option<Result<Vec<Latency>, SqlError>> {
 }
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
-    /// Answers with the times of the last statement.
+    /// Sends the latencies of the last statement.
     pub(crate) async fn tell_latencies(&mut self, wanted: Vec<Latency>) -> Step {
         let columns: Vec<Column> =
             wanted.iter().map(|latency| Column::new(latency.name(), SqlType::Text)).collect();
@@ -103,7 +102,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     }
 }
 
-/// A time span as `00:00:00.001234`.
+/// Formats a duration as `00:00:00.001234`.
 fn clock_text(span: Duration) -> String {
     let seconds = span.as_secs();
     format!(

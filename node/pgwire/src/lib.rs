@@ -1,27 +1,28 @@
-//! Speaks the PostgreSQL wire protocol with SQL clients.
+//! The server side of the PostgreSQL wire protocol.
 //!
-//! What it is: the connection loop between a byte stream and a `crdb_sql::Session`: startup and its
-//! limits, the simple and the extended query protocol, cancel, drain, error fields. What it is not:
-//! it accepts no connections (the node's listener does, and tells SQL from RPC), analyzes nothing,
-//! and knows no storage.
+//! This crate connects a byte stream to a `crdb_sql::Session`. It handles startup, the simple and
+//! extended query protocols, COPY, cancellation, draining and error fields. It does not accept
+//! connections (the node's listener does, and separates SQL from RPC), analyze SQL or touch
+//! storage.
 //!
 //! ```text
-//! bytes -> Frames (limits, checked decoding) -> bounded queue -> Worker -> Session
-//!                                                                  \-> Output -> bytes
+//! bytes -> frames (limits, checked decoding) -> bounded queue -> Worker -> Session
+//!                                                                   \-> Output -> bytes
 //! ```
 //!
-//! Both halves of a connection run in one task: the read half goes on while a statement runs, so a
-//! client that hangs up, or pipelines, is noticed.
+//! The reader and the worker of a connection run in one task. The reader continues while a
+//! statement runs, so it notices a client that disconnects or pipelines.
 //!
 //! Invariants:
-//! 1. A length is checked before anything is allocated for it, and no frame panics: frames are cut
-//!    to their length first, and each field is checked against what is left of the frame. (The
-//!    library's own decoders of client messages read on into the next frame, hence ours.)
-//! 2. Answers go into one buffer that is written at Sync, Flush, the end of a simple query, and
-//!    when it passes [`Config::output_bytes`].
-//! 3. After an error of the extended protocol nothing is executed before the next Sync.
-//! 4. A commit that is on its way is never dropped: cancel, hang-up and drain wait for it.
-//! 5. Before ReadyForQuery an implicit transaction is over, and a client that leaves has none open.
+//! 1. A length is checked before anything is allocated for it, and no frame causes a panic. A frame
+//!    is split off by its length first, and each field is checked against the rest of the frame.
+//!    (The `pgwire` library's decoders read on into the next frame, so we have our own.)
+//! 2. Responses go into one buffer, which is flushed at Sync, at Flush, at the end of a simple
+//!    query, and when it exceeds [`Config::output_bytes`].
+//! 3. After an error in the extended protocol, nothing is executed until the next Sync.
+//! 4. A commit in flight is never dropped: cancellation, disconnection and draining wait for it.
+//! 5. An implicit transaction ends before ReadyForQuery, and a client that disconnects leaves no
+//!    transaction open.
 
 mod cancel;
 mod config;

@@ -1,4 +1,4 @@
-//! The answers of a connection, gathered in one buffer.
+//! Encoding of server messages into a connection's output buffer.
 
 use bytes::{BufMut, BytesMut};
 use crdb_sql::{Column, Datum, FormatSettings};
@@ -14,15 +14,15 @@ use pgwire::messages::startup::{
     Authentication, BackendKeyData, NegotiateProtocolVersion, ParameterStatus, SecretKey,
 };
 
-/// Text or binary, per column.
+/// The format of each result column: text or binary.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Formats {
     /// All columns as text.
     #[default]
     Text,
-    /// All columns binary.
+    /// All columns in binary.
     Binary,
-    /// One each; true is binary.
+    /// One flag per column, true for binary.
     Each(Vec<bool>),
 }
 
@@ -37,23 +37,23 @@ impl Formats {
     }
 }
 
-/// An answer that cannot be put on the wire.
+/// The error for a response that exceeds the protocol's size fields.
 #[derive(Debug, thiserror::Error)]
 #[error("an answer does not fit the protocol: {0}")]
 pub(crate) struct TooLarge(String);
 
-/// Gathers answers.
+/// The output buffer of a connection.
 #[derive(Debug, Default)]
 pub(crate) struct Output {
     pub(crate) buffer: BytesMut,
-    /// The first answer that did not fit.
+    /// The first encoding error.
     failed: Option<TooLarge>,
     text: String,
     binary: Vec<u8>,
 }
 
 impl Output {
-    /// Fails if an answer did not fit.
+    /// Fails if a response could not be encoded.
     pub(crate) fn check(&mut self) -> Result<(), TooLarge> {
         self.failed.take().map_or(Ok(()), Err)
     }
@@ -103,12 +103,12 @@ impl Output {
         self.put(&CommandComplete::new(tag.to_owned()));
     }
 
-    /// COPY data may come, as text in so many columns.
+    /// Appends CopyInResponse, for text data with `columns` columns.
     pub(crate) fn copy_in(&mut self, columns: usize) {
         self.copy_response(b'G', columns);
     }
 
-    /// COPY data follows, as text in so many columns.
+    /// Appends CopyOutResponse, for text data with `columns` columns.
     pub(crate) fn copy_out(&mut self, columns: usize) {
         self.copy_response(b'H', columns);
     }
@@ -184,7 +184,7 @@ impl Output {
         self.put(&RowDescription::new(fields.collect()));
     }
 
-    /// One row, encoded straight into the buffer.
+    /// Encodes a DataRow directly into the buffer.
     pub(crate) fn row(
         &mut self,
         columns: &[Column],

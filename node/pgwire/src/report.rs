@@ -1,4 +1,4 @@
-//! Errors and notices as the fields of the protocol.
+//! Conversion of errors and notices to the fields of ErrorResponse and NoticeResponse.
 
 use crdb_sql::{Notice, Severity, SqlError, SqlState};
 use crdb_sqlfront::ParseError;
@@ -13,12 +13,12 @@ impl Fatal {
     }
 }
 
-/// The protocol was violated.
+/// Returns a protocol violation error (08P01).
 pub(crate) fn violation(message: impl Into<String>) -> SqlError {
     SqlError::new(SqlState("08P01"), message)
 }
 
-/// The front parser's error as the session's.
+/// Converts a parse error to a SQL error.
 pub(crate) fn from_parse(error: ParseError) -> SqlError {
     let mut sql = SqlError::new(SqlState(error.kind.sqlstate()), error.message)
         .with_position(error.pos.known().unwrap_or(0));
@@ -31,7 +31,7 @@ pub(crate) fn from_parse(error: ParseError) -> SqlError {
     sql
 }
 
-/// Text without the byte that ends strings on the wire.
+/// Replaces NUL bytes, which terminate strings on the wire.
 fn clean(text: &str) -> String {
     text.replace('\0', "\u{fffd}")
 }

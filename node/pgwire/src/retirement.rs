@@ -1,4 +1,4 @@
-//! Ends one session at a point where its client loses nothing.
+//! Graceful closing of a single session, between two transactions.
 
 use std::sync::OnceLock;
 
@@ -15,13 +15,13 @@ pub struct Retirement {
 }
 
 impl Retirement {
-    /// Makes the request. The client is told the reason of the first one.
+    /// Requests the close. If called more than once, the client gets the first reason.
     pub fn request(&self, reason: &'static str) {
         self.reason.get_or_init(|| reason);
         self.requested.cancel();
     }
 
-    /// Waits for the request, and returns what the client is told.
+    /// Waits for the request, and returns the error for the client.
     pub(crate) async fn requested(&self) -> Fatal {
         self.requested.cancelled().await;
         let reason = self.reason.get().copied().unwrap_or_default();

@@ -1,8 +1,7 @@
-//! Rows on their way to the client: those that are here, and then those that are still to be read.
+//! Streaming of result rows to the client: first the buffered rows, then the rest of the query.
 //!
-//! The query runs on only as the client takes its rows. While it takes none, the statement holds no
-//! more than the state of its operators, and ends when it is cancelled, when its time is over, and
-//! when the client has gone or the node stops.
+//! The query advances only as the client reads. While the client does not read, the statement holds
+//! only its operators' state. It still ends on cancellation, timeout, disconnection or shutdown.
 
 use crdb_sql::{Answer, Column, CopyLines, ExecResult, HeldMemory, Rest, Row};
 use tokio::io::AsyncWrite;
@@ -10,27 +9,27 @@ use tokio::io::AsyncWrite;
 use crate::connection::{End, Step, Worker, shutting_down};
 use crate::output::Formats;
 
-/// A result that is sent, maybe in parts.
+/// The rows of a result that are not sent yet.
 #[derive(Debug)]
 pub(crate) struct Rows {
     here: std::vec::IntoIter<Row>,
-    /// Of the rows that are here.
+    /// The memory reservation for the buffered rows.
     memory: HeldMemory,
     rest: Option<Rest>,
-    /// As that of the result.
+    /// Whether the statement has already committed.
     committed: bool,
 }
 
-/// What rows look like on the wire.
+/// The wire encoding of rows.
 pub(crate) enum Shape<'a> {
-    /// The rows of a query.
+    /// DataRow messages.
     Data(&'a [Column], &'a Formats),
-    /// The lines of a COPY.
+    /// CopyData messages.
     Lines(&'a CopyLines),
 }
 
 impl Rows {
-    /// Takes the rows out of an answer.
+    /// Splits a statement's result into its metadata and its rows.
     pub(crate) fn of(answer: Answer) -> (ExecResult, Rows) {
         let (mut result, rest) = match answer {
             Answer::Whole(result) => (result, None),
@@ -42,18 +41,18 @@ impl Rows {
         (result, Rows { here, memory, rest, committed })
     }
 
-    /// Rows that were no statement's.
+    /// Wraps rows that the connection produced itself.
     pub(crate) fn made(rows: Vec<Row>) -> Rows {
         let (here, memory) = (rows.into_iter(), HeldMemory::default());
         Rows { here, memory, rest: None, committed: false }
     }
 
-    /// Whether all are sent.
+    /// Whether all rows are sent.
     pub(crate) fn is_over(&self) -> bool {
         self.here.len() == 0 && self.rest.is_none()
     }
 
-    /// Says that the client waits for no more, for now.
+    /// Marks the query as paused until the client fetches more rows.
     pub(crate) fn pause(&mut self) {
         if let Some(rest) = &mut self.rest {
             rest.pause();
@@ -62,8 +61,8 @@ impl Rows {
 }
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
-    /// Sends at most `most` rows, writing whenever enough is gathered; returns how many. Then it is
-    /// known whether they are over.
+    /// Sends at most `most` rows, flushing as the buffer fills, and returns their number.
+    /// Afterwards [`Rows::is_over`] is accurate.
     pub(crate) async fn send(
         &mut self,
         rows: &mut Rows,
@@ -106,15 +105,15 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         }
     }
 
-    /// Writes if enough is gathered, while the statement is still to be read on. A client that does
-    /// not take the rows is waited for no longer than the statement may run.
+    /// Flushes a full buffer while the query is still running. The statement's timeout also limits
+    /// the wait for a client that does not read.
     async fn flush_between(&mut self, rest: &Rest) -> Step {
         if self.output.buffer.len() < self.server.config.output_bytes {
             return Ok(());
         }
         self.answer = None;
         let end = tokio::select! {
-            // Mostly it is done at once.
+            // The write usually completes at once.
             biased;
             written = self.writer.flush(&mut self.output) => {
                 written?;
@@ -127,7 +126,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         match end {
             Some(end) => Err(end),
             None => {
-                // A client that reads as fast as rows are encoded is never waited for.
+                // Writes to a fast client never block, so yield explicitly.
                 tokio::task::yield_now().await;
                 self.guard.check(false)
             }
@@ -135,7 +134,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     }
 }
 
-/// The command tag of a query of which so many rows were sent; that of any other statement stays.
+/// Returns the command tag. That of a SELECT counts the `sent` rows.
 pub(crate) fn tag(result: &ExecResult, sent: usize) -> String {
     if result.tag.starts_with("SELECT") { format!("SELECT {sent}") } else { result.tag.clone() }
 }

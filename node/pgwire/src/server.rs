@@ -1,4 +1,4 @@
-//! The SQL clients of a node.
+//! The state that a node's SQL connections share: cancel keys, counters and shutdown signals.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,15 +15,15 @@ use crate::config::Config;
 use crate::connection;
 use crate::retirement::Retirement;
 
-/// Serves the SQL clients of a node. The node's listener hands over each connection; the task that
-/// calls [`PgServer::serve`] is the connection's only task.
+/// The SQL server of a node. The node's listener passes it each connection, which runs entirely in
+/// the task that calls [`PgServer::serve`].
 pub struct PgServer {
     pub(crate) node: Arc<SqlNode>,
     pub(crate) config: Config,
     pub(crate) registry: Registry,
-    /// Sessions end when they are between statements.
+    /// Ends each session as soon as it is idle outside a transaction.
     pub(crate) draining: CancellationToken,
-    /// Sessions end now.
+    /// Ends all sessions immediately.
     pub(crate) stopping: CancellationToken,
     connections: AtomicU64,
     sessions: AtomicU64,
@@ -36,7 +36,7 @@ impl fmt::Debug for PgServer {
     }
 }
 
-/// Counts a connection while it lives.
+/// Counts a connection as open until dropped.
 struct Counted<'a>(&'a PgServer);
 
 impl Drop for Counted<'_> {
@@ -47,8 +47,7 @@ impl Drop for Counted<'_> {
 }
 
 impl PgServer {
-    /// A server for the clients of a node. `node_id` becomes a part of cancel keys, `seed` of their
-    /// secrets.
+    /// Creates a server. Cancel keys contain `node_id`, and their secrets derive from `seed`.
     #[must_use]
     pub fn new(node: Arc<SqlNode>, node_id: u32, seed: u64, config: Config) -> Arc<PgServer> {
         Arc::new(PgServer {
@@ -63,7 +62,7 @@ impl PgServer {
         })
     }
 
-    /// Serves one connection to its end. `peer` is the client's address, for its session.
+    /// Serves one connection until it closes. `peer` is the client address that its session shows.
     pub async fn serve<S>(&self, stream: S, peer: &str)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
@@ -71,7 +70,7 @@ impl PgServer {
         self.serve_retirable(stream, peer, &Retirement::default()).await;
     }
 
-    /// The same; `retirement` lets the caller end the session.
+    /// Like [`PgServer::serve`], but `retirement` lets the caller end the session gracefully.
     pub async fn serve_retirable<S>(&self, stream: S, peer: &str, retirement: &Retirement)
     where
         S: AsyncRead + AsyncWrite + Unpin + Send,
@@ -81,13 +80,14 @@ impl PgServer {
         Box::pin(connection::serve(self, stream, peer, retirement)).await;
     }
 
-    /// Interrupts the statement of a session of this node, if the secret is right.
+    /// Cancels the statement of a session on this node, if the secret matches.
     #[must_use]
     pub fn cancel_here(&self, process_id: i32, secret: &[u8]) -> bool {
         self.registry.cancel(process_id, secret)
     }
 
-    /// The same for a session of any node: behind a balancer the request may come to another one.
+    /// Cancels the statement of a session on any node, because a load balancer may send the request
+    /// to another node than the session's.
     pub async fn cancel(&self, process_id: i32, secret: Bytes) -> bool {
         let owner = cancel::node_of(process_id);
         if owner == self.registry.node() {
@@ -96,32 +96,32 @@ impl PgServer {
         self.node.cancel_elsewhere(owner, process_id, secret).await
     }
 
-    /// Open connections.
+    /// Returns the number of open connections.
     #[must_use]
     pub fn connections(&self) -> u64 {
         self.connections.load(Ordering::Acquire)
     }
 
-    /// Numbers the next session.
+    /// Allocates a session number.
     pub(crate) fn next_session(&self) -> u64 {
         self.sessions.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Turns new clients away and ends each session with 57P01 as soon as it is between statements
-    /// and in no transaction.
-    /// Ends when all have left; whoever has no more patience calls [`PgServer::stop`].
+    /// Refuses new clients, and ends each session with 57P01 as soon as it is idle outside a
+    /// transaction. Returns when all have closed. To enforce a timeout, call [`PgServer::stop`].
     pub async fn drain(&self) {
         self.draining.cancel();
         self.all_left().await;
     }
 
-    /// Whether new clients are turned away.
+    /// Whether new clients are refused.
     #[must_use]
     pub fn is_draining(&self) -> bool {
         self.draining.is_cancelled()
     }
 
-    /// Ends all sessions now: statements are abandoned, except for writes that are on their way.
+    /// Ends all sessions immediately. Running statements are cancelled, but writes in flight
+    /// complete.
     pub async fn stop(&self) {
         self.draining.cancel();
         self.stopping.cancel();

@@ -1,4 +1,4 @@
-//! The simple query protocol: strings of statements.
+//! The simple query protocol: one string with any number of statements.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,15 +17,15 @@ use crate::rows::{Rows, Shape, tag};
 
 /// A statement of a simple query.
 enum Simple<'t> {
-    /// The same text was prepared before, or its template, whose parameters these are.
+    /// A plan cache hit for the text or for its template, with the template's parameters.
     Prepared(Arc<Prepared>, Vec<Datum>),
-    /// Parsed now, with the text if it is all there is in it.
+    /// A freshly parsed statement, with the query string if it has no other statement.
     Parsed(Arc<Parsed>, Option<&'t str>),
 }
 
 impl<W: AsyncWrite + Unpin> Worker<'_, W> {
-    /// A string of statements, which are one transaction where they say nothing else; the first
-    /// error ends it.
+    /// Runs a simple query until its first error. Its statements form one implicit transaction
+    /// unless they contain transaction control.
     pub(crate) async fn simple_query(&mut self, text: &str, inbox: &mut Inbox) -> Step {
         // A simple query replaces the unnamed statement and portal.
         self.statements.remove("");
@@ -78,7 +78,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         Ok(())
     }
 
-    /// Runs a statement of a string; `last` says that none follows.
+    /// Runs one statement of a simple query. `last` is set for the final one.
     async fn simple_statement(
         &mut self,
         statement: Simple<'_>,

@@ -8,36 +8,36 @@ use crate::report::Fatal;
 const SSL_REQUEST: u32 = 80_877_103;
 const GSS_REQUEST: u32 = 80_877_104;
 const CANCEL_REQUEST: u32 = 80_877_102;
-/// Newest minor version of protocol 3 that is spoken.
+/// The newest supported minor version of protocol 3.
 const MINOR_MAX: u16 = 2;
-/// A client asks for each kind of encryption once; more is no client.
+/// A real client requests each kind of encryption at most once.
 const ENCRYPTION_REQUESTS_MAX: u32 = 2;
 
-/// How a connection began.
+/// The request that opens a connection.
 #[derive(Debug)]
 pub(crate) enum Opening {
-    /// A session is wanted.
+    /// A request for a session.
     Session(Startup),
-    /// Another session's statement shall stop.
+    /// A request to cancel another session's statement.
     Cancel { pid: i32, key: Bytes },
-    /// The client left before it said anything.
+    /// The client disconnected without a request.
     Gone,
 }
 
-/// What a StartupMessage says.
+/// The contents of a StartupMessage.
 #[derive(Debug, Default)]
 pub(crate) struct Startup {
     pub(crate) user: String,
     pub(crate) database: String,
     /// Session settings.
     pub(crate) settings: Vec<(String, String)>,
-    /// The minor version that is spoken.
+    /// The negotiated minor version.
     pub(crate) minor: u16,
-    /// Whether the client asked for something newer; the options it asked for in vain.
+    /// The unsupported protocol options, if the client needs a NegotiateProtocolVersion message.
     pub(crate) negotiate: Option<Vec<String>>,
 }
 
-/// Why a connection did not get as far as a session.
+/// The error for a connection that ends before it has a session.
 #[derive(Debug)]
 pub(crate) enum StartupError {
     Refused(Fatal),
@@ -54,7 +54,7 @@ fn refused<T>(code: &'static str, message: impl Into<String>) -> Result<T, Start
     Err(StartupError::Refused(Fatal::new(code, message)))
 }
 
-/// Reads until the client has said what it wants. Bytes after that stay in `buffer`.
+/// Reads packets up to a startup or cancel request. Any further bytes stay in `buffer`.
 pub(crate) async fn open<S>(
     stream: &mut S,
     buffer: &mut BytesMut,
@@ -97,7 +97,7 @@ where
     }
 }
 
-/// Reads one length-prefixed packet; none when the client left without one.
+/// Reads one length-prefixed packet. Returns `None` if the client disconnects first.
 async fn packet<S: AsyncRead + Unpin>(
     stream: &mut S,
     buffer: &mut BytesMut,
@@ -178,7 +178,7 @@ fn startup(minor: u16, body: &[u8]) -> Result<Startup, StartupError> {
     Ok(startup)
 }
 
-/// The version spoken with a client that asks for 3.`minor`; 3.1 never was.
+/// Returns the minor version to use with a client that requests 3.`minor`. There is no version 3.1.
 fn spoken(minor: u16) -> u16 {
     match minor {
         0 | 1 => 0,
@@ -186,7 +186,8 @@ fn spoken(minor: u16) -> u16 {
     }
 }
 
-/// `-c name=value`, `-cname=value` and `--name=value`, blanks escaped by a backslash.
+/// Parses the `options` parameter: `-c name=value`, `-cname=value` and `--name=value`. A backslash
+/// escapes a space.
 fn options(text: &str, settings: &mut Vec<(String, String)>) -> Result<(), StartupError> {
     let mut words = Vec::new();
     let mut word = String::new();

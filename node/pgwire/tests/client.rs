@@ -1,4 +1,4 @@
-//! The server as tokio-postgres and rude strangers see it, over loopback.
+//! Tests over loopback TCP, with tokio-postgres and with clients that violate the protocol.
 
 mod support;
 
@@ -30,11 +30,11 @@ async fn started() -> (Node, u16) {
     (node, port)
 }
 
-/// Reads until the server closes, then returns all of it.
+/// Returns everything that the server sends until it closes the connection.
 async fn until_closed(stream: &mut tokio::net::TcpStream) -> Vec<u8> {
     let mut all = Vec::new();
     let read = tokio::time::timeout(Duration::from_secs(20), stream.read_to_end(&mut all)).await;
-    // A reset after the answer is a close as well.
+    // A connection reset after the response also counts as a close.
     drop(read.expect("the server closes the connection"));
     all
 }
@@ -43,7 +43,7 @@ fn contains(haystack: &[u8], needle: &str) -> bool {
     String::from_utf8_lossy(haystack).contains(needle)
 }
 
-/// The first column of what a simple query answers, or the code and position of its error.
+/// Returns the first column of a simple query's result, or its error's code and position.
 async fn firsts(client: &Client, text: &str) -> String {
     let first = |message: &SimpleQueryMessage| match message {
         SimpleQueryMessage::Row(row) => Some(row.get(0).unwrap_or("NULL").to_owned()),
@@ -74,7 +74,7 @@ async fn texts_that_differ_in_their_numbers_answer_as_if_each_were_planned_alone
     ] {
         for number in ["1", "3", "0", "70000", "9223372036854775807", "9223372036854775808"] {
             let text = shape.replace('#', number);
-            // A dollar sign keeps a text from having a template.
+            // A dollar sign prevents the use of a template.
             let alone = firsts(&client, &format!("{text} -- $")).await;
             assert_eq!(firsts(&client, &text).await, alone, "{text}");
         }
@@ -144,7 +144,7 @@ async fn a_shell_learns_how_long_its_last_statement_took() {
     let (exec, service) = &answers[0];
     assert!(exec.starts_with("00:00:0") && exec <= service, "{exec} {service}");
     assert!(exec > &"00:00:00.000000".to_owned(), "{exec}");
-    // Asking is not the last statement.
+    // The SHOW does not count as the last statement.
     assert_eq!(answers[0], answers[1]);
     let error = client.simple_query("SHOW LAST QUERY STATISTICS RETURNING x").await.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::UNDEFINED_COLUMN));
@@ -182,7 +182,7 @@ async fn a_text_sent_again_follows_the_schema() {
     client.batch_execute("DROP TABLE t").await.unwrap();
     let error = values("SELECT * FROM t WHERE a = 1").await.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::UNDEFINED_TABLE));
-    // What the extended protocol has prepared is no answer to the same text without parameters.
+    // A simple query must not reuse a cached statement that has parameters.
     client.prepare("SELECT $1::INT8").await.unwrap();
     for _ in 0..2 {
         let error = values("SELECT $1::INT8").await.unwrap_err();
@@ -233,8 +233,8 @@ async fn cancel_stops_a_statement_and_not_the_session() {
     client.query("SELECT * FROM t", &[]).await.unwrap();
 }
 
-/// Cancels a statement of 30 MB of rows when the first of them is here, and reads on. Returns how
-/// many came, and how it ended.
+/// Cancels a 30 MB result after its first row, and reads the rest. Returns the row count and the
+/// error code, if any.
 async fn cancelled_midway<T>(
     client: &Client,
     answer: impl Stream<Item = Result<T, tokio_postgres::Error>>,
@@ -273,10 +273,10 @@ async fn cancel_cuts_off_rows_but_not_those_of_what_is_committed() {
     let read = "SELECT repeat('x', 100000) FROM generate_series(1, 300)";
     assert_eq!((prepared(read).await.1, simple(read).await.1), (cut.clone(), cut.clone()));
     assert_eq!(simple(&format!("SELECT 1; {read}")).await.1, cut);
-    // Whatever is committed when its rows are sent is not said to have failed.
+    // A statement that committed before its rows are sent must not be reported as failed.
     let write = "INSERT INTO t SELECT * FROM generate_series(1, 300) RETURNING repeat('x', 100000)";
-    // The statement commits with its rows if the Sync behind it is here by then, which a busy
-    // machine does not promise: otherwise it is cut off, and nothing of it is there.
+    // The statement commits before sending its rows only if the Sync has arrived by then, which a
+    // busy machine does not guarantee. Otherwise it is cancelled and has no effect.
     let count = "SELECT count(*) FROM t";
     match prepared(write).await {
         (300, None) => assert_eq!(column(&client, count).await, ["300"]),
@@ -290,7 +290,7 @@ async fn cancel_cuts_off_rows_but_not_those_of_what_is_committed() {
     assert_eq!(simple(&format!("DELETE FROM t; {write}")).await, (300, None));
     assert_eq!(simple(&format!("DELETE FROM t WHERE a = 1; {read}")).await, (300, None));
     assert_eq!(column(&client, count).await, ["299"]);
-    // What is not yet committed is taken back.
+    // Uncommitted writes are rolled back.
     client.batch_execute("BEGIN; DELETE FROM t").await.unwrap();
     assert_eq!(prepared(write).await.1, cut);
     client.batch_execute("COMMIT").await.unwrap();
@@ -305,11 +305,11 @@ async fn a_session_whose_client_does_not_read_is_closed() {
     let mut stream = connect(port).await;
     let settings = [("user", "root"), ("application_name", "deaf")];
     stream.write_all(&startup(V3, &settings)).await.unwrap();
-    // One row that no socket takes as a whole.
+    // A single row that is larger than any socket buffer.
     let long = b"SELECT repeat('x', 16000000), repeat('y', 16000000)\0";
     stream.write_all(&message(b'Q', long)).await.unwrap();
     let deaf = "FROM [SHOW SESSIONS] WHERE application_name = 'deaf'";
-    // Its beginning is here: the server writes, and waits for a client that reads no further.
+    // Read only the start of the row, so that the server blocks in its write.
     stream.read_exact(&mut vec![0; 1 << 20]).await.unwrap();
     operator.simple_query(&format!("CANCEL SESSIONS SELECT session_id {deaf}")).await.unwrap();
     until(&operator, &format!("SELECT session_id {deaf}"), &[]).await;
@@ -338,7 +338,7 @@ async fn a_write_on_its_way_is_waited_for_when_the_client_hangs_up() {
         }
     };
     tokio::time::timeout(Duration::from_secs(20), left).await.expect("the session ends");
-    // The row is there whole or not at all; a session that ended has decided.
+    // The session has ended, so its write has either committed or aborted.
     let rows = first.query("SELECT a FROM t", &[]).await.unwrap();
     assert!(rows.len() <= 1);
 }
@@ -383,7 +383,7 @@ async fn cancel_ends_a_wait_for_a_lock() {
         .spawn(async move { running.execute("UPDATE t SET b = 3 WHERE a = 1", &[]).await });
     let token = waiter.cancel_token();
     let canceled = async {
-        // It may take a while until the statement waits; before, there is nothing to cancel.
+        // A cancel has no effect until the statement has started, so repeat it.
         while !statement.is_finished() {
             token.cancel_query(NoTls).await.unwrap();
             tokio::task::yield_now().await;
@@ -422,7 +422,7 @@ async fn cancel_ends_a_commit_that_waits_for_a_lock() {
     };
     let error = canceled("INSERT INTO t VALUES (1, 2)").await;
     assert_eq!(error.code(), Some(&SqlState::QUERY_CANCELED));
-    // A cancel that was meant for the statement before may still be under way.
+    // A cancel request for the previous statement may still be in flight.
     let passes = async |statement: &str| {
         let passed = async { while waiter.batch_execute(statement).await.is_err() {} };
         tokio::time::timeout(Duration::from_secs(20), passed).await.expect("it passes");
@@ -430,8 +430,8 @@ async fn cancel_ends_a_commit_that_waits_for_a_lock() {
     passes("ROLLBACK; BEGIN; UPSERT INTO t VALUES (1, 3)").await;
     let error = canceled("COMMIT").await;
     assert_eq!(error.code(), Some(&SqlState::QUERY_CANCELED));
-    // It leaves no lock. If it was cancelled before it was looked at, the transaction has to be
-    // ended.
+    // The COMMIT leaves no lock. If it was cancelled before it began, the transaction still needs a
+    // ROLLBACK.
     owner.batch_execute("COMMIT").await.unwrap();
     assert_eq!(column(&owner, "SELECT b FROM t FOR UPDATE").await, ["1"]);
     passes("ROLLBACK; UPSERT INTO t VALUES (1, 4)").await;
@@ -505,13 +505,13 @@ async fn a_transaction_runs_again_when_its_commit_lost_a_race() {
     let second = client(port).await;
     first.batch_execute("CREATE TABLE t (a INT PRIMARY KEY, b INT)").await.unwrap();
     first.batch_execute("INSERT INTO t VALUES (1, 1), (2, 2)").await.unwrap();
-    // The row that was read changes in a column that nobody asked for.
+    // The row that was read changes, but only in a column that the client did not see.
     let open = first.transaction().await.unwrap();
     open.query_one("SELECT a FROM t WHERE a = 1", &[]).await.unwrap();
     open.execute("UPDATE t SET b = 20 WHERE a = 2", &[]).await.unwrap();
     second.execute("UPDATE t SET b = 10 WHERE a = 1", &[]).await.unwrap();
     open.commit().await.unwrap();
-    // The client was told what is not so any more.
+    // A value that the client saw has changed, so the transaction cannot be retried.
     let open = first.transaction().await.unwrap();
     open.query_one("SELECT b FROM t WHERE a = 1", &[]).await.unwrap();
     open.execute("UPDATE t SET b = 21 WHERE a = 2", &[]).await.unwrap();
@@ -563,7 +563,7 @@ async fn a_silent_stranger_is_let_go() {
     assert!(contains(&until_closed(&mut stream).await, "no startup packet arrived in time"));
 }
 
-/// Random frames after a good start: whatever the answers, the node goes on serving.
+/// The node keeps serving after random frames that follow a valid startup.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn random_bytes_do_no_harm() {
     let (_node, port) = started().await;
@@ -585,7 +585,7 @@ async fn random_bytes_do_no_harm() {
     client(port).await.simple_query("SELECT 1").await.unwrap();
 }
 
-/// The first column of the rows of a query.
+/// Returns the first column of a query's rows.
 async fn column(client: &Client, query: &str) -> Vec<String> {
     let messages = client.simple_query(query).await.expect("an answer");
     let rows = messages.iter().filter_map(|message| match message {
@@ -595,7 +595,7 @@ async fn column(client: &Client, query: &str) -> Vec<String> {
     rows.collect()
 }
 
-/// Asks until the answer is as wished.
+/// Repeats a query until its first column is as expected.
 async fn until(client: &Client, query: &str, wished: &[&str]) {
     let mut last = Vec::new();
     let asking = async {
@@ -630,7 +630,7 @@ async fn a_waiting_query_of_another_session_is_seen_and_cancelled() {
     let error = error.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::QUERY_CANCELED));
     assert!(error.as_db_error().unwrap().message() == "query execution canceled", "{error:?}");
-    // It is over: the next statement of the session has another id.
+    // The query has ended, and the session's next statement has another id.
     let error = operator.simple_query(&format!("CANCEL QUERY '{id}'")).await.unwrap_err();
     assert_eq!(error.code(), Some(&SqlState::UNDEFINED_OBJECT));
     assert_eq!(column(&waiter, "SELECT 7").await, ["7"]);
@@ -659,12 +659,12 @@ async fn sessions_are_closed_whether_busy_or_idle() {
     assert_eq!(error.unwrap_err().code(), Some(&SqlState::ADMIN_SHUTDOWN));
     until(&operator, &format!("SELECT application_name {sessions}"), &["idle"]).await;
     operator.simple_query(&format!("CANCEL SESSIONS {}", close("idle"))).await.unwrap();
-    // Its transaction goes with it.
+    // The session's transaction is rolled back.
     until(&operator, &format!("SELECT application_name {sessions}"), &[]).await;
     assert!(idle.simple_query("COMMIT").await.is_err());
     operator.simple_query("UPDATE t SET b = b + 10").await.unwrap();
     assert_eq!(column(&operator, "SELECT b FROM t").await, ["11"]);
-    // A client that closes itself is answered before.
+    // A client that cancels its own session gets the response first.
     operator.simple_query(&format!("CANCEL SESSION '{own}'")).await.unwrap();
     assert!(operator.simple_query("SELECT 1").await.is_err());
 }

@@ -1,4 +1,4 @@
-//! Golden scripts of the protocol, byte for byte, over an in-process stream.
+//! Golden scripts of the protocol's messages, over an in-process stream.
 
 #![expect(
     clippy::unwrap_used,
@@ -25,7 +25,7 @@ use tokio::runtime::Runtime;
 test_each_path! { in "node/pgwire/testscripts" as scripts => run_script }
 
 fn run_script(path: &Path) {
-    // The second time no result is held back.
+    // The second run buffers no results, so that all rows are streamed.
     let pieces = Limits { results_bytes: 0, batch_rows: 1, ..Limits::default() };
     for (config, limits) in [(Config::default(), Limits::default()), (support::drawn(), pieces)] {
         run_under(Config { message_bytes_max: 1 << 20, ..config }, limits, path);
@@ -63,12 +63,12 @@ impl Wire {
     fn send(&mut self, bytes: &[u8]) {
         let stream = self.stream.as_mut().expect("open first");
         self.runtime.block_on(async {
-            // The server may have closed its side already; what it said is still to be read.
+            // The server may have closed already. Its responses can still be read.
             drop(stream.write_all(bytes).await);
         });
     }
 
-    /// Prints answers until one satisfies `last`, or the server closes.
+    /// Formats responses until one satisfies `last` or the server closes.
     fn receive(&mut self, mut last: impl FnMut(u8) -> bool) -> String {
         let mut out = String::new();
         let stream = self.stream.as_mut().expect("open first");
@@ -210,7 +210,8 @@ impl goldenscript::Runner for Wire {
         let mut args = command.consume_args();
         let mut body = Vec::new();
         match command.name.as_str() {
-            // startup [version=3.0] [user=root] [name=value]...: opens a stream and greets.
+            // startup [version=3.0] [user=root] [name=value]...: connects and sends a startup
+            // packet.
             "startup" => {
                 self.open();
                 let version = args.take_key("version").map_or(Ok(V3), str::parse)?;
@@ -223,7 +224,7 @@ impl goldenscript::Runner for Wire {
                 let bytes = unhex(args.next_pos().ok_or("which bytes?")?);
                 self.send(&bytes);
             }
-            // skipped KIND BYTES: a message with a body of so many bytes.
+            // skipped KIND BYTES: sends a message with a body of BYTES bytes.
             "skipped" => {
                 let kind = args.next_pos().ok_or("which kind?")?.as_bytes();
                 let bytes: usize = args.next_pos().ok_or("how many bytes?")?.parse()?;

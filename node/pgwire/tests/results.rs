@@ -1,5 +1,5 @@
-//! Results of many times what a connection holds: they come in pieces, wait for clients that do not
-//! read, and hold up nobody meanwhile.
+//! Tests of results that far exceed a connection's buffers. They are streamed, and a client that
+//! stops reading neither exhausts memory nor keeps its locks.
 
 #![expect(
     clippy::unwrap_used,
@@ -20,9 +20,9 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage};
 use tokio_util::task::TaskTracker;
 
-/// Rows of `t`, each of 8 KiB: more than sockets take.
+/// The number of 8 KiB rows in `t`, which together exceed the socket buffers.
 const ROWS: usize = 4_000;
-/// What a result may hold, give or take a piece.
+/// The memory that a streamed result may use, including one batch of slack.
 const HELD: usize = 2 << 20;
 
 async fn client(port: u16) -> Client {
@@ -32,7 +32,7 @@ async fn client(port: u16) -> Client {
     client
 }
 
-/// A node with the table `t`.
+/// Starts a node and fills the table `t`.
 async fn started() -> (Node, u16, Client) {
     let node = node(Config { startup_deadline: Duration::from_secs(60), ..support::drawn() }).await;
     let port = node.listen().await;
@@ -42,7 +42,7 @@ async fn started() -> (Node, u16, Client) {
         "INSERT INTO t SELECT g, 0, repeat('x', 8192) FROM generate_series(1, {ROWS}) AS g"
     );
     client.batch_execute(&rows).await.unwrap();
-    // Else the intents of the INSERT might pass for the locks of a later statement.
+    // Wait for intent resolution, or the INSERT's intents could be mistaken for later locks.
     let locks = "SELECT count(*) FROM crdb_internal.cluster_locks";
     until("the INSERT is cleaned up", async || {
         client.batch_execute("SELECT count(*) FROM t").await.unwrap();
@@ -52,7 +52,7 @@ async fn started() -> (Node, u16, Client) {
     (node, port, client)
 }
 
-/// A client that asks for all of `t` with its rows locked, and reads nothing of it.
+/// Connects a client that selects all of `t` FOR UPDATE and never reads the result.
 async fn deaf(port: u16, settings: &[(&str, &str)]) -> TcpStream {
     let mut stream = connect(port).await;
     let who = [("user", "root"), ("application_name", "deaf")];
@@ -72,7 +72,7 @@ async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
     tokio::time::timeout(Duration::from_secs(30), reached).await.expect(what);
 }
 
-/// Waits until the deaf client's statement runs and its first rows are locked.
+/// Waits until the stalled client's statement has locked its first rows.
 async fn locked(client: &Client) {
     until("the rows are locked", async || {
         let update = "UPDATE t SET v = 0 WHERE k = 1";
@@ -84,14 +84,14 @@ async fn locked(client: &Client) {
     .await;
 }
 
-/// Waits for the lock of the first row, and changes the row.
+/// Updates the first row, which waits for its lock.
 async fn unlocked(client: &Client) {
     let update = client.batch_execute("UPDATE t SET v = 1 WHERE k = 1");
     let updated = tokio::time::timeout(Duration::from_secs(30), update).await;
     updated.expect("the locks are given up").unwrap();
 }
 
-/// Reads on until a message of a kind is whole; returns its text.
+/// Reads up to an error and the ReadyForQuery after it, and returns the last bytes as text.
 async fn error_of(stream: &mut TcpStream) -> String {
     let mut all = Vec::new();
     let mut chunk = vec![0; 1 << 20];
@@ -171,7 +171,7 @@ async fn a_client_that_does_not_read_loses_its_locks_when_its_time_is_over() {
     let (node, port, client) = started().await;
     let mut stream = deaf(port, &[("statement_timeout", "2s")]).await;
     locked(&client).await;
-    // It waits for the lock, which nobody but the time limit ends.
+    // This waits for the lock, which only the statement timeout releases.
     unlocked(&client).await;
     assert!(node.sql.memory_used() <= HELD);
     let error = error_of(&mut stream).await;
@@ -189,7 +189,7 @@ async fn a_client_that_does_not_read_is_cancelled_all_the_same() {
     unlocked(&client).await;
     let error = error_of(&mut stream).await;
     assert!(error.contains("query execution canceled"), "{error}");
-    // The session goes on.
+    // The session is still usable.
     stream.write_all(&message(b'Q', b"SELECT 1/0\0")).await.unwrap();
     let error = error_of(&mut stream).await;
     assert!(error.contains("division by zero"), "{error}");

@@ -1,4 +1,4 @@
-//! A node's SQL over one state in memory, and a server for its clients.
+//! The test fixture: a SQL node over an in-memory store, with a wire protocol server.
 
 #![allow(clippy::print_stdout, reason = "what is drawn is to be known")]
 #![allow(dead_code, unreachable_pub, reason = "each test binary uses its part")]
@@ -26,27 +26,27 @@ use tokio::task::JoinSet;
 const START_NANOS: u64 = 1_704_067_200_000_000_000;
 const VALIDITY: Duration = Duration::from_secs(6);
 
-/// A node in memory.
+/// An in-memory node.
 pub struct Node {
     pub sql: Arc<SqlNode>,
     pub server: Arc<PgServer>,
     pub gate: Arc<Gate>,
     clock: Clock,
-    /// They end with the node.
+    /// Background tasks, which end with the node.
     _tasks: JoinSet<()>,
 }
 
-/// A sender whose batches can be held up.
+/// A KV sender that can block batches.
 pub struct Gate {
     local: LocalSender,
     open: Semaphore,
     pub waiting: std::sync::atomic::AtomicUsize,
-    /// Batches that passed.
+    /// The number of batches sent.
     pub sent: std::sync::atomic::AtomicUsize,
 }
 
 impl Gate {
-    /// Lets no batch pass until [`Gate::open`].
+    /// Blocks all batches until [`Gate::open`].
     pub async fn close(&self) {
         let all = u32::try_from(Semaphore::MAX_PERMITS >> 3).unwrap_or(u32::MAX);
         self.open.acquire_many(all).await.expect("never closed").forget();
@@ -56,7 +56,7 @@ impl Gate {
         self.open.add_permits(usize::try_from(u32::MAX).expect("64 bits"));
     }
 
-    /// Waits until a batch is held up.
+    /// Waits until a batch is blocked.
     pub async fn held(&self) {
         while self.waiting.load(std::sync::atomic::Ordering::SeqCst) == 0 {
             tokio::task::yield_now().await;
@@ -88,7 +88,8 @@ impl Drop for Waiting<'_> {
     }
 }
 
-/// Sleeping heartbeats, so that schema changes see their version adopted.
+/// A timer that sends a liveness heartbeat after each sleep, so that schema changes see their
+/// catalog version adopted.
 struct TestTimer(OnceLock<(Weak<SqlNode>, Weak<Gate>, Clock)>);
 
 impl Timer for TestTimer {
@@ -125,7 +126,7 @@ fn put(local: &LocalSender, key: bytes::Bytes, value: bytes::Bytes) {
     local.execute(&batch).expect("a put into memory");
 }
 
-/// Bounds of a connection drawn at random, which is printed; `CRDB_SEED` repeats a draw.
+/// Draws random connection limits, and prints them.
 pub fn drawn() -> Config {
     let seed = std::env::var("CRDB_SEED").ok().and_then(|seed| seed.parse().ok());
     let seed: u64 = seed.unwrap_or_else(rand::random);
@@ -135,12 +136,12 @@ pub fn drawn() -> Config {
     config
 }
 
-/// Starts a node in memory.
+/// Starts an in-memory node.
 pub async fn node(config: Config) -> Node {
     node_with(config, Limits::default()).await
 }
 
-/// Starts a node in memory whose SQL has bounds of the test's own.
+/// Starts an in-memory node with the given SQL limits.
 pub async fn node_with(config: Config, limits: Limits) -> Node {
     let wall = Arc::new(ManualClock::new(START_NANOS));
     let clock = Clock::new(wall as _, Duration::from_millis(500));
@@ -161,8 +162,8 @@ pub async fn node_with(config: Config, limits: Limits) -> Node {
         seed: 1,
         limits: crdb_kv::Limits::default(),
     });
-    // As on a real node, this gives up the locks of statements that were dropped. Nothing else
-    // would: the clock stands still, so no transaction expires.
+    // As on a real node, this task releases the locks of dropped statements. Nothing else would,
+    // because the clock is frozen and no transaction expires.
     let (cleaner, mut tasks) = (txns.clone(), JoinSet::new());
     let mut cleaning = Box::pin(async move { cleaner.run_cleanup().await });
     assert!(futures::poll!(&mut cleaning).is_pending(), "it takes jobs from now on");
@@ -202,12 +203,12 @@ impl Node {
     }
 }
 
-/// Connects to a port of this machine.
+/// Connects to a loopback port.
 pub async fn connect(port: u16) -> TcpStream {
     TcpStream::connect(("127.0.0.1", port)).await.expect("the server listens")
 }
 
-/// A startup packet.
+/// Encodes a startup packet.
 pub fn startup(version: u32, params: &[(&str, &str)]) -> Vec<u8> {
     let mut body = version.to_be_bytes().to_vec();
     for (name, value) in params {
@@ -222,7 +223,7 @@ pub fn startup(version: u32, params: &[(&str, &str)]) -> Vec<u8> {
     packet
 }
 
-/// A message with a type.
+/// Encodes a message with a type byte.
 pub fn message(kind: u8, body: &[u8]) -> Vec<u8> {
     let mut message = vec![kind];
     message.extend_from_slice(&u32::try_from(body.len() + 4).expect("short").to_be_bytes());
