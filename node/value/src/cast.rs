@@ -1,4 +1,4 @@
-//! Conversions between types: which exist, when they apply unasked, and how they are done.
+//! Casts between types: which exist, in which contexts they apply, and their implementation.
 
 use std::sync::Arc;
 
@@ -8,18 +8,19 @@ use crate::datum::{ArrayValue, Datum, Decimal, FormatSettings, Interval, Json, d
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::{SqlType, TypeSpec};
 
-/// When a cast may be applied.
+/// The context in which a cast may be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CastContext {
-    /// Anywhere, unasked.
+    /// In any expression.
     Implicit,
-    /// When a value is stored in a column.
+    /// On assignment to a column.
     Assignment,
-    /// When the statement asks for it.
+    /// Only with CAST or `::`.
     Explicit,
 }
 
-/// The weakest context in which `from` converts to `to`; none when it never does.
+/// Returns the weakest context that allows a cast from `from` to `to`, or `None` if there is no
+/// cast.
 pub fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
     use CastContext::{Assignment, Explicit, Implicit};
     use SqlType as T;
@@ -59,14 +60,14 @@ pub fn cast_context(from: SqlType, to: SqlType) -> Option<CastContext> {
             Explicit
         }
         (T::Void, _) | (_, T::Void | T::Unknown) => return None,
-        // Everything has a text form, and text is read as anything when asked.
+        // Every type casts to text on assignment, and from text explicitly.
         (_, to) if to.is_string() && to != T::QChar => Assignment,
         (from, _) if from.is_string() => Explicit,
         _ => return None,
     })
 }
 
-/// The value if it fits an integer type.
+/// Checks that a value fits the integer type `ty`.
 pub fn check_int(value: i64, ty: SqlType) -> Result<i64> {
     let fits = match ty {
         SqlType::Int2 => i16::try_from(value).is_ok(),
@@ -76,18 +77,18 @@ pub fn check_int(value: i64, ty: SqlType) -> Result<i64> {
     if fits { Ok(value) } else { Err(int_overflow(ty)) }
 }
 
-/// The error of an integer that does not fit.
+/// Returns the error for an integer that is out of range for `ty`.
 pub fn int_overflow(ty: SqlType) -> SqlError {
     SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, format!("{ty} out of range"))
 }
 
-/// A float rounded to single precision.
+/// Rounds a float to single precision.
 #[expect(clippy::cast_possible_truncation, reason = "rounding to single precision is the purpose")]
 pub fn round_float4(value: f64) -> f64 {
     f64::from(value as f32)
 }
 
-/// The nearest float; integers beyond 2^53 lose digits.
+/// Returns the nearest float. Integers beyond 2^53 lose digits.
 #[expect(clippy::cast_precision_loss, reason = "int to float casts round")]
 pub fn int_to_float(value: i64) -> f64 {
     value as f64
@@ -153,7 +154,7 @@ pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> 
         (Datum::Oid(v), T::Int8 | T::Int4) => Datum::Int(check_int(i64::from(*v), to)?),
         (Datum::Oid(v), to) if to.is_oid() => Datum::Oid(*v),
         (Datum::Text(s), T::Text | T::Varchar | T::Unknown) => {
-            // A char(n) loses its padding on the way to other strings.
+            // Casting a char(n) to another string type strips its padding.
             if from == T::Bpchar { Datum::text(s.trim_end_matches(' ')) } else { value.clone() }
         }
         (Datum::Text(_), T::Bpchar) => value.clone(),
@@ -175,7 +176,7 @@ pub fn cast(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) -> 
     })
 }
 
-/// The error of a cast that does not exist.
+/// Returns the error for a cast that does not exist.
 pub fn no_cast(from: SqlType, to: SqlType) -> SqlError {
     SqlError::new(SqlState::CANNOT_COERCE, format!("cannot cast type {from} to {to}"))
 }
@@ -220,7 +221,7 @@ fn micros_date(micros: i64) -> Datum {
     })
 }
 
-/// The local time of a UTC instant in the session's zone.
+/// Converts a UTC instant to local time in the session's zone.
 pub fn to_local(micros: i64, fmt: &FormatSettings) -> i64 {
     match micros {
         TS_INFINITY | TS_NEG_INFINITY => micros,
@@ -228,7 +229,7 @@ pub fn to_local(micros: i64, fmt: &FormatSettings) -> i64 {
     }
 }
 
-/// The UTC instant of a local time in the session's zone.
+/// Converts a local time in the session's zone to a UTC instant.
 pub fn from_local(micros: i64, fmt: &FormatSettings) -> i64 {
     match micros {
         TS_INFINITY | TS_NEG_INFINITY => micros,
@@ -257,8 +258,8 @@ fn cast_time(value: &Datum, from: SqlType, to: SqlType, fmt: &FormatSettings) ->
     })
 }
 
-/// Applies a type's modifier: cuts (when asked for by a cast) or refuses what is too long, rounds
-/// numerics, pads `char(n)`.
+/// Applies a type modifier: rounds numerics and times, and pads `char(n)`. A string that is too
+/// long is truncated by an explicit cast, and is an error otherwise.
 pub fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datum> {
     if spec.typmod < 0 || value.is_null() {
         return Ok(value);
@@ -280,7 +281,7 @@ pub fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datu
     if length > limit {
         let cut = text.char_indices().nth(limit).map_or(text.len(), |(at, _)| at);
         let (kept, rest) = text.split_at_checked(cut).unwrap_or((text, ""));
-        // Only spaces may be lost without being asked.
+        // Only an explicit cast may truncate anything other than spaces.
         if !explicit && !rest.chars().all(|c| c == ' ') {
             return Err(SqlError::new(
                 SqlState::STRING_TRUNCATION,
@@ -295,8 +296,8 @@ pub fn apply_typmod(value: Datum, spec: TypeSpec, explicit: bool) -> Result<Datu
     Ok(value)
 }
 
-/// Rounds a time to `digits` behind the seconds' point. Halves go away from zero, which for
-/// PostgreSQL's timestamps is the year 2000.
+/// Rounds a time to `digits` fractional digits. Ties round away from zero, which for PostgreSQL's
+/// timestamps is the year 2000.
 fn round_fraction(value: Datum, digits: u32) -> Result<Datum> {
     let unit = SECOND / 10i64.pow(digits);
     let round = |micros: i64| Some(micros.checked_add(micros.signum() * unit / 2)? / unit * unit);

@@ -1,9 +1,9 @@
-//! Errors as clients see them: SQLSTATE, message and the optional fields of an error response.
+//! SQL errors: the SQLSTATE, message and optional fields of an error response.
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
-/// The schema of all tables that errors are about.
+/// The schema reported with every table in an error.
 const SCHEMA: &str = "public";
 
 /// A five-character SQLSTATE.
@@ -11,7 +11,7 @@ const SCHEMA: &str = "public";
 pub struct SqlState(pub &'static str);
 
 impl SqlState {
-    /// The five characters.
+    /// Returns the five-character code.
     #[must_use]
     pub fn as_str(self) -> &'static str {
         self.0
@@ -39,9 +39,9 @@ macro_rules! states {
 }
 
 states! {
-    CONNECTION_DOES_NOT_EXIST = "08003", "The connection no longer serves statements.";
-    FEATURE_NOT_SUPPORTED = "0A000", "The statement is understood but not served.";
-    CARDINALITY = "21000", "More rows than the place allows.";
+    CONNECTION_DOES_NOT_EXIST = "08003", "The connection is closed.";
+    FEATURE_NOT_SUPPORTED = "0A000", "The statement is recognised but not implemented.";
+    CARDINALITY = "21000", "An operation got more rows than it allows.";
     STRING_TRUNCATION = "22001", "A value is longer than its column.";
     NUMERIC_OUT_OF_RANGE = "22003", "A number does not fit its type.";
     NULL_NOT_ALLOWED = "22004", "NULL where a value is needed.";
@@ -54,16 +54,16 @@ states! {
     INVALID_OFFSET = "2201X", "OFFSET is negative.";
     NEGATIVE_SUBSTRING = "22011", "The length of a substring is negative.";
     LOG_ARGUMENT = "2201E", "The argument of a logarithm is not positive.";
-    WIDTH_BUCKET_ARGUMENT = "2201G", "The arguments of width_bucket name no buckets.";
+    WIDTH_BUCKET_ARGUMENT = "2201G", "The arguments of width_bucket are invalid.";
     POWER_ARGUMENT = "2201F", "The arguments of a power have no real result.";
     ARRAY_SUBSCRIPT = "2202E", "An array subscript is wrong.";
     INVALID_TEXT = "22P02", "Text is not a literal of its type.";
     INVALID_BINARY = "22P03", "Bytes are not a binary value of their type.";
-    UNTRANSLATABLE_CHARACTER = "22P05", "A character cannot be part of a text.";
+    UNTRANSLATABLE_CHARACTER = "22P05", "A character cannot be stored as text.";
     INVALID_DATETIME = "22007", "Text is not a date or time.";
     INVALID_BYTE_SEQUENCE = "22021", "Text is not valid UTF-8.";
     NOT_NULL_VIOLATION = "23502", "NULL in a NOT NULL column.";
-    CHECK_VIOLATION = "23514", "A rule is broken.";
+    CHECK_VIOLATION = "23514", "A check constraint is violated.";
     UNIQUE_VIOLATION = "23505", "A key exists already.";
     INVALID_TRANSACTION_STATE = "25000", "The statement does not fit the transaction's state.";
     NO_ACTIVE_TRANSACTION = "25P01", "No transaction is open.";
@@ -75,14 +75,14 @@ states! {
     INVALID_STATEMENT_NAME = "26000", "No such prepared statement.";
     INVALID_CATALOG_NAME = "3D000", "No such database.";
     INVALID_SCHEMA_NAME = "3F000", "No such schema.";
-    SERIALIZATION_FAILURE = "40001", "The statement met a concurrent change; repeat it.";
+    SERIALIZATION_FAILURE = "40001", "The statement conflicted with a concurrent change and can be retried.";
     COMPLETION_UNKNOWN = "40003", "It is unknown whether the statement took effect.";
     SYNTAX_ERROR = "42601", "The statement does not parse.";
     INSUFFICIENT_PRIVILEGE = "42501", "The user may not do this.";
     CANNOT_COERCE = "42846", "No cast between the types.";
     GROUPING_ERROR = "42803", "A column is neither grouped nor aggregated.";
     WINDOWING_ERROR = "42P20", "A window function is misplaced.";
-    INVALID_RECURSION = "42P19", "A recursive query names itself where it may not.";
+    INVALID_RECURSION = "42P19", "A recursive query references itself in an invalid place.";
     INVALID_NAME = "42602", "A name is malformed.";
     NAME_TOO_LONG = "42622", "A name is too long.";
     DATATYPE_MISMATCH = "42804", "An expression has the wrong type.";
@@ -100,30 +100,30 @@ states! {
     DUPLICATE_OBJECT = "42710", "The object exists already.";
     INVALID_COLUMN_REFERENCE = "42P10", "A column reference is not possible here.";
     AMBIGUOUS_PARAMETER = "42P08", "A parameter would have two types.";
-    INDETERMINATE_DATATYPE = "42P18", "The type of a parameter cannot be told.";
+    INDETERMINATE_DATATYPE = "42P18", "The type of a parameter cannot be inferred.";
     INVALID_TABLE_DEFINITION = "42P16", "The table definition is wrong.";
     WRONG_OBJECT_TYPE = "42809", "The object is of another kind.";
     OUT_OF_MEMORY = "53200", "The statement needs more memory than it may use.";
     DISK_FULL = "53100", "The store is full.";
-    PROGRAM_LIMIT = "54000", "A bound of the program was reached.";
+    PROGRAM_LIMIT = "54000", "An implementation limit was exceeded.";
     STATEMENT_TOO_COMPLEX = "54001", "The statement is too deeply nested.";
     TOO_MANY_COLUMNS = "54011", "Too many columns.";
-    OBJECT_NOT_IN_STATE = "55000", "The object is not in a state for this.";
-    LOCK_NOT_AVAILABLE = "55P03", "Waited too long for another operation.";
+    OBJECT_NOT_IN_STATE = "55000", "The object is not in the required state.";
+    LOCK_NOT_AVAILABLE = "55P03", "A lock could not be acquired in time.";
     QUERY_CANCELED = "57014", "Canceled by the user or by statement_timeout.";
     ADMIN_SHUTDOWN = "57P01", "The node is shutting down.";
-    CANNOT_CONNECT_NOW = "57P03", "The node cannot serve now.";
-    SYSTEM_ERROR = "58000", "Another node cannot be asked.";
-    INTERNAL = "XX000", "A defect of the program.";
+    CANNOT_CONNECT_NOW = "57P03", "The node cannot serve requests at the moment.";
+    SYSTEM_ERROR = "58000", "A request to another node failed.";
+    INTERNAL = "XX000", "An internal error.";
     DATA_CORRUPTED = "XX001", "Stored data does not decode.";
 }
 
 /// The optional fields of an error.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ErrorFields {
-    /// More about the cause.
+    /// More detail about the cause.
     pub detail: Option<String>,
-    /// What to do next.
+    /// A suggested fix.
     pub hint: Option<String>,
     /// Character position in the statement, from 1.
     pub position: Option<u32>,
@@ -137,23 +137,23 @@ pub struct ErrorFields {
     pub constraint: Option<String>,
     /// The step of the statement that failed, such as a line of COPY (field `W`).
     pub context: Option<String>,
-    /// The function of PostgreSQL that reports the error, where clients tell errors apart by it.
+    /// The name of PostgreSQL's reporting function, for clients that distinguish errors by it.
     pub routine: Option<&'static str>,
 }
 
-/// An error of a statement. It is one pointer wide, because every step of every row returns a
-/// [`Result`], which is as large as its error.
+/// The error of a statement. It is one pointer wide, because every operation on every row returns a
+/// [`Result`], which is at least as large as its error.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SqlError(Box<ErrorReport>);
 
-/// What an [`SqlError`] says.
+/// The contents of an [`SqlError`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ErrorReport {
     /// SQLSTATE.
     pub code: SqlState,
-    /// What happened.
+    /// The primary message.
     pub message: String,
-    /// Set when the session may run the statement again instead of telling the client.
+    /// Set if the session may retry the statement instead of returning the error.
     pub retry: Option<Retry>,
     fields: Option<Box<ErrorFields>>,
 }
@@ -172,55 +172,55 @@ impl DerefMut for SqlError {
     }
 }
 
-/// Why a statement that failed may succeed when it runs again. It had no effect.
+/// The reason that a failed statement, which had no effect, may succeed on retry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retry {
-    /// It lost a race. Under READ COMMITTED the statement alone runs again, else its transaction.
+    /// A conflict with another transaction. READ COMMITTED retries the statement, and SERIALIZABLE
+    /// the whole transaction.
     Conflict,
-    /// Another transaction aborted its transaction.
+    /// Another transaction aborted this one.
     Aborted,
-    /// Its catalog snapshot may no longer be used.
+    /// The statement's catalog snapshot has expired.
     Expired,
-    /// A schema change has taken its table offline; it waits for the next catalog version.
+    /// A schema change has taken the table offline. The retry waits for the next catalog version.
     Offline,
 }
 
-/// Result of anything a statement does.
+/// The result of a SQL operation.
 pub type Result<T> = std::result::Result<T, SqlError>;
 
 impl SqlError {
-    /// An error with a code and a message.
+    /// Creates an error.
     #[cold]
     pub fn new(code: SqlState, message: impl Into<String>) -> Self {
         Self(Box::new(ErrorReport { code, message: message.into(), retry: None, fields: None }))
     }
 
-    /// A defect: something that the program holds to be impossible.
+    /// Creates the error for a violated internal invariant (XX000).
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(SqlState::INTERNAL, format!("internal error: {}", message.into()))
             .with_hint("This is a defect of the database; please report the statement.")
     }
 
-    /// A feature that is understood but not served, named.
+    /// Creates the error for a recognised but unimplemented feature (0A000).
     #[must_use]
     pub fn unsupported(feature: impl fmt::Display) -> Self {
         Self::new(SqlState::FEATURE_NOT_SUPPORTED, format!("unimplemented: {feature}"))
     }
 
-    /// A statement that does not parse or has a wrong shape.
+    /// Creates a syntax error (42601).
     pub fn syntax(message: impl Into<String>) -> Self {
         Self::new(SqlState::SYNTAX_ERROR, message)
     }
 
-    /// An error that the session answers by running the statement again. Where nothing does, the
-    /// client gets 40001, which asks it to do the same.
+    /// Creates a retryable error. If the session cannot retry, the client receives it as 40001.
     pub fn retry(why: Retry, cause: impl Into<String>) -> Self {
         let mut error = Self::new(SqlState::SERIALIZATION_FAILURE, cause);
         error.retry = Some(why);
         error
     }
 
-    /// The fields set so far.
+    /// Returns a copy of the optional fields.
     #[must_use]
     pub fn fields(&self) -> ErrorFields {
         self.fields.as_deref().cloned().unwrap_or_default()
@@ -253,7 +253,7 @@ impl SqlError {
         self
     }
 
-    /// Adds the table field and that of its schema.
+    /// Adds the table and schema fields.
     #[must_use]
     pub fn with_table(mut self, table: impl Into<String>) -> Self {
         let fields = self.fields_mut();

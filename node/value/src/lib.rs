@@ -1,11 +1,11 @@
-//! SQL values: their types, their text and binary forms, casts, and the errors that clients see.
+//! SQL values: their types, text and binary encodings and casts, and SQL errors.
 //!
-//! Everything here is synchronous and pure. The crate knows no table, key or transaction; what a
-//! text form depends on comes in as [`FormatSettings`].
+//! Everything here is synchronous and pure. The crate knows nothing of tables, keys or
+//! transactions. Session settings that affect text forms are passed in as [`FormatSettings`].
 //!
 //! Invariants:
-//! 1. No text and no bytes make a decoder panic: what does not decode is an [`SqlError`].
-//! 2. Values that compare equal hash equal, however they are spelled.
+//! 1. No input makes a decoder panic. Invalid input is an [`SqlError`].
+//! 2. Values that compare equal have equal hashes, even if they are written differently.
 
 pub mod cast;
 pub mod copy;

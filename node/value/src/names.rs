@@ -1,11 +1,11 @@
-//! Quoting of identifiers and literals for text that is SQL again.
+//! Quoting of identifiers and literals in generated SQL.
 
 use crdb_sqlfront::is_reserved;
 
-/// Reserved by CockroachDB beside PostgreSQL's words.
+/// The words that CockroachDB reserves in addition to PostgreSQL's.
 const ALSO_RESERVED: [&str; 2] = ["index", "nothing"];
 
-/// An identifier, quoted where it has to be.
+/// Quotes an identifier if necessary.
 pub fn quote_ident(name: &str) -> String {
     let mut chars = name.chars();
     let plain_start = chars.next().is_some_and(|c| c.is_ascii_lowercase() || c == '_');
@@ -16,7 +16,7 @@ pub fn quote_ident(name: &str) -> String {
     if plain { name.to_owned() } else { format!("\"{}\"", name.replace('"', "\"\"")) }
 }
 
-/// A string literal.
+/// Quotes text as a string literal.
 pub fn quote_literal(text: &str) -> String {
     if text.contains('\\') {
         format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))

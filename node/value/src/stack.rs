@@ -1,11 +1,11 @@
-//! Room for recursion: expressions and queries nest as deep as the parser lets them.
+//! Stack growth for recursion over deeply nested expressions and plans.
 
-/// Below this much stack a fresh piece is taken.
+/// The remaining stack below which a new segment is allocated.
 const RED_ZONE: usize = 256 << 10;
-/// Size of a fresh piece.
+/// The size of a new stack segment.
 const SEGMENT_BYTES: usize = 2 << 20;
 
-/// Runs a step of a recursion with room for it.
+/// Runs one step of a recursion, on a new stack segment if the current one is nearly full.
 pub fn maybe_grow<T>(step: impl FnOnce() -> T) -> T {
     stacker::maybe_grow(RED_ZONE, SEGMENT_BYTES, step)
 }

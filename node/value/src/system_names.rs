@@ -1,14 +1,14 @@
-//! The schemas of every database and their object ids.
+//! The names and OIDs of the built-in schemas and objects.
 
-/// The one schema of user tables.
+/// The only schema for user tables.
 pub const PUBLIC: &str = "public";
 /// PostgreSQL's catalog.
 pub const PG_CATALOG: &str = "pg_catalog";
 /// The catalog of the SQL standard.
 pub const INFORMATION_SCHEMA: &str = "information_schema";
-/// What only CockroachDB shows of itself.
+/// CockroachDB's schema of introspection tables.
 pub const CRDB_INTERNAL: &str = "crdb_internal";
-/// The database of what the cluster keeps for itself.
+/// The database of the cluster's own tables.
 pub const SYSTEM: &str = "system";
 /// Object id of the only collation.
 pub const DEFAULT_COLLATION: u32 = 100;
@@ -30,12 +30,12 @@ const SCHEMAS: [(u32, &str); 4] = [
     (INFORMATION_SCHEMA_OID, INFORMATION_SCHEMA),
 ];
 
-/// The name of a schema.
+/// Returns the name of the schema with an OID.
 pub fn schema_name(oid: u32) -> Option<&'static str> {
     SCHEMAS.iter().find(|(id, _)| *id == oid).map(|(_, name)| *name)
 }
 
-/// The object id of a schema.
+/// Returns the OID of a schema.
 pub fn schema_oid(name: &str) -> Option<u32> {
     SCHEMAS.iter().find(|(_, known)| *known == name).map(|(oid, _)| *oid)
 }

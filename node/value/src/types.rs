@@ -26,7 +26,7 @@ pub enum Category {
 /// The type of an expression or column, without its modifier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SqlType {
-    /// A literal or parameter whose type is not known yet; travels as text.
+    /// The type of a literal or parameter before inference. Its values are held as text.
     Unknown,
     /// `bool`.
     Bool,
@@ -34,7 +34,7 @@ pub enum SqlType {
     Int2,
     /// `int4`.
     Int4,
-    /// `int8`, which INT means.
+    /// `int8`, also spelled INT.
     Int8,
     /// `float4`.
     Float4,
@@ -42,7 +42,7 @@ pub enum SqlType {
     Float8,
     /// `numeric` of any size.
     Numeric,
-    /// `text`, which STRING means.
+    /// `text`, also spelled STRING.
     Text,
     /// `varchar`.
     Varchar,
@@ -66,7 +66,7 @@ pub enum SqlType {
     Interval,
     /// `uuid`.
     Uuid,
-    /// `jsonb`, which JSON means.
+    /// `jsonb`, also spelled JSON.
     Jsonb,
     /// `oid`.
     Oid,
@@ -80,9 +80,9 @@ pub enum SqlType {
     Regnamespace,
     /// `record`: a row as a value. It is never stored.
     Record,
-    /// `int2vector` of `pg_catalog`: an array that counts from 0 and is written with blanks.
+    /// `int2vector` of `pg_catalog`: a zero-based array whose text form is space-separated.
     Int2Vector,
-    /// `oidvector`, likewise.
+    /// `oidvector`, which is like `int2vector` with `oid` elements.
     OidVector,
     /// No value.
     Void,
@@ -104,7 +104,7 @@ macro_rules! type_table {
                 }
             }
 
-            /// Object id of the array over this type; 0 for none.
+            /// The OID of this type's array type, or 0 if it has none.
             #[must_use]
             pub fn array_oid(self) -> u32 {
                 match self {
@@ -113,7 +113,7 @@ macro_rules! type_table {
                 }
             }
 
-            /// Width in bytes as `pg_type.typlen` has it; -1 for variable.
+            /// The width in bytes as in `pg_type.typlen`, or -1 if it is variable.
             #[must_use]
             pub fn typlen(self) -> i16 {
                 match self {
@@ -131,7 +131,7 @@ macro_rules! type_table {
                 }
             }
 
-            /// `pg_type.typname` of the array over this type.
+            /// `pg_type.typname` of this type's array type.
             #[must_use]
             pub fn pg_array_name(self) -> &'static str {
                 match self {
@@ -167,7 +167,7 @@ macro_rules! type_table {
                 }
             }
 
-            /// The array type over this one; none for arrays and pseudo-types.
+            /// Returns this type's array type, or `None` for arrays and pseudo-types.
             #[must_use]
             pub fn array_of(self) -> Option<Self> {
                 match self {
@@ -216,7 +216,7 @@ type_table! {
 }
 
 impl SqlType {
-    /// The type with an object id; none for one this database does not have.
+    /// Returns the type with an OID, or `None` if it is not supported.
     #[must_use]
     pub fn from_oid(oid: u32) -> Option<Self> {
         match oid {
@@ -241,7 +241,7 @@ impl SqlType {
         SCALARS
     }
 
-    /// The type a name of SQL or of `pg_type` means, lower case.
+    /// Resolves a lower-case SQL or `pg_type` name to a type.
     #[must_use]
     pub fn from_name(name: &str) -> Option<Self> {
         if let Some(elem) = name.strip_suffix("[]") {
@@ -315,7 +315,8 @@ impl SqlType {
         )
     }
 
-    /// The array that a vector is to functions and operators; any other type is itself.
+    /// Returns the array type that functions and operators use for a vector type. Other types are
+    /// unchanged.
     #[must_use]
     pub fn vector_as_array(self) -> Self {
         match self {
@@ -325,7 +326,7 @@ impl SqlType {
         }
     }
 
-    /// Whether the category prefers this type when a choice is open.
+    /// Whether this is the preferred type of its category in overload resolution.
     #[must_use]
     pub fn is_preferred(self) -> bool {
         matches!(
@@ -341,7 +342,7 @@ impl fmt::Display for SqlType {
     }
 }
 
-/// A type with its modifier, as a column or a cast has it.
+/// A type with its modifier, as declared for a column or a cast.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TypeSpec {
     /// The type.
@@ -369,32 +370,32 @@ impl TypeSpec {
         Self { ty: SqlType::Numeric, typmod: ((precision << 16) | scale) + 4 }
     }
 
-    /// The most characters a string of this type has.
+    /// Returns the maximum length of a string type, in characters.
     #[must_use]
     pub fn max_chars(self) -> Option<usize> {
         (self.ty.is_string() && self.typmod >= 4).then(|| usize::try_from(self.typmod - 4).ok())?
     }
 
-    /// Precision and scale of a numeric.
+    /// Returns the precision and scale of a numeric type.
     #[must_use]
     pub fn precision_scale(self) -> Option<(i32, i32)> {
         (self.ty == SqlType::Numeric && self.typmod >= 4)
             .then(|| (((self.typmod - 4) >> 16) & 0xffff, (self.typmod - 4) & 0xffff))
     }
 
-    /// A type of times with 0 to 6 digits behind the seconds' point.
+    /// Creates a time type with 0 to 6 fractional digits.
     pub fn with_fraction(ty: SqlType, digits: i32) -> Self {
-        // The upper half of an interval's modifier says that it has all fields.
+        // The upper half of an interval's modifier is a mask, here of all fields.
         Self { ty, typmod: if ty == SqlType::Interval { 0x7fff << 16 | digits } else { digits } }
     }
 
-    /// The digits behind the seconds' point, if the type of times limits them.
+    /// Returns the number of fractional digits, if this is a time type that limits them.
     pub fn fraction(self) -> Option<u32> {
         let of_times = matches!(self.ty.category(), Category::DateTime | Category::Timespan);
         u32::try_from(self.typmod).ok().filter(|_| of_times).map(|typmod| (typmod & 0xffff).min(6))
     }
 
-    /// The elements of an array, to which its modifier applies; none without a modifier.
+    /// Returns an array's element type with the array's modifier, or `None` without a modifier.
     pub fn element(self) -> Option<Self> {
         let SqlType::Array(ty) = self.ty else { return None };
         (self.typmod >= 0).then_some(Self { ty: *ty, ..self })

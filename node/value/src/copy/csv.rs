@@ -1,11 +1,11 @@
-//! The CSV format: fields behind a delimiter, in quotes where they hold one.
+//! The CSV format of COPY: delimited fields, quoted where necessary.
 
 use super::Field;
 use super::lines::unterminated;
 use super::options::{Format, Quoting};
 use crate::error::Result;
 
-/// The fields of a record.
+/// Splits a record into fields.
 pub(super) fn fields(record: &str, format: &Format, quoting: Quoting) -> Result<Vec<Field>> {
     let Quoting { quote, escape } = quoting;
     let mut out = Vec::new();
@@ -35,7 +35,7 @@ pub(super) fn fields(record: &str, format: &Format, quoting: Quoting) -> Result<
     Ok(out)
 }
 
-/// Appends a field; one that is alone in its line is quoted when it would end the data.
+/// Appends a field. If it is `alone` on its line, `\.` is quoted, because that would end the data.
 pub(super) fn write(
     out: &mut Vec<u8>,
     field: &str,

@@ -1,4 +1,4 @@
-//! Hints for the usual ways in which a file differs from the options and columns of its COPY.
+//! Error hints for common mismatches between a file and the options or columns of its COPY.
 
 use super::lines::{MIXED_LINE_ENDS, RawRecord};
 use super::{Field, Format};
@@ -9,7 +9,7 @@ use crate::types::SqlType;
 const DELIMITERS: [(u8, &str); 4] =
     [(b',', "','"), (b';', "';'"), (b'\t', "E'\\t'"), (b'|', "'|'")];
 
-/// The hint for record number `line`, which did not fit `columns`.
+/// Returns a hint for record number `line`, which did not fit `columns`.
 pub(super) fn for_record(
     record: &RawRecord<'_>,
     line: u64,
@@ -50,7 +50,7 @@ pub(super) fn for_record(
     Some(hint.to_owned())
 }
 
-/// The hint for a header that names some of `columns`, but not all of them in their order.
+/// Returns a hint for a header that lists only some of `columns`, or lists them in another order.
 pub(super) fn for_header(header: &[Field], columns: &[(String, SqlType)]) -> Option<String> {
     let position = |field: &Field| {
         let field = field.as_deref()?.trim();

@@ -9,20 +9,20 @@ use super::bad_format;
 use super::options::{Format, Quoting};
 use crate::error::{Result, SqlError, SqlState};
 
-/// The part of a stream that was not read yet.
+/// The buffer that splits a COPY stream into records.
 #[derive(Debug)]
 pub(super) struct RecordSplitter {
     decoder: Decoder,
     buffer: Vec<u8>,
-    /// Where the next record starts.
+    /// The offset of the next record.
     start: usize,
-    /// Up to where its end was looked for.
+    /// The offset up to which the buffer was searched for that record's end.
     scanned: usize,
     state: ScanState,
     csv: Option<Quoting>,
     /// Unknown until the first record has ended.
     line_end: Option<LineEnd>,
-    /// Bytes that one record may have.
+    /// The maximum size of a record in bytes.
     record_bytes: usize,
     ended: bool,
 }
@@ -37,7 +37,7 @@ enum LineEnd {
 /// The state of the search for the end of one record.
 #[derive(Clone, Copy, Debug, Default)]
 struct ScanState {
-    /// Behind a backslash (TEXT), or an escape within quotes (CSV).
+    /// Whether the last byte was a backslash (TEXT), or an escape within quotes (CSV).
     escaped: bool,
     quoted: bool,
     has_bare_cr: bool,
@@ -65,7 +65,7 @@ impl RecordSplitter {
         }
     }
 
-    /// Adds a piece. All records that are there should have been taken before.
+    /// Appends a chunk of the stream. The caller should first take all complete records.
     pub(super) fn push(&mut self, piece: &[u8]) -> Result<()> {
         self.buffer.drain(..self.start);
         self.scanned -= self.start;
@@ -86,7 +86,7 @@ impl RecordSplitter {
         }
     }
 
-    /// The next whole record. The last one needs no line end.
+    /// Returns the next complete record. The last one needs no line end.
     pub(super) fn next(&mut self) -> Result<Option<RawRecord<'_>>> {
         let end = match self.find_end()? {
             Some(end) => end,
@@ -115,7 +115,7 @@ impl RecordSplitter {
                     self.scanned += 1;
                     LineEnd::Lf
                 }
-                // The next piece may begin with the LF of a CRLF.
+                // The next chunk may begin with the LF of a CRLF.
                 (_, None, _) if !self.ended => {
                     self.scanned = at;
                     return Ok(None);
@@ -132,7 +132,7 @@ impl RecordSplitter {
         Ok(None)
     }
 
-    /// The error for an LF at offset `at` after the first line ended with CR.
+    /// Returns the error for an LF at offset `at` after the first line ended with CR.
     fn unexpected_lf(&self, at: usize) -> SqlError {
         match self.decoder.validate(self.buffer.get(self.start..at).unwrap_or_default()) {
             Ok(_) => mixed_line_ends("newline"),
@@ -142,7 +142,7 @@ impl RecordSplitter {
 }
 
 impl ScanState {
-    /// Takes in a byte; true for a CR or LF that is neither quoted nor escaped.
+    /// Consumes a byte. Returns true for a CR or LF that is neither quoted nor escaped.
     fn is_line_break(&mut self, byte: u8, csv: Option<Quoting>) -> bool {
         if std::mem::take(&mut self.escaped) {
             return false;
@@ -152,7 +152,7 @@ impl ScanState {
             Some(Quoting { quote, escape }) if self.quoted && byte == escape && escape != quote => {
                 self.escaped = true;
             }
-            // A doubled quote leaves and enters again.
+            // A doubled quote toggles the state twice.
             Some(Quoting { quote, .. }) => self.quoted ^= byte == quote,
         }
         matches!(byte, b'\n' | b'\r') && !self.quoted
@@ -165,19 +165,19 @@ fn encoding(error: EncodingError) -> SqlError {
         .with_hint(error.hint())
 }
 
-/// The hint for a stream with CR line ends and others.
+/// The hint for a stream that mixes CR with other line ends.
 pub(super) const MIXED_LINE_ENDS: &str = "The data mixes CR with other line ends. End all lines \
     the same way; quote a line break inside a value in CSV, and write it as \\r or \\n in text.";
 
 const OPEN_QUOTE: &str = "A quote on this line is not closed. Put a value that contains a quote in \
     quotes, and double the quote inside it.";
 
-/// The error for a line end that differs from the first one.
+/// Returns the error for a line end that differs from the first one.
 pub(super) fn mixed_line_ends(found: &str) -> SqlError {
     bad_format(format!("literal {found} found in data")).with_hint(MIXED_LINE_ENDS)
 }
 
-/// The error of a quote that is not closed.
+/// Returns the error for an unclosed quote.
 pub(super) fn unterminated() -> SqlError {
     bad_format("unterminated CSV quoted field").with_hint(OPEN_QUOTE)
 }

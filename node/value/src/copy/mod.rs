@@ -1,16 +1,15 @@
-//! COPY: rows as lines of text, read and written.
+//! Reading and writing of COPY data, in the TEXT and CSV formats.
 //!
-//! What it is: the two forms of lines, TEXT and CSV, cut out of a stream that comes in pieces of
-//! any size, and made of rows. What it is not: it writes nothing (`session::copy` turns rows into
-//! INSERTs of the transaction) and speaks no protocol.
+//! Input arrives in chunks of any size. This module does not store rows (`session::copy` inserts
+//! them) and does not know the wire protocol.
 //!
 //! ```text
-//! pieces -> UTF-8 (`crdb_text`) -> records (Lines) -> fields (text or csv) -> typed values
+//! chunks -> UTF-8 (`crdb_text`) -> records (`RecordSplitter`) -> fields -> typed values
 //! ```
 //!
 //! Invariants:
-//! 1. The rows do not depend on how the stream was cut into pieces.
-//! 2. What is held is bounded: a record by a number of bytes, rows by the caller that takes them.
+//! 1. The rows do not depend on the chunk boundaries.
+//! 2. Memory is bounded: a record by a size limit, and rows by the caller that takes them.
 
 mod csv;
 mod hints;
@@ -27,10 +26,10 @@ use crate::datum::{Datum, FormatSettings};
 use crate::error::{Result, SqlError, SqlState};
 use crate::types::SqlType;
 
-/// A field of a record; none for NULL.
+/// A field of a record, or `None` for NULL.
 type Field = Option<String>;
 
-/// The error of data that is not as the format says.
+/// Returns the error for data that violates the COPY format (22P04).
 fn bad_format(message: impl Into<String>) -> SqlError {
     SqlError::new(SqlState("22P04"), message)
 }
@@ -42,15 +41,16 @@ pub struct Reader {
     table: String,
     columns: Vec<(String, SqlType)>,
     lines: RecordSplitter,
-    /// Number of the record read last, from 1; a header counts.
+    /// The number of the last record read, counted from 1 and including the header.
     line: u64,
-    /// `\.` was read: the rest is ignored.
+    /// Whether `\.` was read, after which the input is ignored.
     ended: bool,
     header_hint: Option<String>,
 }
 
 impl Reader {
-    /// A reader of rows for some columns of a table; a record has `record_bytes` at most, about.
+    /// Creates a reader for some columns of a table. `record_bytes` is the approximate size limit
+    /// of a record.
     pub fn new(
         format: Format,
         table: &str,
@@ -69,22 +69,22 @@ impl Reader {
         }
     }
 
-    /// Columns that each record must have.
+    /// Returns the number of fields that each record must have.
     pub fn width(&self) -> usize {
         self.columns.len()
     }
 
-    /// Number of the record read last.
+    /// Returns the number of the last record read.
     pub fn line(&self) -> u64 {
         self.line
     }
 
-    /// The fix for a header that names the columns in another order than the COPY does.
+    /// Returns a hint if the header lists the columns in another order than the COPY does.
     pub fn header_hint(&self) -> Option<&str> {
         self.header_hint.as_deref()
     }
 
-    /// Takes the next piece of the stream.
+    /// Appends the next chunk of the stream.
     pub fn push(&mut self, piece: &[u8]) -> Result<()> {
         if self.ended {
             return Ok(());
@@ -92,12 +92,12 @@ impl Reader {
         self.lines.push(piece).map_err(|error| error.with_context(self.here()))
     }
 
-    /// Says that the stream has ended.
+    /// Marks the end of the stream.
     pub fn end(&mut self) {
         self.lines.end();
     }
 
-    /// Appends the values of the next row; false when there is none yet.
+    /// Appends the values of the next row to `out`. Returns false if no complete row is buffered.
     pub fn next(&mut self, out: &mut Vec<Datum>, settings: &FormatSettings) -> Result<bool> {
         let Self { format, table, columns, lines, line, ended, header_hint } = self;
         while !*ended {
@@ -110,7 +110,8 @@ impl Reader {
                 *ended = true;
                 return Ok(false);
             }
-            // With more columns, the number of fields shows when a CR was meant to end the line.
+            // With more columns, a CR that was meant as a line end shows in the field count
+            // instead.
             if record.has_bare_cr && columns.len() == 1 {
                 return Err(lines::mixed_line_ends("carriage return").with_context(here()));
             }
@@ -139,7 +140,7 @@ impl Reader {
         Ok(false)
     }
 
-    /// The context of an error in the record that is being read.
+    /// Returns the error context for the record that is being read.
     fn here(&self) -> String {
         format!("COPY {}, line {}", self.table, self.line + 1)
     }
@@ -174,7 +175,7 @@ fn values(
     Ok(())
 }
 
-/// Appends the line of a row.
+/// Appends a row as one line.
 pub fn write_row(
     out: &mut Vec<u8>,
     format: &Format,

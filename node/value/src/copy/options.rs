@@ -1,10 +1,10 @@
-//! The options of a COPY, checked.
+//! Validation of COPY options.
 
 use crdb_sqlfront::ast::{CopyFormat, CopyOptions};
 
 use crate::error::{Result, SqlError, SqlState};
 
-/// How lines are written.
+/// The validated format options of a COPY.
 #[derive(Clone, Debug)]
 pub struct Format {
     pub(crate) delimiter: u8,
@@ -12,11 +12,11 @@ pub struct Format {
     pub null: String,
     /// Whether the first line names the columns.
     pub header: bool,
-    /// None for TEXT.
+    /// The quoting rules for CSV, or `None` for TEXT.
     pub(crate) csv: Option<Quoting>,
 }
 
-/// How CSV quotes.
+/// The quote and escape characters of CSV.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Quoting {
     pub(super) quote: u8,
@@ -38,7 +38,7 @@ fn invalid(message: impl Into<String>) -> SqlError {
 }
 
 impl Format {
-    /// The format that options ask for.
+    /// Validates the options, and fills in their defaults.
     pub fn new(options: &CopyOptions) -> Result<Self> {
         let csv = match options.format {
             CopyFormat::Text => false,

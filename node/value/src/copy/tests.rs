@@ -1,4 +1,4 @@
-//! Tables of lines and what they are read as, and the round trip of any row through any cut.
+//! Tests of COPY parsing, and of round trips with arbitrary chunk boundaries.
 
 use crdb_sqlfront::ast::Statement;
 use expect_test::expect_file;
@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// The format of a COPY statement.
+/// Parses the options of a COPY statement.
 fn format(options: &str) -> Result<Format> {
     let parsed = crdb_sqlfront::parse(&format!("COPY t FROM STDIN {options}")).unwrap();
     match &parsed[0].statement {
@@ -23,7 +23,7 @@ fn reader(format: Format) -> Reader {
     Reader::new(format, "t", columns, 16 << 20)
 }
 
-/// The rows of a stream cut into pieces of one size.
+/// Reads `data` in chunks of `piece` bytes. Returns the rows up to the first error.
 fn read(format: Format, data: &[u8], piece: usize) -> (Vec<Vec<Datum>>, Option<SqlError>) {
     let settings = FormatSettings::default();
     let mut reader = reader(format);
@@ -178,7 +178,7 @@ fn another_encoding_is_refused_with_its_line() {
     assert!(error.fields().hint.unwrap().starts_with("Save the file as UTF-8"));
 }
 
-/// The values of a table with one text column.
+/// Reads the values of a table with one text column.
 fn read_one_column(format: Format, data: &[u8]) -> Result<Vec<Datum>> {
     let mut reader = Reader::new(format, "t", vec![("a".to_owned(), SqlType::Text)], 100);
     reader.push(data)?;
@@ -220,7 +220,7 @@ proptest! {
         let mut expected = Vec::new();
         for (a, b, c) in rows {
             let b = b.map(|b| b.replace('\0', ""));
-            // TEXT cannot tell a value from NULL that is spelled the same.
+            // TEXT cannot distinguish NULL from a value with the same spelling.
             let b = b.filter(|b| format.csv.is_some() || *b != format.null);
             let text = b.map_or(Datum::Null, Datum::text);
             let row = vec![Datum::Int(a), text, Datum::Bool(c)];

@@ -1,10 +1,10 @@
-//! The TEXT format: fields behind a delimiter, escapes behind backslashes.
+//! The TEXT format of COPY: delimited fields with backslash escapes.
 
 use super::options::Format;
 use super::{Field, bad_format};
 use crate::error::{Result, SqlError, SqlState};
 
-/// The fields of a record.
+/// Splits a record into fields.
 pub(super) fn fields(record: &str, format: &Format) -> Result<Vec<Field>> {
     let mut out = Vec::new();
     let mut rest = record;
@@ -19,7 +19,7 @@ pub(super) fn fields(record: &str, format: &Format) -> Result<Vec<Field>> {
     }
 }
 
-/// Where the delimiter stands that ends the field, which is not one behind a backslash.
+/// Returns the offset of the first unescaped delimiter, or the length of `text`.
 fn field_end(text: &str, delimiter: u8) -> usize {
     let mut escaped = false;
     for (at, byte) in text.bytes().enumerate() {
@@ -73,7 +73,7 @@ fn unescape(field: &str) -> Result<String> {
     })
 }
 
-/// A byte of which some digits may follow, at most two.
+/// Decodes a numeric escape, from `first` and up to two more digits.
 fn number(bytes: &mut std::iter::Peekable<std::str::Bytes<'_>>, first: u32, radix: u32) -> u8 {
     let mut value = first;
     for _ in 0..2 {

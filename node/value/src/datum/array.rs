@@ -31,7 +31,7 @@ fn malformed(text: &str, detail: &str) -> SqlError {
         .with_detail(detail)
 }
 
-/// Splits an array literal into its elements; none is NULL.
+/// Splits an array literal into its elements. `None` stands for NULL.
 pub(super) fn split(text: &str) -> Result<Vec<Option<String>>> {
     let body = text
         .trim()

@@ -1,4 +1,4 @@
-//! Binary forms of values, as PostgreSQL's send and receive functions have them.
+//! Binary encodings of values, compatible with PostgreSQL's send and receive functions.
 
 use std::sync::Arc;
 
@@ -62,7 +62,8 @@ impl Datum {
             Self::Oid(v) => out.extend(v.to_be_bytes()),
             Self::Record(record) => record.encode_binary(out),
             Self::Array(a) => {
-                // An array that a function began from NULL only guesses the type of its elements.
+                // Prefer the declared element type. An array that a function built from NULL only
+                // guesses it.
                 let elem = if let SqlType::Array(elem) = ty { *elem } else { a.elem };
                 let dims = i32::from(!a.items.is_empty());
                 let nulls = i32::from(a.items.iter().any(Self::is_null));
@@ -150,7 +151,7 @@ impl Datum {
                         let message = format!("unsupported jsonb version number {version}");
                         return Err(SqlError::new(SqlState::INVALID_BINARY, message));
                     }
-                    // The form of `json`, which clients also use, is the text itself.
+                    // Clients also send the binary form of `json`, which is plain text.
                     text => text,
                 };
                 Self::json(json::parse(utf8(body)?)?)
@@ -218,7 +219,7 @@ fn decode_array(ty: SqlType, elem: SqlType, bytes: &[u8]) -> Result<Datum> {
     let dims = take_i32(&mut rest).ok_or_else(bad)?;
     take_i32(&mut rest).ok_or_else(bad)?;
     let oid = take(&mut rest, 4).and_then(fixed).map(u32::from_be_bytes).ok_or_else(bad)?;
-    // The element type the client names must be ours or read alike.
+    // The client's element type must resolve to the expected one.
     if SqlType::from_oid(oid) != Some(elem) {
         return Err(SqlError::new(
             SqlState::DATATYPE_MISMATCH,
@@ -258,7 +259,7 @@ fn encode_numeric(value: &Decimal, out: &mut Vec<u8>) {
     };
     let (int, scale) = value.as_bigint_and_exponent();
     let (sign, magnitude) = int.into_parts();
-    // Digits padded so that groups of four line up with the point.
+    // Pad the digits, so that groups of four align with the decimal point.
     let mut digits = magnitude.to_string();
     let shown = scale.max(0);
     if scale < 0 {

@@ -1,12 +1,12 @@
 //! The proleptic Gregorian calendar on integers: dates as days and times as microseconds.
 
-/// Microseconds of a second.
+/// The microseconds in a second.
 pub const SECOND: i64 = 1_000_000;
-/// Microseconds of a minute.
+/// The microseconds in a minute.
 pub const MINUTE: i64 = 60 * SECOND;
-/// Microseconds of an hour.
+/// The microseconds in an hour.
 pub const HOUR: i64 = 60 * MINUTE;
-/// Microseconds of a day.
+/// The microseconds in a day.
 pub const DAY: i64 = 24 * HOUR;
 /// Days from 1970-01-01 to PostgreSQL's epoch, 2000-01-01.
 pub(crate) const PG_EPOCH_DAYS: i32 = 10_957;
@@ -14,12 +14,12 @@ pub(crate) const PG_EPOCH_DAYS: i32 = 10_957;
 pub const MIN_DATE: i32 = -2_440_588;
 /// 5874897-12-31, the last date.
 pub const MAX_DATE: i32 = 2_145_042_541;
-/// 4714-11-24 BC 00:00.
+/// 4714-11-24 BC 00:00, the first timestamp.
 pub const MIN_TIMESTAMP: i64 = MIN_DATE as i64 * DAY;
-/// Where timestamps end: the last whole day in microseconds since 1970, in the year 294247.
+/// The exclusive upper limit of timestamps: the last midnight that fits, in the year 294247.
 pub const MAX_TIMESTAMP: i64 = 106_751_991 * DAY;
 
-/// Days since 1970-01-01 of a date; year 0 is 1 BC.
+/// Converts a date to days since 1970-01-01. Year 0 is 1 BC.
 pub fn days_from_civil(year: i64, month: u32, day: u32) -> i64 {
     let y = if month <= 2 { year - 1 } else { year };
     let era = y.div_euclid(400);
@@ -30,7 +30,7 @@ pub fn days_from_civil(year: i64, month: u32, day: u32) -> i64 {
     era * 146_097 + doe - 719_468
 }
 
-/// The date of a day number.
+/// Converts days since 1970-01-01 to year, month and day.
 pub(crate) fn civil_from_days(days: i64) -> (i64, u32, u32) {
     let z = days + 719_468;
     let era = z.div_euclid(146_097);
@@ -43,7 +43,7 @@ pub(crate) fn civil_from_days(days: i64) -> (i64, u32, u32) {
     (yoe + era * 400 + i64::from(month <= 2), month, day)
 }
 
-/// Days of a month.
+/// Returns the number of days in a month.
 pub fn days_in_month(year: i64, month: u32) -> u32 {
     match month {
         1 | 3 | 5 | 7 | 8 | 10 | 12 => 31,
@@ -53,32 +53,32 @@ pub fn days_in_month(year: i64, month: u32) -> u32 {
     }
 }
 
-/// A point in time taken apart.
+/// A timestamp split into calendar fields.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Civil {
     /// Year; 0 is 1 BC.
     pub year: i64,
-    /// 1 to 12.
+    /// The month, from 1 to 12.
     pub month: u32,
-    /// 1 to 31.
+    /// The day of the month, from 1 to 31.
     pub day: u32,
     /// Microseconds since midnight.
     pub micros: i64,
 }
 
 impl Civil {
-    /// Takes microseconds since 1970-01-01 apart.
+    /// Splits microseconds since 1970-01-01 into calendar fields.
     pub fn from_micros(micros: i64) -> Self {
         let (year, month, day) = civil_from_days(micros.div_euclid(DAY));
         Self { year, month, day, micros: micros.rem_euclid(DAY) }
     }
 
-    /// Microseconds since 1970-01-01.
+    /// Returns the microseconds since 1970-01-01, or `None` on overflow.
     pub fn to_micros(self) -> Option<i64> {
         days_from_civil(self.year, self.month, self.day).checked_mul(DAY)?.checked_add(self.micros)
     }
 
-    /// Moves by months, cutting the day to the length of the month reached.
+    /// Adds months, and clamps the day to the length of the resulting month.
     pub fn add_months(self, months: i64) -> Option<Self> {
         let total = self.year.checked_mul(12)?.checked_add(i64::from(self.month) - 1)?;
         let total = total.checked_add(months)?;

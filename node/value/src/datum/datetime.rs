@@ -10,42 +10,42 @@ use super::interval::write_fraction;
 use super::{DateOrder, civil};
 use crate::error::{Result, SqlError, SqlState};
 
-/// Days that mean infinity.
+/// The DATE value `infinity`.
 pub const DATE_INFINITY: i32 = i32::MAX;
-/// Days that mean minus infinity.
+/// The DATE value `-infinity`.
 pub const DATE_NEG_INFINITY: i32 = i32::MIN;
-/// Microseconds that mean infinity.
+/// The timestamp value `infinity`.
 pub const TS_INFINITY: i64 = i64::MAX;
-/// Microseconds that mean minus infinity.
+/// The timestamp value `-infinity`.
 pub const TS_NEG_INFINITY: i64 = i64::MIN;
 
-/// What the text of a date or time means beside what it says.
+/// The session state that parsing a date or time depends on.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DateTimeContext {
-    /// Which part of `1/2/2003` is the month.
+    /// The field order for ambiguous dates such as `1/2/2003`.
     pub order: DateOrder,
-    /// What `now` means, in microseconds since 1970-01-01 UTC.
+    /// The value of `now`, in microseconds since 1970-01-01 UTC.
     pub utc_now: i64,
-    /// The same as local time.
+    /// The value of `now` as local time.
     pub local_now: i64,
 }
 
 const MONTHS: [&str; 12] =
     ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"];
 
-/// Offset of a zone from UTC at an instant, in seconds.
+/// Returns a zone's offset from UTC at an instant, in seconds.
 pub fn offset_seconds(zone: &TimeZone, utc_micros: i64) -> i32 {
     zone.to_offset(instant(utc_micros)).seconds()
 }
 
-/// The nearest instant for which zones have rules.
+/// Returns the nearest instant that the time zone library supports.
 fn instant(utc_micros: i64) -> JiffTimestamp {
     let seconds = utc_micros.div_euclid(SECOND).clamp(-377_000_000_000, 253_000_000_000);
     JiffTimestamp::from_second(seconds).unwrap_or_default()
 }
 
-/// UTC microseconds of a local time in a zone. As in PostgreSQL, a time that a change of the clocks
-/// repeats takes the offset after the change, and one that it skips the offset before.
+/// Converts a local time in a zone to UTC. As in PostgreSQL, a time that a clock change repeats
+/// takes the offset after the change, and a skipped time takes the offset before it.
 pub fn local_to_utc(zone: &TimeZone, local_micros: i64) -> i64 {
     let offset = |at| i64::from(offset_seconds(zone, at)) * SECOND;
     let after = offset(local_micros.saturating_add(DAY));
@@ -57,8 +57,8 @@ pub fn local_to_utc(zone: &TimeZone, local_micros: i64) -> i64 {
     }
 }
 
-/// The zone of a setting or of AT TIME ZONE. An offset counts westwards there, as in POSIX:
-/// `+01:00` and `UTC+1` are an hour behind UTC.
+/// Parses the zone of a setting or of AT TIME ZONE. As in POSIX, a positive offset is west of UTC:
+/// `+01:00` and `UTC+1` are an hour behind it.
 pub fn parse_zone(text: &str) -> Option<TimeZone> {
     let text = text.trim();
     if ["utc", "z", "zulu", "gmt", "default", "local"]
@@ -73,29 +73,29 @@ pub fn parse_zone(text: &str) -> Option<TimeZone> {
     }
 }
 
-/// The zone behind the time of a literal, where an offset counts eastwards, as in ISO 8601.
+/// Parses the zone suffix of a literal. As in ISO 8601, a positive offset is east of UTC.
 fn literal_zone(text: &str) -> Option<TimeZone> {
     parse_offset(text).map_or_else(|| parse_zone(text), |east| fixed_zone(east.into()))
 }
 
-/// The zone that is always `seconds` east of UTC; none beyond 26 hours.
+/// Returns the fixed zone `seconds` east of UTC, or `None` beyond 26 hours.
 pub fn fixed_zone(seconds: i64) -> Option<TimeZone> {
     Offset::from_seconds(seconds.try_into().ok()?).ok().map(TimeZone::fixed)
 }
 
-/// What a zone calls its time at an instant, such as `CST`.
+/// Returns a zone's abbreviation at an instant, such as `CST`.
 pub fn zone_abbreviation(zone: &TimeZone, utc_micros: i64) -> String {
     zone.to_offset_info(instant(utc_micros)).abbreviation().to_owned()
 }
 
-/// An offset as `+02` or `-03:30`.
+/// Formats an offset as `+02` or `-03:30`.
 pub fn offset_text(seconds: i32) -> String {
     let (sign, size) = (if seconds < 0 { '-' } else { '+' }, seconds.unsigned_abs());
     let text = format!("{sign}{:02}:{:02}:{:02}", size / 3600, size / 60 % 60, size % 60);
     text.trim_end_matches(":00").to_owned()
 }
 
-/// `+02`, `-05:30`, `+0530`, `+05:30:15`: seconds east of UTC.
+/// Parses `+02`, `-05:30`, `+0530` or `+05:30:15` as seconds east of UTC.
 fn parse_offset(text: &str) -> Option<i32> {
     let (sign, body) = match text.strip_prefix('-') {
         Some(rest) => (-1, rest),
@@ -133,17 +133,17 @@ fn out_of_range(text: &str) -> SqlError {
     )
 }
 
-/// What the words of a date and time say.
+/// The fields of a parsed date and time.
 #[derive(Default)]
 struct DateTimeFields {
-    /// Year as it is written, month and day.
+    /// The year as written, the month and the day.
     date: Option<(i64, u32, u32)>,
     bc: bool,
     micros: Option<i64>,
     zone: Option<TimeZone>,
 }
 
-/// `hh:mm[:ss[.ffffff]]`, microseconds since midnight.
+/// Parses `hh:mm[:ss[.ffffff]]` as microseconds since midnight.
 fn parse_clock(text: &str) -> Option<i64> {
     let mut parts = text.split(':');
     let hour: i64 = parts.next()?.parse::<u32>().ok()?.into();
@@ -162,7 +162,7 @@ fn parse_clock(text: &str) -> Option<i64> {
     (micros <= DAY).then_some(micros)
 }
 
-/// Digits after the point as microseconds, rounded.
+/// Parses the fractional digits of a second, rounded to microseconds.
 fn parse_fraction(digits: &str) -> Option<i64> {
     if !digits.bytes().all(|b| b.is_ascii_digit()) {
         return None;
@@ -175,7 +175,7 @@ fn parse_fraction(digits: &str) -> Option<i64> {
     Some(micros + i64::from(round_up))
 }
 
-/// `2024-01-02`, `20240102`, `1/2/2024`, `2024/1/2`.
+/// Parses `2024-01-02`, `20240102`, `1/2/2024` or `2024/1/2`.
 fn parse_numeric_date(text: &str, order: DateOrder, bc: bool) -> Option<(i64, u32, u32)> {
     let separator = if text.contains('-') { '-' } else { '/' };
     let parts: Vec<&str> = text.split(separator).collect();
@@ -202,7 +202,7 @@ fn parse_numeric_date(text: &str, order: DateOrder, bc: bool) -> Option<(i64, u3
     }
 }
 
-/// The year that is written; two digits are one of our time, unless it was `bc`.
+/// Parses a year. Two digits mean 1970 to 2069, unless `bc` is set.
 fn full_year(text: &str, bc: bool) -> Option<i64> {
     let year: i64 = text.parse().ok()?;
     Some(match (text.len(), year) {
@@ -289,7 +289,7 @@ fn parse_words(text: &str, order: DateOrder) -> Option<DateTimeFields> {
     Some(parsed)
 }
 
-/// The days of a date; years are as they are written, and there is none 0.
+/// Validates a date and returns its day number. The year is as written, so 0 is invalid.
 fn checked_days(text: &str, (written, month, day): (i64, u32, u32), bc: bool) -> Result<i64> {
     let year = if bc { 1i64.saturating_sub(written) } else { written };
     if written == 0
@@ -371,7 +371,7 @@ pub fn parse_timestamp(
     check_timestamp(value).ok_or_else(|| out_of_range(text))
 }
 
-/// The timestamp if it lies in PostgreSQL's range.
+/// Returns the timestamp if it is within PostgreSQL's range.
 pub fn check_timestamp(micros: i64) -> Option<i64> {
     (civil::MIN_TIMESTAMP..civil::MAX_TIMESTAMP).contains(&micros).then_some(micros)
 }

@@ -23,13 +23,13 @@ pub enum Decimal {
     NaN,
 }
 
-/// Most digits after the point that a division keeps at least, as PostgreSQL does.
+/// The target number of significant digits in a quotient.
 const MIN_SIGNIFICANT_DIGITS: i64 = 20;
-/// Most digits before or after the point.
+/// The maximum number of digits after the decimal point.
 const MAX_SCALE: i64 = 16_383;
 const MAX_DIGITS: u64 = 147_455;
 
-/// The error of a result with more digits than a numeric can have (22003).
+/// Returns the error for a result with more digits than a numeric can hold (22003).
 pub fn overflow() -> SqlError {
     SqlError::new(SqlState::NUMERIC_OUT_OF_RANGE, "value overflows numeric format")
 }
@@ -46,7 +46,7 @@ impl Decimal {
         if scale > MAX_SCALE {
             return Ok(Self::Finite(value.with_scale_round(MAX_SCALE, RoundingMode::HalfUp)));
         }
-        // A negative scale means trailing zeros before the point: make them plain.
+        // A negative scale stands for trailing zeros before the point. Expand them.
         let value = if scale < 0 {
             if scale < -131_072 {
                 return Err(overflow());
@@ -61,14 +61,14 @@ impl Decimal {
         Ok(Self::Finite(value))
     }
 
-    /// The nearest decimal of a float, by its shortest decimal form.
+    /// Converts a float, rounded to 15 significant digits.
     pub fn from_f64(value: f64) -> Result<Self> {
         if value.is_nan() {
             Ok(Self::NaN)
         } else if value.is_infinite() {
             Ok(if value > 0.0 { Self::PosInfinity } else { Self::NegInfinity })
         } else {
-            // 15 significant digits, as PostgreSQL's cast from float8.
+            // PostgreSQL's cast from float8 uses the same precision.
             Self::parse(&format!("{value:.14e}")).map(|d| match d {
                 Self::Finite(d) => {
                     let plain = d.normalized();
@@ -80,7 +80,7 @@ impl Decimal {
         }
     }
 
-    /// The nearest float.
+    /// Returns the nearest float.
     #[must_use]
     pub fn to_f64(&self) -> f64 {
         match self {
@@ -93,7 +93,7 @@ impl Decimal {
         }
     }
 
-    /// The nearest integer, halves away from zero.
+    /// Returns the nearest integer, with ties away from zero.
     #[must_use]
     pub fn to_i64(&self) -> Option<i64> {
         match self {
@@ -157,7 +157,7 @@ impl Decimal {
         }
     }
 
-    /// Digits after the point.
+    /// Returns the number of digits after the decimal point.
     #[must_use]
     pub fn scale(&self) -> i64 {
         match self {
@@ -166,13 +166,13 @@ impl Decimal {
         }
     }
 
-    /// Bytes that the digits take on the heap.
+    /// Returns the heap size of the digits in bytes.
     pub fn memory(&self) -> usize {
         let Self::Finite(d) = self else { return 0 };
         usize::try_from(d.as_bigint_and_scale().0.bits().div_ceil(64) * 8).unwrap_or(usize::MAX)
     }
 
-    /// Sum.
+    /// Returns the sum.
     pub fn add(&self, other: &Self) -> Result<Self> {
         match (self, other) {
             (Self::Finite(a), Self::Finite(b)) => Self::checked(a + b),
@@ -183,7 +183,7 @@ impl Decimal {
         }
     }
 
-    /// The number with its sign turned.
+    /// Returns the negation.
     #[must_use]
     pub fn neg(&self) -> Self {
         match self {
@@ -194,18 +194,18 @@ impl Decimal {
         }
     }
 
-    /// The number without its sign.
+    /// Returns the absolute value.
     #[must_use]
     pub fn abs(&self) -> Self {
         if self.sign() < 0 { self.neg() } else { self.clone() }
     }
 
-    /// Difference.
+    /// Returns the difference.
     pub fn sub(&self, other: &Self) -> Result<Self> {
         self.add(&other.neg())
     }
 
-    /// Product.
+    /// Returns the product.
     pub fn mul(&self, other: &Self) -> Result<Self> {
         match (self, other) {
             (Self::Finite(a), Self::Finite(b)) => Self::checked(a * b),
@@ -214,7 +214,7 @@ impl Decimal {
         }
     }
 
-    /// Quotient, with as many digits as PostgreSQL shows at least.
+    /// Returns the quotient, with at least as many digits as PostgreSQL gives.
     pub fn div(&self, other: &Self) -> Result<Self> {
         if other.sign() == 0 && !matches!(self, Self::NaN) {
             return Err(SqlError::new(SqlState::DIVISION_BY_ZERO, "division by zero"));
@@ -241,13 +241,14 @@ impl Decimal {
         }
     }
 
-    /// The whole part of the quotient. Cutting a rounded quotient would turn 0.99..9 into 1.
+    /// Returns the integer part of the quotient. Truncating a rounded quotient would turn 0.99..9
+    /// into 1.
     pub fn div_truncated(&self, other: &Self) -> Result<Self> {
         let (Self::Finite(_), Self::Finite(_)) = (self, other) else { return self.div(other) };
         Ok(self.sub(&self.rem(other)?)?.div(other)?.round(0))
     }
 
-    /// Remainder, with the sign of the dividend.
+    /// Returns the remainder, with the sign of the dividend.
     pub fn rem(&self, other: &Self) -> Result<Self> {
         if other.sign() == 0 && !matches!(self, Self::NaN) {
             return Err(SqlError::new(SqlState::DIVISION_BY_ZERO, "division by zero"));
@@ -311,12 +312,12 @@ impl Decimal {
     }
 }
 
-/// Ten to the power of `exponent`, which is not negative.
+/// Returns ten to the power of `exponent`, which must not be negative.
 pub fn pow10(exponent: i64) -> BigInt {
     BigInt::from(10u8).pow(u32::try_from(exponent).unwrap_or(0))
 }
 
-/// How many digits after the point a quotient gets (PostgreSQL's select_div_scale).
+/// Returns the scale of a quotient, like PostgreSQL's `select_div_scale`.
 fn division_scale(a: &BigDecimal, b: &BigDecimal) -> i64 {
     fn weight_and_first(d: &BigDecimal) -> (i64, i64) {
         let (int, scale) = d.as_bigint_and_exponent();

@@ -1,4 +1,4 @@
-//! INTERVAL values: months, days and microseconds, kept apart.
+//! INTERVAL values, which store months, days and microseconds separately.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -9,11 +9,11 @@ use crate::error::{Result, SqlError, SqlState};
 /// A span of time. Months and days have no fixed length until added to a date.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Interval {
-    /// Months, of any length.
+    /// The number of months.
     pub months: i32,
-    /// Days, of any length.
+    /// The number of days.
     pub days: i32,
-    /// Microseconds.
+    /// The number of microseconds.
     pub micros: i64,
 }
 
@@ -22,14 +22,14 @@ fn overflow() -> SqlError {
 }
 
 impl Interval {
-    /// The length with 30-day months and 24-hour days: what comparison uses.
+    /// Returns the length for comparisons, in microseconds, with 30-day months and 24-hour days.
     #[must_use]
     pub fn comparable(self) -> i128 {
         (i128::from(self.months) * 30 + i128::from(self.days)) * i128::from(DAY)
             + i128::from(self.micros)
     }
 
-    /// Sum, part by part.
+    /// Adds two intervals field by field.
     pub fn checked_add(self, other: Self) -> Result<Self> {
         (|| {
             Some(Self {
@@ -41,7 +41,7 @@ impl Interval {
         .ok_or_else(overflow)
     }
 
-    /// The interval turned around.
+    /// Negates every field.
     pub fn checked_neg(self) -> Result<Self> {
         (|| {
             Some(Self {
@@ -53,7 +53,8 @@ impl Interval {
         .ok_or_else(overflow)
     }
 
-    /// Multiplied by a factor; fractions of months go to days, of days to microseconds.
+    /// Multiplies by a factor. Fractional months carry into days, and fractional days into
+    /// microseconds.
     pub fn scaled(self, factor: f64) -> Result<Self> {
         Self::from_parts(
             f64::from(self.months) * factor,
@@ -62,11 +63,11 @@ impl Interval {
         )
     }
 
-    /// Whole parts of each, the fractions moved to the next smaller part.
+    /// Builds an interval, and carries each fraction into the next smaller field.
     fn from_parts(months: f64, days: f64, micros: f64) -> Result<Self> {
         let whole_months = months.trunc();
         let extra_days = (months - whole_months) * 30.0;
-        // Rounding away what binary fractions add, as PostgreSQL does.
+        // Round away floating-point noise, as PostgreSQL does.
         let extra_days = (extra_days * 1e6).round() / 1e6;
         let days = days + extra_days;
         let whole_days = days.trunc();
@@ -90,7 +91,7 @@ impl Interval {
         })
     }
 
-    /// Writes the form of ISO 8601, each part with its sign.
+    /// Appends the ISO 8601 form, in which each field has its own sign.
     pub(crate) fn push_iso(self, out: &mut String) {
         let Self { months, days, micros } = self;
         if (months, days, micros) == (0, 0, 0) {
@@ -139,8 +140,8 @@ impl Interval {
         parse_verbose(trimmed).ok_or_else(invalid)?
     }
 
-    /// Reads `INTERVAL 'text' ... last`, where `last` is the smallest field named: a bare number
-    /// counts in it, and what is smaller is dropped.
+    /// Parses `INTERVAL 'text' ... last`, where `last` is the smallest field named. A bare number
+    /// is in that unit, and smaller fields are dropped.
     pub fn parse_down_to(text: &str, last: &str) -> Result<Self> {
         let is_number = text.trim().parse::<f64>().is_ok();
         let Self { months, days, micros } =
@@ -183,7 +184,7 @@ fn add_unit(total: &mut (f64, f64, f64), value: f64, unit: &str) -> Option<()> {
     Some(())
 }
 
-/// `04:05:06.789` or `04:05`, with a sign.
+/// Parses `04:05:06.789` or `04:05`, with an optional sign, as microseconds.
 fn parse_clock(text: &str) -> Option<f64> {
     let (negative, body) = match text.strip_prefix('-') {
         Some(rest) => (true, rest),
@@ -230,7 +231,7 @@ fn parse_verbose(text: &str) -> Option<Result<Interval>> {
             .map_or(token.len(), |(i, _)| i);
         let (number, unit) = token.split_at(split);
         if let Some(months) = unit.strip_prefix('-').and_then(|m| m.parse::<i32>().ok()) {
-            // Year-month form; the sign of the years holds for both.
+            // Year-month form. The sign of the years also applies to the months.
             let years: f64 = number.parse().ok()?;
             let sign = if number.starts_with('-') { -1.0 } else { 1.0 };
             total.0 += years * 12.0 + sign * f64::from(months);
@@ -261,7 +262,7 @@ fn parse_verbose(text: &str) -> Option<Result<Interval>> {
     Some(Interval::from_parts(total.0 * sign, total.1 * sign, total.2 * sign))
 }
 
-/// `0001-02-03T04:05:06`, as ISO 8601 has it beside the form with letters.
+/// Parses the alternative ISO 8601 form, such as `0001-02-03T04:05:06`.
 fn parse_iso_fields(text: &str) -> Option<Result<Interval>> {
     let (date, clock) = text.split_once(['T', 't']).unwrap_or((text, ""));
     let fields = date.split('-').map(|field| field.parse::<u32>().ok().map(f64::from));

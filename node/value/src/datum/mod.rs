@@ -1,7 +1,7 @@
-//! SQL values: how they compare, and their text and binary forms.
+//! SQL values, with their ordering and their text and binary encodings.
 //!
 //! A [`Datum`] does not carry its exact type: an `int2` and an `int8` are both [`Datum::Int`]. The
-//! type travels beside it, in column lists and typed expressions.
+//! type is kept separately, in column lists and typed expressions.
 
 mod array;
 mod binary;
@@ -33,8 +33,8 @@ use crate::types::SqlType;
 /// A row of values.
 pub type Row = Vec<Datum>;
 
-/// A hash table of rows. Its hash has a random seed, and costs a fraction of the standard one,
-/// which took longer than the rest of a grouping.
+/// A hash map keyed by rows. Its hasher is randomly seeded and much cheaper than the standard one,
+/// which would dominate the cost of grouping.
 pub type RowMap<V> = HashMap<Row, V, RandomState>;
 
 /// A set of rows, with the hash of [`RowMap`].
@@ -89,36 +89,37 @@ pub enum Datum {
     Record(Arc<Record>),
 }
 
-/// What the text form of a value depends on besides the value.
+/// The session settings that affect the text form of values.
 #[derive(Clone, Debug)]
 pub struct FormatSettings {
     /// Zone in which `timestamptz` is shown and read.
     pub zone: TimeZone,
-    /// `extra_float_digits`: below 1 floats are cut to 15 (6) digits plus this.
+    /// The `extra_float_digits` setting. Below 1, floats print 15 digits (6 for `float4`) plus
+    /// this.
     pub extra_float_digits: i32,
-    /// Microseconds since 1970-01-01 UTC that `'now'` means.
+    /// The value of `'now'`, in microseconds since 1970-01-01 UTC.
     pub now_micros: i64,
-    /// What a date such as 1/2/2003 means.
+    /// The field order for ambiguous dates such as `1/2/2003`.
     pub date_order: DateOrder,
-    /// Whether intervals are shown as ISO 8601 has them.
+    /// Whether intervals are printed in ISO 8601 form.
     pub iso_intervals: bool,
-    /// Without them, values of `regclass` and `regproc` are plain numbers.
+    /// The name resolver. Without one, `regclass` and `regproc` values are plain numbers.
     pub names: Option<Arc<dyn RelationNames>>,
 }
 
 /// Translates between object ids and names, for the text forms of `regclass` and `regproc`.
 pub trait RelationNames: std::fmt::Debug + Send + Sync {
-    /// The id of a relation; `name` may be quoted and qualified as in SQL.
+    /// Returns the OID of a relation. `name` may be quoted and qualified as in SQL.
     fn relation_oid(&self, name: &str) -> Option<u32>;
-    /// The name of a relation, quoted where SQL needs it.
+    /// Returns the name of a relation, quoted if necessary.
     fn relation_name(&self, oid: u32) -> Option<String>;
-    /// The id of the first function of a name.
+    /// Returns the OID of the first function with a name.
     fn function_oid(&self, name: &str) -> Option<u32>;
-    /// The name of a function, without its schema.
+    /// Returns the name of a function, without its schema.
     fn function_name(&self, oid: u32) -> Option<String>;
 }
 
-/// In which order a text has month, day and year where it leaves that open, as in `DateStyle`.
+/// The order of month, day and year in ambiguous dates, as set by `DateStyle`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum DateOrder {
     #[default]
@@ -144,7 +145,7 @@ impl Default for FormatSettings {
 }
 
 impl FormatSettings {
-    /// What the texts of dates and times mean.
+    /// Returns the context for parsing dates and times.
     pub fn datetime_context(&self) -> DateTimeContext {
         DateTimeContext {
             order: self.date_order,
@@ -190,7 +191,7 @@ impl Datum {
         matches!(self, Self::Null)
     }
 
-    /// The boolean; none for NULL.
+    /// Returns the boolean, or `None` for any other value.
     pub fn as_bool(&self) -> Option<bool> {
         match self {
             Self::Bool(b) => Some(*b),
@@ -198,7 +199,7 @@ impl Datum {
         }
     }
 
-    /// The string; none for anything else.
+    /// Returns the string, or `None` for any other value.
     pub fn as_str(&self) -> Option<&str> {
         match self {
             Self::Text(s) => Some(s),
@@ -206,7 +207,7 @@ impl Datum {
         }
     }
 
-    /// Bytes this value occupies, for the memory account.
+    /// Returns the value's size in bytes, for memory accounting.
     #[inline]
     pub fn memory(&self) -> usize {
         size_of::<Self>()
@@ -243,7 +244,7 @@ impl Datum {
     }
 }
 
-/// Order of floats with NaN first and both zeros equal.
+/// Compares floats, with NaN first and both zeros equal.
 pub(crate) fn compare_floats(a: f64, b: f64) -> Ordering {
     match (a.is_nan(), b.is_nan()) {
         (true, true) => Ordering::Equal,
@@ -257,7 +258,7 @@ impl PartialEq for Datum {
     #[inline]
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
-            // The most common key of a hash table needs no call.
+            // Fast path for the most common hash key.
             (Self::Int(a), Self::Int(b)) => a == b,
             _ => self.cmp(other) == Ordering::Equal,
         }

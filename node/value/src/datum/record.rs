@@ -8,17 +8,17 @@ use crate::types::TypeSpec;
 /// The names and types of the fields of a record.
 pub type Fields = Arc<[(String, TypeSpec)]>;
 
-/// A value of type `record`. It carries its fields, which the type does not say.
+/// A value of type `record`. It carries its field names and types, because the type does not.
 #[derive(Clone, Debug)]
 pub struct Record {
-    /// Shared by all records that one expression makes.
+    /// The fields, shared by all records from one expression.
     pub fields: Fields,
-    /// One for each field.
+    /// One value for each field.
     pub values: Vec<Datum>,
 }
 
 impl Record {
-    /// Appends `(1,"a b",)`; NULL is nothing at all.
+    /// Appends the text form, such as `(1,"a b",)`. NULL is an empty field.
     pub(super) fn encode_text(&self, settings: &FormatSettings, out: &mut String) {
         out.push('(');
         for (at, ((_, spec), value)) in self.fields.iter().zip(&self.values).enumerate() {
@@ -44,7 +44,7 @@ impl Record {
         }
     }
 
-    /// How many records and arrays lie inside each other. Each level doubles the quotes of the text
+    /// Returns the nesting depth of records and arrays. Each level doubles the quotes in the text
     /// form.
     pub fn depth(&self) -> usize {
         fn depth(value: &Datum) -> usize {

@@ -8,7 +8,7 @@ use crate::error::{Result, SqlError, SqlState};
 use crate::system_names::{schema_name, schema_oid};
 use crate::types::SqlType;
 
-/// An error for text that is not a literal of its type.
+/// Returns the error for text that is not a valid literal of `ty`.
 fn invalid(ty: SqlType, text: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_TEXT, format!("invalid input syntax for type {ty}: \"{text}\""))
 }
@@ -23,7 +23,6 @@ fn out_of_range(ty: SqlType, text: &str) -> SqlError {
 impl Datum {
     /// Appends the text form of a value of type `ty`; nothing for NULL.
     pub fn encode_text(&self, ty: SqlType, settings: &FormatSettings, out: &mut String) {
-        // Writing to a string cannot fail, so the results of write! are dropped below.
         match self {
             Self::Null => {}
             Self::Bool(b) => out.push(if *b { 't' } else { 'f' }),
@@ -68,7 +67,7 @@ impl Datum {
         }
     }
 
-    /// The text form of a value that is not NULL.
+    /// Returns the text form of a non-NULL value.
     #[must_use]
     pub fn to_text(&self, ty: SqlType, settings: &FormatSettings) -> String {
         let mut out = String::new();
@@ -146,7 +145,7 @@ impl Datum {
     }
 }
 
-/// The object id that a text says, or names if it is a `reg` type's.
+/// Parses a numeric OID, or resolves a name if `ty` is a `reg` type.
 fn parse_oid(ty: SqlType, text: &str, settings: &FormatSettings) -> Result<u32> {
     let name = text.trim();
     if let Ok(oid) = name.parse::<u32>() {
@@ -167,7 +166,7 @@ fn parse_oid(ty: SqlType, text: &str, settings: &FormatSettings) -> Result<u32> 
     found.ok_or_else(|| SqlError::new(code, format!("{what} \"{text}\" does not exist")))
 }
 
-/// Types that the signatures of functions name, and no column can have.
+/// The pseudo-types, which appear in function signatures but not in columns.
 const PSEUDO_TYPES: [(u32, &str); 7] = [
     (2249, "record"),
     (2275, "cstring"),
@@ -184,13 +183,13 @@ fn type_oid(name: &str) -> Option<u32> {
         .iter()
         .find_map(|it| name.strip_prefix(it))
         .unwrap_or(&name);
-    // First with its quotes, by which `"char"` differs from `char`.
+    // Try the name with its quotes first, because `"char"` differs from `char`.
     let bare = name.replace('"', "");
     let ty = SqlType::from_name(name).or_else(|| SqlType::from_name(&bare));
     ty.map(SqlType::oid).or_else(|| PSEUDO_TYPES.iter().find(|it| it.1 == bare).map(|it| it.0))
 }
 
-/// A name cut to 63 bytes at a character border.
+/// Truncates a name to 63 bytes, at a character boundary.
 fn cut_name(text: &str) -> &str {
     let at = (0..=63).rev().find(|at| text.is_char_boundary(*at)).unwrap_or(0);
     if text.len() <= 63 { text } else { text.get(..at).unwrap_or(text) }
@@ -332,7 +331,7 @@ fn parse_bytea(text: &str) -> Result<Vec<u8>> {
     Ok(out)
 }
 
-/// The text form of a float: shortest digits that read back, or cut by `extra` below 1.
+/// Formats a float with the shortest digits that round-trip, or with fewer if `extra` is below 1.
 pub(crate) fn format_float(value: f64, single: bool, extra: i32) -> String {
     if value.is_nan() {
         return "NaN".to_owned();

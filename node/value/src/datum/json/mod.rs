@@ -18,7 +18,8 @@ pub use parse::{parse, parse_stored};
 use super::Decimal;
 use crate::error::{Result, SqlError, SqlState};
 
-/// Most arrays and objects around a value. It is part of the stored format, so it is no knob.
+/// The maximum nesting depth of arrays and objects. It is part of the stored format, so it is not
+/// configurable.
 const MAX_DEPTH: usize = 200;
 
 /// A value of type JSONB.
@@ -44,13 +45,13 @@ fn too_deep() -> SqlError {
 }
 
 impl Json {
-    /// An object of named counters.
+    /// Builds an object from named counters.
     pub fn counters(counters: &[(&str, i128)]) -> Self {
         let pairs = counters.iter().map(|&(name, n)| (name.to_owned(), Self::Number(n.into())));
         Self::Object(pairs.collect())
     }
 
-    /// The value, unless it nests too deep.
+    /// Returns the value, or an error if it is nested too deeply.
     pub fn checked(self) -> Result<Self> {
         if self.depth() <= MAX_DEPTH { Ok(self) } else { Err(too_deep()) }
     }
@@ -68,12 +69,12 @@ impl Json {
         !matches!(self, Self::Array(_) | Self::Object(_))
     }
 
-    /// The text of a JSON string; none for any other value.
+    /// Returns the text of a JSON string, or `None` for any other value.
     pub fn as_str(&self) -> Option<&str> {
         if let Self::String(text) = self { Some(text) } else { None }
     }
 
-    /// Rough size in memory, in bytes.
+    /// Returns the approximate size in memory, in bytes.
     pub fn memory(&self) -> usize {
         48 + match self {
             Self::String(text) => text.len(),

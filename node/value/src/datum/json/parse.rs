@@ -1,7 +1,7 @@
-//! Reads JSON text (RFC 8259) without losing a digit of its numbers.
+//! A JSON parser (RFC 8259) that keeps every digit of numbers.
 //!
-//! `serde_json` reads the strings. It cannot read the rest: it keeps exact numbers only under a
-//! feature that would change how every other crate of the build decodes numbers.
+//! Only strings are parsed by `serde_json`. It keeps exact numbers only with a feature that would
+//! change how every other crate in the build decodes numbers.
 
 use std::collections::BTreeMap;
 
@@ -9,16 +9,16 @@ use super::{Json, MAX_DEPTH, too_deep};
 use crate::datum::Decimal;
 use crate::error::{Result, SqlError, SqlState};
 
-/// Most zeros that the exponents of one input may stand for, beyond the length of the input. Eight
-/// bytes such as `1e131000` would otherwise take 131 kB, as often as the client repeats them.
+/// The maximum number of zeros that an input's exponents may expand to, beyond the input's length.
+/// Otherwise each 8-byte `1e131000` would take 131 kB.
 const MAX_ZEROS: usize = 1 << 20;
 
-/// Reads a client's text. The last of equal keys wins.
+/// Parses a client's text. The last of duplicate keys wins.
 pub fn parse(text: &str) -> Result<Json> {
     Parser { rest: text, allows_nul: false, zeros_left: MAX_ZEROS + text.len() }.document()
 }
 
-/// Reads a stored text, which may be older than the rules for input.
+/// Parses stored text, which may predate the limits on input.
 pub fn parse_stored(text: &str) -> Result<Json> {
     Parser { rest: text, allows_nul: true, zeros_left: usize::MAX }.document()
 }
