@@ -1,37 +1,37 @@
-//! What can be wrong with a SQL text.
+//! Parse errors and their SQLSTATEs.
 
 use crate::ast::Pos;
 
-/// An error of the front parser.
+/// The error for SQL text that does not parse.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ParseError {
-    /// What kind, which decides the SQLSTATE.
+    /// The kind of error, which determines the SQLSTATE.
     pub kind: ParseErrorKind,
     /// The message, in PostgreSQL's wording where it has one.
     pub message: String,
     /// A longer explanation.
     pub detail: Option<String>,
-    /// What to do.
+    /// A suggested fix.
     pub hint: Option<String>,
-    /// Where.
+    /// The position of the error.
     pub pos: Pos,
 }
 
 /// The kinds of parse error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ParseErrorKind {
-    /// 42601.
+    /// 42601: a syntax error.
     Syntax,
     /// 54001: nested too deeply.
     TooComplex,
     /// 54000: too many tokens.
     TooLarge,
-    /// 0A000: understood, not available.
+    /// 0A000: recognised but not implemented.
     FeatureNotSupported,
-    /// 42602, 22P02 and the like: a malformed name or literal.
+    /// 22P02: a malformed literal.
     InvalidText,
-    /// 22021: bytes that are no text.
+    /// 22021: invalid UTF-8, or a NUL byte.
     InvalidEncoding,
     /// 42P02: a parameter number out of range.
     UndefinedParameter,
@@ -53,12 +53,11 @@ impl ParseErrorKind {
 }
 
 impl ParseError {
-    /// Makes an error of one kind.
     pub(crate) fn new(kind: ParseErrorKind, message: impl Into<String>, pos: Pos) -> ParseError {
         ParseError { kind, message: message.into(), detail: None, hint: None, pos }
     }
 
-    /// A feature that is understood and not available.
+    /// Returns the error for a recognised but unimplemented feature.
     pub(crate) fn unsupported(feature: impl Into<String>, pos: Pos) -> ParseError {
         ParseError::new(ParseErrorKind::FeatureNotSupported, feature, pos)
     }

@@ -1,4 +1,4 @@
-//! Where PostgreSQL reads a text into other tokens than the library does.
+//! Token rewrites for text that the library would tokenise or parse differently from PostgreSQL.
 //!
 //! | written | becomes |
 //! |---|---|
@@ -25,7 +25,7 @@ use crate::error::{ParseError, ParseErrorKind};
 use crate::front::count::pieces;
 use crate::source::{DIALECT, is_word};
 
-/// Words that the library reserves although PostgreSQL takes them as names, also without AS.
+/// Words that the library reserves, but that PostgreSQL accepts as aliases even without AS.
 const UNRESERVED: [Keyword; 7] = [
     Keyword::CLUSTER,
     Keyword::DISTRIBUTE,
@@ -36,11 +36,11 @@ const UNRESERVED: [Keyword; 7] = [
     Keyword::VIEW,
 ];
 
-/// The text of each `E'...'` that has a backslash, by its position.
+/// The decoded text of each `E'...'` string that has a backslash, by position.
 pub(crate) type Escaped = HashMap<u32, String>;
 
-/// Decodes the strings with escapes, and returns the text with those blanked out, character by
-/// character. The library refuses escapes of bytes beyond ASCII.
+/// Decodes the escape strings, and returns the text with their contents replaced by spaces, so that
+/// positions are kept. The library rejects byte escapes beyond ASCII.
 pub(crate) fn take_escaped(text: &str) -> Result<(Cow<'_, str>, Escaped), ParseError> {
     let mut strings = Escaped::new();
     if !text.contains('\\') {
@@ -71,7 +71,7 @@ pub(crate) fn take_escaped(text: &str) -> Result<(Cow<'_, str>, Escaped), ParseE
     Ok((masked.into(), strings))
 }
 
-/// The bytes that the text between the quotes of `E'...'` or `b'...'` stands for.
+/// Decodes the text between the quotes of `E'...'` or `b'...'`.
 pub(crate) fn unescape(mut rest: &str, pos: Pos) -> Result<Vec<u8>, ParseError> {
     let error = |message| ParseError::new(ParseErrorKind::Syntax, message, pos);
     let mut out = Vec::with_capacity(rest.len());
@@ -107,7 +107,7 @@ pub(crate) fn unescape(mut rest: &str, pos: Pos) -> Result<Vec<u8>, ParseError> 
     Ok(out)
 }
 
-/// Takes `prefix` and the digits behind it, if there are enough.
+/// Consumes `prefix` and the digits after it, if there are enough.
 fn number(
     rest: &mut &str,
     prefix: &str,
@@ -122,7 +122,7 @@ fn number(
     Some(value)
 }
 
-/// Takes `uXXXX`, `UXXXXXXXX`, or a surrogate pair of UTF-16.
+/// Consumes `uXXXX`, `UXXXXXXXX` or a UTF-16 surrogate pair.
 fn code_point(rest: &mut &str) -> Option<char> {
     let first = number(rest, "u", 16, 4..=4).or_else(|| number(rest, "U", 16, 8..=8))?;
     char::from_u32(first).or_else(|| {
@@ -131,9 +131,9 @@ fn code_point(rest: &mut &str) -> Option<char> {
     })
 }
 
-/// Appends a token to those of its statement, in the spelling that the library parses rightly.
-/// `after_newline` is set if a line ended since the previous token: the library's line numbers do
-/// not count a lone carriage return.
+/// Appends a token to a statement, rewritten so that the library parses it as PostgreSQL would.
+/// `after_newline` is set if a line ended since the previous token, because the library's line
+/// numbers ignore a lone carriage return.
 pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, after_newline: bool) {
     let span = next.span;
     let made = |token| TokenWithSpan { token, span };
@@ -148,7 +148,7 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, aft
                 last.span.end = span.end;
                 return;
             }
-            // The library drops a precision that stands before the value.
+            // The library drops a precision that comes before the value.
             if let [name, Token::LParen, Token::Number(..), Token::RParen] = ending(tokens)
                 && is_word(name, "INTERVAL")
             {
@@ -184,7 +184,7 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, aft
         }
         word if is_word(word, "ISNULL") => {
             let [last] = ending(tokens);
-            // In these two places any word is a name.
+            // After AS or a dot, any word is a name.
             if !is_word(last, "AS") && *last != Token::Period {
                 return tokens.extend(["IS", "NULL"].map(Token::make_keyword).map(made));
             }
@@ -194,7 +194,7 @@ pub(crate) fn push(tokens: &mut Vec<TokenWithSpan>, mut next: TokenWithSpan, aft
     tokens.push(next);
 }
 
-/// The last tokens; `EOF` for those before the first.
+/// Returns the last `N` tokens, padded at the front with `EOF`.
 fn ending<const N: usize>(tokens: &[TokenWithSpan]) -> [&Token; N] {
     std::array::from_fn(|i| {
         (tokens.len() + i)
@@ -204,8 +204,7 @@ fn ending<const N: usize>(tokens: &[TokenWithSpan]) -> [&Token; N] {
     })
 }
 
-/// An operator made of the standard's characters does not end in a sign (PostgreSQL's manual,
-/// 4.1.3).
+/// Splits trailing signs off an operator of SQL-standard characters (PostgreSQL manual, 4.1.3).
 fn split_signs(spelling: &str) -> Option<Vec<Token>> {
     let (head, signs) = spelling.split_at(spelling.trim_end_matches(['+', '-']).len());
     if signs.is_empty() || !head.chars().all(|c| "+-*/<>=".contains(c)) {
@@ -216,7 +215,7 @@ fn split_signs(spelling: &str) -> Option<Vec<Token>> {
     Some(parts)
 }
 
-/// Behind ANY or ALL: the library takes only a plain operator before them.
+/// Rewrites the operator before a trailing ANY or ALL as one token, which the library requires.
 fn quantified_operator(tokens: &mut Vec<TokenWithSpan>) {
     let (token, spelled_in) = match ending::<7>(tokens) {
         [operator, Token::LParen, schema, Token::Period, token, Token::RParen, _]
@@ -239,7 +238,8 @@ fn quantified_operator(tokens: &mut Vec<TokenWithSpan>) {
     tokens.extend([TokenWithSpan { token, span: quantifier.span }, quantifier]);
 }
 
-/// Before a FROM: turns a TRIM that names no characters into the start of a plain call.
+/// Rewrites `TRIM([side] FROM` as the start of a plain call. Returns true if the FROM must be
+/// dropped.
 fn plain_trim(tokens: &mut Vec<TokenWithSpan>) -> bool {
     let sides = [("BOTH", "btrim"), ("LEADING", "ltrim"), ("TRAILING", "rtrim")];
     let function = match ending(tokens) {
@@ -259,7 +259,7 @@ fn plain_trim(tokens: &mut Vec<TokenWithSpan>) -> bool {
     true
 }
 
-/// At the end of an item of a list: a reserved word that could only begin something is a label.
+/// Inserts AS before a trailing SELECT, TABLE or LATERAL that can only be a column alias.
 pub(crate) fn bare_label(tokens: &mut Vec<TokenWithSpan>) {
     let [before, Token::Word(label)] = ending(tokens) else { return };
     let is_operand = match before {
@@ -275,7 +275,8 @@ pub(crate) fn bare_label(tokens: &mut Vec<TokenWithSpan>) {
     }
 }
 
-/// The library takes whatever follows INTERVAL for its value. As a plain name it is still the type.
+/// Turns INTERVAL into a plain name unless a value follows. The library would take any token for
+/// the value, and the name still resolves to the type.
 fn interval_as_name(tokens: &mut [TokenWithSpan], next: &Token) {
     const FIELDS: [&str; 6] = ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND"];
     if let Some(Token::Word(word)) = tokens.last_mut().map(|last| &mut last.token)

@@ -1,22 +1,21 @@
-//! Turns SQL text into our own syntax tree.
+//! The SQL parser, which turns text into our own syntax tree.
 //!
-//! What it is: the front of the SQL pipeline. It tokenises the whole string once, splits it at `;`,
-//! looks at the head words of each statement, and then either parses it itself (SHOW, SET, BEGIN,
-//! CREATE TABLE, ... : the heads whose CockroachDB form the library does not know) or lifts the
-//! CockroachDB spellings out of the token list and delegates to sqlparser, whose tree it converts.
-//!
-//! What it is not: nothing is resolved or typed here; there is no catalog.
+//! It tokenises the whole string once, splits it at `;`, and dispatches on each statement's first
+//! keywords. It parses SHOW, SET, BEGIN, CREATE TABLE and the other statements with
+//! CockroachDB-specific syntax itself. For queries and DML it removes the CockroachDB extensions
+//! from the tokens, calls `sqlparser`, and converts that library's tree. It has no catalog, and
+//! resolves no names or types.
 //!
 //! ```text
-//! text -> tokens with positions -> statements -> own head parser ----------------> ast
-//!                                            \-> pre-pass -> sqlparser -> convert -/
+//! text -> tokens with positions -> statements -> own parser ---------------------> ast
+//!                                             \-> pre-pass -> sqlparser -> convert -/
 //! ```
 //!
 //! Invariants:
-//! 1. No input panics or exhausts the stack: nesting is bounded before anything recursive runs.
-//! 2. A construct that is understood and not available becomes [`ast::Statement::Unsupported`],
-//!    never a syntax error; a construct that is not understood is a syntax error, never dropped.
-//! 3. One syntax error fails the whole string, as in PostgreSQL: nothing of it has run.
+//! 1. No input causes a panic or a stack overflow. Nesting is limited before any recursion.
+//! 2. A recognised but unimplemented construct becomes [`ast::Statement::Unsupported`], never a
+//!    syntax error. An unrecognised construct is a syntax error, and is never dropped.
+//! 3. As in PostgreSQL, one syntax error fails the whole string before any of it runs.
 
 pub mod ast;
 mod convert;
@@ -31,11 +30,11 @@ pub use convert::{RESERVED, is_reserved};
 pub use error::{ParseError, ParseErrorKind};
 pub use template::Template;
 
-/// How deep expressions and queries may nest.
+/// The maximum nesting depth of expressions and queries.
 pub const MAX_DEPTH: usize = 200;
 
-/// How many words, numbers and signs a text may have; each string counts as one. What is made of
-/// them takes some hundred times their bytes.
+/// The maximum number of tokens in a text. Each token takes a few hundred bytes until its statement
+/// is planned.
 pub const MAX_TOKENS: usize = 1_000_000;
 
 /// One statement with its source.

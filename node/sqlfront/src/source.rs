@@ -1,4 +1,4 @@
-//! The submitted text as tokens with positions, split into statements.
+//! Tokenising of the submitted text, splitting into statements, and source positions.
 
 use sqlparser::dialect::PostgreSqlDialect;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan, Tokenizer, Whitespace};
@@ -7,14 +7,14 @@ use crate::ast::Pos;
 use crate::error::{ParseError, ParseErrorKind};
 use crate::lexical;
 
-/// The dialect everything is read in.
+/// The library's dialect for all parsing.
 pub(crate) static DIALECT: PostgreSqlDialect = PostgreSqlDialect {};
 
-/// The text with what is needed to turn a line and column into a character position.
+/// The submitted text, with an index that maps lines and columns to character positions.
 #[derive(Debug)]
 pub(crate) struct Source<'a> {
     text: &'a str,
-    /// Per line: the number of characters before it.
+    /// The character offset of each line.
     line_starts: Vec<u32>,
     /// Whether every character is one byte.
     ascii: bool,
@@ -24,13 +24,13 @@ pub(crate) struct Source<'a> {
 #[derive(Debug)]
 pub(crate) struct StatementTokens {
     pub(crate) tokens: Vec<TokenWithSpan>,
-    /// The character range of the text, both ends exclusive of blanks.
+    /// The statement's character range, without surrounding whitespace.
     start: u32,
     end: u32,
 }
 
 impl<'a> Source<'a> {
-    /// Reads the text's line table.
+    /// Indexes the lines of `text`.
     pub(crate) fn new(text: &'a str) -> Source<'a> {
         let mut line_starts = vec![0];
         let mut chars = 0;
@@ -94,10 +94,10 @@ impl<'a> Source<'a> {
         self.slice(statement.start, statement.end)
     }
 
-    /// Tokenises the text and splits it at semicolons; empty statements vanish.
+    /// Tokenises the text and splits it at semicolons. Empty statements are dropped.
     pub(crate) fn statements(&self) -> Result<Vec<StatementTokens>, ParseError> {
         let (mut text, mut escaped) = lexical::take_escaped(self.text)?;
-        // Tools send files with their byte order mark. A blank in its place keeps all positions.
+        // Tools send files with a byte order mark. Replacing it with a space keeps all positions.
         if let Some(rest) = text.strip_prefix('\u{feff}') {
             text = format!(" {rest}").into();
         }
@@ -120,7 +120,8 @@ impl<'a> Source<'a> {
                 _ => lexical::push(&mut current, token, std::mem::take(&mut after_newline)),
             }
         }
-        // Something else was blanked out as if it were a string: the tokens are not the text's.
+        // The scanner blanked out text that the tokenizer did not read as a string, so the tokens
+        // are wrong.
         if let Some(pos) = escaped.into_keys().min() {
             return Err(ParseError::new(
                 ParseErrorKind::Syntax,
@@ -142,7 +143,7 @@ impl<'a> Source<'a> {
         }
     }
 
-    /// Words a lexical error as PostgreSQL does.
+    /// Translates a tokenizer error to PostgreSQL's wording.
     fn lexical_error(&self, message: &str, location: Location) -> ParseError {
         let pos = self.pos(location);
         let rest = pos.known().map_or("", |pos| self.slice(pos - 1, u32::MAX));

@@ -1,22 +1,21 @@
-//! Statements that differ only in the whole numbers which their conditions compare with.
+//! Auto-parameterization of integer literals in WHERE clauses.
 //!
-//! What it is: a cheap look at a text, so that `WHERE id = 7` and `WHERE id = 8` can share a plan.
-//! What it is not: a parser. It takes only what surely means the same as a parameter, and it does
-//! not say that the text is valid.
+//! It lets `WHERE id = 7` and `WHERE id = 8` share a plan. It scans the text without parsing or
+//! validating it, and replaces only literals that certainly mean the same as a parameter.
 //!
-//! Invariant: the template, with its numbers as parameters of type `int8`, either fails to be
-//! analyzed or means what the text means.
+//! Invariant: the template, with its numbers as `int8` parameters, either fails analysis or means
+//! the same as the original text.
 
 use std::fmt::Write as _;
 
 use crate::front::count::pieces;
 
-/// A statement whose numbers have become parameters.
+/// A statement whose integer literals were replaced by parameters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template {
     /// Its text, with `$1`, `$2`, ...
     pub text: String,
-    /// Their values; at least one.
+    /// The values of the parameters, at least one.
     pub numbers: Vec<i64>,
 }
 
@@ -24,8 +23,9 @@ fn is_among(piece: &str, words: &[&str]) -> bool {
     words.iter().any(|word| piece.eq_ignore_ascii_case(word))
 }
 
-/// What the pieces so far end with. Only a number that a column is compared with becomes a
-/// parameter: one elsewhere may name a column or a precision, and `1 = 0` spares a scan.
+/// The scanner's state after the tokens so far. Only a number that is compared with a column is
+/// replaced. Elsewhere it may be a column number or a precision, and a constant `1 = 0` saves a
+/// scan.
 #[derive(Clone, Copy)]
 enum Behind {
     Name,
@@ -54,7 +54,8 @@ impl Behind {
 }
 
 impl Template {
-    /// The template of a SELECT, UPDATE or DELETE, if it compares with a number behind a WHERE.
+    /// Returns the template of a SELECT, UPDATE or DELETE that compares with an integer after
+    /// WHERE.
     #[must_use]
     pub fn of(text: &str) -> Option<Self> {
         // Only escapes and dollar quotes can make `pieces` take a part of a string for a number.
@@ -77,7 +78,7 @@ impl Template {
             if next.is_none_or(|next| next.is_ascii_alphabetic() || b";),".contains(next)) {
                 template.numbers.push(number);
                 let kept = text.get(copied..at.start)?;
-                // Without the blank it might become a part of the word before it.
+                // The space keeps the placeholder from joining the previous word.
                 write!(template.text, "{kept} ${}", template.numbers.len()).ok()?;
                 copied = at.end;
             }

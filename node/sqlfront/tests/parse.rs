@@ -1,4 +1,4 @@
-//! Golden scripts of the front parser, the ratchet of client statements, and hostile input.
+//! Parser tests: golden scripts, statements from real clients, and hostile input.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -14,7 +14,7 @@ fn run_script(path: &Path) {
     goldenscript::run(&mut Front, path).expect("script failed");
 }
 
-/// Each literal line (`> text`) is a submitted string.
+/// The script runner, which parses each literal line (`> text`).
 struct Front;
 
 impl goldenscript::Runner for Front {
@@ -29,7 +29,7 @@ impl goldenscript::Runner for Front {
         match parse(&command.name) {
             Ok(statements) => {
                 for parsed in statements {
-                    // What is printed must parse to the same tree.
+                    // The printed statement must parse to the same tree.
                     let text = parsed.statement.to_string();
                     if reparses(&parsed.statement) {
                         let again = parse(&text).map_err(|e| format!("{text}: {e}"))?;
@@ -91,7 +91,7 @@ fn reparses(statement: &Statement) -> bool {
     }
 }
 
-/// Statements that real clients send, in our own words; the counts may only get better.
+/// Parses statements modelled on those of real clients. The expected counts may only improve.
 #[test]
 fn client_statements_parse() {
     let text = include_str!("client_statements.sql");
@@ -119,7 +119,7 @@ fn error_kind(sql: &str) -> Option<ParseErrorKind> {
     parse(sql).err().map(|error| error.kind)
 }
 
-/// Every way to nest deeply answers 54001, on a stack as small as a server thread's.
+/// Every form of deep nesting fails with an error, on a stack as small as a server thread's.
 #[test]
 fn deep_nesting_is_an_error_not_a_crash() {
     let deep = 10_000;
@@ -163,7 +163,7 @@ fn deep_nesting_is_an_error_not_a_crash() {
     }
 }
 
-/// What machines generate is wide or long, not deep, and must pass.
+/// Generated statements are long rather than deep, and must parse.
 #[test]
 fn long_statements_pass() {
     let rows: Vec<String> = (0..5_000).map(|n| format!("({n}, -{n}, 'v{n}')")).collect();

@@ -1,4 +1,4 @@
-//! Statements that operators of the database type: ranges, leases, running queries, bulk copies.
+//! Administrative statements: splits, relocation, CANCEL and COPY.
 
 use std::fmt::{self, Display, Formatter, Write as _};
 
@@ -17,24 +17,24 @@ pub struct TableOrIndex {
 /// `ALTER TABLE | INDEX t[@i] SPLIT AT rows [WITH EXPIRATION at]`.
 #[derive(Clone, Debug)]
 pub struct SplitAt {
-    /// What is split.
+    /// The table or index to split.
     pub of: TableOrIndex,
     /// One row per split: the leading columns of the key.
     pub rows: Box<Query>,
-    /// Until when the splits hold; for ever when absent.
+    /// The expiration time of the splits. Without one they never expire.
     pub expiration: Option<Expr>,
-    /// Where the statement starts.
+    /// The position of the statement.
     pub pos: Pos,
 }
 
 /// `ALTER TABLE | INDEX t[@i] UNSPLIT AT rows | ALL`.
 #[derive(Clone, Debug)]
 pub struct UnsplitAt {
-    /// What is merged again.
+    /// The table or index to unsplit.
     pub of: TableOrIndex,
-    /// The rows whose splits end; `None` for all.
+    /// The split points to remove, or `None` for all.
     pub rows: Option<Box<Query>>,
-    /// Where the statement starts.
+    /// The position of the statement.
     pub pos: Pos,
 }
 
@@ -42,33 +42,33 @@ pub struct UnsplitAt {
 /// `ALTER RANGE RELOCATE ... FOR query`.
 #[derive(Clone, Debug)]
 pub struct Relocate {
-    /// The store whose replica moves, called as its node; `None`: the lease does.
+    /// The node whose replica moves, or `None` if the lease moves.
     pub from: Option<Expr>,
-    /// The store that gets it, called as its node.
+    /// The node that receives the replica or lease.
     pub to: Expr,
-    /// The ranges' numbers.
+    /// The ranges to relocate.
     pub ranges: RangeIds,
-    /// Where the statement starts.
+    /// The position of the statement.
     pub pos: Pos,
 }
 
 /// `ALTER TABLE | INDEX t[@i] SCATTER [FROM (...) TO (...)]`.
 #[derive(Clone, Debug)]
 pub struct Scatter {
-    /// What is scattered.
+    /// The table or index to scatter.
     pub of: TableOrIndex,
-    /// The leading columns of the first key, and of the first behind the last; `None` for all.
+    /// The key prefixes of the start (inclusive) and the end (exclusive), or `None` for all ranges.
     pub bounds: Option<(Vec<Expr>, Vec<Expr>)>,
-    /// Where the statement starts.
+    /// The position of the statement.
     pub pos: Pos,
 }
 
-/// Ranges by number.
+/// The range ids of a RELOCATE.
 #[derive(Clone, Debug)]
 pub enum RangeIds {
-    /// One.
+    /// A single id.
     One(Expr),
-    /// Those in the first column of a query.
+    /// The ids in the first column of a query.
     Query(Box<Query>),
 }
 
@@ -83,24 +83,24 @@ pub struct AddPrimaryKey {
     pub name: Option<Ident>,
     /// The key columns.
     pub columns: Vec<super::IndexColumn>,
-    /// Where the constraint stands.
+    /// The position of the constraint.
     pub pos: Pos,
 }
 
 /// `CANCEL QUERY | QUERIES | SESSION | SESSIONS`.
 #[derive(Clone, Debug)]
 pub struct Cancel {
-    /// What is cancelled.
+    /// The kind of object to cancel.
     pub kind: CancelKind,
     /// `IF EXISTS`.
     pub if_exists: bool,
     /// The ids.
     pub ids: CancelIds,
-    /// Where the ids stand.
+    /// The position of the ids.
     pub pos: Pos,
 }
 
-/// What a CANCEL cancels.
+/// The kind of object that a CANCEL cancels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant is the object of its name")]
 pub enum CancelKind {
@@ -111,38 +111,38 @@ pub enum CancelKind {
 /// Ids of queries or sessions.
 #[derive(Clone, Debug)]
 pub enum CancelIds {
-    /// One.
+    /// A single id.
     One(Expr),
-    /// Those in the first column of a query.
+    /// The ids in the first column of a query.
     Query(Box<Query>),
 }
 
 /// `COPY`.
 #[derive(Clone, Debug)]
 pub struct Copy {
-    /// What is copied.
+    /// The table or query to copy.
     pub target: CopyTarget,
     /// `FROM STDIN` (true) or `TO STDOUT`.
     pub from: bool,
     /// The options.
     pub options: CopyOptions,
-    /// Where the statement starts.
+    /// The position of the statement.
     pub pos: Pos,
 }
 
-/// What a COPY copies.
+/// The table or query of a COPY.
 #[derive(Clone, Debug)]
 pub enum CopyTarget {
-    /// A table, or some columns of it; no columns for all.
+    /// A table with a column list, which is empty for all columns.
     Table(ObjectName, Vec<Ident>),
-    /// The rows of a query, or those that a write returns.
+    /// A query, or a write with RETURNING.
     Query(Box<super::Statement>),
 }
 
-/// The form of a COPY's lines.
+/// The data format of a COPY.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum CopyFormat {
-    /// Columns behind tabs, escapes behind backslashes.
+    /// Tab-separated columns with backslash escapes.
     #[default]
     Text,
     /// Comma-separated values.

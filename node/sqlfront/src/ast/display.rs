@@ -1,5 +1,6 @@
-//! SQL text of expressions and queries: every compound operand stands in parentheses, so the text
-//! needs no knowledge of precedence to be read back.
+//! Formatting of expressions and queries as SQL.
+//!
+//! Every compound operand is parenthesized, so the output does not depend on operator precedence.
 
 use std::fmt::{self, Display, Formatter, Write as _};
 
@@ -11,7 +12,7 @@ use super::{
 };
 use crate::convert::is_reserved;
 
-/// Writes members with a separator between them.
+/// Writes a comma-separated list.
 pub(super) fn list<T: Display>(
     f: &mut Formatter<'_>,
     items: impl IntoIterator<Item = T>,
@@ -80,7 +81,7 @@ impl Display for Literal {
     }
 }
 
-/// Writes a string constant; control characters need the escaping form.
+/// Writes a string literal, in the `e'...'` form if it has control characters.
 fn string(f: &mut Formatter<'_>, text: &str) -> fmt::Result {
     if !text.chars().any(char::is_control) {
         return write!(f, "'{}'", text.replace('\'', "''"));
@@ -121,7 +122,7 @@ impl Display for TypeName {
     }
 }
 
-/// An operand: in parentheses unless it is read as one piece anyway.
+/// An operand, which is parenthesized unless it is atomic.
 struct Operand<'a>(&'a Expr);
 
 impl Display for Operand<'_> {
@@ -227,7 +228,7 @@ impl Expr {
                 f.write_str(" END")
             }
             Expr::Cast { expr, ty, .. } => match expr.as_ref() {
-                // A signed number would read as the sign of the cast.
+                // Other operands use CAST, because `-1::int8` would parse as `-(1::int8)`.
                 Expr::Literal(..) | Expr::Column(_) | Expr::Placeholder(..) => {
                     write!(f, "{expr}::{ty}")
                 }
@@ -303,11 +304,11 @@ impl Display for FunctionCall {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let name = &self.name;
         if self.bare {
-            // Written without parentheses the word is a keyword, and must not be quoted.
+            // Without parentheses the name is a keyword, and must not be quoted.
             return f.write_str(&name.last().value);
         }
         match name.parts.as_slice() {
-            // Some functions are reserved words that may only be called.
+            // Some function names are reserved words, which need no quotes in a call.
             [only] if !only.quoted => f.write_str(&only.value)?,
             _ => name.fmt(f)?,
         }

@@ -1,4 +1,4 @@
-//! Text of statements: SQL where they are SQL, a short description of the rest.
+//! Formatting of statements as SQL. Unsupported ones get a short description.
 
 use std::fmt::{self, Display, Formatter, Write as _};
 

@@ -7,7 +7,7 @@ use super::{ColumnRef, ObjectName, OrderBy, Pos, Query};
 pub enum Expr {
     /// A constant.
     Literal(Literal, Pos),
-    /// A column, perhaps qualified.
+    /// A column reference, which may be qualified.
     Column(ColumnRef),
     /// `$n`, numbered from 1.
     Placeholder(u16, Pos),
@@ -19,7 +19,7 @@ pub enum Expr {
         op: UnaryOp,
         /// Its operand.
         expr: Box<Expr>,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
     /// An infix operator, `AND` and `OR` included.
@@ -30,14 +30,14 @@ pub enum Expr {
         op: BinaryOp,
         /// The right operand.
         right: Box<Expr>,
-        /// Where the operator stands.
+        /// The position of the operator.
         pos: Pos,
     },
     /// `expr IS [NOT] NULL | TRUE | FALSE | UNKNOWN`.
     Is {
         /// The tested expression.
         expr: Box<Expr>,
-        /// What it is tested for.
+        /// The value to test for.
         test: IsTest,
         /// Whether `NOT` was written.
         negated: bool,
@@ -50,7 +50,7 @@ pub enum Expr {
         right: Box<Expr>,
         /// Whether `NOT` was written.
         negated: bool,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
     /// `expr [NOT] IN (a, b, ...)`.
@@ -61,7 +61,7 @@ pub enum Expr {
         list: Vec<Expr>,
         /// Whether `NOT` was written.
         negated: bool,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
     /// `expr [NOT] IN (SELECT ...)`.
@@ -72,7 +72,7 @@ pub enum Expr {
         query: Box<Query>,
         /// Whether `NOT` was written.
         negated: bool,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
     /// `expr [NOT] BETWEEN low AND high`.
@@ -85,7 +85,7 @@ pub enum Expr {
         high: Box<Expr>,
         /// Whether `NOT` was written.
         negated: bool,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
     /// `expr [NOT] LIKE | ILIKE | SIMILAR TO pattern [ESCAPE e]`.
@@ -94,13 +94,13 @@ pub enum Expr {
         expr: Box<Expr>,
         /// The pattern.
         pattern: Box<Expr>,
-        /// Which matcher.
+        /// The pattern operator.
         kind: LikeKind,
         /// The escape clause.
         escape: Option<Box<Expr>>,
         /// Whether `NOT` was written.
         negated: bool,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
     /// `left op ANY | ALL (array or subquery)`.
@@ -113,7 +113,7 @@ pub enum Expr {
         branches: Vec<CaseBranch>,
         /// The `ELSE` arm.
         otherwise: Option<Box<Expr>>,
-        /// Where `CASE` stands.
+        /// The position of `CASE`.
         pos: Pos,
     },
     /// `CAST(expr AS ty)`, `expr::ty`, `expr:::ty`, and typed literals such as `DATE '2024-01-01'`.
@@ -122,7 +122,7 @@ pub enum Expr {
         expr: Box<Expr>,
         /// The target type.
         ty: TypeName,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
     /// `expr COLLATE name`.
@@ -131,20 +131,20 @@ pub enum Expr {
         expr: Box<Expr>,
         /// The collation.
         collation: ObjectName,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
     /// `expr AT TIME ZONE zone`.
     AtTimeZone {
-        /// The time stamp.
+        /// The timestamp.
         expr: Box<Expr>,
         /// The zone.
         zone: Box<Expr>,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
-    /// A function call; also `EXTRACT`, `SUBSTRING`, `TRIM`, `POSITION`, `OVERLAY`, `COALESCE`,
-    /// `CURRENT_TIMESTAMP` and their like, as calls with plain arguments.
+    /// A function call. Special forms such as `EXTRACT`, `SUBSTRING`, `TRIM`, `POSITION`, `OVERLAY`
+    /// and `CURRENT_TIMESTAMP` also become calls with plain arguments.
     Function(Box<FunctionCall>),
     /// `(SELECT ...)` as a value.
     Subquery(Box<Query>, Pos),
@@ -154,7 +154,7 @@ pub enum Expr {
         query: Box<Query>,
         /// Whether `NOT` was written.
         negated: bool,
-        /// Where the expression starts.
+        /// The position of the expression.
         pos: Pos,
     },
     /// `ARRAY[a, b, ...]`.
@@ -167,7 +167,7 @@ pub enum Expr {
     Subscript {
         /// The array (or JSON) expression.
         expr: Box<Expr>,
-        /// What is taken from it.
+        /// The index or slice.
         subscript: Box<Subscript>,
     },
     /// `(expr).field`.
@@ -180,7 +180,7 @@ pub enum Expr {
 }
 
 impl Expr {
-    /// Returns where the expression starts, as far as is known.
+    /// Returns the expression's position, if known.
     pub fn pos(&self) -> Pos {
         match self {
             Expr::Literal(_, pos)
@@ -342,7 +342,7 @@ impl BinaryOp {
     }
 }
 
-/// What `IS` tests for.
+/// The value that `IS` tests for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IsTest {
     /// `IS NULL`.
@@ -355,7 +355,7 @@ pub enum IsTest {
     Unknown,
 }
 
-/// Which pattern matcher.
+/// A pattern matching operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LikeKind {
     /// `LIKE`.
@@ -369,9 +369,9 @@ pub enum LikeKind {
 /// One arm of a `CASE`.
 #[derive(Clone, Debug)]
 pub struct CaseBranch {
-    /// After `WHEN`.
+    /// The expression after `WHEN`.
     pub when: Expr,
-    /// After `THEN`.
+    /// The expression after `THEN`.
     pub then: Expr,
 }
 
@@ -382,15 +382,15 @@ pub struct Quantified {
     pub left: Expr,
     /// The operator.
     pub op: BinaryOp,
-    /// Which quantifier, and over what.
+    /// The array or subquery to compare with.
     pub over: Quantifier,
     /// `true` for ALL, `false` for ANY and SOME.
     pub all: bool,
-    /// Where the expression starts.
+    /// The position of the expression.
     pub pos: Pos,
 }
 
-/// What a quantified comparison ranges over.
+/// The right operand of ANY or ALL.
 #[derive(Clone, Debug)]
 pub enum Quantifier {
     /// An array expression.
@@ -415,7 +415,7 @@ pub struct FunctionCall {
     pub name: ObjectName,
     /// Its arguments.
     pub args: FunctionArgs,
-    /// Whether `DISTINCT` stands before the arguments.
+    /// Whether `DISTINCT` precedes the arguments.
     pub distinct: bool,
     /// `ORDER BY` inside the parentheses.
     pub order_by: Vec<OrderBy>,
@@ -450,7 +450,7 @@ pub enum WindowClause {
 /// `(PARTITION BY ... ORDER BY ... frame)`.
 #[derive(Clone, Debug)]
 pub struct WindowSpec {
-    /// The window it refines.
+    /// The named window that this one extends.
     pub base: Option<super::Ident>,
     /// The partitioning expressions.
     pub partition_by: Vec<Expr>,
@@ -467,16 +467,16 @@ pub struct TypeName {
     pub name: ObjectName,
     /// Its modifiers.
     pub modifiers: TypeModifiers,
-    /// How many `[]` follow.
+    /// The number of `[]` suffixes.
     pub array_depth: u8,
-    /// Where the type stands.
+    /// The position of the type.
     pub pos: Pos,
 }
 
 /// The modifiers of a type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum TypeModifiers {
-    /// None.
+    /// No modifiers.
     None,
     /// A length: `varchar(20)`, `char(1)`, `bit(3)`.
     Length(u64),

@@ -1,17 +1,15 @@
-//! The syntax tree that the front parser hands to the analyzer.
+//! The syntax tree that the parser passes to the analyzer.
 //!
-//! It is ours from end to end: no type of the parsing library shows through, names are already
-//! folded to lower case, spellings that mean the same (`::`, `CAST`, typed literals, `SUBSTRING(a
-//! FROM b)` and `substring(a, b)`) have become one node, and statements outside the product's
-//! present range are [`Statement::Unsupported`] with the feature's name.
-//!
-//! What it is not: nothing here is resolved or typed; a name is only a name.
+//! It exposes no type of the parsing library. Unquoted names are folded to lower case. Equivalent
+//! spellings (`::`, `CAST` and typed literals; `SUBSTRING(a FROM b)` and `substring(a, b)`) become
+//! the same node. An unimplemented statement is [`Statement::Unsupported`], with the feature's
+//! name. Names are not resolved, and expressions are not typed.
 //!
 //! Invariants:
-//! 1. [`Pos`] counts characters from the start of the whole submitted string, from 1, which is what
-//!    the `P` field of an error wants; 0 means unknown.
-//! 2. The tree's depth is bounded by [`crate::MAX_DEPTH`], chains of `AND` and of `OR` are
-//!    balanced, so recursive passes over it are safe on an ordinary thread stack.
+//! 1. [`Pos`] counts characters from 1 in the whole submitted string, as the `P` field of an error
+//!    requires. 0 means unknown.
+//! 2. The tree's depth is limited by [`crate::MAX_DEPTH`], and chains of `AND` and of `OR` are
+//!    balanced, so recursive passes are safe on an ordinary thread stack.
 //! 3. `Display` of an expression is SQL that parses to the same expression.
 
 mod admin;

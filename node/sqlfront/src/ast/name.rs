@@ -17,16 +17,16 @@ impl Pos {
 /// One identifier, folded to lower case unless it was quoted.
 #[derive(Clone, Debug)]
 pub struct Ident {
-    /// The name as the catalog knows it.
+    /// The name as it is stored in the catalog.
     pub value: String,
     /// Whether it was written in double quotes.
     pub quoted: bool,
-    /// Where it starts.
+    /// The position in the source text.
     pub pos: Pos,
 }
 
 impl Ident {
-    /// Makes an identifier that has no place in any source text.
+    /// Creates an identifier without a source position.
     pub fn synthetic(value: impl Into<String>) -> Ident {
         Ident { value: value.into(), quoted: false, pos: Pos::UNKNOWN }
     }
@@ -63,7 +63,7 @@ impl ObjectName {
         self.parts.last().expect("the parser never builds an empty name")
     }
 
-    /// Returns where the name starts.
+    /// Returns the position of the first part.
     pub fn pos(&self) -> Pos {
         self.parts.first().map_or(Pos::UNKNOWN, |ident| ident.pos)
     }
@@ -87,7 +87,7 @@ impl ColumnRef {
         self.parts.split_last().map_or(&[], |(_, rest)| rest)
     }
 
-    /// Returns where the reference starts.
+    /// Returns the position of the first part.
     pub fn pos(&self) -> Pos {
         self.parts.first().map_or(Pos::UNKNOWN, |ident| ident.pos)
     }

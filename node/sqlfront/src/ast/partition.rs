@@ -19,7 +19,7 @@ pub struct PartitionBy {
 pub struct Partition {
     /// The name.
     pub name: Ident,
-    /// The rows that it holds.
+    /// The values that select its rows.
     pub values: PartitionValues,
     /// Its subpartitions.
     pub partition_by: Option<PartitionBy>,

@@ -1,4 +1,4 @@
-//! Queries: SELECT, VALUES, set operations and what stands in FROM.
+//! Queries: SELECT, VALUES, set operations and FROM items.
 
 use super::{Expr, FunctionCall, Ident, ObjectName, Pos, TypeName, WindowSpec};
 
@@ -7,7 +7,7 @@ use super::{Expr, FunctionCall, Ident, ObjectName, Pos, TypeName, WindowSpec};
 pub struct Query {
     /// `WITH ...`.
     pub with: Option<With>,
-    /// What produces the rows.
+    /// The query without its outer clauses.
     pub body: QueryBody,
     /// `ORDER BY`.
     pub order_by: Vec<OrderBy>,
@@ -15,15 +15,15 @@ pub struct Query {
     pub limit: Option<Expr>,
     /// `OFFSET`.
     pub offset: Option<Expr>,
-    /// `FOR UPDATE` and its relatives, in the order written.
+    /// The locking clauses, such as `FOR UPDATE`, in the order written.
     pub locking: Vec<Locking>,
     /// `AS OF SYSTEM TIME expr`.
     pub as_of: Option<Expr>,
-    /// Where the query starts.
+    /// The position of the query.
     pub pos: Pos,
 }
 
-/// What produces the rows of a query.
+/// The body of a query, which produces its rows.
 #[derive(Clone, Debug)]
 pub enum QueryBody {
     /// `SELECT ...`.
@@ -40,7 +40,7 @@ pub enum QueryBody {
         left: Box<QueryBody>,
         /// The right input.
         right: Box<QueryBody>,
-        /// Where the right input starts.
+        /// The position of the right input.
         pos: Pos,
     },
     /// A parenthesised query with clauses of its own.
@@ -61,7 +61,7 @@ pub enum SetOp {
 /// `VALUES (..), (..)`.
 #[derive(Clone, Debug)]
 pub struct Values {
-    /// The rows, never empty; the analyzer checks that they have one length.
+    /// The rows, never empty. The analyzer checks that they have equal lengths.
     pub rows: Vec<Vec<Expr>>,
 }
 
@@ -72,7 +72,7 @@ pub struct Select {
     pub distinct: Distinct,
     /// The select list; may be empty as in PostgreSQL.
     pub items: Vec<SelectItem>,
-    /// `FROM`, a cross product of its members.
+    /// The items of `FROM`, which form a cross product.
     pub from: Vec<TableExpr>,
     /// `WHERE`.
     pub filter: Option<Expr>,
@@ -82,7 +82,7 @@ pub struct Select {
     pub having: Option<Expr>,
     /// `WINDOW w AS (...)`.
     pub windows: Vec<(Ident, WindowSpec)>,
-    /// Where `SELECT` stands.
+    /// The position of `SELECT`.
     pub pos: Pos,
 }
 
@@ -97,7 +97,7 @@ pub enum Distinct {
     On(Vec<Expr>),
 }
 
-/// A member of a select list or of RETURNING.
+/// An item of a select list or of RETURNING.
 #[derive(Clone, Debug)]
 pub enum SelectItem {
     /// `expr [AS alias]`.
@@ -118,7 +118,7 @@ pub enum SelectItem {
 /// One sort key.
 #[derive(Clone, Debug)]
 pub struct OrderBy {
-    /// The key; a bare number or output name keeps its special meaning for the analyzer.
+    /// The key. The analyzer resolves a bare number or an output name to an output column.
     pub expr: Expr,
     /// `DESC`.
     pub descending: bool,
@@ -133,7 +133,7 @@ pub struct With {
     pub recursive: bool,
     /// The named queries, in order.
     pub ctes: Vec<Cte>,
-    /// Where `WITH` stands.
+    /// The position of `WITH`.
     pub pos: Pos,
 }
 
@@ -144,11 +144,11 @@ pub struct Cte {
     pub alias: TableAlias,
     /// `MATERIALIZED` (true) or `NOT MATERIALIZED` (false), if written.
     pub materialized: Option<bool>,
-    /// What it is: a query, or an INSERT/UPDATE/DELETE with RETURNING.
+    /// The CTE's body: a query, or an INSERT, UPDATE or DELETE with RETURNING.
     pub statement: Box<super::Statement>,
 }
 
-/// A member of FROM.
+/// An item of FROM.
 #[derive(Clone, Debug)]
 pub enum TableExpr {
     /// A table, view or CTE by name.
@@ -163,7 +163,7 @@ pub enum TableExpr {
         lateral: bool,
         /// `WITH ORDINALITY`.
         ordinality: bool,
-        /// Where it starts.
+        /// The position in the source text.
         pos: Pos,
     },
     /// `f(...) alias`.
@@ -174,7 +174,7 @@ pub enum TableExpr {
     Join(Box<Join>),
 }
 
-/// The rows of a SHOW as a member of FROM.
+/// `[SHOW ...]` as an item of FROM.
 #[derive(Clone, Debug)]
 pub struct ShowSource {
     /// The SHOW.
@@ -183,7 +183,7 @@ pub struct ShowSource {
     pub alias: Option<TableAlias>,
     /// `WITH ORDINALITY`.
     pub ordinality: bool,
-    /// Where it starts.
+    /// The position in the source text.
     pub pos: Pos,
 }
 
@@ -220,7 +220,7 @@ pub struct TableFunction {
 pub struct TableAlias {
     /// The name.
     pub name: Ident,
-    /// The column names, perhaps fewer than columns.
+    /// The column names, which may be fewer than the columns.
     pub columns: Vec<Ident>,
 }
 
@@ -231,15 +231,15 @@ pub struct Join {
     pub left: TableExpr,
     /// The right input.
     pub right: TableExpr,
-    /// Which join.
+    /// The join type.
     pub kind: JoinKind,
     /// Its condition.
     pub constraint: JoinConstraint,
-    /// Where the right input starts.
+    /// The position of the right input.
     pub pos: Pos,
 }
 
-/// Which join.
+/// The type of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JoinKind {
     /// `[INNER] JOIN`.
@@ -263,31 +263,31 @@ pub enum JoinConstraint {
     Using(Vec<Ident>),
     /// `NATURAL`.
     Natural,
-    /// None, as of a cross join.
+    /// No condition, as in a cross join.
     None,
 }
 
-/// `FOR UPDATE [OF t, ...] [NOWAIT | SKIP LOCKED]` and its relatives.
+/// A locking clause, such as `FOR UPDATE [OF t, ...] [NOWAIT | SKIP LOCKED]`.
 #[derive(Clone, Debug)]
 pub struct Locking {
-    /// How strong the locks are.
+    /// The lock strength.
     pub strength: LockStrength,
-    /// The tables of FROM whose rows are locked, by alias; empty for all of them.
+    /// The aliases of the tables to lock, or empty for all tables of FROM.
     pub of: Vec<ObjectName>,
-    /// What to do about a row that somebody else has locked.
+    /// The wait policy.
     pub wait: LockWait,
-    /// Where the clause starts.
+    /// The position of the clause.
     pub pos: Pos,
 }
 
-/// What a locking clause does about a row that somebody else has locked.
+/// The wait policy for a row that another transaction has locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockWait {
-    /// Wait for it.
+    /// Wait for the lock.
     Block,
     /// `NOWAIT`: fail.
     NoWait,
-    /// `SKIP LOCKED`: leave the row out.
+    /// `SKIP LOCKED`: skip the row.
     SkipLocked,
 }
 

@@ -1,11 +1,11 @@
-//! SHOW.
+//! SHOW statements.
 
 use std::fmt::{self, Display, Formatter};
 
 use super::display::list;
 use super::{Expr, Ident, ObjectName, Pos, TableOrIndex, ZoneTarget};
 
-/// SHOW.
+/// A SHOW statement.
 #[derive(Clone, Debug)]
 pub enum Show {
     /// `SHOW DATABASES`.
@@ -25,7 +25,7 @@ pub enum Show {
         /// The table.
         table: ObjectName,
     },
-    /// `SHOW INDEXES FROM t`, also INDEX, KEYS, CONSTRAINTS by their own variant.
+    /// `SHOW INDEXES FROM t`, also spelled INDEX or KEYS.
     Indexes {
         /// The table.
         table: ObjectName,
@@ -51,28 +51,28 @@ pub enum Show {
     Variable {
         /// The variable.
         name: String,
-        /// Where the name stands.
+        /// The position of the name.
         pos: Pos,
     },
     /// `SHOW CLUSTER SETTING name`.
     ClusterSetting {
         /// The setting.
         name: String,
-        /// Where the name stands.
+        /// The position of the name.
         pos: Pos,
     },
     /// `SHOW [ALL | PUBLIC] CLUSTER SETTINGS`.
     ClusterSettings {
-        /// `ALL`: also those that are not public.
+        /// Whether `ALL` was written, which includes the non-public settings.
         all: bool,
     },
     /// `SHOW RANGES ...` and `SHOW CLUSTER RANGES ...`.
     Ranges {
-        /// Whose ranges.
+        /// The object whose ranges are listed.
         of: RangesTarget,
         /// The words after WITH: `DETAILS`, `TABLES`, `KEYS`, ...
         options: Vec<String>,
-        /// Where the statement starts.
+        /// The position of the statement.
         pos: Pos,
     },
     /// `SHOW RANGE FROM TABLE | INDEX t[@i] FOR ROW (...)`.
@@ -81,7 +81,7 @@ pub enum Show {
         of: TableOrIndex,
         /// The row's key.
         values: Vec<Expr>,
-        /// Where the row stands.
+        /// The position of the row.
         pos: Pos,
     },
     /// `SHOW PARTITIONS FROM DATABASE d`.
@@ -96,16 +96,16 @@ pub enum Show {
     Users,
     /// `SHOW [ALL] [CLUSTER | LOCAL] SESSIONS | QUERIES | TRANSACTIONS`.
     Activity {
-        /// What is listed.
+        /// The kind of activity to list.
         kind: Activity,
-        /// `LOCAL`: of this node alone.
+        /// Whether `LOCAL` was written, which lists only this node.
         local: bool,
-        /// `ALL`: also what the database does for itself.
+        /// Whether `ALL` was written, which includes the database's internal activity.
         all: bool,
     },
     /// `SHOW ZONE CONFIGURATION FROM ...`.
     Zone {
-        /// Whose configuration.
+        /// The object whose configuration is shown.
         target: ZoneTarget,
     },
     /// `SHOW [ALL] ZONE CONFIGURATIONS`.
@@ -114,20 +114,20 @@ pub enum Show {
     Types,
 }
 
-/// Whose ranges a SHOW RANGES lists.
+/// The object whose ranges SHOW RANGES lists.
 #[derive(Clone, Debug)]
 pub enum RangesTarget {
-    /// The cluster's.
+    /// The whole cluster.
     Cluster,
-    /// The current database's.
+    /// The current database.
     CurrentCatalog,
-    /// A database's.
+    /// A named database.
     Database(Ident),
-    /// A table's or an index's.
+    /// A table or an index.
     Table(TableOrIndex),
 }
 
-/// What goes on in the cluster.
+/// A kind of cluster activity that SHOW lists.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant is the list of its name")]
 pub enum Activity {

@@ -1,4 +1,4 @@
-//! Statements.
+//! The `Statement` enum, and the DML, DDL and session statements.
 
 use super::{
     AddPrimaryKey, Cancel, ConfigureZone, Copy, Expr, Ident, ObjectName, PartitionBy, Pos, Query,
@@ -51,20 +51,20 @@ pub enum Statement {
     Show(Show),
     /// `SET [SESSION|LOCAL] name = value`; also `SET TIME ZONE`, `SET NAMES`, `USE db`.
     SetVariable {
-        /// For how long.
+        /// The duration of the change.
         scope: SetScope,
         /// The variable, lower case, dots kept.
         name: String,
         /// The new value.
         value: SetValue,
-        /// Where the name stands.
+        /// The position of the name.
         pos: Pos,
     },
     /// `RESET name`.
     ResetVariable {
         /// The variable, lower case.
         name: String,
-        /// Where the name stands.
+        /// The position of the name.
         pos: Pos,
     },
     /// `RESET ALL`.
@@ -75,7 +75,7 @@ pub enum Statement {
         name: String,
         /// The new value; `None` for DEFAULT (also RESET CLUSTER SETTING).
         value: Option<Expr>,
-        /// Where the name stands.
+        /// The position of the name.
         pos: Pos,
     },
     /// `SET TRANSACTION ...`.
@@ -84,9 +84,9 @@ pub enum Statement {
     SetSessionCharacteristics(TransactionModes),
     /// `BEGIN`, `START TRANSACTION`.
     Begin {
-        /// It was `START TRANSACTION`, which clients are told.
+        /// Whether it was spelled `START TRANSACTION`, which is then the command tag.
         start: bool,
-        /// The modes named.
+        /// The transaction modes.
         modes: TransactionModes,
     },
     /// `COMMIT`, `END`.
@@ -109,24 +109,24 @@ pub enum Statement {
     Discard(DiscardTarget),
     /// `DEALLOCATE name` or, with `None`, `DEALLOCATE ALL`.
     Deallocate(Option<Ident>),
-    /// VACUUM, ANALYZE, REINDEX, CLUSTER, CREATE EXTENSION: nothing to do here, a notice says so.
+    /// VACUUM, ANALYZE, REINDEX, CLUSTER or CREATE EXTENSION: a no-op that sends a notice.
     Maintenance(Maintenance),
-    /// Recognised, not available yet: answered with 0A000.
+    /// A recognised but unimplemented statement, which fails with 0A000.
     Unsupported(Unsupported),
 }
 
-/// A recognised feature that is not available.
+/// A recognised but unimplemented feature.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unsupported {
     /// The feature's name: `ALTER TABLE`, `window functions`.
     pub feature: String,
-    /// What to do instead, if there is something.
+    /// A hint that names an alternative, if there is one.
     pub hint: Option<String>,
-    /// Where it stands.
+    /// The position in the source text.
     pub pos: Pos,
 }
 
-/// A maintenance command that needs no work.
+/// A maintenance command that is a no-op here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant is the command of its name")]
 pub enum Maintenance {
@@ -161,7 +161,7 @@ pub struct Insert {
     pub alias: Option<Ident>,
     /// The named columns; empty when none were named.
     pub columns: Vec<Ident>,
-    /// Where the rows come from.
+    /// The source of the rows.
     pub source: InsertSource,
     /// Whether it was spelled UPSERT.
     pub upsert: bool,
@@ -173,7 +173,7 @@ pub struct Insert {
     pub with: Option<super::With>,
 }
 
-/// Where the rows of an INSERT come from.
+/// The source of an INSERT's rows.
 #[derive(Clone, Debug)]
 pub enum InsertSource {
     /// `DEFAULT VALUES`.
@@ -185,13 +185,13 @@ pub enum InsertSource {
 /// `ON CONFLICT [target] DO ...`.
 #[derive(Clone, Debug)]
 pub struct OnConflict {
-    /// Which conflicts.
+    /// The columns or constraint whose conflicts are handled.
     pub target: Option<ConflictTarget>,
     /// The assignments of `DO UPDATE SET`; `None` for `DO NOTHING`.
     pub update: Option<Vec<Assignment>>,
     /// `WHERE` of the DO UPDATE.
     pub filter: Option<Expr>,
-    /// Where `ON CONFLICT` applies: the table's position.
+    /// The position of the table's name, which errors about the clause use.
     pub pos: Pos,
 }
 
@@ -228,7 +228,7 @@ pub struct Update {
 /// One assignment of SET.
 #[derive(Clone, Debug)]
 pub struct Assignment {
-    /// What is assigned to.
+    /// The column or columns to assign.
     pub target: AssignmentTarget,
     /// The value.
     pub value: Expr,
@@ -282,10 +282,10 @@ pub struct DropDatabase {
     pub behavior: DropBehavior,
 }
 
-/// What happens to dependent objects.
+/// The treatment of dependent objects in a DROP or TRUNCATE.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DropBehavior {
-    /// Not written.
+    /// Neither keyword was written.
     Default,
     /// `CASCADE`.
     Cascade,
@@ -308,7 +308,7 @@ pub struct CreateTable {
     pub as_query: Option<Box<Query>>,
     /// `PARTITION BY`, unless it is `NOTHING`.
     pub partition_by: Option<PartitionBy>,
-    /// Clauses that are recognised and not available: `FAMILY`, `LOCALITY`.
+    /// Recognised but unimplemented clauses: `FAMILY`, `LOCALITY`.
     pub unsupported: Vec<Unsupported>,
 }
 
@@ -317,7 +317,7 @@ pub struct CreateTable {
 pub struct ColumnDef {
     /// The name.
     pub name: Ident,
-    /// The type (`serial` and its kin stay by name).
+    /// The type. The `serial` types keep their names.
     pub ty: TypeName,
     /// `Some(true)` for NULL, `Some(false)` for NOT NULL, `None` when neither was written.
     pub nullable: Option<bool>,
@@ -331,7 +331,7 @@ pub struct ColumnDef {
     pub constraints: Vec<TableConstraint>,
     /// `NOT VISIBLE`.
     pub hidden: bool,
-    /// Column clauses recognised and not available: computed columns, identity, ON UPDATE.
+    /// Recognised but unimplemented clauses: computed columns, identity, ON UPDATE.
     pub unsupported: Vec<Unsupported>,
 }
 
@@ -344,7 +344,7 @@ pub enum TableConstraint {
         name: Option<Ident>,
         /// The key columns.
         columns: Vec<IndexColumn>,
-        /// Where it stands.
+        /// The position in the source text.
         pos: Pos,
     },
     /// `UNIQUE (...)` or `UNIQUE INDEX name (...)`.
@@ -353,7 +353,7 @@ pub enum TableConstraint {
         name: Option<Ident>,
         /// The columns.
         columns: Vec<IndexColumn>,
-        /// Where it stands.
+        /// The position in the source text.
         pos: Pos,
     },
     /// `CHECK (expr)`.
@@ -362,7 +362,7 @@ pub enum TableConstraint {
         name: Option<Ident>,
         /// The condition.
         expr: Expr,
-        /// Where it stands.
+        /// The position in the source text.
         pos: Pos,
     },
     /// `FOREIGN KEY ... REFERENCES ...`.
@@ -375,7 +375,7 @@ pub enum TableConstraint {
         columns: Vec<IndexColumn>,
         /// Whether it is an inverted index.
         inverted: bool,
-        /// Where it stands.
+        /// The position in the source text.
         pos: Pos,
     },
 }
@@ -391,7 +391,7 @@ pub struct ForeignKey {
     pub table: ObjectName,
     /// The referenced columns; empty for its primary key.
     pub referenced: Vec<Ident>,
-    /// Where it stands.
+    /// The position in the source text.
     pub pos: Pos,
 }
 
@@ -437,7 +437,7 @@ pub struct Explain {
     pub statement: Box<Statement>,
 }
 
-/// For how long a SET lasts.
+/// The duration of a SET.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SetScope {
     /// For the session.
@@ -455,7 +455,7 @@ pub enum SetValue {
     Values(Vec<Expr>),
 }
 
-/// What DISCARD drops.
+/// The session state that DISCARD drops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiscardTarget {
     /// `ALL`.

@@ -1,11 +1,11 @@
-//! Statements about zone configurations.
+//! Statements on zone configurations.
 
 use std::fmt::{self, Display, Formatter};
 
 use super::display::list;
 use super::{Expr, Ident, ObjectName, Pos, TableOrIndex};
 
-/// Whose zone configuration a statement is about.
+/// The object that a zone configuration belongs to.
 #[derive(Clone, Debug)]
 pub enum ZoneTarget {
     /// `RANGE name`: a built-in zone.
@@ -20,9 +20,9 @@ pub enum ZoneTarget {
     Partition {
         /// The partition.
         name: Ident,
-        /// What is partitioned.
+        /// The partitioned table or index.
         of: TableOrIndex,
-        /// `t@*`: the partition of every index.
+        /// Whether `t@*` was written, which means the partition of every index.
         every_index: bool,
     },
 }
@@ -30,15 +30,15 @@ pub enum ZoneTarget {
 /// `ALTER ... CONFIGURE ZONE`.
 #[derive(Clone, Debug)]
 pub struct ConfigureZone {
-    /// Whose configuration changes.
+    /// The object to configure.
     pub target: ZoneTarget,
-    /// How it changes.
+    /// The change to its configuration.
     pub action: ZoneAction,
-    /// Where the statement starts.
+    /// The position of the statement.
     pub pos: Pos,
 }
 
-/// How a zone configuration changes.
+/// A change to a zone configuration.
 #[derive(Clone, Debug)]
 pub enum ZoneAction {
     /// `USING f = v, ...`.
@@ -56,7 +56,7 @@ pub enum ZoneAction {
 pub struct ZoneField {
     /// The field, lower case, dots kept.
     pub name: String,
-    /// Where the name stands.
+    /// The position of the name.
     pub pos: Pos,
     /// The value; `None` for `COPY FROM PARENT`.
     pub value: Option<Expr>,

@@ -1,4 +1,4 @@
-//! INSERT, UPDATE and DELETE.
+//! Conversion of INSERT, UPDATE and DELETE.
 
 use sqlparser::ast as sp;
 
@@ -9,7 +9,7 @@ use crate::ast::{
 };
 
 impl Converter<'_> {
-    /// Converts a statement the library parsed whole.
+    /// Converts a statement that the library parsed.
     pub(crate) fn statement(&mut self, statement: sp::Statement) -> Result<Statement> {
         match statement {
             sp::Statement::Query(query) => self.query_statement(*query),
@@ -38,7 +38,7 @@ impl Converter<'_> {
     }
 
     fn insert(&mut self, insert: sp::Insert, with: Option<With>) -> Result<Insert> {
-        // Without `..`: a clause that a newer library learns cannot be dropped in silence.
+        // No `..` here, so that a clause added by a newer library cannot be dropped silently.
         let sp::Insert {
             insert_token,
             optimizer_hints: _,
@@ -162,7 +162,7 @@ impl Converter<'_> {
 
     fn returning(&mut self, items: Option<Vec<sp::SelectItem>>) -> Result<Vec<SelectItem>> {
         let items = self.select_items(items.unwrap_or_default())?;
-        // `RETURNING NOTHING` says that nothing is wanted; the word is reserved there.
+        // The library parses `RETURNING NOTHING` as a column, but it means an empty list.
         if let [SelectItem::Expr { expr: crate::ast::Expr::Column(column), alias: None }] =
             items.as_slice()
             && let [only] = column.parts.as_slice()
@@ -246,7 +246,7 @@ impl Converter<'_> {
         })
     }
 
-    /// The table that an UPDATE or DELETE changes: one name, perhaps with an alias.
+    /// Converts the target of an UPDATE or DELETE: one table name with an optional alias.
     fn target_table(&mut self, table: sp::TableWithJoins) -> Result<TableRef> {
         let mut tables = self.from(vec![table])?;
         match tables.pop() {

@@ -1,4 +1,4 @@
-//! Expressions.
+//! Conversion of expressions.
 
 use sqlparser::ast as sp;
 
@@ -112,7 +112,7 @@ impl Converter<'_> {
         }
     }
 
-    /// The rarer forms.
+    /// Converts the less common expression forms.
     fn special(&mut self, expr: sp::Expr) -> Result<Expr> {
         use sp::Expr as E;
         match expr {
@@ -163,7 +163,7 @@ impl Converter<'_> {
         }
     }
 
-    /// `DEFAULT` is a word that no column can have unquoted.
+    /// Converts a bare identifier to a column reference, or to `DEFAULT`.
     fn identifier(&mut self, ident: sp::Ident) -> Result<Expr> {
         if ident.quote_style.is_none() && ident.value.eq_ignore_ascii_case("default") {
             return Ok(Expr::Default(self.ident(ident)?.pos));
@@ -172,7 +172,7 @@ impl Converter<'_> {
         Ok(Expr::Column(crate::ast::ColumnRef { parts: vec![ident] }))
     }
 
-    /// `(a, b)` as a value.
+    /// Converts the row constructor `(a, b)`.
     pub(crate) fn row(&mut self, items: Vec<sp::Expr>) -> Result<Expr> {
         let items = self.exprs(items)?;
         let pos = items.first().map_or(self.last_pos, Expr::pos);
@@ -270,8 +270,8 @@ impl Converter<'_> {
         Ok(Expr::Unary { op, expr, pos })
     }
 
-    /// Walks a left-leaning chain of operators without recursion, then joins the operands again:
-    /// chains of AND and of OR as balanced trees, others to the left, as they came.
+    /// Converts a left-deep chain of operators without recursion. Chains of AND and of OR become
+    /// balanced trees, and the others stay left-deep.
     fn binary(&mut self, left: sp::Expr, op: sp::BinaryOperator, right: sp::Expr) -> Result<Expr> {
         let mut chain = vec![(op, right)];
         let mut leftmost = left;
@@ -427,7 +427,7 @@ impl Converter<'_> {
         })
     }
 
-    /// `OPERATOR(pg_catalog.~)`.
+    /// Converts `OPERATOR(pg_catalog.~)`.
     fn named_operator(&mut self, parts: &[String]) -> Result<BinaryOp> {
         match parts {
             [spelling] => Ok(operator_by_spelling(spelling)),
@@ -439,12 +439,12 @@ impl Converter<'_> {
     }
 }
 
-/// Operands joined so far, left to right.
+/// The builder for a chain of binary operators, from left to right.
 struct Chain {
-    /// The closed part to the left and its height.
+    /// The finished tree to the left.
     left: Expr,
     height: usize,
-    /// Operands of the AND or OR chain that is still growing, `left` among them as first.
+    /// The operator and further operands of an unfinished AND or OR chain that starts with `left`.
     open: Option<(BinaryOp, Vec<(Pos, Expr)>)>,
 }
 

@@ -1,4 +1,4 @@
-//! Function calls and the SQL forms that are calls in disguise.
+//! Conversion of function calls, including special forms such as `EXTRACT` and `TRIM`.
 
 use sqlparser::ast as sp;
 
@@ -9,7 +9,7 @@ use crate::ast::{
 };
 
 impl Converter<'_> {
-    /// Converts the forms that are function calls with a syntax of their own.
+    /// Converts a function call, or a special form that is equivalent to one.
     pub(crate) fn function_form(&mut self, expr: sp::Expr) -> Result<Expr> {
         use sp::Expr as E;
         let pos = self.last_pos;

@@ -1,4 +1,4 @@
-//! Constants and placeholders.
+//! Conversion of literals and placeholders.
 
 use sqlparser::ast as sp;
 

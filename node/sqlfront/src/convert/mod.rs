@@ -1,10 +1,10 @@
-//! Turns the parsing library's tree into ours.
+//! Conversion of the `sqlparser` library's tree to our syntax tree.
 //!
-//! Each function takes its part by value and looks at every field: a field that PostgreSQL has no
-//! meaning for must be empty, or the statement is refused, so nothing written is dropped silently.
+//! Each function takes its node by value and checks every field. A field that has no meaning in
+//! PostgreSQL must be empty or the statement is rejected, so no clause is dropped silently.
 //!
 //! Invariants:
-//! 1. `depth` counts tree levels; a tree deeper than [`crate::MAX_DEPTH`] is refused.
+//! 1. `depth` counts tree levels. A tree deeper than [`crate::MAX_DEPTH`] is rejected.
 //! 2. Chains of one associative operator are walked in a loop, never by recursion.
 
 mod dml;
@@ -28,29 +28,28 @@ use crate::ast::{ColumnRef, Ident, Locking, ObjectName, Pos, Show};
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::Source;
 
-/// Shorthand of this module.
+/// The result of parsing or conversion.
 pub(crate) type Result<T> = std::result::Result<T, ParseError>;
 
 /// The state of one statement's conversion.
 #[derive(Debug)]
 pub(crate) struct Converter<'a> {
     pub(crate) source: &'a Source<'a>,
-    /// Index hints lifted out by the pre-pass, by where the table's last name part starts.
+    /// The index hints that the pre-pass removed, by the location of the table name's last part.
     pub(crate) index_hints: HashMap<Location, Ident>,
-    /// Locking clauses lifted out by the pre-pass.
+    /// The locking clauses that the pre-pass removed.
     pub(crate) locking: Vec<Locking>,
-    /// Statements that stand for tables, by where the table's name would start.
+    /// The `[SHOW ...]` items that the pre-pass removed, by the location of their stand-in name.
     pub(crate) shows: HashMap<Location, Show>,
-    /// The highest placeholder met.
+    /// The highest placeholder number so far.
     pub(crate) placeholders: u16,
-    /// Levels of the tree above the node in hand.
+    /// The depth of the current node.
     depth: usize,
-    /// The position of the last token that had one: the best guess for nodes without.
+    /// The last known token position, which is the best guess for nodes that have none.
     last_pos: Pos,
 }
 
 impl<'a> Converter<'a> {
-    /// Starts a conversion.
     pub(crate) fn new(source: &'a Source<'a>) -> Converter<'a> {
         Converter {
             source,
@@ -74,12 +73,12 @@ impl<'a> Converter<'a> {
         result
     }
 
-    /// Refuses a construct that is not available.
+    /// Fails with 0A000 for an unimplemented feature.
     fn unsupported<T>(&self, feature: &str) -> Result<T> {
         Err(ParseError::unsupported(feature, self.last_pos))
     }
 
-    /// Refuses a construct that PostgreSQL does not have.
+    /// Fails with a syntax error at or near `what`.
     fn syntax<T>(&self, what: &str, pos: Pos) -> Result<T> {
         Err(ParseError::new(
             ParseErrorKind::Syntax,
@@ -88,18 +87,18 @@ impl<'a> Converter<'a> {
         ))
     }
 
-    /// Refuses a construct with an explanation in place of the offending token.
+    /// Fails with a syntax error that gives a reason instead of a token.
     fn malformed<T>(&self, why: &str) -> Result<T> {
         let message = format!("syntax error: {why}");
         Err(ParseError::new(ParseErrorKind::Syntax, message, self.last_pos))
     }
 
-    /// Refuses a clause of another dialect unless it is absent.
+    /// Fails with a syntax error if a clause of another dialect is `present`.
     fn absent(&self, present: bool, clause: &str) -> Result<()> {
         if present { self.syntax(clause, Pos::UNKNOWN) } else { Ok(()) }
     }
 
-    /// Converts an identifier, folding it.
+    /// Converts an identifier, and folds it to lower case unless it is quoted.
     pub(crate) fn ident(&mut self, ident: sp::Ident) -> Result<Ident> {
         let pos = self.source.span_pos(ident.span);
         if pos != Pos::UNKNOWN {
@@ -177,7 +176,7 @@ impl<'a> Converter<'a> {
     fn column_ref(&mut self, parts: Vec<sp::Ident>) -> Result<ColumnRef> {
         let mut idents = Vec::with_capacity(parts.len());
         for part in parts {
-            // Behind a dot any word may stand.
+            // After a dot, reserved words are allowed.
             let ident = if idents.is_empty() { self.name(part)? } else { self.ident(part)? };
             idents.push(ident);
         }
@@ -193,7 +192,7 @@ impl<'a> Converter<'a> {
     }
 }
 
-/// The error of a tree that is too deep.
+/// Returns the error for a statement that is nested too deeply.
 pub(crate) fn too_deep(pos: Pos) -> ParseError {
     let mut error =
         ParseError::new(ParseErrorKind::TooComplex, "the statement is nested too deeply", pos);
@@ -201,7 +200,7 @@ pub(crate) fn too_deep(pos: Pos) -> ParseError {
     error
 }
 
-/// Folds an unquoted identifier to lower case and cuts it to PostgreSQL's 63 bytes.
+/// Folds an unquoted identifier to lower case, and truncates it to PostgreSQL's 63 bytes.
 pub(crate) fn fold(mut value: String) -> String {
     if value.is_ascii() {
         value.make_ascii_lowercase();
@@ -211,7 +210,7 @@ pub(crate) fn fold(mut value: String) -> String {
     }
 }
 
-/// Cuts an identifier to PostgreSQL's 63 bytes.
+/// Truncates an identifier to PostgreSQL's 63 bytes.
 fn truncate(mut value: String) -> String {
     const IDENTIFIER_BYTES_MAX: usize = 63;
     if value.len() > IDENTIFIER_BYTES_MAX {

@@ -1,4 +1,4 @@
-//! Queries and what stands in FROM.
+//! Conversion of queries and FROM items.
 
 use sqlparser::ast as sp;
 
@@ -72,7 +72,7 @@ impl Converter<'_> {
         Ok(With { recursive: with.recursive, ctes, pos })
     }
 
-    /// Converts a query that may be an INSERT, UPDATE or DELETE behind a WITH.
+    /// Converts a query, whose body after WITH may be an INSERT, UPDATE or DELETE.
     pub(crate) fn query_statement(&mut self, mut query: sp::Query) -> Result<Statement> {
         match *query.body {
             sp::SetExpr::Insert(statement)
@@ -114,7 +114,7 @@ impl Converter<'_> {
         }
     }
 
-    /// Walks a left-leaning chain of set operations without recursion.
+    /// Converts a left-deep chain of set operations without recursion.
     fn set_operation(
         &mut self,
         op: sp::SetOperator,
@@ -180,7 +180,7 @@ impl Converter<'_> {
         } = select;
         let pos = self.source.span_pos(select_token.0.span);
         self.last_pos = pos;
-        // The library accepts the clauses of many dialects; those of others are syntax errors.
+        // The library accepts the clauses of many dialects. Reject those that PostgreSQL lacks.
         self.absent(select_modifiers.is_some(), "SELECT")?;
         self.absent(top.is_some(), "TOP")?;
         self.absent(exclude.is_some(), "EXCLUDE")?;
@@ -203,7 +203,7 @@ impl Converter<'_> {
         };
         let items = self.select_items(projection)?;
         let from = self.from(from)?;
-        // A condition without a position is the marker of `front::select_list`.
+        // A condition without a position is the marker that `parser::select_list` inserted.
         let is_marker = |e: &sp::Expr| matches!(e, sp::Expr::Value(it) if it.span.start.line == 0);
         let filter = self.opt_expr(selection.filter(|e| !is_marker(e)))?;
         let group_by = match group_by {
@@ -328,7 +328,7 @@ impl Converter<'_> {
         }
     }
 
-    /// The locking clauses that the pre-pass lifted out; it left each one's number behind.
+    /// Looks up the locking clauses that the pre-pass replaced with their numbers.
     fn locking(&self, locks: &[sp::LockClause]) -> Result<Vec<Locking>> {
         let lifted = |lock: &sp::LockClause| {
             let number = lock.of.as_ref()?.0.first()?.as_ident()?.value.parse::<usize>().ok()?;
@@ -486,7 +486,7 @@ impl Converter<'_> {
         if sample.is_some() {
             return self.unsupported("TABLESAMPLE");
         }
-        // The pre-pass took hints and SHOW out of the tokens, and noted them by position.
+        // The pre-pass removed index hints and `[SHOW ...]`, and recorded them by location.
         let hint = name.0.last().and_then(|part| match part {
             sp::ObjectNamePart::Identifier(ident) => self.index_hints.remove(&ident.span.start),
             sp::ObjectNamePart::Function(_) => None,
@@ -526,7 +526,7 @@ impl Converter<'_> {
         }
     }
 
-    /// Converts an alias; the second part holds columns that came with a type.
+    /// Converts an alias. Also returns the columns that were declared with a type.
     fn table_alias(
         &mut self,
         alias: sp::TableAlias,
@@ -547,7 +547,7 @@ impl Converter<'_> {
     }
 }
 
-/// Where a query body starts.
+/// Returns the position of a query body.
 fn body_pos(body: &QueryBody) -> Pos {
     match body {
         QueryBody::Select(select) => select.pos,

@@ -1,6 +1,6 @@
 //! PostgreSQL's reserved words.
 
-/// The words that cannot be names without quotes, in order.
+/// The words that must be quoted to be names, sorted.
 pub const RESERVED: [&str; 77] = [
     "all",
     "analyse",
@@ -81,7 +81,7 @@ pub const RESERVED: [&str; 77] = [
     "with",
 ];
 
-/// The longest of them.
+/// The length of the longest reserved word.
 const LENGTH_MAX: usize = 17;
 
 /// Whether a word cannot be a name unless it is quoted.

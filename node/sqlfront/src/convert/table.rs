@@ -1,4 +1,4 @@
-//! Column definitions of CREATE TABLE.
+//! Conversion of the column definitions of CREATE TABLE.
 
 use sqlparser::ast as sp;
 
@@ -103,14 +103,14 @@ impl Converter<'_> {
     }
 }
 
-/// A reference to the column itself, as an index column.
+/// Returns an index column that references `column`.
 fn self_column(column: &ColumnDef) -> crate::ast::IndexColumn {
     let parts = vec![column.name.clone()];
     let expr = crate::ast::Expr::Column(crate::ast::ColumnRef { parts });
     crate::ast::IndexColumn { expr, descending: false }
 }
 
-/// A recognised clause that is not available.
+/// Records a recognised but unimplemented clause.
 pub(crate) fn feature(name: &str, pos: Pos) -> Unsupported {
     Unsupported { feature: name.to_owned(), hint: None, pos }
 }

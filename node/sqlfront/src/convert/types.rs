@@ -1,4 +1,4 @@
-//! Type names.
+//! Conversion of type names.
 
 use sqlparser::ast as sp;
 
@@ -82,7 +82,7 @@ fn plain(name: &str, modifiers: TypeModifiers, pos: Pos) -> TypeName {
     }
 }
 
-/// The canonical name of a type that the library leaves to the user.
+/// Returns the canonical name of a type that the library parses as user-defined.
 fn canonical(name: &str) -> &str {
     match name {
         "string" => "text",
@@ -99,7 +99,7 @@ fn canonical(name: &str) -> &str {
     }
 }
 
-/// The canonical name and modifiers of a type the library knows by itself.
+/// Returns the canonical name and modifiers of a type that the library has built in.
 fn simple_type(ty: &sp::DataType) -> Option<(&'static str, TypeModifiers)> {
     use sp::DataType as T;
     let none = TypeModifiers::None;

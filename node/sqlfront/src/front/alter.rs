@@ -1,4 +1,5 @@
-//! ALTER TABLE, INDEX, RANGE, DATABASE and PARTITION as far as they are available, and CANCEL.
+//! Parsing of CANCEL, and of the supported forms of ALTER TABLE, INDEX, RANGE, DATABASE and
+//! PARTITION.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -32,7 +33,7 @@ pub(super) fn alter(cursor: &mut Cursor<'_>) -> Result<Statement> {
     }
 }
 
-/// Whether the words behind `ALTER DATABASE name` are about its regions.
+/// Whether `ALTER DATABASE name` is followed by a multi-region clause.
 fn changes_regions(cursor: &Cursor<'_>) -> bool {
     let word = |offset| cursor.peek_nth_word(offset).unwrap_or_default();
     matches!(word(3).as_str(), "PRIMARY" | "SURVIVE" | "PLACEMENT")
@@ -45,14 +46,14 @@ fn multi_region(cursor: &mut Cursor<'_>, pos: Pos) -> Statement {
     Statement::Unsupported(Unsupported { feature: "multi-region databases".to_owned(), hint, pos })
 }
 
-/// `ALTER target CONFIGURE ZONE ...`.
+/// Parses `ALTER target CONFIGURE ZONE ...`.
 fn configure_zone(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     cursor.expect_word("ALTER")?;
     let target = zone::target(cursor)?;
     zone::configure(cursor, target, start)
 }
 
-/// `TABLE t` or `INDEX t@i`, also `TABLE t@i`.
+/// Parses `t` or `t@i`.
 pub(super) fn named(cursor: &mut Cursor<'_>) -> Result<TableOrIndex> {
     let table = cursor.object_name()?;
     let index = if cursor.eat(&Token::AtSign) { Some(cursor.ident()?) } else { None };
@@ -109,7 +110,7 @@ fn table_or_index(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     Ok(unavailable::altered(if is_table { "TABLE" } else { "INDEX" }, start))
 }
 
-/// `(value, ...)`.
+/// Parses `(value, ...)`.
 pub(super) fn values(cursor: &mut Cursor<'_>) -> Result<Vec<Expr>> {
     cursor.expect_open_paren()?;
     let mut values = vec![cursor.expr()?];
@@ -184,7 +185,7 @@ fn range(cursor: &mut Cursor<'_>, start: Pos) -> Result<Statement> {
     Ok(Statement::Relocate(Relocate { from, to, ranges, pos: start }))
 }
 
-/// CANCEL of queries and sessions.
+/// Parses CANCEL of queries or sessions.
 pub(super) fn cancel(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let start = cursor.pos();
     let (kind, many) = match cursor.peek_nth_word(1).as_deref() {
@@ -205,7 +206,7 @@ pub(super) fn cancel(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(Statement::Cancel(Cancel { kind, if_exists, ids, pos }))
 }
 
-/// A query that is all that is left.
+/// Parses the remaining tokens as a query.
 pub(super) fn rows(cursor: &mut Cursor<'_>) -> Result<Box<Query>> {
     let starts =
         matches!(cursor.peek_word().as_deref(), Some("SELECT" | "VALUES" | "WITH" | "TABLE"));
@@ -231,7 +232,7 @@ fn rows_with_expiration(cursor: &mut Cursor<'_>) -> Result<(Box<Query>, Option<E
     Ok((query, Some(cursor.expr()?)))
 }
 
-/// Where `WITH EXPIRATION` stands.
+/// Returns the token index of `WITH EXPIRATION`.
 fn expiration(tokens: &[TokenWithSpan]) -> Option<usize> {
     tokens.windows(2).rposition(|pair| match pair {
         [with, word] => is_word(&with.token, "WITH") && is_word(&word.token, "EXPIRATION"),

@@ -1,4 +1,4 @@
-//! COPY.
+//! Parsing of COPY.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
@@ -11,7 +11,7 @@ use crate::error::ParseError;
 pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let pos = cursor.pos();
     cursor.expect_word("COPY")?;
-    // The oldest spelling of the format, unless a table has that name.
+    // `COPY BINARY t` is the oldest syntax for the format, but `binary` may also be the table.
     let binary = cursor.peek_word().as_deref() == Some("BINARY")
         && !matches!(cursor.peek_nth_word(1).as_deref(), None | Some("FROM" | "TO"))
         && cursor.eat_word("BINARY");
@@ -57,7 +57,7 @@ pub(super) fn copy(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(Statement::Copy(Box::new(Copy { target, from, options, pos })))
 }
 
-/// The error for a file or program on the server's machine.
+/// Returns the error for a COPY that names a file or program on the server.
 fn server_file(cursor: &Cursor<'_>) -> ParseError {
     let feature = "COPY from or to files and programs of the server";
     let hint =
@@ -65,7 +65,7 @@ fn server_file(cursor: &Cursor<'_>) -> ParseError {
     ParseError { hint, ..ParseError::unsupported(feature, cursor.pos()) }
 }
 
-/// The query between the parentheses.
+/// Parses the parenthesized query of a COPY.
 fn query(cursor: &mut Cursor<'_>) -> Result<Box<Statement>> {
     let tokens = cursor.take_rest();
     let Some(end) = closing(&tokens) else {
@@ -90,7 +90,7 @@ fn query(cursor: &mut Cursor<'_>) -> Result<Box<Statement>> {
     Ok(query)
 }
 
-/// Where the parenthesis that opens the tokens is closed.
+/// Returns the index of the parenthesis that closes the first token.
 fn closing(tokens: &[TokenWithSpan]) -> Option<usize> {
     let mut open = 0_usize;
     for (at, token) in tokens.iter().enumerate() {
@@ -104,7 +104,7 @@ fn closing(tokens: &[TokenWithSpan]) -> Option<usize> {
     None
 }
 
-/// `(FORMAT csv, HEADER true, ...)`.
+/// Parses `(FORMAT csv, HEADER true, ...)`.
 fn parenthesised(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()> {
     cursor.expect_open_paren()?;
     loop {
@@ -128,7 +128,7 @@ fn parenthesised(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<(
             "QUOTE" => options.quote = Some(cursor.setting_text()?),
             "ESCAPE" => options.escape = Some(cursor.setting_text()?),
             "HEADER" => options.header = switch(cursor)?,
-            // Rows are visible to everybody only with their transaction, whatever is asked.
+            // FREEZE is ignored: rows always become visible when their transaction commits.
             "FREEZE" => drop(switch(cursor)?),
             "ENCODING" => encoding(cursor)?,
             _ => return Err(ParseError::unsupported(format!("COPY option {name}"), pos)),
@@ -140,7 +140,7 @@ fn parenthesised(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<(
     cursor.expect_close_paren()
 }
 
-/// A switch; on when nothing is said.
+/// Parses the value of a boolean option, which defaults to true.
 fn switch(cursor: &mut Cursor<'_>) -> Result<bool> {
     if matches!(cursor.ahead(0), Token::Comma | Token::RParen) {
         return Ok(true);
@@ -163,7 +163,7 @@ fn encoding(cursor: &mut Cursor<'_>) -> Result<()> {
     Err(ParseError::unsupported(format!("COPY in encoding {name}"), pos))
 }
 
-/// `CSV HEADER DELIMITER AS ';'`, the older spelling.
+/// Parses the legacy option syntax, such as `CSV HEADER DELIMITER AS ';'`.
 fn plain(cursor: &mut Cursor<'_>, options: &mut CopyOptions) -> Result<()> {
     loop {
         let pos = cursor.pos();

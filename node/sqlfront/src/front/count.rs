@@ -1,9 +1,9 @@
-//! How many tokens a text has, about, told without making them.
+//! A cheap, approximate scanner that finds token boundaries without allocating.
 //!
-//! A token costs some hundred bytes until its statement is planned, a byte of a literal one: so
-//! texts are bounded by their tokens before anything is made of them. Strings, quoted names and
-//! comments count as one token each. Where this reads a text otherwise than the tokenizer does, the
-//! count is off; `lexical` checks what it takes from here against the tokenizer.
+//! A token takes a few hundred bytes until its statement is planned, so the token count is limited
+//! before the real tokenizer runs. A string, quoted name or comment counts as one token. Where this
+//! scanner disagrees with the tokenizer, the count is off. `lexical` also uses it, and checks the
+//! result against the tokenizer.
 
 use std::ops::Range;
 
@@ -12,7 +12,7 @@ pub(super) fn tokens(text: &str, most: usize) -> usize {
     pieces(text).take(most).count()
 }
 
-/// The bytes of the text that each token takes.
+/// Returns the byte range of each token.
 pub(crate) fn pieces(text: &str) -> impl Iterator<Item = Range<usize>> {
     let mut end = 0;
     std::iter::from_fn(move || {
@@ -31,18 +31,18 @@ pub(crate) fn pieces(text: &str) -> impl Iterator<Item = Range<usize>> {
     })
 }
 
-/// Length of the word or number at the start; of anything else, one.
+/// Returns the length of the leading word or number, or 1 for any other byte.
 fn word(rest: &[u8]) -> usize {
     let inside = |byte: &&u8| byte.is_ascii_alphanumeric() || **byte == b'_' || **byte >= 0x80;
     rest.iter().take_while(inside).count().max(1)
 }
 
-/// Length up to and including the first LF or CR.
+/// Returns the length up to and including the first LF or CR.
 fn line(rest: &[u8]) -> usize {
     rest.iter().position(|byte| matches!(byte, b'\n' | b'\r')).map_or(rest.len(), |at| at + 1)
 }
 
-/// Length of what is quoted at the start.
+/// Returns the length of the leading quoted string or name.
 fn quoted(rest: &[u8], quote: u8, escapes: bool) -> usize {
     let mut at = 1;
     while let Some(&byte) = rest.get(at) {
@@ -54,7 +54,7 @@ fn quoted(rest: &[u8], quote: u8, escapes: bool) -> usize {
     rest.len()
 }
 
-/// Length of a `$tag$ ... $tag$` at the start, if it is one.
+/// Returns the length of a leading `$tag$ ... $tag$`, if there is one.
 fn dollar_quoted(rest: &[u8]) -> Option<usize> {
     let inside = rest.get(1..)?;
     let tag = inside.iter().position(|byte| *byte == b'$')?;
@@ -67,7 +67,7 @@ fn dollar_quoted(rest: &[u8]) -> Option<usize> {
     Some(mark.len() + until(rest.get(mark.len()..)?, mark))
 }
 
-/// Length up to the end of the first `mark`.
+/// Returns the length up to the end of the first `mark`.
 fn until(rest: &[u8], mark: &[u8]) -> usize {
     let mut at = 0;
     while let Some(found) =
@@ -82,7 +82,7 @@ fn until(rest: &[u8], mark: &[u8]) -> usize {
     rest.len()
 }
 
-/// Length of the comment at the start, with those in it.
+/// Returns the length of the leading block comment, including nested ones.
 fn comment(rest: &[u8]) -> usize {
     let (mut at, mut open) = (0, 0_usize);
     while let Some(here) = rest.get(at..).filter(|here| !here.is_empty()) {

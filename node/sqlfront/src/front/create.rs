@@ -1,4 +1,4 @@
-//! CREATE.
+//! Parsing of CREATE statements.
 
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
@@ -69,11 +69,11 @@ fn create_table(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(Statement::CreateTable(Box::new(table)))
 }
 
-/// One element between the parentheses.
+/// Parses one column, constraint or index of a CREATE TABLE.
 fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
     let pos = cursor.pos();
-    // A column may carry any of the words that are not reserved, `index` or `family` for example,
-    // so those are elements of their own only where no type follows.
+    // Unreserved words such as `index` and `family` are valid column names, so they start another
+    // kind of element only if no type follows.
     let second = cursor.peek_nth_word(1);
     match cursor.peek_word().as_deref() {
         Some("CONSTRAINT") => {
@@ -117,7 +117,7 @@ fn element(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
     Ok(())
 }
 
-/// Whether `INDEX (` or `INDEX name (` stands at the cursor, the latter not a type with a length.
+/// Whether `INDEX (` or `INDEX name (` is next, where `name` is not a type that takes a length.
 fn index_follows(cursor: &Cursor<'_>) -> bool {
     const TYPES_WITH_LENGTH: [&str; 9] =
         ["VARCHAR", "CHAR", "CHARACTER", "STRING", "DECIMAL", "NUMERIC", "DEC", "BIT", "VARBIT"];
@@ -186,7 +186,7 @@ fn column(cursor: &mut Cursor<'_>) -> Result<ColumnDef> {
     }
 }
 
-/// `AS (expr) STORED | VIRTUAL`.
+/// Parses `AS (expr) STORED | VIRTUAL`.
 fn computed(cursor: &mut Cursor<'_>) -> Result<()> {
     cursor.expect_word("AS")?;
     cursor.expect_open_paren()?;
@@ -199,7 +199,7 @@ fn computed(cursor: &mut Cursor<'_>) -> Result<()> {
     }
 }
 
-/// `[NOT] DEFERRABLE`, `INITIALLY ...`: immediate is what there is.
+/// Parses `[NOT] DEFERRABLE` and `INITIALLY ...`. Only immediate constraints are supported.
 fn deferrable(cursor: &mut Cursor<'_>) -> Result<()> {
     let pos = cursor.pos();
     if cursor.eat_word("DEFERRABLE") {
@@ -210,7 +210,7 @@ fn deferrable(cursor: &mut Cursor<'_>) -> Result<()> {
     Ok(())
 }
 
-/// A table constraint; also behind ALTER TABLE ADD.
+/// Parses a table constraint, in CREATE TABLE or after ALTER TABLE ADD.
 pub(super) fn constraint(cursor: &mut Cursor<'_>, name: Option<Ident>) -> Result<TableConstraint> {
     let pos = cursor.pos();
     if cursor.eat_words(&["PRIMARY", "KEY"]) {
@@ -250,7 +250,7 @@ pub(super) fn constraint(cursor: &mut Cursor<'_>, name: Option<Ident>) -> Result
     cursor.syntax_here()
 }
 
-/// `MATCH ...`, `ON DELETE ...`, `ON UPDATE ...`, `[NOT] DEFERRABLE`.
+/// Skips `MATCH ...`, `ON DELETE ...`, `ON UPDATE ...` and `[NOT] DEFERRABLE`.
 fn foreign_key_options(cursor: &mut Cursor<'_>) -> Result<()> {
     loop {
         if cursor.eat_word("MATCH") {
@@ -296,7 +296,7 @@ fn index_columns(cursor: &mut Cursor<'_>) -> Result<Vec<IndexColumn>> {
     Ok(columns)
 }
 
-/// Options of a key or index: the ones that would change its meaning are refused.
+/// Parses the options of a key or index, and rejects those that would change its meaning.
 fn index_options(cursor: &mut Cursor<'_>) -> Result<()> {
     loop {
         let pos = cursor.pos();
@@ -321,7 +321,7 @@ fn index_options(cursor: &mut Cursor<'_>) -> Result<()> {
     }
 }
 
-/// `(name = value, ...)`: storage parameters say how, not what; they are read and not kept.
+/// Parses and discards `(name = value, ...)`. Storage parameters do not affect semantics.
 fn storage_parameters(cursor: &mut Cursor<'_>) -> Result<()> {
     cursor.expect_open_paren()?;
     loop {
@@ -336,7 +336,7 @@ fn storage_parameters(cursor: &mut Cursor<'_>) -> Result<()> {
     cursor.expect_close_paren()
 }
 
-/// What follows the closing parenthesis.
+/// Parses the clauses after the closing parenthesis of a CREATE TABLE.
 fn table_options(cursor: &mut Cursor<'_>, table: &mut CreateTable) -> Result<()> {
     loop {
         let pos = cursor.pos();

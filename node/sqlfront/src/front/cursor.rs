@@ -10,14 +10,14 @@ use crate::convert::{Converter, Result, is_reserved};
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::{DIALECT, Source, bare_word, is_word};
 
-/// How many nested calls the library's parser may make: above what our own depth limit lets pass.
+/// The library's recursion limit, which is higher than our own depth limit can reach.
 const LIBRARY_RECURSION_MAX: usize = 2_000;
 
 /// A cursor over one statement's tokens.
 pub(crate) struct Cursor<'a> {
     source: &'a Source<'a>,
     parser: Parser<'static>,
-    /// Converts what the library parses.
+    /// The converter for the parts that the library parses.
     pub(crate) converter: Converter<'a>,
 }
 
@@ -27,12 +27,11 @@ impl<'a> Cursor<'a> {
         Cursor { source, parser: library(tokens), converter: Converter::new(source) }
     }
 
-    /// Returns the source.
     pub(crate) fn source(&self) -> &'a Source<'a> {
         self.source
     }
 
-    /// Returns the highest placeholder met.
+    /// Returns the highest placeholder number so far.
     pub(crate) fn placeholders(&self) -> u16 {
         self.converter.placeholders
     }
@@ -49,7 +48,7 @@ impl<'a> Cursor<'a> {
         }
     }
 
-    /// Continues with other tokens.
+    /// Replaces the remaining tokens.
     pub(crate) fn replace(&mut self, tokens: Vec<TokenWithSpan>) {
         self.parser = library(tokens);
     }
@@ -63,7 +62,7 @@ impl<'a> Cursor<'a> {
         &self.parser.peek_nth_token_ref(offset).token
     }
 
-    /// Returns where the next token starts.
+    /// Returns the position of the next token.
     pub(crate) fn pos(&self) -> Pos {
         match self.token() {
             token if token.token == Token::EOF => self.source.end_pos(),
@@ -81,22 +80,22 @@ impl<'a> Cursor<'a> {
         bare_word(self.ahead(offset)).map(str::to_ascii_uppercase)
     }
 
-    /// Steps over the next token.
+    /// Consumes the next token.
     pub(crate) fn next(&mut self) -> TokenWithSpan {
         self.parser.next_token()
     }
 
-    /// Steps to the end.
+    /// Consumes all remaining tokens.
     pub(crate) fn skip_rest(&mut self) {
         while self.parser.next_token().token != Token::EOF {}
     }
 
-    /// Whether nothing is left.
+    /// Whether all tokens are consumed.
     pub(crate) fn at_end(&self) -> bool {
         self.token().token == Token::EOF
     }
 
-    /// Steps over a word if it is next.
+    /// Consumes `word` if it is next.
     pub(crate) fn eat_word(&mut self, word: &str) -> bool {
         let found = is_word(&self.token().token, word);
         if found {
@@ -105,7 +104,7 @@ impl<'a> Cursor<'a> {
         found
     }
 
-    /// Steps over a series of words if all of it is next.
+    /// Consumes `words` if all of them are next.
     pub(crate) fn eat_words(&mut self, words: &[&str]) -> bool {
         let found = words.iter().enumerate().all(|(at, word)| is_word(self.ahead(at), word));
         if found {
@@ -116,12 +115,12 @@ impl<'a> Cursor<'a> {
         found
     }
 
-    /// Requires a word.
+    /// Consumes `word`, or fails.
     pub(crate) fn expect_word(&mut self, word: &str) -> Result<()> {
         if self.eat_word(word) { Ok(()) } else { self.syntax_here() }
     }
 
-    /// Steps over a word or number and returns it in upper case.
+    /// Consumes a word or number, and returns it in upper case.
     pub(crate) fn eat_any_word_or_number(&mut self) -> Option<String> {
         let word = match &self.token().token {
             Token::Word(word) => word.value.to_ascii_uppercase(),
@@ -132,7 +131,7 @@ impl<'a> Cursor<'a> {
         Some(word)
     }
 
-    /// Steps over a token if it is next.
+    /// Consumes `token` if it is next.
     pub(crate) fn eat(&mut self, token: &Token) -> bool {
         let found = self.token().token == *token;
         if found {
@@ -141,12 +140,12 @@ impl<'a> Cursor<'a> {
         found
     }
 
-    /// Steps over a comma if it is next.
+    /// Consumes a comma if it is next.
     pub(crate) fn eat_comma(&mut self) -> bool {
         self.eat(&Token::Comma)
     }
 
-    /// Steps over `=` if it is next.
+    /// Consumes `=` if it is next.
     pub(crate) fn eat_equals(&mut self) -> bool {
         self.eat(&Token::Eq)
     }
@@ -164,27 +163,27 @@ impl<'a> Cursor<'a> {
         })
     }
 
-    /// Requires `(`.
+    /// Consumes `(`, or fails.
     pub(crate) fn expect_open_paren(&mut self) -> Result<()> {
         if self.eat(&Token::LParen) { Ok(()) } else { self.syntax_here() }
     }
 
-    /// Requires `)`.
+    /// Consumes `)`, or fails.
     pub(crate) fn expect_close_paren(&mut self) -> Result<()> {
         if self.eat(&Token::RParen) { Ok(()) } else { self.syntax_here() }
     }
 
-    /// Requires the end.
+    /// Fails unless all tokens are consumed.
     pub(crate) fn expect_end(&mut self) -> Result<()> {
         if self.at_end() { Ok(()) } else { self.syntax_here() }
     }
 
-    /// The syntax error at the next token.
+    /// Fails with a syntax error at the next token.
     pub(crate) fn syntax_here<T>(&self) -> Result<T> {
         Err(library_error::syntax_at(self.source, self.token()))
     }
 
-    /// Requires that a name which is not a reserved word is next.
+    /// Fails unless the next token is a name other than a reserved word.
     pub(crate) fn check_name(&self) -> Result<()> {
         match &self.token().token {
             Token::Word(word) if word.quote_style.is_some() || !is_reserved(&word.value) => Ok(()),
@@ -254,7 +253,7 @@ impl<'a> Cursor<'a> {
         self.converter.expr(expr)
     }
 
-    /// Runs one of the library's parsers at this place.
+    /// Runs one of the library's parsers at the current position.
     pub(crate) fn library<T>(
         &mut self,
         parse: impl FnOnce(&mut Parser<'static>) -> std::result::Result<T, ParserError>,
@@ -282,8 +281,8 @@ impl<'a> Cursor<'a> {
         self.converter.ident(ident)
     }
 
-    /// Parses a word, string or number as the text of an option; an unquoted word keeps its case
-    /// only if it is a string.
+    /// Parses a word, string or number as an option's value. An unquoted word is folded to lower
+    /// case.
     pub(crate) fn setting_text(&mut self) -> Result<String> {
         let negative = self.eat(&Token::Minus);
         let text = match &self.token().token {

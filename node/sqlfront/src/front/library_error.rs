@@ -1,4 +1,4 @@
-//! Words the parsing library's errors as PostgreSQL does.
+//! Translation of the parsing library's errors to PostgreSQL's wording.
 
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token, TokenWithSpan};
@@ -8,7 +8,7 @@ use crate::convert::too_deep;
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::Source;
 
-/// The syntax error at a token.
+/// Returns the syntax error at a token.
 pub(crate) fn syntax_at(source: &Source<'_>, token: &TokenWithSpan) -> ParseError {
     if token.token == Token::EOF || token.span.start.line == 0 {
         return at_end(source);
@@ -22,8 +22,8 @@ fn at_end(source: &Source<'_>) -> ParseError {
     ParseError::new(ParseErrorKind::Syntax, "syntax error at end of input", source.end_pos())
 }
 
-/// Turns the library's error into ours. It names the offending token's place in its message; where
-/// it does not, the next token is the best guess, and its own words become the detail.
+/// Converts a library error. Its message usually has the offending token's location. Otherwise the
+/// next token is the best guess, and the library's message becomes the detail.
 pub(crate) fn reworded(
     source: &Source<'_>,
     error: &ParserError,

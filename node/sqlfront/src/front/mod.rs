@@ -1,4 +1,4 @@
-//! Reads the head words of each statement and chooses which parser parses it.
+//! The statement parser, which dispatches on the first keywords of each statement.
 
 mod alter;
 mod copy;
@@ -25,7 +25,7 @@ use crate::convert::Result;
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::{Source, StatementTokens};
 
-/// A stack segment for statements whose tree could be deep before its depth is known.
+/// The stack size for parsing a statement that may be deeply nested.
 const DEEP_STACK_BYTES: usize = 64 << 20;
 
 /// Parses a whole submitted string.
@@ -96,13 +96,13 @@ fn parse_one(source: &Source<'_>, statement: StatementTokens) -> Result<Parsed> 
     })
 }
 
-/// Runs the parse on a stack that is large enough for the depth that the tokens allow.
+/// Runs `body` on a stack that is large enough for a tree of this depth.
 fn on_stack<T>(depth: usize, body: impl FnOnce() -> T) -> T {
     const SHALLOW: usize = 100;
     if depth <= SHALLOW { body() } else { stacker::grow(DEEP_STACK_BYTES, body) }
 }
 
-/// Parses the statement at the cursor, which must be all that is left.
+/// Parses the remaining tokens as one statement.
 fn head(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let statement = match cursor.peek_word().as_deref() {
         Some(
@@ -132,7 +132,7 @@ fn head(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(statement)
 }
 
-/// VACUUM and its kin take many options, none of which means anything here.
+/// Parses VACUUM or a similar command, and ignores its options.
 fn maintenance(cursor: &mut Cursor<'_>) -> Statement {
     let command = match cursor.peek_word().as_deref() {
         Some("VACUUM") => Maintenance::Vacuum,
@@ -221,7 +221,7 @@ fn explain(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(Statement::Explain(Explain { analyze, options, statement }))
 }
 
-/// `CREATE DATABASE`, after its two words.
+/// Parses the rest of a statement after `CREATE DATABASE`.
 fn create_database(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let if_not_exists = cursor.eat_words(&["IF", "NOT", "EXISTS"]);
     let name = cursor.ident()?;

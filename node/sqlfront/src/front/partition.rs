@@ -1,4 +1,4 @@
-//! The `PARTITION BY` clause.
+//! Parsing of the `PARTITION BY` clause.
 
 use sqlparser::tokenizer::Token;
 
@@ -63,7 +63,7 @@ fn tuple_follows(cursor: &Cursor<'_>) -> bool {
         return false;
     }
     let mut open = 0usize;
-    // Looking ahead costs as much as it skips, so a long item counts as a tuple.
+    // The cost of lookahead grows with its distance, so assume that a long item is a tuple.
     for at in 0..MAX_DEPTH {
         match cursor.ahead(at) {
             Token::LParen => open += 1,
@@ -95,7 +95,7 @@ fn value(cursor: &mut Cursor<'_>) -> Result<PartitionValue> {
     Ok(keyword)
 }
 
-/// `(item, ...)`.
+/// Parses `(item, ...)`.
 fn parenthesized<T>(
     cursor: &mut Cursor<'_>,
     item: impl Fn(&mut Cursor<'_>) -> Result<T>,

@@ -1,4 +1,4 @@
-//! Lifts CockroachDB's spellings out of a statement's tokens, then lets the library parse the rest.
+//! The pre-pass: removes CockroachDB's syntax from the tokens, so that the library can parse them.
 //!
 //! | written | becomes | recorded as |
 //! |---|---|---|
@@ -8,7 +8,7 @@
 //! | `t@i`, `t@{FORCE_INDEX=i}` | `t` | `TableRef::index_hint` |
 //! | `[SHOW ...]` in FROM | `"show"` | `TableExpr::Show` |
 //! | `AS OF SYSTEM TIME e` | nothing | `Query::as_of` |
-//! | `FOR NO KEY UPDATE OF t NOWAIT` and its relatives | `FOR UPDATE OF "n"` | `Query::locking`, n-th lifted |
+//! | `FOR NO KEY UPDATE OF t NOWAIT` and similar | `FOR UPDATE OF "n"` | `Query::locking`, at index n |
 
 use std::collections::HashMap;
 
@@ -21,12 +21,12 @@ use crate::convert::{Result, too_deep};
 use crate::error::{ParseError, ParseErrorKind};
 use crate::source::{Source, is_word};
 
-/// How many brackets may be open at once, and how many operators may stand in a chain.
+/// The limits on bracket nesting, and on the length of an operator chain.
 const NESTING_MAX: usize = 250;
 const CHAIN_MAX: usize = 10_000;
 
-/// Refuses token lists that would make a recursive pass too deep, and returns the depth that a
-/// tree built from them can reach.
+/// Returns an upper bound on the depth of the tree for `tokens`. Fails if recursion over that tree
+/// could overflow the stack.
 pub(crate) fn check_depth(source: &Source<'_>, tokens: &[TokenWithSpan]) -> Result<usize> {
     let mut open = vec![0_usize];
     let (mut cases, mut total, mut deepest) = (0_usize, 0_usize, 0_usize);
@@ -52,8 +52,8 @@ pub(crate) fn check_depth(source: &Source<'_>, tokens: &[TokenWithSpan]) -> Resu
                 } else if is_word(&token.token, "END") {
                     cases = cases.saturating_sub(1);
                 }
-                // Only words between expressions can deepen a tree, but counting every one costs
-                // nothing and misses none.
+                // Only operator words can deepen the tree, but counting all words is simpler and
+                // safe.
                 if let Some(level) = level {
                     *level += 1;
                     total += 1;
@@ -117,7 +117,7 @@ pub(crate) fn delegate(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(statement)
 }
 
-/// Puts what was lifted out back into our tree.
+/// Adds the clauses that the pre-pass removed to the converted tree.
 fn finish(statement: &mut Statement, upsert: bool, as_of: Option<Expr>) -> Result<()> {
     if let Statement::Insert(insert) = statement {
         insert.upsert = upsert;
@@ -142,7 +142,7 @@ fn finish(statement: &mut Statement, upsert: bool, as_of: Option<Expr>) -> Resul
     }
 }
 
-/// The tokens after the rewrite, and what was taken from them.
+/// The rewritten tokens, and the clauses that were removed from them.
 struct Rewrite {
     tokens: Vec<TokenWithSpan>,
     upsert: bool,
@@ -173,7 +173,7 @@ impl Rewrite {
         Ok(rewrite)
     }
 
-    /// Handles the token at the front of `rest`; returns how many tokens that used up.
+    /// Rewrites the start of `rest`, and returns the number of tokens consumed.
     fn step(
         &mut self,
         source: &Source<'_>,
@@ -208,7 +208,7 @@ impl Rewrite {
         if words(&["BETWEEN", "SYMMETRIC"]) {
             return Err(ParseError::unsupported("BETWEEN SYMMETRIC", pos));
         }
-        // It only spells out the default, and the library does not know the word.
+        // ASYMMETRIC is the default, and the library does not know the word.
         if words(&["BETWEEN", "ASYMMETRIC"]) {
             self.tokens.push(token.clone());
             return Ok(2);
@@ -237,7 +237,8 @@ impl Rewrite {
 
     /// Whether the TABLE at the front of `rest` can start a query.
     fn query_may_start(&self, rest: &[TokenWithSpan]) -> bool {
-        // After `INSERT INTO t` or a WITH clause, only the name that follows tells it from a label.
+        // After `INSERT INTO t` or a WITH clause, only a following name distinguishes it from an
+        // alias.
         let name_follows = matches!(rest.get(1).map(|next| &next.token), Some(Token::Word(word))
             if word.quote_style.is_some() || !crate::is_reserved(&word.value));
         self.tokens.last().is_none_or(|last| {
@@ -251,21 +252,21 @@ impl Rewrite {
         })
     }
 
-    /// Whether a member of FROM is expected after what has been read.
+    /// Whether the tokens so far end with FROM or JOIN.
     fn table_expected(&self) -> bool {
         self.tokens
             .last()
             .is_some_and(|last| is_word(&last.token, "FROM") || is_word(&last.token, "JOIN"))
     }
 
-    /// Whether the token stands directly behind a word, as the `@` of `t@i` does.
+    /// Whether the token follows a word without a space, as the `@` of `t@i` does.
     fn touches_word(&self, token: &TokenWithSpan) -> bool {
         self.tokens.last().is_some_and(|last| {
             matches!(last.token, Token::Word(_)) && last.span.end == token.span.start
         })
     }
 
-    /// `@i` or `@{FORCE_INDEX=i}`.
+    /// Removes and records the index hint `@i` or `@{FORCE_INDEX=i}`.
     fn hint(&mut self, source: &Source<'_>, rest: &[TokenWithSpan]) -> Result<usize> {
         let at =
             self.tokens.last().map_or(Location { line: 0, column: 0 }, |token| token.span.start);
@@ -307,7 +308,7 @@ impl Rewrite {
         Ok(used)
     }
 
-    /// Takes the SHOW of `[SHOW ...]` out and leaves a name.
+    /// Records `[SHOW ...]`, and replaces it with a stand-in table name.
     fn bracketed(&mut self, source: &Source<'_>, rest: &[TokenWithSpan]) -> Result<usize> {
         let pos = rest.first().map_or_else(Default::default, |token| source.span_pos(token.span));
         let mut open = 0_usize;
@@ -342,8 +343,8 @@ impl Rewrite {
         Ok(end + 1)
     }
 
-    /// Takes a locking clause out, of which the first `used` tokens are known, and leaves its
-    /// number where the library takes the name of a table.
+    /// Records a locking clause whose strength took `used` tokens, and replaces it with `FOR UPDATE
+    /// OF "n"`, where n is its index.
     fn locking(
         &mut self,
         source: &Source<'_>,
@@ -371,7 +372,7 @@ impl Rewrite {
         Ok(used)
     }
 
-    /// Takes `AS OF SYSTEM TIME expr` out; where the expression ends only the library knows.
+    /// Removes and records `AS OF SYSTEM TIME expr`. A trial parse finds the expression's end.
     fn as_of(&mut self, source: &Source<'_>, rest: &[TokenWithSpan]) -> Result<usize> {
         let pos = rest.first().map_or_else(Default::default, |token| source.span_pos(token.span));
         if self.as_of.is_some() {
@@ -387,7 +388,7 @@ impl Rewrite {
     }
 }
 
-/// The strength that a locking clause starts with, and how many tokens say so.
+/// Returns the strength of a locking clause, and the number of tokens that spell it.
 fn lock_strength(words: &dyn Fn(&[&str]) -> bool) -> Option<(LockStrength, usize)> {
     let spellings: [(LockStrength, &[&str]); 4] = [
         (LockStrength::Update, &["FOR", "UPDATE"]),
@@ -403,7 +404,7 @@ fn followed_by_paren(rest: &[TokenWithSpan]) -> bool {
     rest.get(1).is_none_or(|next| next.token == Token::LParen)
 }
 
-/// Whether the first two tokens touch.
+/// Whether there is no space between the first two tokens.
 fn adjacent(rest: &[TokenWithSpan]) -> bool {
     match rest {
         [first, second, ..] => first.span.end == second.span.start,

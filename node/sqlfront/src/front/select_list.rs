@@ -1,8 +1,8 @@
-//! Marks the end of a select list that has no FROM.
+//! A workaround for select lists without FROM.
 //!
-//! The library takes ON, FOR and WINDOW for the alias of the last column, as in `INSERT INTO t
-//! SELECT 1 ON CONFLICT DO NOTHING`. A `WHERE TRUE` without a position ends the list first, and the
-//! conversion drops it again.
+//! The library takes ON, FOR and WINDOW for an alias of the last column, as in `INSERT INTO t
+//! SELECT 1 ON CONFLICT DO NOTHING`. This module ends the list with a `WHERE TRUE` that has no
+//! position, and the conversion drops it again.
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
@@ -26,7 +26,7 @@ pub(super) fn terminate(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     marked
 }
 
-/// The indexes of each ON CONFLICT, FOR UPDATE and WINDOW that directly follows a select list.
+/// Returns the index of each ON CONFLICT, FOR UPDATE and WINDOW directly after a select list.
 fn ambiguous_ends(tokens: &[TokenWithSpan]) -> Vec<usize> {
     let token = |at: usize| tokens.get(at).map_or(&Token::EOF, |it| &it.token);
     let mut ends = Vec::new();
@@ -44,7 +44,7 @@ fn ambiguous_ends(tokens: &[TokenWithSpan]) -> Vec<usize> {
                 in_list = outer.pop().unwrap_or(false);
                 continue;
             }
-            // Any word is a name after these two.
+            // After a dot or AS, any word is a name.
             Token::Word(word) if *before != Token::Period && !is_word(before, "AS") => word.keyword,
             _ => continue,
         };

@@ -1,4 +1,4 @@
-//! Statements about the session and its transaction: SET, RESET, USE, BEGIN and their kin.
+//! Parsing of session and transaction statements, such as SET, RESET, USE, BEGIN and COMMIT.
 
 use sqlparser::tokenizer::Token;
 
@@ -10,7 +10,7 @@ use crate::ast::{
 use crate::convert::Result;
 use crate::error::ParseError;
 
-/// Parses one of these statements.
+/// Parses a session or transaction statement.
 pub(super) fn session(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let head = cursor.peek_word().unwrap_or_default();
     cursor.next();
@@ -109,7 +109,7 @@ fn modes(cursor: &mut Cursor<'_>) -> Result<TransactionModes> {
 
 fn mode(cursor: &mut Cursor<'_>) -> Result<BeginMode> {
     if cursor.eat_words(&["ISOLATION", "LEVEL"]) {
-        // Every level parses; the session decides which stronger one serves it.
+        // Every level parses. The session upgrades those that it does not implement.
         let level = if cursor.eat_words(&["READ", "UNCOMMITTED"]) {
             IsolationLevel::ReadUncommitted
         } else if cursor.eat_words(&["READ", "COMMITTED"]) {
@@ -229,7 +229,7 @@ fn set_value(cursor: &mut Cursor<'_>) -> Result<SetValue> {
     Ok(SetValue::Values(values))
 }
 
-/// One value: a bare word stands for a string; anything else is an expression.
+/// Parses one value of a SET. A bare word is a string, and anything else is an expression.
 fn set_member(cursor: &mut Cursor<'_>) -> Result<Expr> {
     let pos = cursor.pos();
     let word_alone = match cursor.ahead(0) {

@@ -1,4 +1,4 @@
-//! SHOW.
+//! Parsing of SHOW statements.
 
 use super::cursor::Cursor;
 use crate::ast::{Activity, Pos, RangesTarget, Show, Statement, TableOrIndex};
@@ -101,7 +101,7 @@ fn from_table(cursor: &mut Cursor<'_>) -> Result<crate::ast::ObjectName> {
     cursor.object_name()
 }
 
-/// `WITH COMMENT` asks for one more column, which is not there.
+/// Rejects `WITH COMMENT`, because comments on objects are not supported.
 fn with_comment(cursor: &mut Cursor<'_>) -> Result<()> {
     let pos = cursor.pos();
     if cursor.eat_words(&["WITH", "COMMENT"]) {
@@ -158,7 +158,7 @@ fn cluster(cursor: &mut Cursor<'_>, pos: Pos) -> Result<Show> {
     listed(cursor, false, false)
 }
 
-/// `[CLUSTER | LOCAL] SESSIONS | QUERIES | TRANSACTIONS`.
+/// Parses `[CLUSTER | LOCAL] SESSIONS | QUERIES | TRANSACTIONS`.
 fn activity(cursor: &mut Cursor<'_>, all: bool) -> Result<Show> {
     let local = cursor.eat_word("LOCAL");
     if !local {
@@ -178,7 +178,7 @@ fn listed(cursor: &mut Cursor<'_>, local: bool, all: bool) -> Result<Show> {
     Ok(Show::Activity { kind, local, all })
 }
 
-/// `TABLE t`, `INDEX t@i` or `t`.
+/// Parses `TABLE t`, `INDEX t@i` or `t`.
 fn table_or_index(cursor: &mut Cursor<'_>) -> Result<TableOrIndex> {
     if !cursor.eat_word("TABLE") {
         cursor.eat_word("INDEX");
@@ -237,7 +237,7 @@ fn range_options(cursor: &mut Cursor<'_>) -> Result<Vec<String>> {
     Ok(options)
 }
 
-/// `ZONE CONFIGURATION FROM target` and `ZONE CONFIGURATIONS`.
+/// Parses `ZONE CONFIGURATION FROM target` or `ZONE CONFIGURATIONS`.
 fn zone(cursor: &mut Cursor<'_>) -> Result<Show> {
     cursor.expect_word("ZONE")?;
     if cursor.eat_word("CONFIGURATIONS") {
@@ -250,7 +250,7 @@ fn zone(cursor: &mut Cursor<'_>) -> Result<Show> {
     Ok(Show::Zone { target: super::zone::target(cursor)? })
 }
 
-/// `RANGE FROM TABLE t FOR ROW (...)`.
+/// Parses `RANGE FROM TABLE t FOR ROW (...)`.
 fn range_for_row(cursor: &mut Cursor<'_>) -> Result<Show> {
     cursor.expect_word("RANGE")?;
     if !from(cursor) {
@@ -264,7 +264,7 @@ fn range_for_row(cursor: &mut Cursor<'_>) -> Result<Show> {
     Ok(Show::RangeForRow { of, values, pos })
 }
 
-/// The forms that CockroachDB has and that are not here yet, and otherwise a session variable.
+/// Parses SHOW of a session variable, and rejects CockroachDB's unimplemented SHOW forms.
 fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
     const NOT_YET: [&str; 17] = [
         "SURVIVAL",
@@ -285,7 +285,7 @@ fn variable(cursor: &mut Cursor<'_>, head: &str, pos: Pos) -> Result<Show> {
         "SAVEPOINT",
         "FINGERPRINTS",
     ];
-    // Taken for variables, these would be reported as unknown settings.
+    // Otherwise these would be reported as unknown variables.
     if NOT_YET.contains(&head) {
         return Err(ParseError::unsupported(format!("SHOW {head}"), pos));
     }

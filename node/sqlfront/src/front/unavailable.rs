@@ -1,10 +1,10 @@
-//! Statements that are recognised by their head words and not available yet.
+//! Unimplemented statements, which are recognised by their first keywords and fail with 0A000.
 
 use super::cursor::Cursor;
 use crate::ast::{Pos, Statement, Unsupported};
 use crate::convert::Result;
 
-/// Statement heads of PostgreSQL and CockroachDB that are not available, with what else would do.
+/// The first keywords of unimplemented PostgreSQL and CockroachDB statements, with optional hints.
 const HEADS: [(&str, Option<&str>); 36] = [
     ("ALTER", None),
     ("BACKUP", None),
@@ -44,7 +44,7 @@ const HEADS: [(&str, Option<&str>); 36] = [
     ("TRACE", None),
 ];
 
-/// Answers a statement whose head is known but not served, and a syntax error for any other.
+/// Parses an unimplemented statement. Fails with a syntax error if its first keyword is unknown.
 pub(super) fn unavailable(cursor: &mut Cursor<'_>) -> Result<Statement> {
     let pos = cursor.pos();
     let Some(head) = cursor.peek_word() else { return cursor.syntax_here() };
@@ -60,7 +60,7 @@ pub(super) fn unavailable(cursor: &mut Cursor<'_>) -> Result<Statement> {
     Ok(Statement::Unsupported(Unsupported { feature: head, hint, pos }))
 }
 
-/// Kinds of object behind CREATE, ALTER and DROP, longest spelling first.
+/// The object kinds that can follow CREATE, ALTER and DROP.
 const OBJECTS: [&str; 44] = [
     "ACCESS METHOD",
     "AGGREGATE",
@@ -108,7 +108,7 @@ const OBJECTS: [&str; 44] = [
     "VIEW",
 ];
 
-/// Words that may stand between the verb and the kind of object.
+/// The modifiers that can come between the verb and the object kind.
 const QUALIFIERS: [&str; 10] = [
     "OR",
     "REPLACE",
@@ -122,7 +122,7 @@ const QUALIFIERS: [&str; 10] = [
     "VIRTUAL",
 ];
 
-/// The answer to an ALTER of an object that is not available.
+/// Returns the placeholder statement for an unimplemented ALTER.
 pub(super) fn altered(object: &str, pos: Pos) -> Statement {
     let hint = match object {
         "TABLE" => Some("Create a table of the new shape and copy the rows.".to_owned()),
@@ -131,7 +131,7 @@ pub(super) fn altered(object: &str, pos: Pos) -> Statement {
     Statement::Unsupported(Unsupported { feature: format!("ALTER {object}"), hint, pos })
 }
 
-/// Names the feature of a CREATE, ALTER or DROP of an object that is not available.
+/// Parses the CREATE, ALTER or DROP of an unimplemented kind of object.
 pub(super) fn object_command(cursor: &mut Cursor<'_>, verb: &str, pos: Pos) -> Result<Statement> {
     let mut qualifiers = 0;
     while cursor.peek_word().is_some_and(|word| QUALIFIERS.contains(&word.as_str())) {

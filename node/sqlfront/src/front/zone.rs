@@ -1,4 +1,4 @@
-//! CONFIGURE ZONE, and whose zone configuration it is.
+//! Parsing of CONFIGURE ZONE and of zone targets.
 
 use sqlparser::tokenizer::Token;
 
@@ -12,8 +12,7 @@ pub(super) fn follows(cursor: &Cursor<'_>, offset: usize) -> bool {
     cursor.peek_nth_word(offset).as_deref() == Some("CONFIGURE")
 }
 
-/// Parses whose configuration is meant, from `RANGE`, `DATABASE`, `TABLE`, `INDEX` or `PARTITION`
-/// on.
+/// Parses a zone target, which starts with `RANGE`, `DATABASE`, `TABLE`, `INDEX` or `PARTITION`.
 pub(super) fn target(cursor: &mut Cursor<'_>) -> Result<ZoneTarget> {
     if cursor.eat_word("RANGE") {
         return Ok(ZoneTarget::Range(cursor.any_ident()?));
@@ -40,12 +39,12 @@ pub(super) fn target(cursor: &mut Cursor<'_>) -> Result<ZoneTarget> {
     Ok(table_or_index(named(cursor)?, is_table))
 }
 
-/// A table, unless an index is named or asked for.
+/// Returns a table target, unless the statement said INDEX or named an index.
 pub(super) fn table_or_index(of: TableOrIndex, is_table: bool) -> ZoneTarget {
     if is_table && of.index.is_none() { ZoneTarget::Table(of.table) } else { ZoneTarget::Index(of) }
 }
 
-/// Parses a statement from `CONFIGURE ZONE` on, which is about `target` and began at `pos`.
+/// Parses `CONFIGURE ZONE ...` for `target`. `pos` is the start of the statement.
 pub(super) fn configure(
     cursor: &mut Cursor<'_>,
     target: ZoneTarget,
