@@ -1,4 +1,4 @@
-//! Function calls: plain functions, aggregates, functions that yield rows.
+//! Analysis of function calls: scalar functions, aggregates and set-returning functions.
 
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
@@ -12,7 +12,7 @@ use crate::func::agg::AggKind;
 use crate::func::{agg, resolve};
 use crate::plan::{BlockingFn, LockWait};
 
-/// Functions that only window clauses give a meaning.
+/// The functions that require an OVER clause.
 const WINDOW_ONLY: &[&str] = &[
     "row_number",
     "rank",
@@ -27,7 +27,7 @@ const WINDOW_ONLY: &[&str] = &[
     "nth_value",
 ];
 
-/// The lower-case name of a function, without the schema of the system.
+/// Returns a function's lower-case name, without a `pg_catalog.` prefix.
 pub(super) fn function_name(name: &ast::ObjectName) -> String {
     let parts: Vec<&str> = name.parts.iter().map(|p| p.value.as_str()).collect();
     match parts.as_slice() {
@@ -76,7 +76,7 @@ impl Analyzer<'_> {
         Ok(result)
     }
 
-    /// Fails where rows have no place.
+    /// Fails if the clause does not allow set-returning functions.
     fn check_sets(&self, place: Place) -> Result<()> {
         match place {
             _ if self.in_aggregate => Err(srf_not_allowed("aggregate functions")),
@@ -85,7 +85,7 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Resolves and builds the call of a plain function.
+    /// Resolves a call of a scalar function.
     pub(super) fn call_function(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         match name {
             "coalesce" | "ifnull" => return self.coalesce(name, args),
@@ -110,7 +110,8 @@ impl Analyzer<'_> {
                 let Some(arg) = args.into_iter().next().filter(|arg| !is_plain(&arg.expr)) else {
                     return Ok(Typed::new(shown, SqlType::Regtype));
                 };
-                // Its value does not matter, but that it groups the rows, or makes several of one.
+                // The value is unused, but keep the argument for its aggregate or set-returning
+                // call.
                 let has_value = Raw::IsNull(Box::new(arg.expr), false);
                 let branches = vec![(has_value, shown.clone())];
                 let otherwise = Box::new(shown);
@@ -262,7 +263,7 @@ impl Analyzer<'_> {
     }
 }
 
-/// Whether an expression makes nothing of the rows but a value of each.
+/// Whether an expression has neither an aggregate nor a set-returning function.
 fn is_plain(e: &Raw) -> bool {
     !e.yields_rows() && !e.has_aggregate()
 }
@@ -298,7 +299,8 @@ fn check_aggregates(place: Place) -> Result<()> {
     ))
 }
 
-/// How many queries out the nearest column of an expression is; 0 if it reads none.
+/// Returns the nesting level of the innermost column that an expression reads. That is 0 for the
+/// current query, and also if it reads no column.
 fn innermost_level(e: &Raw) -> usize {
     let mut levels = Vec::new();
     let reads_own = e.any(&mut |part| match part {
@@ -312,7 +314,7 @@ fn innermost_level(e: &Raw) -> usize {
     levels.into_iter().min().filter(|_| !reads_own).unwrap_or(0)
 }
 
-/// An expression as the query `levels` further out has it.
+/// Rewrites an expression's column references for the query `levels` further out.
 fn moved_out(mut e: Raw, levels: usize) -> Result<Raw> {
     e.rewrite(&mut |part| {
         match part {
@@ -325,7 +327,7 @@ fn moved_out(mut e: Raw, levels: usize) -> Result<Raw> {
     Ok(e)
 }
 
-/// The function that waits, the type of all its arguments, and that of its result.
+/// Looks up a blocking function. Returns it with its argument type and result type.
 fn blocking_function(name: &str, arguments: usize) -> Option<(BlockingFn, SqlType, SqlType)> {
     use SqlType::{Bool, Float8, Int8, Regclass, Void};
     Some(match (name, arguments) {

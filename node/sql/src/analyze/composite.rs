@@ -1,7 +1,7 @@
-//! Values with members: arrays, vectors and records.
+//! Analysis of arrays, vectors and records.
 //!
-//! The type `record` does not say which fields a value has. As in PostgreSQL its modifier does: it
-//! is the number under which the analyzer noted them, and travels with the column.
+//! The type `record` does not name a value's fields. As in PostgreSQL, its type modifier does: it
+//! is an index into the analyzer's list of record types, and travels with the column.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::{Analyzer, Place, Scope, qualifier_matches};
 use crate::expr::FuncRef;
 use crate::func::{Builtin, array_at, int_at};
 
-/// `array[from:to]`, both included.
+/// `array[from:to]`, with inclusive bounds.
 static SLICE: Builtin = Builtin::new("[:]", &[], SqlType::Unknown, |_, args| {
     let Some(array) = array_at(args, 0) else { return Ok(Datum::Null) };
     let bound = |at| usize::try_from(int_at(args, at)).unwrap_or(0);
@@ -72,7 +72,7 @@ impl Analyzer<'_> {
         })
     }
 
-    /// Adds `by` to a subscript of a vector, which counts from 0 where its array counts from 1.
+    /// Adds `by` to a subscript if `of` is a vector type. Vectors count from 0, and arrays from 1.
     pub(super) fn rebased(&mut self, of: SqlType, index: Typed, by: i64) -> Result<Typed> {
         if of == of.vector_as_array() {
             return Ok(index);
@@ -80,7 +80,7 @@ impl Analyzer<'_> {
         self.operator(&ast::BinaryOp::Plus, index, integer(by), ast::Pos::UNKNOWN)
     }
 
-    /// `ROW(...)`.
+    /// Analyzes `ROW(...)`.
     pub(super) fn row(
         &mut self,
         scope: &mut Scope,
@@ -117,7 +117,7 @@ impl Analyzer<'_> {
         Ok(Typed { expr: Raw::Record(fields, values), spec })
     }
 
-    /// Takes a record apart.
+    /// Returns the name and expression of each field of a record.
     pub(super) fn fields(&self, record: Typed) -> Result<Vec<(String, Typed)>> {
         if record.ty() != SqlType::Record {
             return Err(SqlError::new(
@@ -144,7 +144,7 @@ impl Analyzer<'_> {
             .collect())
     }
 
-    /// `(e).name`; the name `*` leaves the record whole.
+    /// Analyzes `(e).name`. The name `*` returns the whole record.
     pub(super) fn field(
         &mut self,
         scope: &mut Scope,
@@ -169,7 +169,8 @@ impl Analyzer<'_> {
         })
     }
 
-    /// The row of a table of this or an enclosing query; none if no table has the name.
+    /// Resolves a whole-row reference to a table of this or an outer query. Returns `None` if no
+    /// table has the name.
     pub(super) fn whole_row(
         &mut self,
         scope: &mut Scope,
@@ -194,7 +195,7 @@ impl Analyzer<'_> {
             }
         }
         let mut row = self.record(members)?;
-        // Where an outer join found no partner, there is no row, not a row of NULLs.
+        // For an unmatched row of an outer join, the value is NULL rather than a row of NULLs.
         if let Some(absent) = Raw::all_of(absent) {
             row.expr = Raw::Case {
                 branches: vec![(absent, Raw::Const(Datum::Null))],

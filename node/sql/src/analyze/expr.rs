@@ -1,4 +1,4 @@
-//! Scalar expressions.
+//! Analysis of scalar expressions: name resolution, typing and constant folding.
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{BinaryOp, Literal, UnaryOp};
@@ -65,7 +65,7 @@ pub(super) fn comparison(op: &BinaryOp) -> Option<CmpOp> {
     })
 }
 
-/// The static spelling of an operator of the library.
+/// Returns the spelling of a built-in operator as a static string.
 fn operator_name(op: &BinaryOp) -> Option<&'static str> {
     const ALL: &str = "+ - * / // % ^ || & | # << >> ~ ~* !~ !~* ~~ ~~* !~~ !~~* -> ->> #> #>> \
                        @> <@ && ? ?| ?& #-";
@@ -91,7 +91,8 @@ impl Analyzer<'_> {
         Ok(self.fold(typed))
     }
 
-    /// Computes what is constant. An error stays for the time the value is asked for.
+    /// Folds a constant expression. One that fails is kept, so that it fails only if it is
+    /// evaluated.
     fn fold(&self, typed: Typed) -> Typed {
         let simple = matches!(
             typed.expr,
@@ -208,7 +209,8 @@ impl Analyzer<'_> {
         ty: &ast::TypeName,
         place: Place,
     ) -> Result<Typed> {
-        // With MINUTE TO SECOND, `1:2` is minutes and seconds, which the reader does not know.
+        // MINUTE TO SECOND is excluded: it makes `1:2` mean minutes and seconds, which the interval
+        // parser does not support.
         if let ast::TypeModifiers::IntervalFields(fields, None) = &ty.modifiers
             && let ast::Expr::Literal(Literal::String(text), _) = e
             && fields != "minute to second"
@@ -232,7 +234,7 @@ impl Analyzer<'_> {
         items.iter().map(|item| self.expr(scope, item, place)).collect()
     }
 
-    /// An expression that has to be a condition.
+    /// Analyzes an expression that must be boolean.
     pub(super) fn condition(
         &mut self,
         scope: &mut Scope,
@@ -258,7 +260,7 @@ impl Analyzer<'_> {
         reference: &ast::ColumnRef,
     ) -> Result<Typed> {
         let column = self.resolve_column(scope, reference);
-        // The one function without parentheses that the parser takes for a column.
+        // `current_schema` is the only function without parentheses that parses as a column.
         let name = &reference.column().value;
         match column {
             Err(error)
@@ -287,7 +289,7 @@ impl Analyzer<'_> {
             let condition = self.condition(scope, e, place, "NOT")?;
             return Ok(boolean(Raw::Not(Box::new(condition))));
         }
-        // The smallest int8 is a literal only together with its sign.
+        // The smallest int8 is in range only when parsed together with its sign.
         if let (UnaryOp::Minus, ast::Expr::Literal(Literal::Number(digits), _)) = (op, e) {
             return number_literal(&format!("-{digits}"), pos);
         }
@@ -368,7 +370,7 @@ impl Analyzer<'_> {
     }
 
     fn apply_binary(&mut self, found: BinaryFn, l: Typed, r: Typed) -> Result<Typed> {
-        // Concatenation takes the text form of anything.
+        // Concatenation accepts any type and casts it to text.
         let context =
             if found.name == "||" { CastContext::Explicit } else { CastContext::Assignment };
         let left = self.coerce(l, TypeSpec::plain(found.left), context)?;
@@ -376,7 +378,7 @@ impl Analyzer<'_> {
         Ok(Typed::new(Raw::Binary(found, Box::new(left), Box::new(right)), found.result))
     }
 
-    /// Both sides in the type in which they are compared.
+    /// Coerces both operands to the type in which they are compared.
     pub(super) fn comparable(
         &mut self,
         l: Typed,
@@ -385,7 +387,7 @@ impl Analyzer<'_> {
         pos: ast::Pos,
     ) -> Result<(Raw, Raw)> {
         let (lt, rt) = (l.ty(), r.ty());
-        // Records are compared as they are, so nothing would convert their fields.
+        // Record comparison does not coerce fields, so their types must be equal.
         if (lt, rt) == (SqlType::Record, SqlType::Record) {
             let types = |it: &Typed| {
                 self.fields(it.clone())
@@ -406,7 +408,8 @@ impl Analyzer<'_> {
         }
     }
 
-    /// A literal beside a `char(n)` is one: blanks at its end do not count.
+    /// Types a literal as `char(n)` if the other operand is one, so that trailing spaces are
+    /// ignored.
     fn padded(&mut self, typed: Typed, other: SqlType) -> Result<Typed> {
         if (typed.ty(), other) != (SqlType::Unknown, SqlType::Bpchar) {
             return Ok(typed);
@@ -419,7 +422,7 @@ impl Analyzer<'_> {
         Ok(Raw::Compare(op, Box::new(l), Box::new(r)))
     }
 
-    /// `(a, b) op (c, d)` as conditions on the columns.
+    /// Expands `(a, b) op (c, d)` into comparisons of the columns.
     fn compare_rows(
         &mut self,
         scope: &mut Scope,
@@ -520,7 +523,7 @@ impl Analyzer<'_> {
         let value = self.expr(scope, e, place)?;
         let mut items = self.exprs(scope, list, place)?;
         let mut ty = value.ty();
-        // Literals become what the others are.
+        // Untyped literals take the common type of the other operands.
         for item in items.iter().filter(|item| item.ty() != SqlType::Unknown) {
             ty = op::comparison_type(ty, item.ty())
                 .ok_or_else(|| no_operator("=", value.ty(), item.ty(), pos))?;

@@ -1,4 +1,4 @@
-//! FROM: tables, subqueries, functions and joins.
+//! Analysis of FROM clauses: tables, subqueries, table functions and joins.
 
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::expr::CmpOp;
 use crate::plan::{Constraint, Join, JoinKind, LateralJoin, Plan, Scan, ShowPlan, with_condition};
 
 impl Analyzer<'_> {
-    /// The cross product of the members of a FROM clause.
+    /// Plans the cross product of the items of a FROM clause.
     pub(super) fn from(&mut self, members: &[ast::TableExpr]) -> Result<(Plan, Scope)> {
         let mut result: Option<(Plan, Scope)> = None;
         for member in members {
@@ -35,7 +35,7 @@ impl Analyzer<'_> {
         crdb_value::stack::maybe_grow(|| self.table_expr_inner(e))
     }
 
-    /// A member of FROM behind others, which it may read if it is LATERAL or a function.
+    /// Analyzes the right side of a join. It may read `left` if it is LATERAL or a function.
     fn right_side(&mut self, left: &mut Scope, member: &ast::TableExpr) -> Result<Right> {
         let lateral = match member {
             ast::TableExpr::Subquery { lateral, .. } => *lateral,
@@ -120,7 +120,7 @@ impl Analyzer<'_> {
         Ok((plan, scope))
     }
 
-    /// The rows of a SHOW.
+    /// Plans `[SHOW ...]` as a table.
     fn show_source(&mut self, source: &ast::ShowSource) -> Result<(Plan, Scope)> {
         let columns = (self.info.tables.show_columns)(&source.show)?;
         let named = columns.into_iter().map(|column| {
@@ -158,7 +158,7 @@ impl Analyzer<'_> {
         let table =
             function.alias.as_ref().map_or(function.call.name.last(), |it| &it.name).value.clone();
         let single = call.ty() != SqlType::Record;
-        // A single column is called as the table, unless the function names it.
+        // A single column takes the table's name, unless the function names it.
         let column = if name.contains("_array_elements") { "value" } else { &table };
         let mut exprs = Vec::new();
         for (name, value) in
@@ -240,7 +240,8 @@ impl Analyzer<'_> {
         let mut parts = Vec::new();
         self.condition(&mut scope, condition, Place::Plain("JOIN conditions"), "JOIN/ON")?
             .conjuncts(&mut parts);
-        // Subqueries are costly, so they run only for the pairs that pass all else.
+        // Correlated subqueries are costly, so they run only for pairs that pass the other
+        // conditions.
         let (late, early): (Vec<Raw>, Vec<Raw>) = parts.into_iter().partition(Raw::needs_apply);
         let mut node = with_condition(node, self.standalone_all(early, "ON")?);
         if let Some(mut late) = Raw::all_of(late) {
@@ -251,7 +252,7 @@ impl Analyzer<'_> {
         Ok((Plan::Join(Box::new(node)), scope))
     }
 
-    /// A join whose right side reads the left one.
+    /// Plans a join whose right side reads the left side.
     fn lateral_join(
         &mut self,
         join: &ast::Join,
@@ -292,7 +293,7 @@ impl Analyzer<'_> {
         Ok((Plan::LateralJoin(node), scope))
     }
 
-    /// USING and NATURAL: the shared columns are compared and come out once, first.
+    /// Plans a USING or NATURAL join. The shared columns are compared, and appear once, first.
     fn join_using(
         &mut self,
         node: Join,
@@ -368,7 +369,8 @@ impl Analyzer<'_> {
     }
 }
 
-/// A scan of all of a table with its scope; `points` is a bound of the scan.
+/// Returns a full scan of a table, and its scope. `points` limits the keys that its constraint may
+/// list.
 pub(super) fn table_scan(points: usize, table: &Arc<TableDesc>, database: &str) -> (Plan, Scope) {
     let columns = table.columns.iter().enumerate().map(|(i, column)| {
         let mut c = ScopeColumn::new(Some(table.name.clone()), column.name.clone(), column.spec);
@@ -468,7 +470,7 @@ fn check_aliases(left: &Scope, right: &Scope) -> Result<()> {
     Ok(())
 }
 
-/// The right side of a join, and whether it reads the left one or what is around the query.
+/// The right side of a join. It is `correlated` if it reads the left side or an outer query.
 struct Right {
     plan: Plan,
     scope: Scope,

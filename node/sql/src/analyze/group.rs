@@ -1,7 +1,7 @@
-//! GROUP BY and aggregates: what follows them reads groups.
+//! Planning of GROUP BY and aggregates.
 //!
-//! A grouped row is the keys of GROUP BY, then the aggregates. A correlated subquery was analyzed
-//! against the columns of FROM, so where one follows, those columns are put back in front.
+//! A grouped row holds the GROUP BY keys, then the aggregates. Correlated subqueries were analyzed
+//! against the columns of FROM, so if one runs after grouping, those columns are prepended again.
 
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType};
 
@@ -12,17 +12,17 @@ use crate::expr::Expr;
 use crate::func::agg::AggKind;
 use crate::plan::Plan;
 
-/// The columns of a grouped row, as far as they are known.
+/// The columns of the grouped row that have been collected so far.
 struct Grouping<'a> {
     scope: &'a Scope,
     keys: Vec<Raw>,
     aggregates: Vec<(Aggregate, Vec<Raw>)>,
-    /// The columns of FROM that subqueries read, each at its old place; NULL between them.
+    /// The FROM columns that subqueries read, at their original positions, with NULL in the gaps.
     front: Vec<Expr>,
 }
 
 impl Analyzer<'_> {
-    /// Groups the rows by `keys`, and makes `exprs` read the grouped rows.
+    /// Groups the rows by `keys`, and rewrites `exprs` to read the grouped rows.
     pub(super) fn aggregate_stage(
         &mut self,
         stage: Stage,
@@ -59,7 +59,8 @@ impl Analyzer<'_> {
 }
 
 impl Grouping<'_> {
-    /// Replaces a part by its column of the grouped row; false if its operands are to be replaced.
+    /// Replaces a subexpression with its column of the grouped row. Returns false if the caller
+    /// must descend into its operands instead.
     fn replace(&mut self, part: &mut Raw) -> Result<bool> {
         if let Some(at) = self.place(part)? {
             *part = Raw::Column(at);
@@ -101,7 +102,8 @@ impl Grouping<'_> {
         Ok(Some(self.keys.len() + at))
     }
 
-    /// Whether the primary key of the column's table is grouped: then it has one value in a group.
+    /// Whether the keys include the primary key of the column's table, which makes the column
+    /// functionally dependent on them.
     fn depends_on_keys(&self, column: usize) -> bool {
         let origin = self.scope.columns.get(column).and_then(|it| it.origin.as_ref());
         origin.is_some_and(|(table, at)| {

@@ -1,4 +1,4 @@
-//! FOR UPDATE and its relatives: which scans of a query lock the rows they yield.
+//! Analysis of locking clauses such as FOR UPDATE, which mark the scans that lock their rows.
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::LockStrength;
@@ -20,7 +20,7 @@ fn refused(clause: &ast::Locking, what: &str) -> SqlError {
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message).with_position(clause.pos.0)
 }
 
-/// Makes the scans of a query's FROM clause take the locks that its locking clauses ask for.
+/// Applies a query's locking clauses to the scans of its FROM clause.
 pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<()> {
     for clause in &query.locking {
         check(query, clause)?;
@@ -60,7 +60,7 @@ pub(super) fn lock_rows(query: &ast::Query, plan: &mut Plan) -> Result<()> {
     Ok(())
 }
 
-/// Rows that were merged or computed are no rows of a table any more.
+/// Rejects locking in a query whose output rows do not correspond to table rows.
 fn check(query: &ast::Query, clause: &ast::Locking) -> Result<()> {
     match &query.body {
         ast::QueryBody::Select(select) => {
@@ -81,12 +81,12 @@ fn check(query: &ast::Query, clause: &ast::Locking) -> Result<()> {
     }
 }
 
-/// What was met on the way to the tables.
+/// The result of searching a plan for scans to lock.
 #[derive(Clone, Copy, Default)]
 struct Found {
-    /// A scan that locks its rows now.
+    /// Whether a scan was marked as locking.
     scan: bool,
-    /// Rows that are no rows of a table any more, and what made them so.
+    /// The name of an operation that prevents locking, such as DISTINCT, for the error message.
     merged: Option<&'static str>,
 }
 

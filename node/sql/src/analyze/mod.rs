@@ -1,7 +1,8 @@
-//! From the syntax tree to typed plans: names, types, operators, aggregates.
+//! The analyzer, which turns a syntax tree into a typed plan.
 //!
-//! A query is analyzed against a stack of scopes: its own, and those of the queries around it. A
-//! column that is found further out makes every subquery in between correlated.
+//! It resolves names, types, operators and aggregates. A query is analyzed against a stack of
+//! scopes: its own, and those of its outer queries. A reference to an outer column makes every
+//! subquery in between correlated.
 
 mod call;
 mod composite;
@@ -40,24 +41,25 @@ use crate::context::{Params, SessionInfo};
 use crate::expr::EvalCtx;
 use crate::plan::{Column, Plan, SlotPlan, StatementPlan};
 
-/// A column that expressions may name.
+/// A column that expressions can reference.
 #[derive(Clone, Debug)]
 pub(crate) struct ScopeColumn {
-    /// Alias of its table; none for one without.
+    /// The name or alias of the column's table, if it has one.
     table: Option<String>,
-    /// Database and schema of its table, for longer qualifications.
+    /// The database and schema of the table, for qualified references.
     schema: Option<(String, String)>,
     name: String,
     spec: TypeSpec,
-    /// Left out by `*`.
+    /// Whether `*` omits the column.
     hidden: bool,
-    /// Merged into another by USING: found only with its table's name.
+    /// Whether USING merged it into another column, so that only a qualified name finds it.
     merged: bool,
-    /// On a side of an outer join that may have no row.
+    /// Whether it is on the nullable side of an outer join.
     optional: bool,
-    /// The only column of a function, for which the name of its table stands too.
+    /// Whether it is the only column of a table function, so that the table's name also refers to
+    /// it.
     is_function: bool,
-    /// The stored table that it is a column of, and its position there.
+    /// The stored table that the column comes from, and its index there.
     origin: Option<(Arc<TableDesc>, usize)>,
     used: bool,
 }
@@ -79,11 +81,11 @@ impl ScopeColumn {
     }
 }
 
-/// The columns of a FROM clause, in the order of the row.
+/// The columns of a FROM clause, in row order.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Scope {
     columns: Vec<ScopeColumn>,
-    /// Aggregates over these rows that stand in subqueries, which read them as further columns.
+    /// The aggregates over this scope that appear in subqueries, which read them as extra columns.
     aggregates: Vec<Raw>,
 }
 
@@ -93,64 +95,64 @@ impl Scope {
     }
 }
 
-/// A query around the one that is analyzed.
+/// An outer query of the subquery that is being analyzed.
 struct Frame {
     scope: Scope,
-    /// Whether the subquery reads anything from outside.
+    /// Whether the subquery reads this query or one further out.
     correlated: bool,
-    /// Columns of this scope that it reads.
+    /// The columns of `scope` that the subquery reads.
     columns: Vec<usize>,
-    /// The clause of this query in which the subquery stands.
+    /// The clause that contains the subquery.
     place: Place,
 }
 
-/// A query that was analyzed.
+/// An analyzed query: its plan and output columns.
 #[derive(Clone, Debug)]
 pub(crate) struct Relation {
     pub(crate) plan: Plan,
     pub(crate) columns: Vec<Column>,
 }
 
-/// A statement that was analyzed.
+/// An analyzed statement.
 pub(crate) struct Analyzed {
     pub(crate) plan: StatementPlan,
     pub(crate) columns: Option<Vec<Column>>,
     pub(crate) params: Vec<SqlType>,
 }
 
-/// Where an expression stands, for what may be in it.
+/// The clause that contains an expression, with its name for error messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Place {
-    /// Select list, HAVING and ORDER BY: aggregates allowed.
+    /// A clause that allows aggregates: the select list, HAVING or ORDER BY.
     Grouped(&'static str),
-    /// Anything else, by its name in messages.
+    /// A clause that does not allow aggregates.
     Plain(&'static str),
 }
 
-/// What a name in FROM means.
+/// The relation that a name in FROM resolves to.
 enum Named {
     Table(Arc<TableDesc>, String),
     Virtual(VirtualDesc),
     Cte(Relation),
 }
 
-/// Analyzes one statement.
+/// The state of one statement's analysis.
 pub(crate) struct Analyzer<'a> {
     info: &'a SessionInfo,
     snapshot: &'a CatalogData,
     params: Vec<Option<SqlType>>,
     frames: Vec<Frame>,
     ctes: Vec<HashMap<String, Cte>>,
-    /// WITH queries that have a number: those that run once, and recursive ones.
+    /// The counter that numbers materialized and recursive WITH queries.
     shared: usize,
-    /// Something met since this was last looked at may be another value each time.
+    /// Whether a volatile function was analyzed since the flag was last reset.
     volatile: bool,
     slots: Vec<SlotPlan>,
-    /// The fields of the records of the statement, by type modifier.
+    /// The fields of the statement's record types, indexed by type modifier.
     records: Vec<Fields>,
-    /// Set inside the arguments of an aggregate.
+    /// Whether the arguments of an aggregate are being analyzed.
     in_aggregate: bool,
-    /// A query has FOR UPDATE or one of its relatives.
+    /// Whether a query has a locking clause, such as FOR UPDATE.
     locks: bool,
 }
 
@@ -172,7 +174,7 @@ impl<'a> Analyzer<'a> {
     }
 }
 
-/// Analyzes a statement whose parameters have the types in `param_types` where given.
+/// Analyzes a statement. `param_types` holds the parameter types that the client specified.
 pub(crate) fn analyze(
     info: &SessionInfo,
     snapshot: &CatalogData,
@@ -203,7 +205,7 @@ pub(crate) fn analyze(
     Ok(Analyzed { plan, columns, params })
 }
 
-/// The value of an expression without columns and subqueries, converted as for a column.
+/// Evaluates an expression without columns or subqueries, with an assignment cast to `spec`.
 pub(crate) fn constant(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -224,7 +226,7 @@ pub(crate) fn constant(
         .eval(&EvalCtx { env: &info.env, params: params.values, outer: &[], slots: &[] }, &[])
 }
 
-/// The value of an expression that reads nothing, as its own type.
+/// Evaluates an expression without columns, parameters or subqueries, and does not cast it.
 pub(crate) fn eval_constant(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -271,12 +273,12 @@ impl Analyzer<'_> {
         }
     }
 
-    /// The plan with the subqueries found so far.
+    /// Combines a root plan with the uncorrelated subqueries collected so far.
     fn finish(&mut self, root: Plan) -> crate::plan::QueryPlan {
         crate::plan::QueryPlan { slots: std::mem::take(&mut self.slots), root, locks: self.locks }
     }
 
-    /// A table of a statement that writes.
+    /// Resolves the target table of an INSERT, UPDATE or DELETE.
     fn writable_table(&mut self, name: &ast::ObjectName) -> Result<(Arc<TableDesc>, String)> {
         match self.lookup(name)? {
             Named::Table(table, database) => Ok((table, database)),
@@ -303,7 +305,7 @@ impl Analyzer<'_> {
         lookup_table(self.info, self.snapshot, name)
     }
 
-    /// Finds a column by name and qualification.
+    /// Resolves a column reference in `scope`, then in the outer queries.
     fn resolve_column(&mut self, scope: &mut Scope, reference: &ast::ColumnRef) -> Result<Typed> {
         if let Some(at) = find_column(scope, reference)?
             && let Some(column) = scope.columns.get_mut(at)
@@ -329,7 +331,7 @@ impl Analyzer<'_> {
         Err(undefined_column(scope, reference))
     }
 
-    /// The type of a parameter as it is known by now.
+    /// Returns a parameter reference, with the type inferred for it so far.
     fn param(&mut self, number: u16, pos: ast::Pos) -> Result<Typed> {
         let index = usize::from(number).checked_sub(1);
         let known = index.and_then(|i| self.params.get(i)).copied();
@@ -343,7 +345,7 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Converts to a type for a purpose.
+    /// Coerces an expression to a type, using only the casts that `context` allows.
     fn coerce(
         &mut self,
         typed: Typed,
@@ -382,12 +384,12 @@ pub(crate) fn qualify<'n>(
     }
 }
 
-/// A name as messages show it.
+/// Formats a name for messages, without quotes.
 pub(crate) fn display_name(name: &ast::ObjectName) -> String {
     name.parts.iter().map(|p| p.value.as_str()).collect::<Vec<_>>().join(".")
 }
 
-/// Where a table of that name is or would be.
+/// Resolves the database and schema of a table name. The table need not exist.
 pub(crate) fn table_name(
     info: &SessionInfo,
     snapshot: &CatalogData,
@@ -425,7 +427,7 @@ fn lookup_table(
 ) -> Result<Named> {
     let (database, schema, object) = qualify(info, snapshot, name)?;
     let missing = || undefined_table(&display_name(name)).with_position(name.pos().0);
-    // Unqualified names find the system's tables first, as in PostgreSQL.
+    // Unqualified names resolve to system tables first, as in PostgreSQL.
     if let Some(table) = (info.tables.find)(&database, schema, object) {
         let exists = database.is_empty()
             || database == info.env.database
@@ -448,7 +450,7 @@ fn lookup_table(
     }
 }
 
-/// A user's table by name.
+/// Resolves the name of a user table.
 pub(crate) fn user_table(
     info: &SessionInfo,
     snapshot: &CatalogData,
@@ -502,7 +504,8 @@ fn qualifier_matches(column: &ScopeColumn, qualifier: &[ast::Ident]) -> bool {
     }
 }
 
-/// The option that would give SHOW RANGES a column. Older versions of CockroachDB always had them.
+/// Returns the SHOW RANGES option that adds `column`. Older CockroachDB versions always had these
+/// columns.
 fn missing_ranges_option(scope: &Scope, column: &str) -> Option<&'static str> {
     let option = match column {
         "lease_holder" | "lease_holder_locality" | "range_size" | "range_size_mb" => "DETAILS",

@@ -1,4 +1,4 @@
-//! PARTITION BY: from the clause to the partitions and the stored key of a table.
+//! Analysis of PARTITION BY, which yields a table's partitions and its stored key.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -25,7 +25,7 @@ use crate::plan::volatile;
 /// The session variable that allows implicit columns although the cluster setting forbids them.
 const ALLOW_IMPLICIT: &str = "experimental_enable_implicit_column_partitioning";
 
-/// The table as `PARTITION BY` leaves it; `None` stands for `NOTHING`.
+/// Returns the table with the partitioning `by`. `None` stands for `PARTITION BY NOTHING`.
 pub(crate) fn partitioned(
     info: &SessionInfo,
     catalog: &CatalogData,
@@ -73,7 +73,8 @@ fn add_implicit_columns(table: &mut TableDesc, by: &ast::PartitionBy) -> Result<
     Ok(())
 }
 
-/// The values of the implicit columns. They must be enumerable, since uniqueness checks probe each.
+/// Returns the encoded values of the implicit columns. They must be enumerable, because uniqueness
+/// checks probe each one.
 fn listed_prefixes(table: &TableDesc) -> Result<Vec<Bytes>> {
     let refused = |what: &str| {
         let columns = table.column_names(table.implicit_key());
@@ -94,12 +95,12 @@ fn listed_prefixes(table: &TableDesc) -> Result<Vec<Bytes>> {
     Ok(prefixes.into_iter().collect())
 }
 
-/// What the enclosing partitions of a level have used up.
+/// The key columns, spans and key bytes that the enclosing partitions already use.
 #[derive(Clone, Copy)]
 struct Parent {
     id: Option<u32>,
     columns: usize,
-    /// Each span of the level exists once in each of these.
+    /// The number of the parent's spans. Each span of a subpartition repeats in all of them.
     spans: usize,
     key_bytes: usize,
 }
@@ -128,7 +129,7 @@ impl Builder<'_> {
         check_disjoint(self.table.primary.partitioning.children(parent.id))
     }
 
-    /// The key columns of a level, which follow the `used` ones of its parents.
+    /// Returns the key columns of a level, which follow the `used` columns of its parents.
     fn columns(&self, by: &ast::PartitionBy, used: usize) -> Result<Vec<KeyColumn>> {
         let table = &self.table;
         let mut declared: Vec<KeyColumn> = table.primary.key.iter().take(used).copied().collect();
@@ -196,7 +197,7 @@ impl Builder<'_> {
         Ok(Parent { id: Some(id), columns: parent.columns + columns.len(), spans, key_bytes })
     }
 
-    /// The id that the partition `name` had before, or a new one.
+    /// Returns the existing id of the partition `name`, or allocates one.
     fn id(&mut self, name: &str) -> Result<u32> {
         let new = &mut self.table.primary.partitioning;
         if new.find(name).is_some() {
@@ -280,7 +281,7 @@ impl Builder<'_> {
     }
 }
 
-/// The name of a type without its width.
+/// Returns the name of a type without its width, such as `int` for `int8`.
 fn type_family(ty: SqlType) -> String {
     let name = TypeSpec::plain(ty).crdb_name().to_lowercase();
     name.trim_end_matches(|c: char| c.is_ascii_digit()).to_owned()

@@ -1,4 +1,4 @@
-//! Queries: bodies, set operations, ORDER BY and LIMIT around them.
+//! Analysis of queries: VALUES, set operations, and the outer ORDER BY and LIMIT.
 
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
@@ -10,9 +10,9 @@ use super::{Analyzer, Place, Relation, Scope};
 use crate::expr::{Expr, SortKey};
 use crate::plan::{Column, Plan, SetKind};
 
-/// Gives columns and parameters of unknown type the type text. A parameter that another use gave a
-/// type since keeps it, and so does the column that shows it: what a client gets has to be of the
-/// type that its description says.
+/// Resolves output columns and parameters of unknown type to text. A column that returns a
+/// parameter whose type was inferred elsewhere takes that type, so that the rows match their
+/// description.
 pub(super) fn settle_unknown(
     params: &mut [Option<SqlType>],
     relation: &mut Relation,
@@ -25,8 +25,8 @@ pub(super) fn settle_unknown(
     Ok(())
 }
 
-/// Gives the parameters that a query shows as they are the types that its columns are converted to.
-/// Literals stay what they are until then.
+/// Infers the types of parameters that are whole output columns from the `wanted` target types.
+/// Literals stay untyped.
 pub(super) fn settle_as(
     params: &mut [Option<SqlType>],
     relation: &mut Relation,
@@ -40,7 +40,7 @@ pub(super) fn settle_as(
     Ok(())
 }
 
-/// Whether a column of a query is a parameter in every row.
+/// Whether an output column is a bare parameter in every row.
 fn shows_param(plan: &Plan, column: usize) -> bool {
     let is_param = |e: Option<&Expr>| matches!(e, Some(Expr::Param(_)));
     match plan {
@@ -53,8 +53,8 @@ fn shows_param(plan: &Plan, column: usize) -> bool {
     }
 }
 
-/// The type of an output column of unknown type: that of the parameter it shows, which is `wanted`
-/// if nothing else says, otherwise text.
+/// Resolves an output column of unknown type. A parameter keeps its inferred type or takes
+/// `wanted`, and anything else is text.
 fn settle_params(
     params: &mut [Option<SqlType>],
     plan: &Plan,
@@ -89,7 +89,7 @@ fn settle_params(
 }
 
 impl Analyzer<'_> {
-    /// A query whose result goes to the client.
+    /// Analyzes a top-level query, whose result goes to the client.
     pub(super) fn top_query(&mut self, query: &ast::Query) -> Result<Relation> {
         let mut relation = self.scoped_query(query)?;
         settle_unknown(&mut self.params, &mut relation)?;
@@ -210,7 +210,7 @@ impl Analyzer<'_> {
         Ok(Relation { plan: Plan::SetOp { kind, all, left, right }, columns })
     }
 
-    /// A plan whose columns have the given types.
+    /// Casts a relation's columns to `types`.
     pub(super) fn convert(&mut self, mut relation: Relation, types: &[SqlType]) -> Result<Plan> {
         if relation.columns.iter().zip(types).all(|(c, ty)| c.ty == *ty) {
             return Ok(relation.plan);
@@ -230,7 +230,7 @@ impl Analyzer<'_> {
         Ok(Plan::Project { input: Box::new(relation.plan), exprs: lower_all(exprs)? })
     }
 
-    /// ORDER BY over the columns of a result.
+    /// Applies an ORDER BY that may only name output columns.
     fn order_output(&mut self, relation: Relation, order_by: &[ast::OrderBy]) -> Result<Relation> {
         if order_by.is_empty() {
             return Ok(relation);
@@ -286,7 +286,7 @@ impl Analyzer<'_> {
     }
 }
 
-/// Tells a scan how many rows are asked of it, where nothing in between drops or reorders rows.
+/// Pushes a limit into a scan, if no operator in between drops or reorders rows.
 pub(super) fn push_limit(plan: &mut Plan, limit: &Expr) {
     match plan {
         Plan::Project { input, .. } => push_limit(input, limit),
@@ -298,7 +298,7 @@ pub(super) fn push_limit(plan: &mut Plan, limit: &Expr) {
     }
 }
 
-/// The output column that an ORDER BY or GROUP BY item names by number or by name.
+/// Returns the output column that an ORDER BY or GROUP BY item names by number or name.
 pub(super) fn output_position(e: &ast::Expr, columns: &[Column]) -> Result<Option<usize>> {
     match e {
         ast::Expr::Literal(ast::Literal::Number(digits), pos) => {
@@ -321,7 +321,8 @@ pub(super) fn output_position(e: &ast::Expr, columns: &[Column]) -> Result<Optio
     }
 }
 
-/// A sort key with CockroachDB's default place of NULL: first ascending, last descending.
+/// Builds a sort key. As in CockroachDB, NULL defaults to first when ascending and last when
+/// descending.
 pub(super) fn sort_key(key: &ast::OrderBy, expr: Expr) -> SortKey {
     SortKey {
         expr,

@@ -1,7 +1,8 @@
-//! The first stage of expressions: typed, and not yet placed in a plan.
+//! Expressions that are typed but not yet planned.
 //!
-//! Aggregates, subqueries and set-returning functions need operators of their own. Planning
-//! replaces each by the column that its operator yields, and [`lower`] then makes the second stage.
+//! Aggregates, subqueries and set-returning functions need their own plan operators. Planning
+//! replaces each with its operator's output column, and [`lower`] then yields an executable
+//! [`Expr`].
 //!
 //! ```text
 //! ast::Expr ─ expr ─▶ Raw ─ aggregate_stage, attach, expand_sets ─▶ Raw ─ lower ─▶ Expr
@@ -18,7 +19,7 @@ use crate::plan::{BlockingFn, Plan, SubqueryKind};
 
 pub(crate) type Raw = Expr<Unplanned>;
 
-/// A part of an expression that planning has yet to replace.
+/// A subexpression that planning has yet to replace.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Unplanned {
     Set(SrfKind),
@@ -28,14 +29,14 @@ pub(crate) enum Unplanned {
     Subquery(Box<Subquery>),
 }
 
-/// An aggregate. Its operands are the arguments, the keys of ORDER BY, and last the FILTER.
+/// An aggregate call. Its operands are the arguments, then the ORDER BY keys, then the FILTER.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Aggregate {
     pub(super) kind: AggKind,
     pub(super) arg_type: SqlType,
     pub(super) result: SqlType,
     pub(super) distinct: bool,
-    /// For each key of ORDER BY: whether it descends, and whether NULL comes first.
+    /// `(descending, nulls_first)` for each ORDER BY key.
     pub(super) order: Vec<(bool, bool)>,
     pub(super) filtered: bool,
 }
@@ -55,14 +56,14 @@ impl Aggregate {
     }
 }
 
-/// A subquery. Its operands are what ANY or ALL compares with its rows.
+/// A subquery. Its operands are the left side of an ANY or ALL comparison.
 #[derive(Clone, Debug)]
 pub(crate) struct Subquery {
     pub(super) kind: SubqueryKind,
     pub(super) plan: Arc<Plan>,
-    /// Whether it reads rows of an enclosing query.
+    /// Whether the subquery reads an outer query.
     pub(super) correlated: bool,
-    /// Columns of the directly enclosing query that it reads.
+    /// The columns that the subquery reads from the nearest outer query.
     pub(super) outer_columns: Vec<usize>,
 }
 
@@ -102,7 +103,7 @@ impl Raw {
         self.has(|it| matches!(it, Unplanned::Set(_)))
     }
 
-    /// Whether a part has to run for each row, in an Apply.
+    /// Whether a subexpression must run once per row, in an Apply operator.
     pub(super) fn needs_apply(&self) -> bool {
         self.has(|it| match it {
             Unplanned::Subquery(sub) => sub.correlated,
@@ -111,7 +112,7 @@ impl Raw {
     }
 }
 
-/// The second stage of an expression. Fails for a part that its clause has not planned.
+/// Converts a planned expression to its executable form. Fails if an unplanned part remains.
 pub(super) fn lower(raw: Raw) -> Result<Expr> {
     let one = |raw: Box<Raw>| crdb_value::stack::maybe_grow(|| lower(*raw).map(Box::new));
     Ok(match raw {
@@ -152,7 +153,7 @@ pub(super) fn lower(raw: Raw) -> Result<Expr> {
         }
         Raw::Array { elem, items } => Expr::Array { elem, items: lower_all(items)? },
         Raw::Subscript(array, index) => Expr::Subscript(one(array)?, one(index)?),
-        // Refused here, a statement fails whether or not a row would have reached the part.
+        // Failing here makes the error independent of whether a row reaches the expression.
         Raw::Unplanned(part, _) => return Err(misplaced(&part)),
     })
 }

@@ -1,4 +1,4 @@
-//! SELECT: FROM, WHERE, GROUP BY, HAVING, the select list, DISTINCT and ORDER BY.
+//! Analysis of SELECT: FROM, WHERE, GROUP BY, HAVING, the select list, DISTINCT and ORDER BY.
 
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
@@ -17,7 +17,7 @@ struct Item {
     column: Column,
 }
 
-/// The rows an expression list is computed from, as it is built up.
+/// A partly built plan, and the number of columns in its rows.
 pub(super) struct Stage {
     pub(super) plan: Plan,
     pub(super) width: usize,
@@ -52,7 +52,7 @@ impl Analyzer<'_> {
             _ => None,
         };
         check_distinct_on(on.as_deref().unwrap_or_default(), &sort, order_by)?;
-        // Every clause has named its columns by now.
+        // All clauses are analyzed, so the set of used columns is complete.
         let used: Vec<bool> = scope.columns.iter().map(|c| c.used).collect();
         mark_used(&mut stage.plan, &used);
         let mut exprs: Vec<&mut Raw> = items.iter_mut().map(|i| &mut i.typed.expr).collect();
@@ -73,7 +73,7 @@ impl Analyzer<'_> {
         self.project(stage, items, sort, on, matches!(select.distinct, ast::Distinct::Distinct))
     }
 
-    /// Keeps the rows that satisfy a condition.
+    /// Adds a filter to a plan whose rows have `width` columns.
     pub(super) fn filter_plan(&mut self, plan: Plan, width: usize, condition: Raw) -> Result<Plan> {
         Ok(self.filter(Stage { plan, width }, condition)?.plan)
     }
@@ -113,7 +113,7 @@ impl Analyzer<'_> {
                 ast::SelectItem::QualifiedWildcard(name) => {
                     let before = items.len();
                     let table = &name.last().value;
-                    // Columns that USING hid are shown under their table's name.
+                    // `t.*` includes the columns that USING hid.
                     expand(scope, &mut items, |c| {
                         c.table.as_ref() == Some(table) && (!c.hidden || c.merged)
                     });
@@ -136,7 +136,7 @@ impl Analyzer<'_> {
         Ok(items)
     }
 
-    /// RETURNING: expressions over the columns of a scope.
+    /// Analyzes a RETURNING list against `scope`.
     pub(super) fn returning(
         &mut self,
         scope: &mut Scope,
@@ -169,7 +169,7 @@ impl Analyzer<'_> {
     ) -> Result<Vec<Raw>> {
         let mut groups = Vec::new();
         for e in list {
-            // A column of the tables wins over an output name, a number means an output column.
+            // A table column takes precedence over an output name. A number means an output column.
             let by_number = matches!(e, ast::Expr::Literal(ast::Literal::Number(_), _));
             let columns: Vec<Column> = items.iter().map(|i| i.column.clone()).collect();
             let typed = if by_number {
@@ -266,7 +266,7 @@ impl Analyzer<'_> {
         Ok(on)
     }
 
-    /// The select list, DISTINCT and ORDER BY over the rows of a stage.
+    /// Plans the select list, DISTINCT and ORDER BY on top of `stage`.
     fn project(
         &mut self,
         stage: Stage,
@@ -292,7 +292,7 @@ impl Analyzer<'_> {
         let mut plan = expand_sets(stage.plan, stage.width, &mut exprs)?;
         let exprs = lower_all(exprs)?;
         let total = exprs.len();
-        // An order that the rows have already needs no sort.
+        // Skip the sort if the rows already have the required order.
         let turned = order_by_scan(&mut plan, &exprs, &keys);
         plan = Plan::Project { input: Box::new(plan), exprs };
         if distinct {
@@ -313,8 +313,8 @@ impl Analyzer<'_> {
     }
 }
 
-/// Lets the functions that yield rows do so, behind rows of `width` columns; columns take their
-/// place in the expressions. Those among the arguments of others come first.
+/// Plans the set-returning functions of `exprs` as ProjectSet operators over rows of `width`
+/// columns, and replaces each call with its column. Nested calls are planned first.
 pub(super) fn expand_sets(mut plan: Plan, mut width: usize, exprs: &mut [Raw]) -> Result<Plan> {
     loop {
         let mut calls = Vec::new();
@@ -343,7 +343,7 @@ pub(super) fn expand_sets(mut plan: Plan, mut width: usize, exprs: &mut [Raw]) -
     }
 }
 
-/// Fails when rows that are equal in what DISTINCT ON names are not sorted next to each other.
+/// Fails unless the DISTINCT ON expressions match the leading ORDER BY keys.
 fn check_distinct_on(on: &[Raw], sort: &[Raw], order_by: &[ast::OrderBy]) -> Result<()> {
     let mut left: Vec<&Raw> = on.iter().collect();
     for (key, written) in sort.iter().zip(order_by) {
@@ -362,7 +362,7 @@ fn check_distinct_on(on: &[Raw], sort: &[Raw], order_by: &[ast::OrderBy]) -> Res
     Ok(())
 }
 
-/// Fails when a name of ORDER BY means several columns of the result that differ.
+/// Fails if an ORDER BY name matches several different output columns.
 fn check_one_meaning(e: &ast::Expr, items: &[Item], chosen: &Item) -> Result<()> {
     let ast::Expr::Column(reference) = e else { return Ok(()) };
     let name = &reference.column().value;
@@ -374,7 +374,7 @@ fn check_one_meaning(e: &ast::Expr, items: &[Item], chosen: &Item) -> Result<()>
     Err(SqlError::new(SqlState::AMBIGUOUS_COLUMN, message).with_position(reference.pos().0))
 }
 
-/// Cuts what Apply appended off again.
+/// Projects away the columns that an Apply appended.
 fn cut(plan: Plan, width: usize, grown: usize) -> Plan {
     if grown == 0 {
         return plan;
@@ -382,18 +382,18 @@ fn cut(plan: Plan, width: usize, grown: usize) -> Plan {
     Plan::Project { input: Box::new(plan), exprs: (0..width).map(Expr::Column).collect() }
 }
 
-/// Hands the columns that are used down to the FROM clause.
+/// Pushes the set of used columns down to the FROM clause.
 fn mark_used(plan: &mut Plan, used: &[bool]) {
     match plan {
-        // The projections on this path only cut off what Apply appended, or are a join's own,
-        // whose inputs were told when it was built.
+        // A projection on this path either drops Apply's columns, or belongs to a join whose inputs
+        // were marked when it was built.
         Plan::Project { input, .. } | Plan::Filter { input, .. } => mark_used(input, used),
         other => use_columns(other, used),
     }
 }
 
-/// Whether the rows come in the wanted order by themselves: the keys are the columns of the primary
-/// key behind those fixed to one value. Turns the scan around where that helps.
+/// Returns whether a scan can provide the order of `keys`, and reverses the scan if needed. The
+/// keys must be the primary key columns that follow those with a fixed value.
 fn order_by_scan(plan: &mut Plan, exprs: &[Expr], keys: &[SortKey]) -> bool {
     if keys.is_empty() {
         return false;
@@ -414,7 +414,7 @@ fn order_by_scan(plan: &mut Plan, exprs: &[Expr], keys: &[SortKey]) -> bool {
         if is_fixed(column) {
             continue;
         }
-        // Behind the whole key there are no two rows left to order.
+        // The full primary key is unique, so later sort keys have no effect.
         let Some(part) = parts.next() else { break };
         if part.column != column || nulls_first == descending {
             return false;
@@ -452,10 +452,10 @@ fn expand(scope: &mut Scope, items: &mut Vec<Item>, wanted: impl Fn(&super::Scop
     }
 }
 
-/// The name of an output column without an alias, as PostgreSQL chooses it.
+/// Returns PostgreSQL's default name for an output column without an alias.
 fn output_name(e: &ast::Expr) -> String {
     match e {
-        // A cast has a say in the names of literals, of other casts and of CASE.
+        // A cast of a literal, a cast or a CASE is named after its type.
         ast::Expr::Cast { expr, ty, .. } if !names_itself(expr) => ty.name.last().value.clone(),
         ast::Expr::Column(reference) => reference.column().value.clone(),
         ast::Expr::Function(call) => {
@@ -486,7 +486,7 @@ fn output_name(e: &ast::Expr) -> String {
     }
 }
 
-/// Whether the name of an expression stays when it is cast.
+/// Whether an expression keeps its column name when it is cast.
 fn names_itself(e: &ast::Expr) -> bool {
     match e {
         ast::Expr::Cast { expr, .. } => names_itself(expr),

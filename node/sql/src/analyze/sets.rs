@@ -1,5 +1,7 @@
-//! Calls of functions that yield rows. One with several columns yields a record whose fields are
-//! calls that run side by side.
+//! Analysis of set-returning functions.
+//!
+//! A function with several output columns becomes a record, whose fields are single-column calls
+//! that run in lockstep.
 
 use crdb_sqlfront::RESERVED;
 use crdb_value::cast::CastContext;
@@ -13,7 +15,7 @@ use super::types::common_type;
 use crate::expr::SrfKind;
 
 impl Analyzer<'_> {
-    /// Builds the call of a function that is no aggregate, whether it yields a value or rows.
+    /// Resolves a call of a scalar or set-returning function.
     pub(super) fn call_any(&mut self, name: &str, args: Vec<Typed>) -> Result<Typed> {
         if let Some(columns) = columns(name, &args) {
             let mut fields = Vec::new();
@@ -35,14 +37,14 @@ impl Analyzer<'_> {
         }
     }
 
-    /// Types and converts the arguments of a function that yields rows.
+    /// Resolves the overload of a set-returning function, and coerces its arguments.
     fn call_set(&mut self, name: &str, kind: SrfKind, args: Vec<Typed>) -> Result<Typed> {
         let types: Vec<SqlType> = args.iter().map(|arg| arg.ty().vector_as_array()).collect();
         let no = || undefined(name, &types);
         let (kind, takes, result): (SrfKind, Vec<SqlType>, SqlType) = match kind {
             SrfKind::Series => {
-                // The step of a series of numbers may make it one of fractions; an interval is none
-                // of them.
+                // A numeric step affects the element type of the series, but an interval step does
+                // not.
                 let numbers = types.iter().filter(|ty| ty.category() != Category::Timespan);
                 let numbers: Vec<SqlType> = numbers.copied().collect();
                 numbers.get(1).ok_or_else(no)?;
@@ -105,7 +107,7 @@ impl Analyzer<'_> {
     }
 }
 
-/// Which functions yield rows.
+/// Looks up a set-returning function by name.
 fn srf_kind(name: &str) -> Option<SrfKind> {
     Some(match name {
         "generate_series" => SrfKind::Series,
@@ -120,7 +122,7 @@ fn srf_kind(name: &str) -> Option<SrfKind> {
     })
 }
 
-/// The columns of a function that has several, each with the call that yields it.
+/// Splits a multi-column function into one call per column. Returns `None` for other functions.
 fn columns(name: &str, args: &[Typed]) -> Option<Vec<(&'static str, SrfKind, Vec<Typed>)>> {
     let pairs =
         |values| vec![("key", SrfKind::JsonKeys, args.to_vec()), ("value", values, args.to_vec())];
@@ -134,7 +136,7 @@ fn columns(name: &str, args: &[Typed]) -> Option<Vec<(&'static str, SrfKind, Vec
             ("x", SrfKind::Unnest, vec![array.clone()]),
             ("n", SrfKind::Subscripts, vec![array.clone(), integer(1)]),
         ],
-        // All other words can be names, which is what callers want to know.
+        // Only reserved words are listed, because callers use this to decide what to quote.
         ("pg_get_keywords", []) => {
             let column = |name, same: Option<&str>| {
                 let items = RESERVED.iter().map(|word| Datum::text(same.unwrap_or(word))).collect();

@@ -1,5 +1,7 @@
-//! Subqueries in expressions, and how they leave them: those that read nothing from outside run
-//! once before the statement's rows (slots), the others run for each row (Apply).
+//! Analysis and planning of subqueries in expressions.
+//!
+//! An uncorrelated subquery runs once, before the main query, and its result is kept in a *slot*. A
+//! correlated subquery runs for each row, in an Apply operator.
 
 use std::sync::Arc;
 
@@ -13,7 +15,7 @@ use crate::expr::{CmpOp, Expr, FuncRef};
 use crate::func::op;
 use crate::plan::{ApplyItem, ApplyKind, Plan, SlotKind, SlotPlan, SubqueryKind, volatile};
 
-/// A subquery with what it reads of the queries around it.
+/// An analyzed subquery, with its references to outer queries.
 struct Nested {
     relation: Relation,
     correlated: bool,
@@ -86,7 +88,8 @@ impl Analyzer<'_> {
             ast::Quantifier::Array(array) => {
                 let left = self.expr(scope, &q.left, place)?;
                 let array = self.expr(scope, array, place)?;
-                // Literals beside a `char(n)` are such: blanks at their end do not count.
+                // An array literal compared with a `char(n)` has that type, so trailing spaces are
+                // ignored.
                 let array = match (left.ty(), array.ty()) {
                     (SqlType::Bpchar, SqlType::Unknown) => {
                         let ty = SqlType::Array(&SqlType::Bpchar);
@@ -123,7 +126,7 @@ impl Analyzer<'_> {
         }
     }
 
-    /// `text LIKE ANY (patterns)` and its relatives.
+    /// Analyzes `text LIKE ANY (patterns)`, and the other pattern operators with ANY or ALL.
     fn match_patterns(
         &mut self,
         scope: &mut Scope,
@@ -189,8 +192,8 @@ impl Analyzer<'_> {
         Ok(wrap(nested, SubqueryKind::Quantified { op, all }, left_exprs))
     }
 
-    /// Takes subqueries out of expressions over rows of `width` columns of `plan`; returns the plan
-    /// that yields what they became behind the row, and by how much the row grew.
+    /// Plans the subqueries of `exprs`, which read the `width` columns of `plan`. Returns a plan
+    /// that appends the correlated results to each row, and the number of appended columns.
     pub(super) fn attach(
         &mut self,
         plan: Plan,
@@ -208,7 +211,7 @@ impl Analyzer<'_> {
         Ok((Plan::Apply { input: Box::new(plan), items }, grown))
     }
 
-    /// Plans an expression of a clause that has no operator to run a subquery for each row.
+    /// Plans an expression of a clause that cannot run correlated subqueries.
     pub(super) fn standalone(&mut self, mut e: Raw, clause: &str) -> Result<Expr> {
         if e.has(|it| matches!(it, Unplanned::Call(_))) {
             return lower(e);
@@ -224,7 +227,8 @@ impl Analyzer<'_> {
         list.into_iter().map(|e| self.standalone(e, clause)).collect()
     }
 
-    /// Takes the subqueries out of an expression that is evaluated only `when` a condition is true.
+    /// Replaces the subqueries of an expression with slots or Apply items. The items run only if
+    /// `when` is true, which preserves the short-circuiting of CASE and COALESCE.
     pub(super) fn detach(
         &mut self,
         e: &mut Raw,
@@ -302,8 +306,8 @@ impl Analyzer<'_> {
     }
 }
 
-/// Adds to what must be true that a condition is, or is not. What may turn out otherwise the next
-/// time it is evaluated says nothing.
+/// Adds `condition IS [NOT] TRUE` to a guard. A volatile condition is left out, because evaluating
+/// it again may give another result.
 fn also(so_far: Option<Raw>, condition: &Raw, is_true: bool) -> Option<Raw> {
     if volatile(condition) {
         return so_far;

@@ -1,4 +1,4 @@
-//! CREATE TABLE: from columns and constraints to a descriptor.
+//! Analysis of CREATE TABLE and ADD PRIMARY KEY, which yields a table descriptor.
 
 use crdb_sqlfront::ast;
 use crdb_value::cast::CastContext;
@@ -16,7 +16,7 @@ use crate::encoding::is_key_type;
 const ROW_ID: &str = "rowid";
 const HIDDEN_DEFAULT: &str = "unique_rowid()";
 
-/// Whether values are shown as names, which a stored row would not follow.
+/// Whether a type is a `reg` type such as `regclass`. A stored value would not track its object.
 fn names_object(ty: SqlType) -> bool {
     ty.is_oid() && ty != SqlType::Oid
 }
@@ -42,7 +42,7 @@ fn refuse(constraint: &ast::TableConstraint) -> SqlError {
         .with_hint("Only the primary key is available for now; create the table without it.")
 }
 
-/// The descriptor a CREATE TABLE asks for, without ids.
+/// Builds the descriptor for a CREATE TABLE, without its ids.
 pub(crate) fn new_table(
     info: &SessionInfo,
     snapshot: &CatalogData,
@@ -117,7 +117,7 @@ fn new_column(
     }
     let serial = def.ty.name.last().value.contains("serial");
     let id = u32::try_from(position + 1).unwrap_or(u32::MAX);
-    // SERIAL numbers need all of an INT8, whichever SERIAL was written.
+    // Generated values need all 64 bits, so every SERIAL type is an INT8.
     let spec = if serial { TypeSpec::plain(SqlType::Int8) } else { spec };
     let default = match (&def.default, serial) {
         (Some(_), true) => {
@@ -152,7 +152,7 @@ fn new_column(
     })
 }
 
-/// Refuses a default that cannot be computed or does not fit its column.
+/// Rejects a DEFAULT expression that reads columns, has a subquery or has the wrong type.
 fn check_default(
     info: &SessionInfo,
     snapshot: &CatalogData,
@@ -210,7 +210,7 @@ pub(super) fn key_column(
     Ok(KeyColumn { column, descending })
 }
 
-/// The columns that a PRIMARY KEY names.
+/// Resolves the columns of a PRIMARY KEY clause.
 fn key_columns(
     columns: &[ColumnDesc],
     parts: &[ast::IndexColumn],
@@ -237,7 +237,7 @@ fn key_columns(
     Ok(key)
 }
 
-/// Makes columns those of a primary key: none is NULL.
+/// Checks that the key columns have indexable types, and makes them NOT NULL.
 pub(super) fn make_key(columns: &mut [ColumnDesc], key: &[KeyColumn]) -> Result<()> {
     for part in key {
         let Some(column) = columns.get_mut(part.column) else { continue };
@@ -252,8 +252,8 @@ pub(super) fn make_key(columns: &mut [ColumnDesc], key: &[KeyColumn]) -> Result<
     Ok(())
 }
 
-/// A table as ALTER TABLE ... ADD PRIMARY KEY makes it: the hidden key goes, unless it is the new
-/// one.
+/// Returns the table after `ALTER TABLE ... ADD PRIMARY KEY`. The hidden `rowid` column is dropped
+/// unless the new key contains it.
 pub(crate) fn with_primary_key(table: &TableDesc, add: &ast::AddPrimaryKey) -> Result<TableDesc> {
     let hidden = |part: &KeyColumn| {
         let column = table.columns.get(part.column)?;
@@ -325,7 +325,7 @@ fn primary_key(
     Ok((key, name.unwrap_or(default_name)))
 }
 
-/// Adds the key of a table that has none.
+/// Adds the hidden `rowid` column to a table without a primary key.
 fn hidden_row_id(columns: &mut Vec<ColumnDesc>) -> KeyColumn {
     let mut name = ROW_ID.to_owned();
     let mut number = 1;

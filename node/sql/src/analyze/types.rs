@@ -1,4 +1,4 @@
-//! Types of names, common types and conversions.
+//! Type resolution: type names, common types and coercion.
 
 use crdb_sqlfront::ast;
 use crdb_value::cast::{CastContext, cast_context};
@@ -6,7 +6,7 @@ use crdb_value::{Category, Datum, FormatSettings, Result, SqlError, SqlState, Sq
 
 use super::raw::{Raw, Typed};
 
-/// The type a name in the statement means.
+/// Resolves a type name with its modifiers.
 pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
     let last = name.name.last();
     let unknown = || {
@@ -16,7 +16,7 @@ pub(crate) fn type_spec(name: &ast::TypeName) -> Result<TypeSpec> {
         )
         .with_position(name.pos.0)
     };
-    // In quotes it is the one-byte type of `pg_catalog`, without them `char(1)`.
+    // Quoted, this is the one-byte type of `pg_catalog`. Unquoted, it is `char(1)`.
     let ty = if last.quoted && last.value == "char" {
         SqlType::QChar
     } else {
@@ -87,7 +87,7 @@ fn session_dependent(ty: SqlType, text: &str) -> bool {
     }
 }
 
-/// Whether values of the two types are the same in memory.
+/// Whether the cast is a no-op, because both types have the same representation.
 fn same_in_memory(from: SqlType, to: SqlType) -> bool {
     let plain = |ty: SqlType| matches!(ty, SqlType::Text | SqlType::Varchar | SqlType::Name);
     match (from, to) {
@@ -100,7 +100,7 @@ fn same_in_memory(from: SqlType, to: SqlType) -> bool {
     }
 }
 
-/// Converts an expression to a type, as far as the context allows it.
+/// Coerces an expression to a type, using only the casts that `context` allows.
 pub(crate) fn coerce(
     params: &mut [Option<SqlType>],
     format: &FormatSettings,
@@ -125,7 +125,7 @@ pub(crate) fn coerce(
                 match *slot {
                     None => *slot = Some(to.ty),
                     Some(known) if known == to.ty => {}
-                    // Another use of the same parameter told its type first.
+                    // Another use of this parameter has already fixed its type.
                     Some(known) => {
                         let again = Typed::new(typed.expr.clone(), known);
                         return coerce(params, format, again, to, context);
@@ -157,7 +157,7 @@ pub(crate) fn coerce(
         }
     }
     if let Raw::Const(value) = &typed.expr {
-        // Numbers of another width: known now, and an index can use them.
+        // Cast numeric constants during analysis, so that they can constrain a key.
         if from.is_number() && to.ty.is_number() {
             let value = crdb_value::cast::cast(value, from, to.ty, format)?;
             return Ok(with_typmod(Raw::Const(value)));
@@ -166,7 +166,7 @@ pub(crate) fn coerce(
     Ok(cast_expr(typed.expr, from, to, explicit))
 }
 
-/// The type that all of several expressions can have, as UNION, CASE, COALESCE and IN want it.
+/// Returns the common type of several expressions, as for UNION, CASE, COALESCE and IN.
 pub(super) fn common_type(what: &str, types: &[SqlType]) -> Result<SqlType> {
     let mut best = SqlType::Unknown;
     for ty in types.iter().copied().filter(|ty| *ty != SqlType::Unknown) {
@@ -197,7 +197,7 @@ pub(super) fn common_type(what: &str, types: &[SqlType]) -> Result<SqlType> {
     Ok(if best == SqlType::Unknown { SqlType::Text } else { best })
 }
 
-/// Assignment of a column's type to an expression.
+/// Wraps an expression in a cast, unless that would be a no-op.
 fn cast_expr(expr: Raw, from: SqlType, to: TypeSpec, explicit: bool) -> Raw {
     if from == to.ty && to.typmod < 0 {
         return expr;

@@ -1,6 +1,7 @@
-//! Types the parameters of statements that have no plan, such as SPLIT AT or CONFIGURE ZONE.
+//! Parameter type inference for utility statements, such as SPLIT AT and CONFIGURE ZONE.
 //!
-//! The session evaluates their expressions when they run, and reports any other mistake then.
+//! These statements have no plan. The session evaluates their expressions at execution, and reports
+//! all other errors then.
 
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{CancelIds, QueryBody, RangeIds, SetValue, Statement, ZoneAction};
@@ -10,7 +11,7 @@ use crdb_zoneconfig::{Field, FieldKind};
 
 use super::{Analyzer, Place, Scope, user_table};
 
-/// The SQL type of a field of a zone configuration.
+/// Returns the SQL type of a zone configuration field.
 pub(crate) fn zone_field_type(field: Field) -> SqlType {
     match field.kind() {
         FieldKind::Int => SqlType::Int8,
@@ -85,7 +86,7 @@ impl Analyzer<'_> {
         }
     }
 
-    /// The types of the primary key's columns.
+    /// Returns the types of the primary key columns.
     fn key_types(&self, of: &ast::TableOrIndex) -> Result<Vec<SqlType>> {
         let table = user_table(self.info, self.snapshot, &of.table)?;
         let columns = table.primary.key.iter().filter_map(|part| table.columns.get(part.column));
@@ -93,12 +94,12 @@ impl Analyzer<'_> {
     }
 
     fn key_params(&mut self, of: &ast::TableOrIndex, values: &[ast::Expr]) -> Result<()> {
-        // Surplus values count as text, so that the error is about their number.
+        // Treat surplus values as text, so that the later error is about their count.
         let types = self.key_types(of)?.into_iter().chain(std::iter::repeat(SqlType::Text));
         values.iter().zip(types).try_for_each(|(value, ty)| self.value_params([value], ty))
     }
 
-    /// Analyzes values that are assigned to a type.
+    /// Analyzes `values` as if they were assigned to `ty`.
     fn value_params<'e>(
         &mut self,
         values: impl IntoIterator<Item = &'e ast::Expr>,
@@ -118,7 +119,7 @@ impl Analyzer<'_> {
         self.top_query(query).map(drop)
     }
 
-    /// Gives a parameter that is a whole column the type of that column instead of text.
+    /// Infers the type of a parameter that is a whole column from `types`, instead of using text.
     fn column_params(&mut self, body: &QueryBody, types: &[SqlType]) {
         match body {
             QueryBody::Values(values) => {

@@ -1,4 +1,4 @@
-//! Window functions: those that rank rows. Frames, and so aggregates over windows, are refused.
+//! Analysis of the ranking window functions. Frames and window aggregates are not supported.
 
 use crdb_sqlfront::ast;
 use crdb_value::{Result, SqlError, SqlState, SqlType};
@@ -9,12 +9,12 @@ use super::{Analyzer, Place, Scope};
 use crate::expr::SortKey;
 use crate::plan::{Plan, Ranking, Window};
 
-/// A call whose operands are the keys of its window.
+/// A call of a ranking function. Its operands are the PARTITION BY and ORDER BY keys.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Ranked {
     function: Ranking,
     partitioning: usize,
-    /// For each key: whether it descends, and whether NULL comes first.
+    /// `(descending, nulls_first)` for each key.
     order: Vec<(bool, bool)>,
 }
 
@@ -61,7 +61,7 @@ impl Analyzer<'_> {
     }
 }
 
-/// Appends a column to the rows for each window function of `exprs`, which then read that.
+/// Plans each window function of `exprs` as an appended column, and replaces the call with it.
 pub(super) fn plan_windows(mut stage: Stage, exprs: &mut [Raw]) -> Result<Stage> {
     let mut calls = Vec::new();
     for e in exprs {

@@ -1,4 +1,4 @@
-//! WITH: named queries, recursive or not. Each use of a name gets a copy of its plan.
+//! Analysis of WITH queries (CTEs), including recursive ones. Each reference copies the plan.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,24 +10,24 @@ use super::query::settle_unknown;
 use super::{Analyzer, Place, Relation};
 use crate::plan::{Column, Plan, Recursive};
 
-/// What the name of a WITH query means.
+/// The binding of a CTE's name.
 pub(super) enum Cte {
     Query {
         relation: Relation,
-        /// How many queries were around it, if it reads any of their rows.
+        /// The number of outer queries at the CTE's definition, if it is correlated.
         reads_at: Option<usize>,
     },
-    /// Within its own definition.
+    /// A recursive CTE, seen from inside its own definition.
     Itself {
-        /// There for one use, in the recursive term.
+        /// The work table, which the recursive term may reference once.
         work_table: Option<Relation>,
-        /// How many queries are around it.
+        /// The number of outer queries at the CTE's definition.
         depth: usize,
     },
 }
 
 impl Analyzer<'_> {
-    /// Makes the named queries of a WITH known. True when a frame was pushed.
+    /// Brings the CTEs of a WITH clause into scope. Returns true if the caller must pop `ctes`.
     pub(super) fn with(&mut self, with: Option<&ast::With>) -> Result<bool> {
         let Some(with) = with else { return Ok(false) };
 
@@ -60,8 +60,8 @@ impl Analyzer<'_> {
         Ok(true)
     }
 
-    /// One query of a WITH clause. It runs once, also if it is read several times, where that makes
-    /// a difference: if chance has a say in it, or if it locks rows.
+    /// Analyzes one CTE. If it is volatile or locks rows, it is materialized, so that it runs only
+    /// once however often it is referenced.
     fn with_query(
         &mut self,
         query: &ast::Query,
@@ -83,7 +83,7 @@ impl Analyzer<'_> {
         let mut relation = relation?;
         settle_unknown(&mut self.params, &mut relation)?;
         rename(&mut relation, alias)?;
-        // Inside a recursion it may read the work table, which each round replaces.
+        // Inside a recursive CTE it may read the work table, which changes in every iteration.
         let recurs =
             self.ctes.iter().flat_map(HashMap::values).any(|it| matches!(it, Cte::Itself { .. }));
         if once && !reads && !recurs {
@@ -93,7 +93,7 @@ impl Analyzer<'_> {
         Ok(Cte::Query { relation, reads_at: reads.then_some(self.frames.len()) })
     }
 
-    /// A query of WITH RECURSIVE, which may or may not name itself.
+    /// Analyzes a CTE of WITH RECURSIVE, which need not reference itself.
     fn recursive_query(&mut self, query: &ast::Query, alias: &ast::TableAlias) -> Result<Relation> {
         let (name, depth) = (&alias.name.value, self.frames.len());
         let itself =
@@ -116,7 +116,7 @@ impl Analyzer<'_> {
         let mut first = first?;
         settle_unknown(&mut self.params, &mut first)?;
         rename(&mut first, alias)?;
-        // Later rounds keep the types of the first, but not its lengths and precisions.
+        // Later iterations keep the types of the first, but not its lengths and precisions.
         let columns: Vec<Column> =
             first.columns.iter().map(|it| Column::new(&it.name, it.ty)).collect();
         self.shared += 1;
@@ -140,14 +140,14 @@ impl Analyzer<'_> {
         Ok(Relation { plan: Plan::Recursive(Box::new(recursive)), columns })
     }
 
-    /// The WITH query of a name.
+    /// Resolves a name to a CTE, if one is in scope.
     pub(super) fn cte(&mut self, name: &ast::Ident) -> Result<Option<Relation>> {
         match self.ctes.iter_mut().rev().find_map(|frame| frame.get_mut(&name.value)) {
             None => Ok(None),
             Some(Cte::Query { relation, reads_at }) => {
                 let mut relation = relation.clone();
-                // It counts enclosing rows from where it was defined, past the subqueries entered
-                // since.
+                // The CTE's outer references are relative to its definition, so skip the subqueries
+                // entered since.
                 if let Some(at) = *reads_at {
                     self.frames
                         .iter_mut()

@@ -1,4 +1,4 @@
-//! INSERT, UPSERT, UPDATE and DELETE.
+//! Analysis of INSERT, UPSERT, UPDATE and DELETE.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::plan::{
 };
 
 type Output = (StatementPlan, Option<Vec<Column>>);
-/// Expressions and columns of RETURNING, if there is one.
+/// The expressions and output columns of an optional RETURNING clause.
 type Returning = (Option<Vec<Expr>>, Option<Vec<Column>>);
 
 fn undefined_column(table: &TableDesc, name: &ast::Ident) -> SqlError {
@@ -28,7 +28,7 @@ fn undefined_column(table: &TableDesc, name: &ast::Ident) -> SqlError {
     .with_position(name.pos.0)
 }
 
-/// The column a statement names as a target.
+/// Resolves a target column to its index.
 fn target(table: &TableDesc, name: &ast::Ident) -> Result<usize> {
     table.column_index(&name.value).ok_or_else(|| undefined_column(table, name))
 }
@@ -46,7 +46,7 @@ fn wrong_type(column: &ColumnDesc, found: SqlType) -> SqlError {
 }
 
 impl Analyzer<'_> {
-    /// Converts a value to a column's type, as storing it does.
+    /// Applies an assignment cast to a column's type.
     fn assign(&mut self, typed: Typed, column: &ColumnDesc) -> Result<Raw> {
         let found = typed.ty();
         self.coerce(typed, column.spec, CastContext::Assignment).map_err(|e| {
@@ -54,7 +54,7 @@ impl Analyzer<'_> {
         })
     }
 
-    /// The default of a column; NULL without one.
+    /// Analyzes a column's DEFAULT expression, if it has one.
     fn default_expr(&mut self, column: &ColumnDesc) -> Result<Option<Raw>> {
         let Some(text) = &column.default else { return Ok(None) };
         let parsed = crdb_sqlfront::parse_expression(text).map_err(|error| {
@@ -130,7 +130,7 @@ impl Analyzer<'_> {
         Ok((StatementPlan::Insert(Box::new(plan)), columns))
     }
 
-    /// The rows to insert, each value converted to its column's type.
+    /// Plans the rows to insert, with each value cast to its column's type.
     fn insert_source(
         &mut self,
         table: &Arc<TableDesc>,
@@ -219,7 +219,8 @@ impl Analyzer<'_> {
                 for name in names {
                     columns.push(target(table, name)?);
                 }
-                // The primary key is the only unique constraint, in whatever order it is named.
+                // The primary key is the only unique constraint. Its columns may be named in any
+                // order.
                 let mut key: Vec<usize> = table.declared_key().iter().map(|k| k.column).collect();
                 key.sort_unstable();
                 columns.sort_unstable();
@@ -288,7 +289,7 @@ impl Analyzer<'_> {
                 .with_position(name.pos.0));
             }
             let column = table.columns.get(at).ok_or_else(|| undefined_column(table, name))?;
-            // DEFAULT is no expression: what it means depends on the column.
+            // DEFAULT cannot be analyzed as an expression, because it depends on the column.
             let expr = if matches!(value, ast::Expr::Default(_)) {
                 this.default_expr(column)?.unwrap_or(Raw::Const(Datum::Null))
             } else {
@@ -326,7 +327,8 @@ impl Analyzer<'_> {
         Ok(sets)
     }
 
-    /// The rows of a table that a statement changes: the whole row first, then those of `extra`.
+    /// Plans a locking scan of the target table, joined with the `extra` tables of FROM or USING.
+    /// The target's columns come first.
     fn changed_rows(
         &mut self,
         target: &ast::TableRef,
@@ -450,7 +452,7 @@ fn check_width(found: usize, targets: &mut Vec<usize>, named: bool) -> Result<()
         if named {
             return Err(SqlError::syntax("INSERT has more target columns than expressions"));
         }
-        // Without names the last columns get their defaults.
+        // Without a column list, the remaining columns get their defaults.
         targets.truncate(found);
     }
     Ok(())
@@ -465,7 +467,7 @@ fn rename_scope(scope: &mut Scope, alias: Option<&ast::Ident>) {
     }
 }
 
-/// Statements that write read their rows whole.
+/// Marks all columns as used, because statements that write need whole rows.
 fn use_all(plan: &mut Plan, scope: &Scope) {
     match plan {
         Plan::Limit { input, .. }

@@ -1,6 +1,6 @@
-//! What functions and operators may know of their session and their node.
+//! The session and node state that functions and operators can read.
 //!
-//! Evaluation is synchronous: nothing here leads to ranges, peers or other sessions.
+//! Evaluation is synchronous, so nothing here gives access to ranges, peers or other sessions.
 
 use std::sync::{Arc, OnceLock};
 
@@ -15,7 +15,7 @@ use super::Vars;
 use crate::catalog::CatalogData;
 use crate::limits::Limits;
 
-/// The environment of the expressions of one session.
+/// The evaluation environment of one session.
 #[derive(Clone)]
 pub(crate) struct Env {
     pub(crate) node: Arc<NodeEnv>,
@@ -24,16 +24,14 @@ pub(crate) struct Env {
     pub(crate) session_id: u64,
     pub(crate) vars: Vars,
     pub(crate) format: FormatSettings,
-    /// The catalog of the running statement; none before the first.
+    /// The catalog snapshot of the running statement, or `None` before the first statement.
     pub(crate) catalog: Option<Arc<CatalogData>>,
-    /// When the statement began, in microseconds since 1970; `format` has when its transaction did.
+    /// The statement's start in microseconds since 1970. The transaction's start is in `format`.
     pub(crate) statement_micros: i64,
-    /// The transaction, for the variables that show it.
     pub(crate) txn: TxnVariables,
-    /// Drawn when the transaction first asks for it.
+    /// Generated on first use in each transaction.
     identity: Arc<OnceLock<TxnIdentity>>,
-    /// What the statement sets by `set_config`; the session takes it over once the statement is
-    /// done.
+    /// The pending `set_config` calls, which the session applies when the statement ends.
     pub(crate) changes: Arc<Mutex<Vec<VarChange>>>,
 }
 
@@ -41,24 +39,24 @@ pub(crate) struct Env {
 #[derive(Clone, Debug)]
 pub(crate) struct VarChange {
     pub(crate) name: String,
-    /// None to set it back.
+    /// The new value, or `None` to reset the variable.
     pub(crate) value: Option<String>,
-    /// For the transaction only.
+    /// Whether the change lasts only until the end of the transaction.
     pub(crate) local: bool,
 }
 
-/// What variables show of the transaction.
+/// The transaction state that session variables and functions expose.
 #[derive(Clone, Copy)]
 pub(crate) struct TxnVariables {
     pub(crate) isolation: &'static str,
     pub(crate) priority: &'static str,
     pub(crate) read_only: bool,
     pub(crate) status: &'static str,
-    /// The timestamp of its reads, for `cluster_logical_timestamp()`; none until they have one.
+    /// The read timestamp, once it is fixed, for `cluster_logical_timestamp()`.
     pub(crate) read_timestamp: Option<crdb_keys::Timestamp>,
 }
 
-/// What `txid_current()` and `cluster_logical_timestamp()` say, the same throughout a transaction.
+/// The results of `txid_current()` and `cluster_logical_timestamp()`, fixed for a transaction.
 #[derive(Clone, Copy)]
 pub(crate) struct TxnIdentity {
     pub(crate) id: i64,
@@ -66,7 +64,7 @@ pub(crate) struct TxnIdentity {
 }
 
 impl TxnVariables {
-    /// What variables show outside of transactions, before the session's defaults are known.
+    /// Returns the values outside a transaction, before the session's defaults are applied.
     pub(crate) fn none() -> Self {
         Self {
             isolation: "serializable",
@@ -79,7 +77,7 @@ impl TxnVariables {
 }
 
 impl Env {
-    /// The environment of a session that has run no statement yet.
+    /// Creates the environment of a new session.
     pub(crate) fn new(node: Arc<NodeEnv>, user: String, session_id: u64, vars: Vars) -> Self {
         Self {
             node,
@@ -96,7 +94,7 @@ impl Env {
         }
     }
 
-    /// The value of a variable.
+    /// Returns the value of a session variable.
     pub(crate) fn variable(&self, name: &str) -> Result<&str> {
         let on = |on| if on { "on" } else { "off" };
         Ok(match name {
@@ -116,21 +114,21 @@ impl Env {
         })
     }
 
-    /// Forgets the identity of the transaction before.
+    /// Clears the identity of the previous transaction.
     pub(crate) fn begin_transaction(&mut self) {
         if self.identity.get().is_some() {
             self.identity = Arc::default();
         }
     }
 
-    /// The schemas that unqualified names are looked up in.
+    /// Returns the schemas in which unqualified names are looked up.
     pub(crate) fn search_path(&self) -> impl Iterator<Item = &str> {
         let path = self.vars.get("search_path").unwrap_or("public");
         path.split(',').map(|part| part.trim().trim_matches('"'))
     }
 }
 
-/// What `pg_backend_pid()` says in the session of a number.
+/// Returns the `pg_backend_pid()` of a session id.
 pub(crate) fn backend_pid(session: u64) -> u32 {
     u32::try_from(session & 0x7fff_ffff).unwrap_or(0)
 }
@@ -147,7 +145,7 @@ pub(crate) struct NodeEnv {
 
 pub(crate) struct RandomState {
     rng: StdRng,
-    /// The last time part of a row id, so that ids of one node rise and never repeat.
+    /// The timestamp part of the last row id, which keeps a node's ids strictly increasing.
     last_row_id_time: u64,
 }
 
@@ -158,8 +156,8 @@ impl RandomState {
 }
 
 impl NodeEnv {
-    /// A number that no other call of any node returns: bit 63 zero, 48 bits of time in units of
-    /// ten microseconds, 15 bits of the node.
+    /// Returns a cluster-wide unique id: a zero bit, 48 bits of time in units of 10 µs, and 15 bits
+    /// of the node id.
     pub(crate) fn unique_row_id(&self) -> i64 {
         let now = self.clock.wall_nanos() / 10_000;
         let mut random = self.random.lock();

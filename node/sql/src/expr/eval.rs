@@ -1,4 +1,4 @@
-//! Evaluation.
+//! Evaluation of scalar expressions.
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -8,30 +8,28 @@ use crdb_value::{Datum, Record, Result, Row, RowSet, SqlError, SqlState, cast};
 
 use super::{CmpOp, Env, Expr};
 
-/// The result of a subquery that ran before the statement's rows.
+/// The result of an uncorrelated subquery, which ran before the main query.
 #[derive(Clone, Debug)]
 pub(crate) enum SlotValue {
     /// A single value.
     Value(Datum),
-    /// Rows to compare with.
+    /// The rows for IN, ANY or ALL.
     Rows(Arc<SlotRows>),
-    /// It failed by what it computed: an error only for a reader that reads it.
+    /// An evaluation error, which is raised only if the result is read.
     Failed(SqlError),
 }
 
 /// The rows of a subquery for membership tests.
 #[derive(Debug, Default)]
 pub(crate) struct SlotRows {
-    /// All rows.
     pub(crate) rows: Vec<Row>,
-    /// The rows without NULL.
+    /// The rows that contain no NULL, hashed.
     pub(crate) set: RowSet,
-    /// Whether a row has a NULL.
+    /// Whether any row contains a NULL.
     pub(crate) has_null: bool,
 }
 
 impl SlotRows {
-    /// None yet, with room for some.
     pub(crate) fn with_capacity(rows: usize) -> Self {
         Self {
             rows: Vec::with_capacity(rows),
@@ -40,7 +38,6 @@ impl SlotRows {
         }
     }
 
-    /// Adds a row.
     pub(crate) fn push(&mut self, row: Row) {
         if row.iter().any(Datum::is_null) {
             self.has_null = true;
@@ -51,20 +48,19 @@ impl SlotRows {
     }
 }
 
-/// What an expression reads besides its input row.
+/// The inputs of an expression other than its row.
 pub(crate) struct EvalCtx<'a> {
-    /// The session and the statement's time.
     pub(crate) env: &'a Env,
-    /// Values of `$1`, `$2`, ...
+    /// The values of `$1`, `$2`, ...
     pub(crate) params: &'a [Datum],
-    /// Rows of enclosing queries, the nearest last.
+    /// The current rows of the outer queries, the nearest last.
     pub(crate) outer: &'a [Row],
-    /// Results of subqueries.
+    /// The results of uncorrelated subqueries.
     pub(crate) slots: &'a [SlotValue],
 }
 
 impl EvalCtx<'_> {
-    /// The rows of a subquery that ran before.
+    /// Returns the rows of an uncorrelated subquery.
     pub(crate) fn slot_rows(&self, slot: usize) -> Result<&Arc<SlotRows>> {
         match self.slots.get(slot) {
             Some(SlotValue::Rows(rows)) => Ok(rows),
@@ -74,7 +70,7 @@ impl EvalCtx<'_> {
     }
 }
 
-/// Refuses operands from which too large a value would be built.
+/// Fails if the operands together exceed the size limit.
 fn check_size<'d>(ctx: &EvalCtx<'_>, operands: impl IntoIterator<Item = &'d Datum>) -> Result<()> {
     let most = ctx.env.node.limits.operand_bytes;
     let mut bytes = 0usize;
@@ -117,12 +113,12 @@ fn missing(what: &str) -> SqlError {
     SqlError::internal(format!("no {what} where one is read"))
 }
 
-/// Three-valued result as a datum.
+/// Converts a three-valued boolean to a datum.
 fn truth(value: Option<bool>) -> Datum {
     value.map_or(Datum::Null, Datum::Bool)
 }
 
-/// Compares two rows or values for equality and the like; none is unknown.
+/// Compares two rows in three-valued logic. `None` means unknown.
 pub(crate) fn compare_rows(op: CmpOp, left: &[Datum], right: &[Datum]) -> Option<bool> {
     let mut unknown = false;
     for (l, r) in left.iter().zip(right) {
@@ -135,7 +131,7 @@ pub(crate) fn compare_rows(op: CmpOp, left: &[Datum], right: &[Datum]) -> Option
         }
         match l.cmp(r) {
             Ordering::Equal => {}
-            // One difference decides (in)equality whatever the NULLs are.
+            // One differing column decides `=` and `<>`, regardless of NULLs.
             order => return Some(op.holds(order)),
         }
     }
@@ -143,25 +139,26 @@ pub(crate) fn compare_rows(op: CmpOp, left: &[Datum], right: &[Datum]) -> Option
 }
 
 impl Expr {
-    /// The value for an input row.
+    /// Evaluates the expression for an input row.
     #[inline]
     pub(crate) fn eval(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<Datum> {
         self.eval_ref(ctx, row).map(Cow::into_owned)
     }
 
-    /// The truth of a condition; NULL counts as false.
+    /// Evaluates a condition. NULL counts as false.
     pub(crate) fn eval_bool(&self, ctx: &EvalCtx<'_>, row: &[Datum]) -> Result<bool> {
         Ok(self.eval_ref(ctx, row)?.as_bool() == Some(true))
     }
 
-    /// The value, borrowed where it stands somewhere.
+    /// Evaluates the expression, and borrows constants, columns and parameters instead of cloning
+    /// them.
     #[inline]
     pub(crate) fn eval_ref<'r>(
         &'r self,
         ctx: &'r EvalCtx<'_>,
         row: &'r [Datum],
     ) -> Result<Cow<'r, Datum>> {
-        // Most operands are one of these two, which need no call.
+        // Fast path: most operands are constants or columns.
         match self {
             Self::Const(value) => Ok(Cow::Borrowed(value)),
             Self::Column(i) => row.get(*i).map(Cow::Borrowed).ok_or_else(|| missing("column")),
@@ -224,7 +221,7 @@ impl Expr {
             Self::Not(expr) => truth(expr.eval_ref(ctx, row)?.as_bool().map(|b| !b)),
             Self::IsNull(expr, negated) => {
                 Datum::Bool(match expr.eval_ref(ctx, row)?.as_ref() {
-                    // Either test is about all fields, so a record may fail both.
+                    // Both tests apply to all fields, so a record can fail IS NULL and IS NOT NULL.
                     Datum::Record(record) => {
                         record.values.iter().all(|it| it.is_null() != *negated)
                     }
@@ -342,13 +339,13 @@ impl Expr {
     }
 }
 
-/// The error of a function that yields rows where one value is wanted.
+/// Returns the error for a set-returning function where a single value is required.
 pub(crate) fn srf_not_allowed(place: &str) -> SqlError {
     let message = format!("set-returning functions are not allowed in {place}");
     SqlError::new(SqlState::FEATURE_NOT_SUPPORTED, message)
 }
 
-/// Combines the comparisons of ANY (or ALL).
+/// Combines the comparison results of ANY, or of ALL if `all` is set.
 pub(crate) fn any_all(all: bool, results: impl Iterator<Item = Option<bool>>) -> Option<bool> {
     let mut unknown = false;
     for result in results {
@@ -361,7 +358,7 @@ pub(crate) fn any_all(all: bool, results: impl Iterator<Item = Option<bool>>) ->
     if unknown { None } else { Some(all) }
 }
 
-/// `left op ANY (rows)` or ALL.
+/// Evaluates `left op ANY (rows)`, or ALL if `all` is set.
 pub(crate) fn quantified(op: CmpOp, all: bool, left: &[Datum], rows: &SlotRows) -> Option<bool> {
     let by_hash = !left.iter().any(Datum::is_null)
         && ((op == CmpOp::Eq && !all) || (op == CmpOp::NotEq && all));

@@ -1,4 +1,4 @@
-//! LIKE, ILIKE, SIMILAR TO and POSIX regular expressions, compiled and cached.
+//! Pattern matching for LIKE, ILIKE, SIMILAR TO and POSIX regular expressions, with a cache.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -12,10 +12,10 @@ use super::posix;
 use super::posix::Flags;
 use crate::limits::Limits;
 
-/// Compiled patterns of a kind that a thread keeps, and kinds.
+/// The maximum number of pattern kinds, and of patterns per kind, in a thread's cache.
 const CACHE: usize = 64;
 
-/// What a pattern means, beside its text.
+/// The syntax and options of a pattern.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Kind {
     Regex(Flags),
@@ -24,8 +24,7 @@ enum Kind {
 }
 
 thread_local! {
-    /// Shared and never copied: a copy of a `Regex` searches in scratch space that it has to make
-    /// first.
+    /// The cache. Entries are shared, because each clone of a `Regex` allocates new scratch space.
     static COMPILED: RefCell<HashMap<Kind, HashMap<String, Rc<Regex>>>> = RefCell::default();
 }
 
@@ -56,7 +55,8 @@ fn compile(source: &str, insensitive: bool) -> Result<Regex> {
         .map_err(failure)
 }
 
-/// The library's own texts point into the translated pattern, which no user wrote.
+/// Converts a regex error. The library's messages refer to the translated pattern, which the user
+/// never saw.
 pub(crate) fn failure(error: fancy_regex::Error) -> SqlError {
     use fancy_regex::{Error, ParseError};
     let cause = match error {
@@ -79,7 +79,7 @@ pub(crate) fn failure(error: fancy_regex::Error) -> SqlError {
     SqlError::new(SqlState::INVALID_REGEX, format!("invalid regular expression: {cause}"))
 }
 
-/// A compiled regular expression, to be matched with `text`.
+/// Compiles a regular expression. Fails if it needs backtracking and `text` is too long for that.
 pub(crate) fn regex(limits: &Limits, text: &str, pattern: &str, flags: Flags) -> Result<Rc<Regex>> {
     let most = limits.backtracking_bytes;
     if text.len() > most && posix::translate(pattern, flags).backtracks {
@@ -90,14 +90,14 @@ pub(crate) fn regex(limits: &Limits, text: &str, pattern: &str, flags: Flags) ->
     cached(Kind::Regex(flags), pattern, build)
 }
 
-/// Whether `text` matches a pattern that is `%` and text that stands for itself.
+/// Whether `text` matches a pattern that consists only of `%` and literal text.
 fn matches_parts(text: &str, pattern: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('%') else { return text == pattern };
     let (middle, last) = rest.rsplit_once('%').unwrap_or(("", rest));
     let inner = text.strip_prefix(first).and_then(|text| text.strip_suffix(last));
     // In UTF-8, the bytes of a part can match only at the start of a character.
     let Some(mut left) = inner.map(str::as_bytes) else { return false };
-    // The first place of each part leaves the most to the next ones.
+    // Matching each part as early as possible leaves the most text for the next ones.
     for part in middle.split('%') {
         match memmem::find(left, part.as_bytes()).and_then(|at| left.get(at + part.len()..)) {
             Some(behind) => left = behind,
@@ -107,7 +107,7 @@ fn matches_parts(text: &str, pattern: &str) -> bool {
     true
 }
 
-/// The character that an ESCAPE clause names; none if it is empty.
+/// Parses the argument of an ESCAPE clause. Returns `None` if it is empty.
 pub(crate) fn escape(text: &str) -> Result<Option<char>> {
     let mut chars = text.chars();
     match (chars.next(), chars.next()) {
@@ -117,7 +117,7 @@ pub(crate) fn escape(text: &str) -> Result<Option<char>> {
     }
 }
 
-/// Whether `text LIKE pattern`.
+/// Evaluates `text LIKE pattern`.
 pub(crate) fn like(
     text: &str,
     pattern: &str,
@@ -162,7 +162,7 @@ fn matches_regex(
     regex.is_match(text).map_err(failure)
 }
 
-/// Whether `text SIMILAR TO pattern`.
+/// Evaluates `text SIMILAR TO pattern`.
 pub(crate) fn similar(text: &str, pattern: &str, escape: Option<char>) -> Result<bool> {
     let regex = cached(Kind::Similar { escape }, pattern, || {
         let mut source = String::from("^(?:");
@@ -203,7 +203,7 @@ mod tests {
         assert_eq!(like("A#b", "a#%", Some('\\'), true), Ok(true));
     }
 
-    /// All strings of up to `most` letters.
+    /// Returns all strings of up to `most` letters.
     fn strings(letters: &str, most: usize) -> Vec<String> {
         let mut all = vec![String::new()];
         let mut from = 0;

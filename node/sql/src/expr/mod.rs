@@ -1,8 +1,8 @@
 //! Typed scalar expressions and their evaluation.
 //!
-//! The analyzer builds them: every operand already has the type its operator wants, so evaluation
-//! only computes. They read columns of one input row by position, rows of enclosing queries by
-//! level, parameters, and the results of subqueries that ran before (slots).
+//! The analyzer coerces every operand to the type that its operator takes, so evaluation needs no
+//! type resolution. An expression can read columns of its input row, rows of outer queries,
+//! parameters, and the results of uncorrelated subqueries (*slots*).
 
 mod env;
 mod eval;
@@ -21,7 +21,7 @@ pub(crate) use vars::Vars;
 use crate::func::Builtin;
 use crate::func::agg::AggKind;
 
-/// One of the six comparisons.
+/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CmpOp {
     Eq,
@@ -33,7 +33,7 @@ pub(crate) enum CmpOp {
 }
 
 impl CmpOp {
-    /// Whether an order of the operands satisfies the comparison.
+    /// Whether operands that compare as `order` satisfy the operator.
     pub(crate) fn holds(self, order: std::cmp::Ordering) -> bool {
         match self {
             Self::Eq => order.is_eq(),
@@ -45,7 +45,7 @@ impl CmpOp {
         }
     }
 
-    /// The comparison with its operands swapped.
+    /// Returns the equivalent operator for swapped operands.
     pub(crate) fn swapped(self) -> Self {
         match self {
             Self::Lt => Self::Gt,
@@ -68,18 +68,15 @@ impl CmpOp {
     }
 }
 
-/// A strict operator of two operands: NULL in, NULL out.
+/// A resolved binary operator. It is strict: a NULL operand gives NULL.
 #[derive(Clone, Copy)]
 pub(crate) struct BinaryFn {
-    /// Spelling.
+    /// The operator's SQL spelling.
     pub(crate) name: &'static str,
-    /// Type of the left operand.
     pub(crate) left: SqlType,
-    /// Type of the right operand.
     pub(crate) right: SqlType,
-    /// Type of the result.
     pub(crate) result: SqlType,
-    /// What it computes.
+    /// The implementation.
     pub(crate) f: fn(&EvalCtx<'_>, &Datum, &Datum) -> Result<Datum>,
 }
 
@@ -95,7 +92,7 @@ impl std::fmt::Debug for BinaryFn {
     }
 }
 
-/// A reference to a function of the library; equal when it is the same entry.
+/// A reference to a built-in function, compared by identity.
 #[derive(Clone, Copy)]
 pub(crate) struct FuncRef(pub(crate) &'static Builtin);
 
@@ -125,7 +122,7 @@ pub(crate) struct AggCall {
     pub(crate) order_by: Vec<SortKey>,
 }
 
-/// A function that yields rows.
+/// A set-returning function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SrfKind {
     /// `generate_series` of integers.
@@ -134,7 +131,7 @@ pub(crate) enum SrfKind {
     SeriesNumeric,
     /// `generate_series` of timestamps by an interval.
     SeriesTimestamp,
-    /// The same of instants.
+    /// `generate_series` of `timestamptz` values by an interval.
     SeriesTimestampTz,
     /// `unnest`.
     Unnest,
@@ -156,7 +153,7 @@ pub(crate) enum SrfKind {
     JsonValuesText,
 }
 
-/// One key of an order.
+/// One key of a sort order.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct SortKey {
     pub(crate) expr: Expr,
@@ -164,20 +161,20 @@ pub(crate) struct SortKey {
     pub(crate) nulls_first: bool,
 }
 
-/// A typed scalar expression. In the analyzer, `U` holds aggregates, subqueries and the like; in a
-/// plan it has no values, so none of them can reach evaluation.
+/// A typed scalar expression. In the analyzer, `U` holds unplanned aggregates and subqueries. In a
+/// plan, `U` is uninhabited, so they cannot reach evaluation.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Expr<U = Infallible> {
     Const(Datum),
     /// A column of the input row.
     Column(usize),
-    /// A column of the row of an enclosing query, 1 for the nearest.
+    /// A column of an outer query's current row. Level 1 is the nearest query.
     Outer {
         level: usize,
         column: usize,
     },
     Param(usize),
-    /// The value of a subquery that ran before.
+    /// The value of an uncorrelated subquery.
     Slot(usize),
     Binary(BinaryFn, Box<Self>, Box<Self>),
     Compare(CmpOp, Box<Self>, Box<Self>),
@@ -203,7 +200,7 @@ pub(crate) enum Expr<U = Infallible> {
         list: Vec<Self>,
         negated: bool,
     },
-    /// Membership in the rows of a subquery that ran before.
+    /// IN, ANY or ALL over the rows of an uncorrelated subquery.
     InSlot {
         left: Vec<Self>,
         slot: usize,
@@ -235,6 +232,6 @@ pub(crate) enum Expr<U = Infallible> {
     Record(Fields, Vec<Self>),
     /// `array[index]`, or the field of a record with that number; both count from 1.
     Subscript(Box<Self>, Box<Self>),
-    /// What only an operator of a plan can compute, with its operands.
+    /// A subexpression that needs its own plan operator, with its operands.
     Unplanned(U, Vec<Self>),
 }

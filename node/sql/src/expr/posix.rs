@@ -1,10 +1,10 @@
-//! PostgreSQL's regular expressions in the syntax of the `fancy-regex` crate.
+//! Translation of PostgreSQL's regular expressions to the syntax of the `fancy-regex` crate.
 //!
 //! That crate matches in linear time unless a pattern has look-around or back references.
 
 use crdb_value::{Result, SqlError, SqlState};
 
-/// The crate's own classes of these names know only ASCII.
+/// Unicode replacements for POSIX classes, which are ASCII-only in `fancy-regex`.
 const CLASSES: [(&str, &str); 6] = [
     (":alpha:]", r"\p{L}"),
     (":alnum:]", r"\p{L}0-9"),
@@ -14,7 +14,7 @@ const CLASSES: [(&str, &str); 6] = [
     (":word:]", r"\w"),
 ];
 
-/// What the letters of a `flags` argument say about a pattern.
+/// The options from the `flags` argument of a regular expression function.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Flags {
     pub(crate) insensitive: bool,
@@ -22,14 +22,14 @@ pub(crate) struct Flags {
     pub(crate) within_lines: bool,
     /// `^` and `$` also match at line breaks.
     pub(crate) line_anchors: bool,
-    /// Blanks and comments in the pattern do not count.
+    /// Whitespace and comments in the pattern are ignored.
     pub(crate) expanded: bool,
     /// The pattern is plain text.
     pub(crate) literal: bool,
 }
 
 impl Flags {
-    /// Reads the letters; a later one overrides an earlier one.
+    /// Parses the flag letters. A later one overrides an earlier one.
     pub(crate) fn parse(letters: &str) -> Result<Flags> {
         let mut flags = Flags::default();
         for letter in letters.chars() {
@@ -56,7 +56,7 @@ pub(super) struct Translated {
     pub(super) backtracks: bool,
 }
 
-/// Rewrites what the two syntaxes spell differently.
+/// Translates a pattern, and detects whether it needs backtracking.
 pub(super) fn translate(pattern: &str, flags: Flags) -> Translated {
     let mut backtracks = false;
     if flags.literal {
@@ -92,7 +92,7 @@ pub(super) fn translate(pattern: &str, flags: Flags) -> Translated {
     Translated { source: out, backtracks }
 }
 
-/// Translates the bracket expression that `text` continues, and returns what follows it.
+/// Translates a bracket expression from after its `[`, and returns the rest of `text`.
 pub(super) fn bracket<'a>(text: &'a str, flags: Flags, out: &mut String) -> &'a str {
     let negated = text.strip_prefix('^');
     let one_line = negated.is_some() && flags.within_lines;
@@ -116,7 +116,8 @@ pub(super) fn bracket<'a>(text: &'a str, flags: Flags, out: &mut String) -> &'a 
                 }
                 chars = rest.chars();
             }
-            // Plain characters here, but nested classes, set operations or comments to the crate.
+            // These are literal in POSIX, but start nested classes, set operations or comments in
+            // `fancy-regex`.
             '[' | ']' | '&' | '~' | '#' | ' ' => out.extend(['\\', c]),
             c => out.push(c),
         }

@@ -1,4 +1,4 @@
-//! Session variables: what exists, what values they take.
+//! Session variables: their definitions, validation and current values.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use crdb_value::{Interval, Result, SqlError, SqlState};
 
 use crate::func::POSTGRES_VERSION;
 
-/// What a variable accepts.
+/// The type of a variable's value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Kind {
     Text,
@@ -20,16 +20,15 @@ enum Kind {
     Size,
     Zone,
     OneOf(&'static [&'static str]),
-    /// The form of dates, of which only ISO is written, and the order of their parts where it is
-    /// open.
+    /// An output style, which must be ISO, and the field order for ambiguous input.
     DateStyle,
-    /// Can be read only.
+    /// Read-only.
     Fixed,
 }
 
 struct Variable {
     name: &'static str,
-    /// The name clients are told, where it differs in case.
+    /// The name in ParameterStatus messages, if the variable is reported to clients.
     reported: Option<&'static str>,
     default: &'static str,
     kind: Kind,
@@ -50,7 +49,7 @@ const fn reported(
 
 const ON_OFF: Kind = Kind::Bool;
 
-/// Sorted by name.
+/// The variables, sorted by name.
 const VARIABLES: &[Variable] = &[
     var("allow_unsafe_internals", "on", Kind::OneOf(&["on", "true"])),
     reported("application_name", "application_name", "", Kind::Text),
@@ -115,8 +114,8 @@ const VARIABLES: &[Variable] = &[
     var("transaction_timeout", "0", Kind::Duration),
 ];
 
-/// What clients of PostgreSQL set about its planner, its memory and its programs. Nothing here goes
-/// by them; each takes the values that it has there.
+/// PostgreSQL variables that clients commonly set, such as planner and memory settings. They are
+/// validated as in PostgreSQL but have no effect.
 const WITHOUT_EFFECT: &[Variable] = &[
     var("array_nulls", "on", Kind::OneOf(&["on"])),
     var("backslash_quote", "safe_encoding", Kind::OneOf(&["safe_encoding", "on", "off"])),
@@ -169,9 +168,9 @@ fn variables() -> impl Iterator<Item = &'static Variable> {
 pub(crate) struct Vars {
     /// Values that differ from the defaults.
     values: BTreeMap<&'static str, String>,
-    /// What RESET goes back to: values of the startup packet.
+    /// The values from the startup packet, which RESET restores.
     initial: BTreeMap<&'static str, String>,
-    /// Variables with a dot in their name, which may hold anything.
+    /// User-defined variables, which have a dot in their name and accept any value.
     custom: BTreeMap<String, String>,
 }
 
@@ -196,7 +195,7 @@ fn invalid(name: &str, value: &str) -> SqlError {
     )
 }
 
-/// Milliseconds of a duration setting.
+/// Parses a duration setting as milliseconds.
 fn milliseconds(text: &str) -> Option<u64> {
     let text = text.trim();
     let at = text.find(|c: char| !(c.is_ascii_digit() || c == '.')).unwrap_or(text.len());
@@ -215,7 +214,7 @@ fn milliseconds(text: &str) -> Option<u64> {
     (0.0..=2_147_483_647.0).contains(&value).then(|| value.round() as u64)
 }
 
-/// Whether a text is a number of kilobytes, or of the unit behind it.
+/// Whether `text` is a memory size: a number with an optional unit.
 fn is_size(text: &str) -> bool {
     let text = text.trim();
     let at = text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len());
@@ -223,7 +222,7 @@ fn is_size(text: &str) -> bool {
     number.parse::<u64>().is_ok() && matches!(unit.trim(), "" | "B" | "kB" | "MB" | "GB" | "TB")
 }
 
-/// The zone that a number of hours or `interval ...` is east of UTC, as POSIX spells it.
+/// Converts an offset east of UTC, given as hours or as `interval ...`, to a POSIX time zone.
 fn zone_of_hours(text: &str) -> Option<String> {
     let interval =
         text.strip_prefix("interval ").or_else(|| text.parse::<f64>().is_ok().then_some(text))?;
@@ -237,7 +236,7 @@ fn zone_of_hours(text: &str) -> Option<String> {
     Some(format!("<{}>{}", offset_text(east).replace(':', ""), offset_text(east.checked_neg()?)))
 }
 
-/// A DateStyle from what is named of it; `before` has the order if none is.
+/// Normalizes a DateStyle. If `value` names no field order, that of `before` is kept.
 fn date_style(value: &str, before: &str) -> Option<String> {
     let mut order = before.rsplit(", ").next().unwrap_or("MDY").to_owned();
     for word in value.split([',', ' ']).filter(|word| !word.is_empty()) {
@@ -252,7 +251,7 @@ fn date_style(value: &str, before: &str) -> Option<String> {
     Some(format!("ISO, {order}"))
 }
 
-/// The value in the form SHOW prints; `before` is the one it replaces.
+/// Validates a value and returns it as SHOW prints it. `before` is the current value.
 fn normalize(variable: &Variable, value: &str, before: &str) -> Result<String> {
     let name = variable.name;
     let bad = || invalid(name, value);
@@ -308,7 +307,7 @@ fn normalize(variable: &Variable, value: &str, before: &str) -> Result<String> {
 
 fn choose(variable: &Variable, value: &str, choices: &[&str]) -> Option<String> {
     let lower = value.trim().to_ascii_lowercase();
-    // Only letters and digits tell encodings apart: clients write 'utf-8', with the quotes.
+    // Compare encodings by letters and digits only, because clients send `'utf-8'` with the quotes.
     let plain: String = lower.chars().filter(char::is_ascii_alphanumeric).collect();
     let wanted = match variable.name {
         "client_encoding" => match plain.as_str() {
@@ -335,7 +334,6 @@ fn choose(variable: &Variable, value: &str, choices: &[&str]) -> Option<String> 
 }
 
 impl Vars {
-    /// The value of a variable.
     pub(crate) fn get(&self, name: &str) -> Result<&str> {
         if let Some(value) = self.custom.get(name) {
             return Ok(value);
@@ -344,7 +342,7 @@ impl Vars {
         Ok(self.values.get(variable.name).map_or(variable.default, String::as_str))
     }
 
-    /// Sets a variable; returns name and value where clients are told of it.
+    /// Sets a variable. Returns the name and value if the change must be reported to the client.
     pub(crate) fn set(&mut self, name: &str, value: &str) -> Result<Option<(String, String)>> {
         if name.contains('.') {
             self.custom.insert(name.to_owned(), value.to_owned());
@@ -355,7 +353,7 @@ impl Vars {
         Ok(self.store(variable, value))
     }
 
-    /// The form in which a variable would have a value.
+    /// Validates and normalizes a value without setting it.
     pub(crate) fn check(&self, name: &str, value: &str) -> Result<String> {
         if name.contains('.') {
             return Ok(value.to_owned());
@@ -363,7 +361,7 @@ impl Vars {
         normalize(find(name)?, value, self.get(name)?)
     }
 
-    /// Sets what a client cannot change.
+    /// Sets a variable and its reset value without validation, even if it is read-only.
     pub(crate) fn set_fixed(&mut self, name: &str, value: String) {
         if let Ok(variable) = find(name) {
             self.initial.insert(variable.name, value.clone());
@@ -378,18 +376,18 @@ impl Vars {
             .then(|| (reported.to_owned(), value))
     }
 
-    /// The variables that clients are told of and that have other values than in `before`.
+    /// Returns the reported variables whose values differ from `before`.
     pub(crate) fn reported_changes(&self, before: &Self) -> Vec<(String, String)> {
         let before = before.reported();
         self.reported().into_iter().filter(|now| !before.contains(now)).collect()
     }
 
-    /// Makes the present values those RESET goes back to.
+    /// Makes the current values the ones that RESET restores.
     pub(crate) fn keep_as_initial(&mut self) {
         self.initial = self.values.clone();
     }
 
-    /// Sets a variable back.
+    /// Resets a variable. Returns the name and value if the change must be reported to the client.
     pub(crate) fn reset(&mut self, name: &str) -> Result<Option<(String, String)>> {
         if name.contains('.') {
             self.custom.remove(name);
@@ -407,19 +405,19 @@ impl Vars {
         Ok(self.store(variable, value))
     }
 
-    /// Sets all variables back.
+    /// Resets all variables, and returns the changes to report.
     pub(crate) fn reset_all(&mut self) -> Vec<(String, String)> {
         self.custom.clear();
         let changeable = variables().filter(|v| v.kind != Kind::Fixed && v.name != "database");
         changeable.filter_map(|v| self.reset(v.name).ok().flatten()).collect()
     }
 
-    /// All variables and their values.
+    /// Returns all built-in variables with their values.
     pub(crate) fn all(&self) -> impl Iterator<Item = (&'static str, &str)> {
         variables().map(|v| (v.name, self.values.get(v.name).map_or(v.default, String::as_str)))
     }
 
-    /// What clients are told when they connect.
+    /// Returns the variables that are reported to clients in ParameterStatus messages.
     pub(crate) fn reported(&self) -> Vec<(String, String)> {
         let reported = variables().filter_map(|v| {
             let name = v.reported?.to_owned();
@@ -428,7 +426,7 @@ impl Vars {
         reported.collect()
     }
 
-    /// The milliseconds of a variable that holds a duration.
+    /// Returns a duration variable in milliseconds.
     pub(crate) fn milliseconds(&self, name: &str) -> Result<u64> {
         let value = self.get(name)?;
         value.parse().map_err(|_| invalid(name, value))

@@ -1,4 +1,4 @@
-//! Walking and rewriting expressions.
+//! Traversal and rewriting of expression trees.
 
 use std::convert::Infallible;
 
@@ -6,7 +6,7 @@ use crdb_value::{Result, SqlType};
 
 use super::Expr;
 
-/// The type itself, or that of an array's elements.
+/// Returns the element type of an array, or any other type unchanged.
 fn element(ty: SqlType) -> SqlType {
     match ty {
         SqlType::Array(elem) => *elem,
@@ -14,7 +14,7 @@ fn element(ty: SqlType) -> SqlType {
     }
 }
 
-/// Calls `$f` for every direct part, through a shared or a mutable reference.
+/// Calls `$f` for each child, through a shared or a mutable reference.
 macro_rules! each_part {
     ($expr:expr, $f:ident) => {
         match $expr {
@@ -74,7 +74,7 @@ impl<U> Expr<U> {
         each_part!(self, f)
     }
 
-    /// Whether this or any part satisfies `f`.
+    /// Whether the expression or any subexpression satisfies `f`.
     pub(crate) fn any(&self, f: &mut dyn FnMut(&Self) -> bool) -> bool {
         if f(self) {
             return true;
@@ -84,13 +84,13 @@ impl<U> Expr<U> {
         found
     }
 
-    /// Rewrites bottom-up, parts first.
+    /// Rewrites the tree bottom-up.
     pub(crate) fn rewrite(&mut self, f: &mut dyn FnMut(&mut Self) -> Result<()>) -> Result<()> {
         self.each_part_mut(&mut |part| crdb_value::stack::maybe_grow(|| part.rewrite(f)))?;
         f(self)
     }
 
-    /// Rewrites top-down; parts of what `f` replaced (true) are left alone.
+    /// Rewrites the tree top-down, and does not descend where `f` returns true.
     pub(crate) fn rewrite_down(
         &mut self,
         f: &mut dyn FnMut(&mut Self) -> Result<bool>,
@@ -101,7 +101,7 @@ impl<U> Expr<U> {
         self.each_part_mut(&mut |part| crdb_value::stack::maybe_grow(|| part.rewrite_down(f)))
     }
 
-    /// The columns of the input row that are read.
+    /// Appends the input columns that the expression reads to `out`.
     pub(crate) fn columns(&self, out: &mut Vec<usize>) {
         if let Self::Column(i) = self {
             out.push(*i);
@@ -109,7 +109,7 @@ impl<U> Expr<U> {
         self.each_part(&mut |part| crdb_value::stack::maybe_grow(|| part.columns(out)));
     }
 
-    /// Moves all columns by an offset.
+    /// Adds an offset to all column references.
     pub(crate) fn shift(&mut self, by: isize) {
         let result = self.rewrite(&mut |e| {
             if let Self::Column(i) = e {
@@ -139,7 +139,8 @@ impl<U> Expr<U> {
             | Self::Slot(_)
             | Self::InSlot { .. } => true,
             Self::Call(f, _) => f.0.volatile || f.0.stable,
-            // Text forms of times depend on the session, and some texts on the time.
+            // The text forms of times depend on the session, and texts such as `'now'` on the
+            // clock.
             Self::Cast { from, to, .. } => {
                 let (from, to) = (element(*from), element(to.ty));
                 from.category() != to.category() && !from.is_number() || to.is_oid()
@@ -148,7 +149,7 @@ impl<U> Expr<U> {
         })
     }
 
-    /// Splits at AND.
+    /// Appends the operands of the top-level ANDs to `out`.
     pub(crate) fn conjuncts(self, out: &mut Vec<Self>) {
         match self {
             Self::And(l, r) => {
@@ -159,7 +160,7 @@ impl<U> Expr<U> {
         }
     }
 
-    /// Joins with AND; none for no conditions.
+    /// Combines conditions with AND. Returns `None` if there are none.
     pub(crate) fn all_of(items: impl IntoIterator<Item = Self>) -> Option<Self> {
         items.into_iter().reduce(|l, r| Self::And(Box::new(l), Box::new(r)))
     }

@@ -1,4 +1,4 @@
-//! Aggregates.
+//! Aggregate functions: overload resolution and accumulators.
 
 use crdb_value::cast::int_to_float;
 use crdb_value::{Datum, Decimal, Interval, Json, Result, RowSet, SqlType as S};
@@ -7,7 +7,7 @@ use super::json;
 use super::op::int_as_float;
 use crate::expr::EvalCtx;
 
-/// Which aggregate.
+/// An aggregate function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AggKind {
     CountRows,
@@ -27,11 +27,11 @@ pub(crate) enum AggKind {
     StddevPop,
     VarSamp,
     VarPop,
-    /// The value of a column that is the same in the whole group.
+    /// Any non-NULL value, for a column that is constant within its group.
     AnyNotNull,
 }
 
-/// Whether a name is an aggregate's.
+/// Whether `name` is an aggregate function.
 pub(crate) fn is_aggregate(name: &str) -> bool {
     kind_of(name).is_some()
 }
@@ -58,8 +58,7 @@ fn kind_of(name: &str) -> Option<AggKind> {
     })
 }
 
-/// The aggregate of a name for arguments of given types: its kind, what the arguments become and
-/// the type of its result.
+/// Resolves an aggregate call. Returns its kind, argument types and result type.
 pub(crate) fn resolve(name: &str, args: &[S]) -> Option<(AggKind, Vec<S>, S)> {
     let kind = kind_of(name)?;
     let arg = match (kind, args) {
@@ -155,7 +154,7 @@ impl Accumulator {
         }
     }
 
-    /// Takes the arguments of one row. Returns the bytes the state grew by.
+    /// Adds one row's arguments. Returns the number of bytes by which the state grew.
     pub(crate) fn add(&mut self, ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<usize> {
         let mut grown = 0;
         if let Some(seen) = &mut self.seen {
@@ -171,7 +170,7 @@ impl Accumulator {
             return Ok(grown);
         }
         match self.kind {
-            // These two collect NULLs as well; all others pass them over.
+            // These two collect NULLs. All other aggregates skip them.
             AggKind::ArrayAgg => {
                 self.items.push(value.clone());
                 return Ok(grown + value.memory());
@@ -270,7 +269,7 @@ impl Accumulator {
         Ok(())
     }
 
-    /// The result of the group.
+    /// Returns the aggregate's result for the group.
     pub(crate) fn finish(self) -> Result<Datum> {
         Ok(match self.kind {
             AggKind::CountRows | AggKind::Count => Datum::Int(self.count),

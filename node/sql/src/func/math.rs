@@ -1,4 +1,4 @@
-//! Numbers.
+//! Mathematical functions.
 
 use std::cmp::Ordering;
 
@@ -24,7 +24,7 @@ fn finite(value: f64, from: f64) -> Result<f64> {
     Ok(value)
 }
 
-/// Refuses the argument of a logarithm by how it compares with zero.
+/// Fails unless the argument of a logarithm is positive. `sign` is its comparison with zero.
 pub(super) fn check_logarithm(sign: Ordering) -> Result<()> {
     let message = match sign {
         Ordering::Greater => return Ok(()),
@@ -43,7 +43,7 @@ fn decimal_log10(x: &Decimal) -> Result<Datum> {
     dec(transcendental::log(&Decimal::from(10i64), x)?)
 }
 
-/// Refuses the two kinds of power that have no real result.
+/// Fails for the two kinds of power that have no real result.
 pub(super) fn check_power(inverts_zero: bool, root_of_negative: bool) -> Result<()> {
     let message = match (inverts_zero, root_of_negative) {
         (true, _) => "zero raised to a negative power is undefined",
@@ -68,7 +68,7 @@ pub(super) fn sqrt(x: f64) -> Result<Datum> {
     float(x.sqrt())
 }
 
-/// A square root of a decimal with 15 digits after the point at least.
+/// Returns the square root of a decimal, with a scale of at least 15.
 fn decimal_sqrt(x: &Decimal) -> Result<Datum> {
     match x {
         Decimal::Finite(d) => {
@@ -92,7 +92,7 @@ fn gcd(mut a: i64, mut b: i64) -> Result<i64> {
     a.checked_abs().ok_or_else(|| int_overflow(S::Int8))
 }
 
-/// Which of `count` equal parts between two bounds holds a number; the bounds may fall.
+/// Returns the bucket of `x` among `count` equal buckets. The bounds may be in descending order.
 fn width_bucket(x: f64, low: f64, high: f64, count: i64) -> Result<Datum> {
     let wrong = |what: &str| Err(SqlError::new(SqlState::WIDTH_BUCKET_ARGUMENT, what));
     if !(1..i64::from(i32::MAX)).contains(&count) {
@@ -114,7 +114,7 @@ fn width_bucket(x: f64, low: f64, high: f64, count: i64) -> Result<Datum> {
     if after {
         return Ok(Datum::Int(count + 1));
     }
-    // Halves, since the width of the bounds may be more than a float holds.
+    // Halve the operands, because `high - low` may overflow a float.
     let part = (x / 2.0 - low / 2.0) / (high / 2.0 - low / 2.0);
     #[expect(clippy::cast_possible_truncation, reason = "lies between 0 and count")]
     let bucket = (part * crdb_value::cast::int_to_float(count)).floor() as i64;

@@ -1,22 +1,22 @@
-//! Functions that PostgreSQL or CockroachDB has and this library lacks.
+//! Functions of PostgreSQL or CockroachDB that are not implemented.
 //!
-//! A call of one answers 0A000. With 42883, users would look for a typo or a missing cast.
+//! A call fails with 0A000. With 42883, users would look for a typo or a missing cast.
 
 use crdb_value::SqlError;
 
-/// Beginnings of the names of whole families, of which the library has some members or none.
+/// The name prefixes of function families that are missing or incomplete.
 const PREFIXES: &[&str] =
     &["has_", "inet_", "json_", "jsonb_", "pg_", "regr_", "to_reg", "ts_", "txid_", "xml", "xpath"];
 
 /// Names outside those families, separated by spaces.
 const NAMES: &[&str] = &[
-    // Regions of databases.
+    // Multi-region databases.
     "crdb_internal.validate_multi_region_zone_configs default_to_database_primary_region \
      gateway_region",
     // Numbers.
     "acosd acosh asind asinh atan2d atand atanh cosd cosh cot cotd factorial min_scale setseed \
      sind sinh tand tanh trim_scale",
-    // Texts and bytes.
+    // Strings and bytes.
     "bit_count convert convert_from convert_to get_bit get_byte is_normalized normalize \
      parse_ident regexp_count regexp_instr regexp_like regexp_substr set_bit set_byte sha224 \
      sha384 sha512 string_to_table to_ascii to_number unistr",
@@ -29,12 +29,12 @@ const NAMES: &[&str] = &[
     "bit_xor corr covar_pop covar_samp percentile_cont percentile_disc",
     // Sequences.
     "currval lastval nextval setval",
-    // Types that are missing themselves: enums, ranges, networks and text search.
+    // Functions of unsupported types: enums, ranges, networks and text search.
     "enum_first enum_last enum_range daterange int4range int8range numrange tsrange tstzrange \
      isempty lower_inc lower_inf upper_inc upper_inf broadcast family host hostmask masklen \
      netmask network set_masklen phraseto_tsquery plainto_tsquery setweight to_tsquery \
      to_tsvector websearch_to_tsquery",
-    // The server.
+    // System information.
     "acldefault aclexplode current_query getdatabaseencoding oidvectortypes row_security_active",
 ];
 
@@ -42,7 +42,7 @@ pub(super) fn names() -> impl Iterator<Item = &'static str> {
     NAMES.iter().flat_map(|group| group.split(' '))
 }
 
-/// Whether a name that the library does not know belongs to such a function.
+/// Whether `name`, which is not built in, is a known unimplemented function.
 pub(super) fn has(name: &str) -> bool {
     PREFIXES.iter().any(|prefix| name.starts_with(prefix)) || names().any(|it| it == name)
 }

@@ -1,4 +1,4 @@
-//! The function library: what functions exist, for which types, and what they compute.
+//! The built-in functions and operators: their signatures and implementations.
 
 pub(crate) mod agg;
 pub(crate) mod json;
@@ -26,41 +26,41 @@ pub(crate) use time::FOLLOWER_READ_LAG;
 
 use crate::expr::EvalCtx;
 
-/// What an argument accepts.
+/// The type of a function parameter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Arg {
-    /// One type.
+    /// A concrete type.
     T(SqlType),
-    /// Anything, as it is.
+    /// Any type, without coercion.
     Any,
-    /// One type for all arguments marked so.
+    /// A polymorphic type that all `Elem` parameters share, like `anyelement`.
     Elem,
-    /// An array over that type.
+    /// An array of the `Elem` type, like `anyarray`.
     Arr,
 }
 
-/// What a function yields.
+/// The return type of a function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ret {
     T(SqlType),
     /// The type of the arguments marked `Elem`.
     Elem,
-    /// An array over it.
+    /// An array of the `Elem` type.
     Arr,
 }
 
-/// One entry of the library.
+/// One overload of a built-in function.
 pub(crate) struct Builtin {
     pub(crate) name: &'static str,
     pub(crate) args: &'static [Arg],
     /// Whether the last argument may be repeated or left out.
     pub(crate) variadic: bool,
     pub(crate) ret: Ret,
-    /// NULL in, NULL out.
+    /// Whether a NULL argument gives NULL without calling the function.
     pub(crate) strict: bool,
-    /// May differ from row to row.
+    /// Whether the result may differ from row to row.
     pub(crate) volatile: bool,
-    /// May differ from statement to statement.
+    /// Whether the result may differ from statement to statement.
     pub(crate) stable: bool,
     pub(crate) f: fn(&EvalCtx<'_>, &[Datum]) -> Result<Datum>,
 }
@@ -110,7 +110,7 @@ impl Builtin {
     }
 }
 
-/// Short names of argument types, for the tables.
+/// Short names of parameter types, for the function tables.
 pub(crate) mod t {
     use crdb_value::SqlType as S;
 
@@ -131,7 +131,7 @@ pub(crate) mod t {
     pub(crate) const OID: Arg = Arg::T(S::Oid);
 }
 
-/// All entries.
+/// Returns all overloads of all functions.
 fn library() -> impl Iterator<Item = &'static Builtin> {
     [string::TABLE, math::TABLE, time::TABLE, to_char::TABLE, system::TABLE, json::TABLE]
         .into_iter()
@@ -146,12 +146,13 @@ static BY_NAME: LazyLock<HashMap<&'static str, Vec<&'static Builtin>>> = LazyLoc
     map
 });
 
-/// The entries of a name.
+/// Returns the overloads of a function.
 pub(crate) fn candidates(name: &str) -> &'static [&'static Builtin] {
     BY_NAME.get(name).map_or(&[], Vec::as_slice)
 }
 
-/// The string at a position; the resolver saw to the type, strictness to NULL.
+/// Returns argument `i` as a string. Overload resolution guarantees its type, and NULL reads as
+/// empty.
 pub(crate) fn str_at(args: &[Datum], i: usize) -> &str {
     args.get(i).and_then(Datum::as_str).unwrap_or_default()
 }
@@ -196,12 +197,12 @@ pub(crate) fn array_at(args: &[Datum], i: usize) -> Option<&Arc<ArrayValue>> {
     }
 }
 
-/// The length of something in memory as an SQL integer.
+/// Converts a length to a SQL integer.
 pub(crate) fn length(n: usize) -> Datum {
     Datum::Int(i64::try_from(n).unwrap_or(i64::MAX))
 }
 
-/// Converts a value, with the catalog's names for `regclass`.
+/// Casts a value with the session's format settings, which include the names for `regclass`.
 pub(crate) fn cast_datum(
     ctx: &EvalCtx<'_>,
     value: &Datum,

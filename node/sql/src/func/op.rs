@@ -1,4 +1,4 @@
-//! Operators: which types they take and what they compute.
+//! The built-in operators: overload resolution and implementations.
 
 use std::sync::Arc;
 
@@ -81,7 +81,7 @@ fn zero_checked(l: &Datum, r: &Datum) -> Result<()> {
     }
 }
 
-/// The wider of two numeric types.
+/// Returns the wider of two numeric types.
 fn common_number(l: S, r: S) -> S {
     fn rank(ty: S) -> u8 {
         match ty {
@@ -93,7 +93,7 @@ fn common_number(l: S, r: S) -> S {
             _ => 5,
         }
     }
-    // A float4 beside anything but a float4 becomes a float8.
+    // Mixing a float4 with any other type gives a float8.
     match (l.is_float(), r.is_float()) {
         (true, true) if l == r => l,
         (true, _) | (_, true) => S::Float8,
@@ -176,7 +176,7 @@ fn days(value: &Datum) -> Result<i64> {
     }
 }
 
-/// A date some days later; infinity stays where it is.
+/// Adds days to a date. An infinite date is unchanged.
 fn moved_date(date: &Datum, by: i64) -> Result<Datum> {
     if matches!(date, Datum::Date(DATE_INFINITY | DATE_NEG_INFINITY)) {
         return Ok(date.clone());
@@ -238,7 +238,7 @@ fn scale_interval(_: &EvalCtx<'_>, l: &Datum, r: &Datum) -> Result<Datum> {
     }
 }
 
-/// Arithmetic on dates and times.
+/// Resolves an arithmetic operator on dates, times and intervals.
 fn temporal(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     let make = |left, right, result, f: Op| Some(BinaryFn { name, left, right, result, f });
     match (name, l, r) {
@@ -316,7 +316,8 @@ fn matches(
     }
 }
 
-/// The function that `||` stands for beside an array. Unlike an operator it accepts NULL.
+/// Returns the function that implements `||` with an array operand. Unlike an operator, it accepts
+/// NULL.
 pub(crate) fn array_concat(l: S, r: S) -> Option<&'static str> {
     match (l, r) {
         (S::Array(_), S::Array(_) | S::Unknown) | (S::Unknown, S::Array(_)) => Some("array_cat"),
@@ -340,7 +341,7 @@ fn concat(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
                 _ => Err(mismatch()),
             })
         }
-        // Text beside anything: the other side as text.
+        // If either operand is a string, the other is cast to text.
         (l, r) if l.is_string() || r.is_string() || (l == S::Unknown && r == S::Unknown) => {
             (S::Text, S::Text, S::Text, text)
         }
@@ -366,7 +367,7 @@ fn array_op(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     Some(BinaryFn { name, left: ty, right: ty, result: S::Bool, f })
 }
 
-/// NULL equals nothing, so no array holds it.
+/// Whether an array contains `item`. NULL equals nothing, so it is never contained.
 fn holds(items: &[Datum], item: &Datum) -> bool {
     !item.is_null() && items.contains(item)
 }
@@ -378,7 +379,7 @@ fn array_test(l: &Datum, r: &Datum, f: fn(&[Datum], &[Datum]) -> bool) -> Result
     }
 }
 
-/// The operator that matches a text with a regular expression, or with a pattern of LIKE.
+/// Resolves a regular expression or LIKE operator, such as `~` or `~~`.
 pub(crate) fn pattern_op(name: &str) -> Option<Op> {
     Some(match name {
         "~" => |c, l, r| matches(c, l, r, false, false),
@@ -398,7 +399,8 @@ fn is_like(l: &Datum, r: &Datum, insensitive: bool, negated: bool) -> Result<Dat
     Ok(Datum::Bool(like::like(text, pattern, Some('\\'), insensitive)? != negated))
 }
 
-/// A [`pattern_op`] with ANY or ALL; takes its name, whether ALL is meant, the text and the array.
+/// A [`pattern_op`] with ANY or ALL. Its arguments are the operator's name, whether ALL is meant,
+/// the text and the array of patterns.
 pub(crate) static MATCH_PATTERNS: Builtin = Builtin::new("any", &[], S::Bool, |ctx, args| {
     let [Datum::Text(name), Datum::Bool(all), text, Datum::Array(patterns)] = args else {
         return Ok(Datum::Null);
@@ -429,7 +431,7 @@ fn shift(name: &'static str, l: S) -> Option<BinaryFn> {
     Some(BinaryFn { name, left: l, right: S::Int8, result: l, f })
 }
 
-/// The operator `name` for operands of two types; none when there is none.
+/// Resolves the binary operator `name` for the operand types, if there is one.
 pub(crate) fn binary(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     if let Some(op) = json::operators::find(name, l, r) {
         return Some(op);
@@ -453,7 +455,7 @@ pub(crate) fn binary(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
             "^" => arithmetic(name, common_number(l, r)),
             _ => arithmetic(name, common_number(l, r)),
         },
-        // A literal beside a typed operand: first as the same type, then as an interval.
+        // Try an untyped literal as the other operand's type, then as an interval or a float.
         (S::Unknown, t) if number(t) => binary(name, t, t),
         (t, S::Unknown) if number(t) => binary(name, t, t),
         (S::Unknown, S::Unknown) => arithmetic(name, S::Float8),
@@ -467,7 +469,7 @@ pub(crate) fn binary(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     }
 }
 
-/// The type in which two operands are compared; none when they cannot be.
+/// Returns the type in which two operands are compared, or `None` if they are not comparable.
 pub(crate) fn comparison_type(l: S, r: S) -> Option<S> {
     use Category as C;
     let bare = |ty: S| match ty {
@@ -495,7 +497,7 @@ pub(crate) fn comparison_type(l: S, r: S) -> Option<S> {
     }
 }
 
-/// `-x`.
+/// Evaluates `-x`.
 pub(crate) fn negate(ty: S, value: &Datum) -> Result<Datum> {
     Ok(match value {
         Datum::Null => Datum::Null,
@@ -509,7 +511,7 @@ pub(crate) fn negate(ty: S, value: &Datum) -> Result<Datum> {
     })
 }
 
-/// Sum of a running total, for aggregates.
+/// Converts an integer or float datum to `f64`.
 pub(crate) fn int_as_float(value: &Datum) -> f64 {
     match value {
         Datum::Int(v) => int_to_float(*v),

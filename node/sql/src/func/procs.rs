@@ -1,24 +1,24 @@
-//! The functions as `pg_proc` and the type `regproc` know them: those that read and write values of
-//! a type, which drivers look for by name, and the library.
+//! The functions listed in `pg_proc` and named by `regproc`.
 //!
-//! The names are PostgreSQL's, the object ids are ours.
+//! These are the types' I/O functions, which drivers look up by name, and the built-in functions.
+//! The names are PostgreSQL's, but the OIDs are not.
 
 use crdb_value::SqlType;
 
 use super::{Arg, Builtin, Ret, library};
 
-/// The object id of the first function that reads or writes a type.
+/// The OID of the first I/O function.
 const FIRST_OF_TYPES: u32 = 15_000;
-/// The object id of the first function of the library.
+/// The OID of the first built-in function.
 const FIRST_OF_LIBRARY: u32 = 16_000;
-/// Object ids of the pseudo-types.
+/// The OIDs of the pseudo-types.
 const ANY: u32 = 2276;
 const ANY_ARRAY: u32 = 2277;
 const ANY_ELEMENT: u32 = 2283;
 const INTERNAL: u32 = 2281;
 const CSTRING: u32 = 2275;
 
-/// What a function does with the values of a type; the order is that of the object ids.
+/// One of a type's four I/O functions, in OID order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IoFunction {
     Input,
@@ -41,12 +41,12 @@ pub(crate) struct Proc {
     pub(crate) args: Vec<u32>,
     pub(crate) result: u32,
     pub(crate) strict: bool,
-    /// As `provolatile` has it.
+    /// The value of `provolatile`.
     pub(crate) volatility: &'static str,
     pub(crate) variadic: u32,
 }
 
-/// The scalar types, and an array for all arrays.
+/// Returns the scalar types, and one array type that stands for all arrays.
 fn types() -> impl Iterator<Item = SqlType> {
     SqlType::scalars().iter().copied().chain(SqlType::Text.array_of())
 }
@@ -62,7 +62,7 @@ fn io_function_name(ty: SqlType, suffix: &str) -> String {
     format!("{stem}{joint}{suffix}")
 }
 
-/// The object id of the function that reads or writes a type.
+/// Returns the OID of a type's I/O function.
 pub(crate) fn of_type(ty: SqlType, wanted: IoFunction) -> u32 {
     let same = |other: SqlType| {
         other == ty || matches!((other, ty), (SqlType::Array(_), SqlType::Array(_)))
@@ -72,7 +72,7 @@ pub(crate) fn of_type(ty: SqlType, wanted: IoFunction) -> u32 {
     FIRST_OF_TYPES + u32::try_from(number).unwrap_or(0)
 }
 
-/// All functions.
+/// Returns all rows of `pg_proc`.
 pub(crate) fn all() -> impl Iterator<Item = Proc> {
     let of_types = types().flat_map(|ty| {
         IO_FUNCTIONS.iter().map(move |(wanted, suffix)| {
@@ -123,14 +123,14 @@ fn of_library(oid: u32, entry: &Builtin) -> Proc {
     }
 }
 
-/// The object id of a function by name.
+/// Returns the OID of the first function with a name.
 pub(crate) fn oid_of(name: &str) -> Option<u32> {
     let name = name.trim().to_ascii_lowercase();
     let name = name.strip_prefix("pg_catalog.").unwrap_or(&name);
     all().find(|one| one.name == name).map(|one| one.oid)
 }
 
-/// The name of a function by object id; that of none is a hyphen.
+/// Returns the name of a function, or `-` for OID 0.
 pub(crate) fn name_of(oid: u32) -> Option<String> {
     if oid == 0 {
         return Some("-".to_owned());

@@ -1,18 +1,18 @@
-//! Which entry of the library a call means, by PostgreSQL's rules.
+//! Function overload resolution, by PostgreSQL's rules.
 
 use crdb_value::cast::{CastContext, cast_context};
 use crdb_value::{Category, Result, SqlError, SqlState, SqlType};
 
 use super::{Arg, Builtin, Ret, candidates, missing};
 
-/// A resolved call: the entry, what each argument becomes, and the type of the result.
+/// A resolved call: the overload, its concrete argument types and its result type.
 pub(crate) struct Resolved {
     pub(crate) entry: &'static Builtin,
     pub(crate) args: Vec<SqlType>,
     pub(crate) result: SqlType,
 }
 
-/// How well an entry fits.
+/// The quality of an overload's match. Higher is better.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Score {
     exact: usize,
@@ -24,7 +24,7 @@ fn implicit(from: SqlType, to: SqlType) -> bool {
     from == to || cast_context(from, to) == Some(CastContext::Implicit)
 }
 
-/// The common element type of the polymorphic arguments.
+/// Returns the common element type of the polymorphic arguments.
 fn element_type(entry: &Builtin, given: &[SqlType]) -> Option<SqlType> {
     let mut found: Option<SqlType> = None;
     for (i, ty) in given.iter().enumerate() {
@@ -83,7 +83,7 @@ fn fits(entry: &'static Builtin, given: &[SqlType]) -> Option<(Score, Resolved)>
     Some((score, Resolved { entry, args, result }))
 }
 
-/// Finds the entry for a call.
+/// Selects the best overload for a call.
 pub(crate) fn resolve(name: &str, given: &[SqlType]) -> Result<Resolved> {
     let mut best: Option<(Score, Resolved)> = None;
     let mut tie = false;

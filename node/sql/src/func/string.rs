@@ -1,4 +1,4 @@
-//! Strings and bytes.
+//! String and `bytea` functions.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ fn text(value: impl Into<Arc<str>>) -> Result<Datum> {
 }
 
 fn any_text(ctx: &EvalCtx<'_>, value: &Datum) -> String {
-    // Functions over "any" get values without their type; the widest of each kind prints alike.
+    // `Any` arguments arrive without their type, so format them as the widest type of their kind.
     let ty = match value {
         Datum::Float(_) => S::Float8,
         _ => S::Text,
@@ -24,7 +24,7 @@ fn any_text(ctx: &EvalCtx<'_>, value: &Datum) -> String {
     value.to_text(ty, &ctx.env.format)
 }
 
-/// Refuses to build a string that is too long.
+/// Fails if a result would exceed the string size limit.
 fn check_length(ctx: &EvalCtx<'_>, bytes: usize) -> Result<()> {
     if bytes <= ctx.env.node.limits.string_bytes {
         return Ok(());
@@ -32,7 +32,7 @@ fn check_length(ctx: &EvalCtx<'_>, bytes: usize) -> Result<()> {
     Err(SqlError::new(SqlState::PROGRAM_LIMIT, "requested length too large"))
 }
 
-/// Characters of a string from a 1-based start, `count` of them.
+/// Returns `count` characters from the 1-based position `start`.
 fn substring(source: &str, start: i64, count: Option<i64>) -> Result<Datum> {
     let end = match count {
         Some(n) if n < 0 => {
@@ -112,7 +112,8 @@ fn translate(args: &[Datum]) -> Result<Datum> {
     text(mapped.collect::<String>())
 }
 
-/// The pieces of a text between the matches of a pattern, which optional flags follow.
+/// Splits a text at the matches of a pattern. The arguments are the text, the pattern and optional
+/// flags.
 pub(crate) fn regexp_split(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Vec<Datum>> {
     let regex = like::regex(
         &ctx.env.node.limits,
@@ -141,7 +142,7 @@ fn regexp_replace(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         str_at(args, 1),
         Flags::parse(&str_at(args, 3).replace('g', ""))?,
     )?;
-    // `\1` and `\&` become what the library expects; its own `$` is a plain character here.
+    // Translate `\1` and `\&` to the regex library's syntax, and escape `$`, which is literal here.
     let mut replacement = String::new();
     let mut chars = str_at(args, 2).chars();
     while let Some(c) = chars.next() {
@@ -187,7 +188,7 @@ fn regexp_match(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     Ok(captures.as_ref().map_or(Datum::Null, groups))
 }
 
-/// The rows of `regexp_matches`: the first match, or all with the flag `g`.
+/// Returns the rows of `regexp_matches`: the first match, or all with the flag `g`.
 pub(crate) fn regexp_matches(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Vec<Datum>> {
     let (source, flags) = (str_at(args, 0), str_at(args, 2));
     let most = if flags.contains('g') { usize::MAX } else { 1 };
@@ -204,7 +205,7 @@ pub(crate) fn regexp_matches(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Vec<Da
     Ok(rows)
 }
 
-/// What the groups of a pattern caught, or the whole match if the pattern has none.
+/// Returns the capture groups as an array, or the whole match if the pattern has none.
 fn groups(captures: &fancy_regex::Captures<'_, str>) -> Datum {
     let items = captures.iter().skip(usize::from(captures.len() > 1));
     let items = items.map(|m| m.map_or(Datum::Null, |m| Datum::text(m.as_str())));
@@ -217,7 +218,7 @@ fn hex(bytes: &[u8]) -> String {
     out
 }
 
-/// `format`, whose specifiers are `%[position$][-][width]type`.
+/// Implements `format`, whose specifiers are `%[position$][-][width]type`.
 fn format_fn(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let invalid = |message| SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message);
     let unknown = || invalid("unrecognized format() type specifier");
@@ -251,7 +252,7 @@ fn format_fn(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     text(out + rest)
 }
 
-/// None if `kind` is no type of `format`.
+/// Formats one argument of `format`. Returns `None` if `kind` is not a valid specifier.
 fn format_value(ctx: &EvalCtx<'_>, kind: &str, value: &Datum) -> Result<Option<String>> {
     Ok(Some(match (kind, value) {
         ("s", _) => concat_text(ctx, value),
@@ -326,7 +327,8 @@ fn array_to_string(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     text(shown.join(separator))
 }
 
-/// A NULL separator splits into characters; a third argument is the text that stands for NULL.
+/// Implements `string_to_array`. A NULL separator splits into characters, and the optional third
+/// argument is the text that stands for NULL.
 fn string_to_array(_: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let [source, separator, null] = [0, 1, 2].map(|i| args.get(i).and_then(Datum::as_str));
     let item = |piece: &str| if Some(piece) == null { Datum::Null } else { Datum::text(piece) };

@@ -1,4 +1,4 @@
-//! Functions about the session, the catalog and the database itself; arrays; identifiers.
+//! System information, catalog, array and id generation functions.
 
 use crdb_value::system_names::{DEFAULT_COLLATION, PUBLIC, ROOT_OID};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
@@ -8,23 +8,21 @@ use super::t::{BOOL, INT, OID, TEXT};
 use super::{Arg, Builtin, Ret, array_at, bool_at, int_at, length, str_at};
 use crate::expr::{EvalCtx, VarChange};
 
-/// MD5 as lower-case hex.
+/// Returns the MD5 digest as lower-case hex.
 pub(super) fn md5_hex(bytes: &[u8]) -> String {
     let mut out = String::new();
     crdb_value::push_hex(&mut out, &Md5::digest(bytes));
     out
 }
 
-/// The version of PostgreSQL whose protocol and system tables clients find: the oldest that all
-/// frameworks in use accept.
+/// The PostgreSQL version reported to clients: the oldest that all common frameworks accept.
 pub(crate) const POSTGRES_VERSION: &str = "14.0";
 
-/// The version of CockroachDB by whose dialect clients should go.
+/// The CockroachDB version reported to clients, by which they choose a dialect.
 pub(crate) const CRDB_VERSION: &str = "v25.2.0";
 
-/// What `version()` says. Drivers and frameworks read it: those for CockroachDB look for its name,
-/// its edition and a version of three numbers at the start, others for `PostgreSQL` and a version
-/// anywhere.
+/// Returns the result of `version()`, which drivers parse. CockroachDB drivers expect its name,
+/// edition and a three-part version at the start. Others search for `PostgreSQL` and a version.
 pub(crate) fn version_text(build_tag: &str) -> String {
     format!(
         "CockroachDB CCL {CRDB_VERSION} (crdb {build_tag}, compatible with PostgreSQL \
@@ -67,7 +65,7 @@ fn array_cat(args: &[Datum]) -> Result<Datum> {
 }
 
 fn elem_of(value: &Datum) -> S {
-    // An array that is built from one value; the resolver has made the types agree.
+    // Guess the element type of an array built from one value. Overload resolution has checked it.
     match value {
         Datum::Bool(_) => S::Bool,
         Datum::Int(_) => S::Int8,
@@ -107,14 +105,14 @@ fn oid_at(args: &[Datum]) -> u32 {
     u32::try_from(int_at(args, 0)).unwrap_or(0)
 }
 
-/// Whether the bare name of a relation finds it; none if there is no such relation.
+/// Whether a relation's unqualified name resolves to it. Returns `None` if it does not exist.
 fn table_is_visible(ctx: &EvalCtx<'_>, oid: u32) -> Option<bool> {
     let oid = ctx.env.catalog.as_ref()?.indexed_table(oid).map_or(oid, |table| table.oid());
     let names = ctx.env.format.names.as_ref()?;
     Some(names.relation_oid(&names.relation_name(oid)?) == Some(oid))
 }
 
-/// The definition of an index, or of one of its columns.
+/// Implements `pg_get_indexdef`: the definition of an index, or of one of its columns.
 fn index_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
     let Some(table) =
         ctx.env.catalog.as_ref().and_then(|catalog| catalog.indexed_table(oid_at(args)))
@@ -131,7 +129,7 @@ fn index_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
     }
 }
 
-/// The definition of a constraint, of which there are only primary keys.
+/// Implements `pg_get_constraintdef`. Primary keys are the only constraints.
 fn constraint_text(ctx: &EvalCtx<'_>, args: &[Datum]) -> Datum {
     match ctx.env.catalog.as_ref().and_then(|catalog| catalog.indexed_table(oid_at(args))) {
         Some(table) => Datum::text(format!("PRIMARY KEY ({})", crate::catalog::key_list(table))),
@@ -153,7 +151,7 @@ fn current_setting(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     }
 }
 
-/// SET as a function.
+/// Implements `set_config`, the function form of SET.
 fn set_config(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let [Datum::Text(name), value, local] = args else {
         return Err(SqlError::new(SqlState::NULL_NOT_ALLOWED, "SET requires parameter name"));
@@ -169,22 +167,22 @@ fn set_config(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     shown
 }
 
-/// What a text names, by its conversion to a type of object ids; NULL if there is nothing.
+/// Implements `to_regclass` and its siblings: resolves a name to an OID of type `ty`, or to NULL.
 fn named(ctx: &EvalCtx<'_>, ty: S, args: &[Datum]) -> Result<Datum> {
     let name = str_at(args, 0);
-    // A number names nothing, though it is converted.
+    // A cast accepts a numeric OID, but these functions accept only names.
     let is_number = name.trim().parse::<u32>().is_ok();
     let found = Datum::decode_text(ty, name, &ctx.env.format).ok();
     Ok(found.filter(|_| !is_number).unwrap_or_default())
 }
 
-/// A number of bytes in the largest unit in which it is at least ten, rounded.
+/// Formats a byte count in the largest unit in which it is at least 10, rounded.
 fn pretty_size(bytes: i128) -> String {
     let (sign, mut size) = (if bytes < 0 { "-" } else { "" }, bytes.unsigned_abs());
     if size < 10 * 1024 {
         return format!("{bytes} bytes");
     }
-    // In halves of a unit, so that the last division can round.
+    // Count in half units, so that the last division can round.
     size >>= 9;
     let mut unit = "kB";
     for larger in ["MB", "GB", "TB", "PB"] {
@@ -197,7 +195,7 @@ fn pretty_size(bytes: i128) -> String {
     format!("{sign}{} {unit}", size.div_ceil(2))
 }
 
-/// The types of a function's arguments, or that of its result.
+/// Formats a function's argument types, or its result type.
 fn signature(args: &[Datum], of_arguments: bool) -> Datum {
     let oid = oid_at(args);
     let Some(found) = super::procs::all().find(|one| one.oid == oid) else { return Datum::Null };
@@ -248,9 +246,9 @@ pub(super) const TABLE: &[Builtin] = &[
         .stable(),
     Builtin::new("to_regtype", &[TEXT], S::Regtype, |c, a| named(c, S::Regtype, a)).stable(),
     Builtin::new("pg_size_pretty", &[INT], S::Text, |_, a| text(pretty_size(int_at(a, 0).into()))),
-    // No session can hold one: taking them is refused.
+    // Session-level advisory locks are not supported, so there is nothing to unlock.
     Builtin::new("pg_advisory_unlock_all", &[], S::Void, |_, _| text("")).volatile(),
-    // CockroachDB counts the use of its features. Here nobody is told.
+    // CockroachDB uses this for telemetry. It is a no-op here.
     Builtin::new("crdb_internal.increment_feature_counter", &[TEXT], S::Bool, |_, _| {
         Ok(Datum::Bool(true))
     })
@@ -304,10 +302,10 @@ pub(super) const TABLE: &[Builtin] = &[
     }),
     Builtin::new("pg_get_function_result", &[OID], S::Text, |_, a| Ok(signature(a, false))),
     Builtin::new("pg_get_function_arguments", &[OID], S::Text, |_, a| Ok(signature(a, true))),
-    // There are no extended statistics, and tablespaces have no place of their own.
+    // There are no extended statistics, and tablespaces have no location.
     Builtin::new("pg_get_statisticsobjdef_columns", &[OID], S::Text, |_, _| Ok(Datum::Null)),
     Builtin::new("pg_tablespace_location", &[OID], S::Text, |_, _| text("")),
-    // Numbers of SERIAL columns come from no sequence.
+    // SERIAL columns use no sequence.
     Builtin::new("pg_get_serial_sequence", &[TEXT, TEXT], S::Text, |_, _| Ok(Datum::Null)),
     Builtin::new("pg_get_indexdef", &[OID], S::Text, |c, a| Ok(index_text(c, a))).stable(),
     Builtin::new("pg_get_indexdef", &[OID, INT, BOOL], S::Text, |c, a| Ok(index_text(c, a)))
@@ -316,7 +314,7 @@ pub(super) const TABLE: &[Builtin] = &[
         .stable(),
     Builtin::new("pg_get_constraintdef", &[OID, BOOL], S::Text, |c, a| Ok(constraint_text(c, a)))
         .stable(),
-    // Nothing is replicated to subscribers.
+    // There is no logical replication.
     Builtin::new("pg_relation_is_publishable", &[Arg::T(S::Regclass)], S::Bool, |_, _| {
         Ok(Datum::Bool(false))
     })

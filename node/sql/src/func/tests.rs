@@ -1,4 +1,4 @@
-//! No function, operator, cast or text form panics, whatever values it gets.
+//! Tests that no function, operator, cast or text encoding panics on extreme values.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -73,7 +73,7 @@ fn times(ty: S) -> Vec<Datum> {
     }
 }
 
-/// Values of a type at the edges of what it holds.
+/// Returns the edge-case values of a type.
 fn extremes(ty: S) -> Vec<Datum> {
     let text = |all: &[&str]| all.iter().map(|t| Datum::text(*t)).collect();
     match ty {
@@ -145,7 +145,7 @@ fn extremes(ty: S) -> Vec<Datum> {
     }
 }
 
-/// The types an argument is tried with.
+/// Returns the types to try for a parameter.
 fn types_of(arg: Arg) -> Vec<S> {
     match arg {
         Arg::T(ty) => vec![ty],
@@ -155,10 +155,10 @@ fn types_of(arg: Arg) -> Vec<S> {
     }
 }
 
-/// Every list of arguments, at most `most` of them, spread over all there are.
+/// Returns up to `most` argument lists, sampled evenly from all combinations.
 fn argument_lists(choices: &[Vec<Datum>], most: usize) -> Vec<Vec<Datum>> {
     let total = choices.iter().map(Vec::len).product::<usize>();
-    // Odd, so that it goes through all values of each argument.
+    // An odd step reaches all values of each argument.
     let step = total.div_ceil(most) | 1;
     (0..total)
         .step_by(step)

@@ -1,4 +1,4 @@
-//! Dates and times.
+//! Date and time functions.
 
 use std::time::Duration;
 
@@ -41,7 +41,7 @@ fn infinite(micros: i64) -> bool {
     matches!(micros, TS_INFINITY | TS_NEG_INFINITY)
 }
 
-/// Local microseconds moved by an interval: months, then days, then time.
+/// Adds an interval to a local timestamp: first months, then days, then microseconds.
 pub(super) fn add_interval(local: i64, interval: Interval) -> Result<i64> {
     if infinite(local) {
         return Ok(local);
@@ -57,7 +57,7 @@ pub(super) fn add_interval(local: i64, interval: Interval) -> Result<i64> {
     .ok_or_else(out_of_range)
 }
 
-/// The same for an instant: months and days in the session's zone.
+/// Adds an interval to a UTC timestamp. Months and days are added in the session's time zone.
 pub(super) fn add_interval_tz(ctx: &EvalCtx<'_>, utc: i64, interval: Interval) -> Result<i64> {
     if infinite(utc) {
         return Ok(utc);
@@ -71,7 +71,7 @@ pub(super) fn add_interval_tz(ctx: &EvalCtx<'_>, utc: i64, interval: Interval) -
     moved.checked_add(interval.micros).and_then(datetime::check_timestamp).ok_or_else(out_of_range)
 }
 
-/// Difference of two instants: days and time.
+/// Returns `a - b` as an interval of days and microseconds.
 pub(super) fn difference(a: i64, b: i64) -> Result<Interval> {
     if infinite(a) || infinite(b) {
         let message = "cannot subtract infinite timestamps";
@@ -148,21 +148,22 @@ fn trunc(unit: &str, micros: i64, ty: S) -> Result<i64> {
 }
 
 fn seconds(micros: impl Into<BigInt>, scale: i64) -> Decimal {
-    // Microseconds shown in a unit of 10^(6 - scale) microseconds.
+    // The result is in units of 10^`scale` microseconds: seconds for 6, milliseconds for 3.
     Decimal::Finite(bigdecimal::BigDecimal::new(micros.into(), scale))
 }
 
-/// The number of a year as people count: there is none 0.
+/// Converts an astronomical year to a calendar year, which skips year 0.
 fn shown_year(year: i64) -> i64 {
     if year <= 0 { year - 1 } else { year }
 }
 
-/// The number of the century or millennium of a year, of which there is none 0 either.
+/// Returns the century or millennium of a year, for a `length` of 100 or 1000. There is no number
+/// 0.
 fn since_birth(year: i64, length: i64) -> i64 {
     if year > 0 { (year + length - 1) / length } else { -((length - year) / length) }
 }
 
-/// A part of infinity: what grows with time is infinite as well, the rest is unknown.
+/// Extracts a field of an infinite timestamp. Monotonic fields are infinite, and the others NULL.
 fn part_of_infinity(unit: &str, later: bool, ty: S) -> Result<Option<Decimal>> {
     match unit {
         "year" | "years" | "decade" | "century" | "millennium" | "isoyear" | "julian" | "epoch" => {
@@ -172,7 +173,7 @@ fn part_of_infinity(unit: &str, later: bool, ty: S) -> Result<Option<Decimal>> {
     }
 }
 
-/// A part of a local time; `utc` is the instant for `epoch`.
+/// Extracts a field of a local time. `utc` is the same instant in UTC, for `epoch`.
 fn part(unit: &str, local: i64, utc: i64, offset: Option<i64>, ty: S) -> Result<Decimal> {
     let c = Civil::from_micros(local);
     let whole = |v: i64| Ok(Decimal::from(v));
@@ -216,7 +217,7 @@ fn interval_part(unit: &str, i: Interval) -> Result<Decimal> {
         "quarter" => whole((i.months % 12 / 3 + 1).into()),
         "year" | "years" => whole((i.months / 12).into()),
         "epoch" => {
-            // Years of 365.25 days, months of 30, as PostgreSQL.
+            // A year counts 365.25 days and a month 30, as in PostgreSQL.
             let years = i128::from(i.months / 12) * 31_557_600;
             let months = i128::from(i.months % 12) * 30 * 86_400;
             let whole = (years + months + i128::from(i.days) * 86_400) * i128::from(SECOND);
@@ -226,7 +227,7 @@ fn interval_part(unit: &str, i: Interval) -> Result<Decimal> {
     }
 }
 
-/// EXTRACT of any of the time types; none for what infinity does not have.
+/// Implements EXTRACT for all time types. Returns `None` for a field that infinity does not have.
 fn extract(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Option<Decimal>> {
     let unit = str_at(args, 0).to_ascii_lowercase();
     let (later, ty) = match args.get(1) {
@@ -274,7 +275,8 @@ fn transaction_now(ctx: &EvalCtx<'_>) -> i64 {
     ctx.env.format.now_micros
 }
 
-/// The timestamp that the transaction read at, or would have, when it first asked.
+/// Implements `cluster_logical_timestamp()`: the transaction's read timestamp at the first call, or
+/// the clock's time if it had none.
 fn logical_now(ctx: &EvalCtx<'_>) -> Result<Datum> {
     let at = ctx.env.transaction_identity().timestamp;
     Ok(Datum::decimal(Decimal::parse(&logical_text(at))?))
@@ -303,7 +305,7 @@ fn float_micros(seconds: f64) -> Result<i64> {
     datetime::check_timestamp(micros as i64).ok_or_else(out_of_range)
 }
 
-/// AT TIME ZONE: the local time of an instant, or the instant of a local time.
+/// Implements AT TIME ZONE, which converts between an instant and a local time.
 fn at_zone(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let [named, time] = args else { return Ok(Datum::Null) };
     let zone = match named {
@@ -391,7 +393,7 @@ pub(super) const TABLE: &[Builtin] = &[
         let utc = micros_at(a, 1);
         let local = to_local(utc, &c.env.format);
         let cut = trunc(&unit, local, S::TimestampTz)?;
-        // Within a day the offset stays, also where the clocks were changed and an hour came twice.
+        // Units below a day keep the offset, even in an hour that daylight saving time repeats.
         let same_day = !infinite(utc) && DAY_PARTS.contains(&unit.as_str());
         let utc = if same_day { cut - (local - utc) } else { from_local(cut, &c.env.format) };
         Ok(Datum::TimestampTz(utc))
@@ -457,10 +459,10 @@ pub(super) const TABLE: &[Builtin] = &[
     }),
 ];
 
-/// How far back `follower_read_timestamp()` reads: any replica has everything up to then.
+/// The staleness of `follower_read_timestamp()`, at which any replica can serve a read.
 pub(crate) const FOLLOWER_READ_LAG: Duration = Duration::from_millis(4200);
 
-/// The form that [`hlc`] reads.
+/// Formats a timestamp as the decimal that AS OF SYSTEM TIME accepts.
 fn logical_text(timestamp: Timestamp) -> String {
     format!("{}.{:010}", timestamp.wall_nanos, timestamp.logical)
 }

@@ -1,4 +1,4 @@
-//! `to_char` of times and numbers: the patterns in common use; others are refused by name.
+//! `to_char` for timestamps and numbers. Only the common patterns are supported.
 
 use std::fmt::Write as _;
 
@@ -28,7 +28,7 @@ const MONTHS: [&str; 12] = [
 const DAYS: [&str; 7] =
     ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
-/// Longest first, so that `HH24` is not read as `HH`.
+/// The timestamp patterns, longest first, so that `HH24` is not read as `HH`.
 const PATTERNS: &[&str] = &[
     "SSSSS", "SSSS", "TZH", "TZM", "tz", "HH24", "HH12", "MONTH", "Month", "month", "YYYY", "IYYY",
     "DDD", "DAY", "Day", "day", "MON", "Mon", "mon", "HH", "MI", "SS", "MS", "US", "AM", "PM",
@@ -45,7 +45,7 @@ fn cased(name: &str, pattern: &str) -> String {
     }
 }
 
-/// Writes a local time, or an instant in a zone, by a template.
+/// Formats a local time, or an instant in `zone`, according to a template.
 pub(super) fn timestamp(micros: i64, zone: Option<&TimeZone>, template: &str) -> Result<String> {
     let offset = zone.map_or(0, |zone| datetime::offset_seconds(zone, micros));
     let c = Civil::from_micros(micros.saturating_add(i64::from(offset) * SECOND));
@@ -93,7 +93,7 @@ fn write_pattern(out: &mut String, pattern: &str, c: Civil, offset: i32, trim: b
         let width = if trim { 0 } else { width };
         write!(out, "{value:0width$}").expect("writing to a string cannot fail");
     };
-    // Names are padded to the longest, as in PostgreSQL, unless FM says not to.
+    // As in PostgreSQL, names are padded to the longest one unless FM is given.
     let name = |out: &mut String, names: &[&str], index: i64, width: usize| {
         let name = usize::try_from(index).ok().and_then(|i| names.get(i)).copied().unwrap_or("");
         let name = cased(name, pattern);
@@ -143,10 +143,10 @@ pub(super) const TABLE: &[Builtin] = &[
     Builtin::new("to_char", &[t::FLOAT, t::TEXT], SqlType::Text, number),
 ];
 
-/// Places that a template of numbers may have: the greatest precision of a column.
+/// The maximum length of a number template, which is the greatest precision of a column.
 const PLACES_MAX: usize = 1000;
 
-/// A number by a template of the form `[FM][S]9,990.09`; `G` and `D` are comma and point.
+/// Formats a number by a template of the form `[FM][S]9,990.09`. `G` is a comma and `D` a point.
 fn number(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
     let [value, Datum::Text(written)] = args else { return Ok(Datum::Null) };
     let template = written.to_ascii_uppercase().replace('G', ",").replace('D', ".");
@@ -176,13 +176,13 @@ fn number(ctx: &EvalCtx<'_>, args: &[Datum]) -> Result<Datum> {
         _ => "",
     };
     let digits = fill(text.trim_start_matches('-'), places, unfilled.is_some());
-    // The sign has a place of its own, and stands next to the first digit.
+    // The sign takes an extra position, directly before the first digit.
     let width = if unfilled.is_some() { 0 } else { places.len() + 1 };
     Ok(Datum::text(format!("{:>width$}", format!("{sign}{digits}"))))
 }
 
-/// Puts the digits of `number` into `places`, without blanks; `trim` drops trailing zeros under a
-/// 9.
+/// Fills the template `places` with the digits of `number`, without padding. `trim` drops trailing
+/// zeros at `9` positions.
 fn fill(number: &str, places: &str, trim: bool) -> String {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let (whole_places, fraction_places) = places.split_once('.').unwrap_or((places, ""));

@@ -1,8 +1,8 @@
-//! Logarithms, exponentials and powers of NUMERICs, right to their last digit.
+//! Logarithms, exponentials and powers of NUMERIC values, accurate to the last digit.
 //!
-//! Floats only estimate the size of a result. The size decides the scale, as in PostgreSQL 16: at
-//! least 16 significant digits, at least the scale of the arguments, at most 1,000. The digits come
-//! from power series over integers that carry guard digits.
+//! Floats only estimate a result's magnitude (its *weight*). That decides the scale, as in
+//! PostgreSQL 16: at least 16 significant digits, at least the scale of the arguments, and at most
+//! 1,000. The digits come from power series over integers with guard digits.
 
 use std::f64::consts::{LN_10, LOG10_E};
 
@@ -15,21 +15,21 @@ use super::math;
 
 const SIGNIFICANT_DIGITS: i64 = 16;
 const MAX_RESULT_SCALE: i64 = 1000;
-/// Digits beyond those of the result, which take up the rounding errors of a series.
+/// Extra digits that absorb the rounding errors of a series.
 const GUARD_DIGITS: i64 = 24;
-/// Beyond e^6000 a result overflows, as in PostgreSQL. This bounds the time of a series.
+/// Beyond e^6000 a result overflows, as in PostgreSQL. This also limits the cost of a series.
 const MAX_WEIGHT: f64 = 6000.0 * LOG10_E;
-/// Most digits of a power that is computed exactly.
+/// The maximum number of digits of a power that is computed exactly.
 const MAX_EXACT_DIGITS: f64 = 131_072.0;
 
-/// The natural logarithm.
+/// Returns the natural logarithm.
 pub(super) fn ln(x: &Decimal) -> Result<Decimal> {
     let Some(positive) = positive(x)? else { return Ok(x.clone()) };
     let scale = result_scale(ln_weight(positive), &[x]);
     Ok(Decimal::Finite(ln_at(positive, scale)).round(scale))
 }
 
-/// The logarithm of `x` to a base.
+/// Returns the logarithm of `x` to `base`.
 pub(super) fn log(base: &Decimal, x: &Decimal) -> Result<Decimal> {
     let (Some(b), Some(a)) = (positive(base)?, positive(x)?) else { return ln(x)?.div(&ln(base)?) };
     // A base near 1 has a tiny logarithm, and the division magnifies every error by it.
@@ -42,14 +42,14 @@ pub(super) fn log(base: &Decimal, x: &Decimal) -> Result<Decimal> {
     Ok(a.div(&b)?.round(scale))
 }
 
-/// e to the power of `x`.
+/// Returns e to the power of `x`.
 pub(super) fn exp(x: &Decimal) -> Result<Decimal> {
     let Decimal::Finite(finite) = x else { return Decimal::from_f64(x.to_f64().exp()) };
     let weight = x.to_f64() * LOG10_E;
     exponential(weight, result_scale(weight, &[x]), |_| finite.clone())
 }
 
-/// `x` to the power of `y`.
+/// Returns `x` to the power of `y`.
 pub(super) fn power(x: &Decimal, y: &Decimal) -> Result<Decimal> {
     let (Decimal::Finite(base), Decimal::Finite(exponent)) = (x, y) else {
         return Decimal::from_f64(math::power(x.to_f64(), y.to_f64())?);
@@ -72,7 +72,7 @@ pub(super) fn power(x: &Decimal, y: &Decimal) -> Result<Decimal> {
     Ok(if odd { result.neg() } else { result })
 }
 
-/// A power with a whole exponent, if it is short enough. A series could round a tie the wrong way.
+/// Computes an integer power exactly if it is short enough. A series could round a tie wrongly.
 fn exact_power(base: &BigDecimal, exponent: &BigDecimal, scale: i64) -> Option<BigDecimal> {
     let n = exponent.to_i32().filter(|_| exponent.is_integer())?.unsigned_abs();
     let (digits, point) = base.as_bigint_and_exponent();
@@ -88,7 +88,7 @@ fn exact_power(base: &BigDecimal, exponent: &BigDecimal, scale: i64) -> Option<B
     })
 }
 
-/// The argument of a logarithm; none for NaN and infinity.
+/// Checks that the argument of a logarithm is positive. Returns `None` for NaN and infinity.
 fn positive(x: &Decimal) -> Result<Option<&BigDecimal>> {
     if *x != Decimal::NaN {
         math::check_logarithm(x.cmp(&Decimal::zero()))?;
@@ -96,7 +96,7 @@ fn positive(x: &Decimal) -> Result<Option<&BigDecimal>> {
     Ok(if let Decimal::Finite(finite) = x { Some(finite) } else { None })
 }
 
-/// The scale of a result of about 10^`weight`.
+/// Returns the scale for a result of about 10^`weight`.
 fn result_scale(weight: f64, arguments: &[&Decimal]) -> i64 {
     let needed = SIGNIFICANT_DIGITS.saturating_sub(whole(weight));
     arguments.iter().map(|it| it.scale()).fold(needed, i64::max).clamp(0, MAX_RESULT_SCALE)
@@ -107,13 +107,13 @@ fn whole(estimate: f64) -> i64 {
     estimate as i64
 }
 
-/// About log10 |x|, also where a float cannot hold x.
+/// Estimates log10 |x|, even if a float cannot hold x.
 fn log10(x: &BigDecimal) -> f64 {
     let (digits, scale) = x.with_prec(16).into_bigint_and_exponent();
     digits.abs().to_f64().map_or(0.0, f64::log10) - int_to_float(scale)
 }
 
-/// The weight of ln x, as a whole number.
+/// Estimates the weight of ln x, as a whole number.
 fn ln_weight(x: &BigDecimal) -> f64 {
     let distance = x - BigDecimal::one();
     if distance.is_zero() {
@@ -125,11 +125,11 @@ fn ln_weight(x: &BigDecimal) -> f64 {
     }
 }
 
-/// About log10 of base^exponent.
+/// Estimates log10 of base^exponent.
 fn power_weight(base: &BigDecimal, exponent: &BigDecimal) -> f64 {
     let float = |it: BigDecimal| Decimal::Finite(it.with_prec(17)).to_f64();
     let distance = base - BigDecimal::one();
-    // So near to 1 a float loses the logarithm, which is as good as the distance there.
+    // This close to 1 a float loses the logarithm, but ln x is almost x - 1.
     if log10(&distance) < -8.0 {
         float(distance * exponent) * LOG10_E
     } else {
@@ -141,7 +141,7 @@ fn to_fixed(x: &BigDecimal, scale: i64) -> BigInt {
     x.with_scale(scale).into_bigint_and_exponent().0
 }
 
-/// ln x with guard digits beyond `scale`, by ln(m 10^k) = ln m + k ln 10.
+/// Computes ln x with guard digits beyond `scale`, by ln(m 10^k) = ln m + k ln 10.
 fn ln_at(x: &BigDecimal, scale: i64) -> BigDecimal {
     let scale = scale + GUARD_DIGITS;
     let (one, k) = (pow10(scale), whole(log10(x)));
@@ -171,13 +171,14 @@ fn ln_fixed(mut x: BigInt, one: &BigInt) -> BigInt {
     sum << doublings
 }
 
-/// e^x rounded to `scale`, given its weight; `argument` gives x to a number of places.
+/// Computes e^x rounded to `scale`, given its weight. `argument` returns x to a given number of
+/// decimal places.
 fn exponential(
     weight: f64,
     scale: i64,
     argument: impl FnOnce(i64) -> BigDecimal,
 ) -> Result<Decimal> {
-    // Halved so often, the largest argument is below 0.01.
+    // After this many halvings, the largest argument is below 0.01.
     const HALVINGS: u32 = 20;
     if weight >= MAX_WEIGHT {
         return Err(numeric_overflow());

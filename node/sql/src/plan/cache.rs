@@ -1,17 +1,16 @@
-//! Statements by their text, for all sessions of a node.
+//! The plan cache: prepared statements by their text, shared by all sessions of a node.
 //!
-//! What it is: what saves parsing and analyzing a text that is sent again and again, by the simple
-//! protocol or by clients that prepare anew for each execution. What it is not: it does not judge
-//! whether a plan still holds; the caller that takes one compares the catalog's version.
+//! It saves parsing and analyzing a text that arrives repeatedly, by the simple protocol or from
+//! clients that prepare before each execution. It does not check whether a plan is still valid; the
+//! caller compares the catalog version.
 //!
-//! Two generations: a text that is used moves into the young one; when that is full it becomes the
-//! old one, and the old one goes. So what is used stays, and texts that differ each time pass
-//! through.
+//! Eviction approximates LRU with two generations. A hit moves an entry to the young generation.
+//! A full young generation replaces the old one, which is dropped.
 //!
 //! Invariants:
-//! 1. A statement is found only under the same text, the same types given for its parameters and
-//!    the same settings of the session that analysis reads.
-//! 2. What is kept is bounded, whatever clients send.
+//! 1. A hit requires the same text, the same declared parameter types, and the same values of the
+//!    session settings that analysis reads.
+//! 2. The cache's size is bounded, whatever clients send.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
@@ -23,7 +22,7 @@ use super::Prepared;
 use crate::limits::Limits;
 use crate::plan::PlanSettings;
 
-/// What a statement counts beside its text.
+/// The bytes that an entry is charged in addition to its text.
 const ENTRY_BYTES: usize = 128;
 
 struct Entry<T> {
@@ -38,16 +37,16 @@ type Generation<T> = HashMap<u64, Entry<T>>;
 struct Generations<T> {
     young: Generation<T>,
     old: Generation<T>,
-    /// Bytes of the young one.
+    /// The charged bytes of the young generation.
     bytes: usize,
-    /// Bytes of text that one holds.
+    /// The capacity of one generation in bytes.
     most: usize,
 }
 
-/// The statements of a node by their text.
+/// A node's cache of prepared statements.
 pub(crate) struct PlanCache<T = Prepared> {
     hasher: RandomState,
-    /// Bytes of a text that is kept.
+    /// The maximum length of a cached text, in bytes.
     text_bytes: usize,
     generations: Mutex<Generations<T>>,
 }
@@ -61,7 +60,7 @@ impl<T> Entry<T> {
 }
 
 impl<T> Generations<T> {
-    /// Adds to the young generation; returns what is to be dropped outside of the lock.
+    /// Inserts into the young generation. Returns the evicted entries, to drop outside the lock.
     fn add(&mut self, hash: u64, entry: Entry<T>) -> (Option<Entry<T>>, Generation<T>) {
         let mut gone = Generation::new();
         if self.bytes > self.most {
@@ -89,7 +88,7 @@ impl<T> PlanCache<T> {
         self.hasher.hash_one((text, param_oids, settings))
     }
 
-    /// What was kept for a text.
+    /// Looks up a statement.
     pub(crate) fn get(
         &self,
         text: &str,
@@ -116,7 +115,7 @@ impl<T> PlanCache<T> {
         Some(prepared)
     }
 
-    /// Keeps a statement for its text.
+    /// Caches a statement, unless its text is too long.
     pub(crate) fn insert(
         &self,
         text: &str,

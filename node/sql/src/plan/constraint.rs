@@ -1,5 +1,5 @@
-//! Which keys of a table a condition allows: spans from equalities, lists and ranges on a prefix of
-//! the primary key.
+//! Index constraints: key spans derived from equalities, lists and ranges on a prefix of the
+//! primary key.
 //!
 //! In an implicitly partitioned table, a condition on the declared key alone *fans out*: it yields
 //! its spans once under each listed value of the implicit columns.
@@ -12,36 +12,37 @@ use crate::catalog::{KeyColumn, TableDesc};
 use crate::encoding::encode_key_datum;
 use crate::expr::{CmpOp, EvalCtx, Expr};
 
-/// What is allowed for one key column.
+/// The values allowed for one key column.
 #[derive(Clone, Debug)]
 enum Part {
     Equal(Expr),
     In(Vec<Expr>),
     AnyOf(Expr),
-    /// The rows of a subquery that has run, unless there are too many: the condition stays.
+    /// The rows of an uncorrelated subquery. There may be too many to use, so the filter is kept
+    /// too.
     Slot(usize),
 }
 
-/// What is allowed for a prefix of the key. Its expressions read no row of the table.
+/// A constraint on a prefix of the primary key. Its expressions read no table row.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Constraint {
-    /// Whether the parts begin at the declared key, behind the implicit columns.
+    /// Whether `parts` starts at the declared key, after the implicit columns.
     fans_out: bool,
     parts: Vec<Part>,
-    /// Bounds of the column behind the parts; true for inclusive.
+    /// The bounds on the column after `parts`, each with a flag that is true if it is inclusive.
     low: Option<(Expr, bool)>,
     high: Option<(Expr, bool)>,
 }
 
-/// Where the only row that a constraint allows is.
+/// The result of a constraint that allows at most one row.
 #[derive(Clone, Debug)]
 pub(crate) enum Point {
     Key(Key),
-    /// A value is NULL, and nothing is equal to it.
+    /// No row can match, because a value is NULL.
     Nowhere,
 }
 
-/// A condition on one column that a constraint can take.
+/// A condition on one column that can become part of a constraint.
 enum Atom {
     Part(Part),
     Low(Expr, bool),
@@ -88,10 +89,11 @@ fn atom(condition: &Expr, column: usize) -> Option<Atom> {
 }
 
 impl Constraint {
-    /// Takes what it can from conditions; those it covers wholly are removed from the list. A list
-    /// with which more than `most` keys would be named is left to be tested on the rows. So is what
-    /// a subquery's list and those behind it say: [`Constraint::spans`] leaves them out if that
-    /// list turns out to be long.
+    /// Builds a constraint, and removes the conditions that it fully covers from `conditions`.
+    ///
+    /// An IN list that would give more than `most` keys stays a filter. Conditions on a subquery's
+    /// rows and on later key columns also stay, because [`Constraint::spans`] ignores them if the
+    /// subquery returns too many rows.
     pub(crate) fn extract(table: &TableDesc, most: usize, conditions: &mut Vec<Expr>) -> Self {
         if !table.is_implicitly_partitioned() {
             return Self::on_key(&table.primary.key, most, conditions);
@@ -145,8 +147,7 @@ impl Constraint {
                 }
                 continue;
             }
-            // Behind a range the keys are no longer ordered by the next column, so this is the
-            // last.
+            // After a range, keys are not ordered by the next column, so the constraint ends here.
             conditions.retain(|condition| match atom(condition, key.column) {
                 Some(Atom::Low(value, inclusive)) if constraint.low.is_none() => {
                     constraint.low = Some((value, inclusive));
@@ -168,22 +169,22 @@ impl Constraint {
         self.parts.is_empty() && self.low.is_none() && self.high.is_none()
     }
 
-    /// Whether every key column has its values listed.
+    /// Whether every key column is constrained to a list of values.
     fn names_rows(&self, table: &TableDesc) -> bool {
         self.parts.len() == key_columns(table, self.fans_out).len()
     }
 
-    /// Whether it reads under each listed value of the implicit columns.
+    /// Whether the scan reads under each listed value of the implicit columns.
     pub(crate) fn fans_out(&self) -> bool {
         self.fans_out
     }
 
-    /// How many leading key columns have a single value.
+    /// Returns the number of leading key columns that have a single value.
     pub(crate) fn equal_columns(&self) -> usize {
         self.parts.iter().take_while(|p| !self.fans_out && matches!(p, Part::Equal(_))).count()
     }
 
-    /// Words for EXPLAIN.
+    /// Describes the constraint for EXPLAIN.
     pub(crate) fn describe(&self, table: &TableDesc) -> String {
         if self.is_full() {
             return "FULL SCAN".to_owned();
@@ -195,7 +196,7 @@ impl Constraint {
         format!("prefix of {} primary key column(s)", self.parts.len() + range)
     }
 
-    /// The key, when every key column has a single value; none when the constraint is another.
+    /// Returns the key if every key column has a single value, and `None` otherwise.
     pub(crate) fn point(&self, table: &TableDesc, ctx: &EvalCtx<'_>) -> Result<Option<Point>> {
         if self.parts.len() != table.primary.key.len()
             || self.equal_columns() != table.primary.key.len()
@@ -216,8 +217,8 @@ impl Constraint {
         Ok(Some(Point::Key(key.into())))
     }
 
-    /// The spans in key order (largest first when `reverse`), without overlap. A list whose length
-    /// is known only now is refused if more keys are named than the node allows.
+    /// Returns disjoint spans in key order, or in descending order if `reverse` is set. Fails if an
+    /// array yields more keys than the node's limit.
     pub(crate) fn spans(
         &self,
         table: &TableDesc,
@@ -256,7 +257,7 @@ impl Constraint {
         } else {
             let bounds = key.next().map(|column| self.bounds(*column, ctx)).transpose()?.flatten();
             match (bounds, self.low.is_some() || self.high.is_some()) {
-                // A bound is NULL: nothing compares with it.
+                // A NULL bound matches no row.
                 (None, true) => return Ok(Vec::new()),
                 (bounds, _) => {
                     for prefix in prefixes {
@@ -268,7 +269,7 @@ impl Constraint {
         Ok(ordered(spans, reverse))
     }
 
-    /// Key bytes of the bounds of a column: first and end. None when a bound is NULL.
+    /// Encodes a column's bounds as key bytes, in key order. Returns `None` if a bound is NULL.
     fn bounds(&self, column: KeyColumn, ctx: &EvalCtx<'_>) -> Result<Option<Bounds>> {
         let encode = |bound: &Option<(Expr, bool)>| -> Result<Option<(Datum, bool)>> {
             bound.as_ref().map(|(e, inclusive)| Ok((e.eval(ctx, &[])?, *inclusive))).transpose()
@@ -291,7 +292,7 @@ impl Constraint {
     }
 }
 
-/// Spans in key order, or the largest first; equal ones once.
+/// Sorts and deduplicates spans.
 fn ordered(spans: impl IntoIterator<Item = Span>, reverse: bool) -> Vec<Span> {
     let mut spans: Vec<Span> = spans.into_iter().collect();
     spans.sort();
@@ -302,7 +303,7 @@ fn ordered(spans: impl IntoIterator<Item = Span>, reverse: bool) -> Vec<Span> {
     spans
 }
 
-/// The columns that follow the [`key_prefixes`].
+/// Returns the key columns that follow the [`key_prefixes`].
 fn key_columns(table: &TableDesc, fans_out: bool) -> &[KeyColumn] {
     if fans_out { table.declared_key() } else { &table.primary.key }
 }
@@ -315,15 +316,15 @@ fn key_prefixes(table: &TableDesc, fans_out: bool) -> Vec<Vec<u8>> {
     }
 }
 
-/// How a join finds rows of a table by the values that it compares.
+/// The mapping from a lookup join's values to key spans of a table.
 pub(crate) struct KeyLookup {
-    /// Which of the values belong to the leading key columns, in the order of the key.
+    /// For each leading key column, the index of its value among the join's values.
     places: Vec<usize>,
     fans_out: bool,
 }
 
 impl KeyLookup {
-    /// `None` unless some of the expressions are leading columns of the stored or declared key.
+    /// Returns `None` unless some of `exprs` are leading columns of the stored or declared key.
     pub(crate) fn new<'e>(
         table: &TableDesc,
         exprs: impl Iterator<Item = &'e Expr> + Clone,
@@ -335,8 +336,8 @@ impl KeyLookup {
         })
     }
 
-    /// Spans that contain the rows matching any of `values`: the whole table if a fan-out would
-    /// name more keys than the scan allows.
+    /// Returns spans that contain the rows matching any of `values`. Falls back to the whole table
+    /// if a fan-out would exceed the scan's key limit.
     pub(crate) fn spans<'v>(
         &self,
         scan: &Scan,
@@ -381,7 +382,7 @@ fn push_range(spans: &mut Vec<Span>, prefix: &[u8], bounds: Option<&Bounds>) {
     let start = match &bounds.first {
         Some((bytes, true)) => joined(bytes),
         Some((bytes, false)) => after(joined(bytes)),
-        // NULL compares with nothing: it lies before every ascending value.
+        // NULL matches no range, and sorts before every value of an ascending column.
         None if !bounds.descending => {
             let mut null = prefix.to_vec();
             prim::encode_null_asc(&mut null);

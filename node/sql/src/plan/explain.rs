@@ -1,4 +1,4 @@
-//! Plans as text.
+//! Formatting of plans for EXPLAIN.
 
 use super::{Join, JoinKind, LateralJoin, Plan, QueryPlan, Scan, SetKind, StatementPlan};
 use crate::expr::{AggCall, Expr};
@@ -13,7 +13,7 @@ fn detail(out: &mut Vec<String>, depth: usize, text: &str) {
     out.push(format!("{}  {text}", "    ".repeat(depth)));
 }
 
-/// How rows are grouped.
+/// Returns the name of the aggregation strategy.
 fn grouping(input: &Plan, groups: &[Expr], aggs: &[AggCall]) -> &'static str {
     match input.is_grouped(Some(groups)) {
         _ if input.countable_scan(groups, aggs).is_some() => "count keys",
@@ -154,7 +154,7 @@ impl QueryPlan {
 }
 
 impl StatementPlan {
-    /// The lines of EXPLAIN.
+    /// Returns the lines of the EXPLAIN output.
     pub(crate) fn explain(&self) -> Vec<String> {
         let mut out = vec!["distribution: local".to_owned(), String::new()];
         match self {

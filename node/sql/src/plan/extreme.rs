@@ -1,5 +1,4 @@
-//! The least and the greatest value of what a scan is sorted by: each is in the first row from one
-//! end, so one row is read.
+//! The min/max optimization: `min` or `max` of a scan's leading sort column reads only one row.
 
 use crdb_value::Datum;
 
@@ -7,15 +6,15 @@ use super::{Join, JoinKind, Plan, Scan, volatile};
 use crate::expr::{AggCall, Expr};
 use crate::func::agg::AggKind;
 
-/// Where the value of an aggregate is.
+/// The end of a scan that holds an aggregate's result.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum End {
     First,
     Last,
 }
 
-/// Lets `min` and `max` read one row where they can. To be applied once the scans know which of
-/// their columns are used.
+/// Rewrites `min` and `max` as one-row scans where possible. Call it after the scans' used columns
+/// are marked.
 pub(crate) fn read_ends(plan: &mut Plan) {
     match plan {
         Plan::Filter { input, .. } | Plan::Project { input, .. } | Plan::Apply { input, .. } => {
@@ -34,10 +33,10 @@ pub(crate) fn read_ends(plan: &mut Plan) {
     }
 }
 
-/// At which end of a scan the value of an aggregate is; none if it may be anywhere.
+/// Returns the end of the scan that holds the aggregate's result, or `None` if any row might.
 fn end(scan: &Scan, agg: &AggCall) -> Option<End> {
     let [Expr::Column(column)] = agg.args.as_slice() else { return None };
-    // NULL is no value, and comes first or last.
+    // A nullable column may have NULL at that end, which aggregates ignore.
     let nullable = scan.table.columns.get(*column).is_none_or(|column| column.nullable);
     if nullable
         || agg.filter.is_some()
@@ -68,7 +67,7 @@ fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[End]) -> Option<Plan> {
     };
     match (side(End::First), side(End::Last)) {
         (Some((_, only)), None) | (None, Some((_, only))) => Some(only),
-        // Both read the same rows, unless chance has a say in it.
+        // Two scans see the same rows only if the filter is not volatile.
         (Some((left_width, left)), Some((right_width, right)))
             if !scan.filter.as_ref().is_some_and(volatile) =>
         {
@@ -97,7 +96,7 @@ fn from_ends(scan: &Scan, aggs: &[AggCall], ends: &[End]) -> Option<Plan> {
     }
 }
 
-/// Aggregates over the first row from one end of a scan.
+/// Plans `aggs` over the single row at one end of a scan.
 fn first_row(scan: &Scan, end: End, aggs: Vec<AggCall>) -> Plan {
     let one = Expr::Const(Datum::Int(1));
     let mut scan = scan.clone();

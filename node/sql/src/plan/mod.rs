@@ -1,4 +1,4 @@
-//! Plans: trees of operators over rows, as the executor runs them.
+//! Query plans: the trees of relational operators that the executor runs, and their rewrite rules.
 
 pub(crate) mod cache;
 mod constraint;
@@ -21,7 +21,7 @@ use crate::catalog::{TableDesc, VirtualDesc};
 use crate::expr::{AggCall, CmpOp, EvalCtx, Expr, SortKey, SrfKind};
 use crate::func::agg::AggKind;
 
-/// Which rows of a join come out without a partner.
+/// The type of a join.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum JoinKind {
     Inner,
@@ -38,30 +38,30 @@ pub(crate) enum SetKind {
     Except,
 }
 
-/// Locks that a scan takes on the rows it yields.
+/// The lock that a scan takes on each row that it returns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RowLock {
-    /// Against all others, or only against the transactions that want to change the row.
+    /// Whether the lock is exclusive. A shared lock blocks only writers.
     pub(crate) exclusive: bool,
     pub(crate) wait: LockWait,
 }
 
-/// What happens to a row that somebody else has locked.
+/// The wait policy for a row that another transaction has locked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LockWait {
-    /// It is waited for.
+    /// Wait for the lock.
     Block,
-    /// The statement fails.
+    /// Fail the statement.
     Fail,
-    /// The row is left out.
+    /// Skip the row.
     Skip,
 }
 
 impl RowLock {
-    /// What a statement takes on the rows it is about to change.
+    /// The lock that a statement takes on the rows that it is about to change.
     pub(crate) const WRITE: Self = Self { exclusive: true, wait: LockWait::Block };
 
-    /// A lock that is as strong as either and waits no longer than either.
+    /// Combines two locks into the stronger mode and the stricter wait policy.
     pub(crate) fn and(self, other: Option<Self>) -> Self {
         let Some(other) = other else { return self };
         let wait = match (self.wait, other.wait) {
@@ -77,18 +77,18 @@ impl RowLock {
 #[derive(Clone, Debug)]
 pub(crate) struct Scan {
     pub(crate) table: Arc<TableDesc>,
-    /// What FOR UPDATE OF calls the table.
+    /// The table's name or alias, for `FOR UPDATE OF`.
     pub(crate) alias: String,
-    /// Keys that the lists of a condition may name together.
+    /// The maximum number of keys that the constraint's lists may expand to.
     pub(crate) points: usize,
     pub(crate) lock: Option<RowLock>,
-    /// Columns whose values are read; the others come out as NULL.
+    /// For each column, whether it is decoded. The others are returned as NULL.
     pub(crate) needed: Vec<bool>,
     pub(crate) constraint: Constraint,
-    /// What is left to test on each row.
+    /// The residual condition, checked on each row.
     pub(crate) filter: Option<Expr>,
     pub(crate) reverse: bool,
-    /// How many rows the operators above take at most.
+    /// The maximum number of rows that the operators above consume.
     pub(crate) limit: Option<Expr>,
 }
 
@@ -100,24 +100,25 @@ pub(crate) struct Join {
     pub(crate) right: Plan,
     pub(crate) left_width: usize,
     pub(crate) right_width: usize,
-    /// Equal expressions over the left and over the right row.
+    /// The equality keys, as pairs of an expression over the left row and one over the right row.
     pub(crate) keys: Vec<(Expr, Expr)>,
     /// The rest of the condition, over both rows.
     pub(crate) condition: Option<Expr>,
-    /// Subqueries that run for each pair that is left, and the condition over what they append.
+    /// Correlated subqueries that run for each pair that passes `condition`, and a condition on
+    /// their results.
     pub(crate) subquery_filter: Option<(Vec<ApplyItem>, Expr)>,
 }
 
-/// A join whose right side reads the row of the left side, one level out.
+/// A join whose right side reads the current left row as its nearest outer row.
 #[derive(Clone, Debug)]
 pub(crate) struct LateralJoin {
     pub(crate) left: Plan,
     pub(crate) right: Plan,
     pub(crate) left_width: usize,
     pub(crate) right_width: usize,
-    /// Whether a row without partner comes out, too.
+    /// Whether unmatched left rows are returned, as in a LEFT JOIN.
     pub(crate) keeps_left: bool,
-    /// Over both rows.
+    /// The join condition, over both rows.
     pub(crate) condition: Option<Expr>,
 }
 
@@ -126,7 +127,7 @@ pub(crate) struct Recursive {
     pub(crate) number: usize,
     pub(crate) first: Plan,
     pub(crate) step: Plan,
-    /// UNION ALL: a row is new although an equal one came before.
+    /// Whether duplicates are kept (UNION ALL).
     pub(crate) all: bool,
 }
 
@@ -143,24 +144,25 @@ pub(crate) struct Window {
     pub(crate) function: Ranking,
     /// The expressions of PARTITION BY, then those of ORDER BY.
     pub(crate) keys: Vec<Expr>,
-    /// How many of the keys are of PARTITION BY.
+    /// The number of leading `keys` that come from PARTITION BY.
     pub(crate) partitioning: usize,
 }
 
-/// What a subquery in an expression yields.
+/// The way in which an expression uses a subquery's rows.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum SubqueryKind {
     /// The value of its only column in its only row.
     Scalar,
     /// Whether it has a row.
     Exists,
-    /// Its only column as an array over a type.
+    /// Its only column, as an array with this element type.
     Array(SqlType),
     /// `operands op ANY (..)` or ALL.
     Quantified { op: CmpOp, all: bool },
 }
 
-/// A function that waits for time, locks or ranges, and so cannot be part of an expression.
+/// A function that waits for time, locks or KV requests. Expressions are synchronous, so it runs in
+/// an Apply operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BlockingFn {
     Sleep,
@@ -169,20 +171,20 @@ pub(crate) enum BlockingFn {
     AdvisoryLock(LockWait),
 }
 
-/// What an Apply runs.
+/// The computation of an Apply item.
 #[derive(Clone, Debug)]
 pub(crate) enum ApplyKind {
     Subquery(SubqueryKind, Arc<Plan>),
     Call(BlockingFn),
 }
 
-/// A value that is computed for each row.
+/// A value that an Apply operator computes for each row.
 #[derive(Clone, Debug)]
 pub(crate) struct ApplyItem {
     pub(crate) kind: ApplyKind,
-    /// Over the row and what the items before have appended.
+    /// Expressions over the input row and the results of earlier items.
     pub(crate) operands: Vec<Expr>,
-    /// Over the same: the item runs only if this is true.
+    /// A guard over the same columns. The item runs only if it is true.
     pub(crate) when: Option<Expr>,
 }
 
@@ -201,7 +203,7 @@ pub(crate) enum Plan {
     /// Rows of expressions without input.
     Values(Vec<Vec<Expr>>),
     Scan(Box<Scan>),
-    /// A table computed from the catalog and the session.
+    /// A virtual table, computed from the catalog and the session.
     Virtual(VirtualDesc),
     /// The rows of a SHOW.
     Show(Arc<ShowPlan>),
@@ -213,12 +215,12 @@ pub(crate) enum Plan {
         input: Box<Plan>,
         exprs: Vec<Expr>,
     },
-    /// Appends the rows of functions to each input row.
+    /// Appends the rows of set-returning functions to each input row.
     ProjectSet {
         input: Box<Plan>,
         calls: Vec<(SrfKind, Vec<Expr>)>,
     },
-    /// Appends a number to each row.
+    /// Appends the row number, for WITH ORDINALITY.
     Ordinality(Box<Plan>),
     Join(Box<Join>),
     LateralJoin(Box<LateralJoin>),
@@ -236,7 +238,7 @@ pub(crate) enum Plan {
         limit: Option<Expr>,
         offset: Option<Expr>,
     },
-    /// Keeps the first of the rows that are equal, or equal in `on`.
+    /// Keeps the first row of each set of duplicates, compared on `on` or on all columns.
     Distinct {
         input: Box<Plan>,
         on: Option<Vec<Expr>>,
@@ -247,22 +249,22 @@ pub(crate) enum Plan {
         left: Box<Plan>,
         right: Box<Plan>,
     },
-    /// A WITH query that runs once for the statement, however often it is read.
+    /// A materialized CTE, which runs once per statement however often it is read.
     Shared {
         number: usize,
         plan: Arc<Plan>,
     },
-    /// WITH RECURSIVE: the rows of `first`, then those of `step` over the newest rows, until none
-    /// is new.
+    /// A recursive CTE: the rows of `first`, then of `step` over the previous iteration's rows,
+    /// until an iteration adds none.
     Recursive(Box<Recursive>),
-    /// The newest rows of the recursion with this number.
+    /// The previous iteration's rows of the recursive CTE with this number.
     WorkTable(usize),
     /// Appends the rank of each row; the input is sorted by the window.
     Rank {
         input: Box<Plan>,
         window: Window,
     },
-    /// Runs its input as a part of the query that is `levels` further out.
+    /// Runs its input with the outer rows of the query `levels` further out, for a correlated CTE.
     Enclosing {
         input: Box<Plan>,
         levels: usize,
@@ -278,18 +280,18 @@ pub(crate) enum Plan {
 #[derive(Debug)]
 pub(crate) struct ShowPlan {
     pub(crate) show: crdb_sqlfront::ast::Show,
-    /// The types of the statement's parameters, with which its values are analyzed when it runs.
+    /// The statement's parameter types, for analyzing the SHOW's values at execution.
     pub(crate) param_types: Vec<crdb_value::SqlType>,
 }
 
-/// A subquery that runs once, before the rows of the statement.
+/// An uncorrelated subquery, which runs once before the main query.
 #[derive(Clone, Debug)]
 pub(crate) struct SlotPlan {
     pub(crate) kind: SlotKind,
     pub(crate) plan: Arc<Plan>,
 }
 
-/// What is kept of it.
+/// The form in which a slot stores its subquery's result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SlotKind {
     Scalar,
@@ -303,95 +305,95 @@ pub(crate) enum SlotKind {
 pub(crate) struct QueryPlan {
     pub(crate) slots: Vec<SlotPlan>,
     pub(crate) root: Plan,
-    /// It was asked to lock rows, with FOR UPDATE or one of its relatives.
+    /// Whether the query has a locking clause, such as FOR UPDATE.
     pub(crate) locks: bool,
 }
 
-/// What happens when the key of a new row exists.
+/// The action for an inserted row whose key already exists.
 #[derive(Clone, Debug)]
 pub(crate) enum Conflict {
-    /// An error.
+    /// Fail with a unique violation.
     Fail,
-    /// The row replaces the old one. Unless `whole`, columns that are not named keep their value.
+    /// Replace the old row. Unless `whole` is set, columns that are not named keep their values.
     Upsert { whole: bool },
-    /// The new row is left out.
+    /// Skip the new row.
     DoNothing,
-    /// The old row is changed; expressions over old row ++ new row.
+    /// Update the old row. The expressions read the old row followed by the new row.
     DoUpdate { sets: Vec<(usize, Expr)>, filter: Option<Expr> },
 }
 
-/// INSERT and UPSERT.
+/// The plan of an INSERT or UPSERT.
 #[derive(Clone, Debug)]
 pub(crate) struct InsertPlan {
     pub(crate) table: Arc<TableDesc>,
     pub(crate) query: QueryPlan,
-    /// For each column of the table: which column of the query fills it.
+    /// For each table column, the query column that supplies its value.
     pub(crate) sources: Vec<Option<usize>>,
-    /// Defaults of the columns that are not filled.
+    /// The defaults of the columns that the query does not supply.
     pub(crate) defaults: Vec<Option<Expr>>,
     pub(crate) conflict: Conflict,
-    /// Over the row written.
+    /// The RETURNING list, over the written row.
     pub(crate) returning: Option<Vec<Expr>>,
 }
 
-/// UPDATE.
+/// The plan of an UPDATE.
 #[derive(Clone, Debug)]
 pub(crate) struct UpdatePlan {
     pub(crate) table: Arc<TableDesc>,
-    /// Yields the row to change, then whatever the assignments read.
+    /// Returns each row to update, followed by the other columns that the assignments read.
     pub(crate) query: QueryPlan,
-    /// Column and its new value, over the query's row.
+    /// Each assigned column with its new value, over the query's row.
     pub(crate) sets: Vec<(usize, Expr)>,
-    /// Over the new row, then what the query yields behind the old one.
+    /// The RETURNING list, over the new row followed by the query's extra columns.
     pub(crate) returning: Option<Vec<Expr>>,
 }
 
-/// DELETE.
+/// The plan of a DELETE.
 #[derive(Clone, Debug)]
 pub(crate) struct DeletePlan {
     pub(crate) table: Arc<TableDesc>,
-    /// Yields the row to delete first.
+    /// Returns each row to delete in its leading columns.
     pub(crate) query: QueryPlan,
     pub(crate) returning: Option<Vec<Expr>>,
 }
 
-/// What a statement does.
+/// The plan of a statement.
 #[derive(Clone, Debug)]
 pub(crate) enum StatementPlan {
     Query(QueryPlan),
     Insert(Box<InsertPlan>),
     Update(Box<UpdatePlan>),
     Delete(Box<DeletePlan>),
-    /// Lines of text that were known when the statement was analyzed.
+    /// The output of an EXPLAIN, computed during analysis.
     Explain(Vec<String>),
-    /// Runs from the syntax tree.
+    /// A statement that the session executes directly from its syntax tree.
     Utility,
 }
 
-/// What of a session the analysis of its statements depends on.
+/// The session settings on which analysis depends.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct PlanSettings {
     pub(crate) database: String,
     pub(crate) search_path: String,
-    /// Constants are computed once, and the text forms of some depend on the zone and the digits.
+    /// Constants are folded during analysis, and some text forms depend on this and the next
+    /// fields.
     pub(crate) zone: String,
     pub(crate) extra_float_digits: i32,
     pub(crate) date_order: DateOrder,
     pub(crate) iso_intervals: bool,
 }
 
-/// A plan and what it holds for.
+/// A plan, with the catalog version and settings for which it is valid.
 #[derive(Clone, Debug)]
 pub(crate) struct CachedPlan {
-    /// Version of the catalog.
+    /// The catalog version.
     pub(crate) version: u64,
     pub(crate) settings: Arc<PlanSettings>,
     pub(crate) statement: StatementPlan,
 }
 
 impl Scan {
-    /// The key of the only row that is read; none when the scan is no look-up of a key, or has a
-    /// LIMIT that would have to be looked at.
+    /// Returns the key if the scan is a point lookup without a LIMIT, and `None` otherwise.
     pub(crate) fn point(&self, ctx: &EvalCtx<'_>) -> Result<Option<Point>> {
         match self.limit {
             None => self.constraint.point(&self.table, ctx),
@@ -401,12 +403,12 @@ impl Scan {
 }
 
 impl Plan {
-    /// A single row without columns.
+    /// Returns a plan for a single row without columns.
     pub(crate) fn one_row() -> Self {
         Self::Values(vec![Vec::new()])
     }
 
-    /// The scan whose rows are all that aggregates over them count: its keys say as much.
+    /// Returns this scan if `aggs` only count its rows, so that counting keys is enough.
     pub(crate) fn countable_scan(&self, groups: &[Expr], aggs: &[AggCall]) -> Option<&Scan> {
         let Self::Scan(scan) = self else { return None };
         let is_set = |e: &Expr| match e {

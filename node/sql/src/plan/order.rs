@@ -1,13 +1,12 @@
-//! In which order the rows of a plan come, as far as that is known before it runs.
+//! The row orderings that plans are known to provide.
 //!
-//! What it is: the order of a scan, which is that of its keys, handed up through the operators that
-//! keep it. Where rows that belong together follow each other, grouping and DISTINCT hold one group
-//! at a time, joins merge, and nothing is sorted again. What it is not: it changes no plan. The
-//! executor and EXPLAIN ask it for the same answers.
+//! A scan returns rows in key order, and many operators preserve it. A known order allows streaming
+//! aggregation and DISTINCT, merge joins, and omitting sorts. This module changes no plan. The
+//! executor and EXPLAIN both consult it, so they agree.
 //!
 //! Invariants:
-//! 1. A column's order is that of its values in a key: NULL first, or last where it is descending.
-//!    Values that are equal have equal places, however they are spelled.
+//! 1. A column's order is that of its key encoding: NULL first, or last if descending. Equal values
+//!    sort together, even if they are written differently.
 
 use super::{Join, JoinKind, Plan, Scan};
 use crate::expr::{Expr, SortKey};
@@ -19,18 +18,18 @@ pub(crate) struct Sorted {
     pub(crate) descending: bool,
 }
 
-/// What is known of the order of rows.
+/// The known ordering of a plan's rows.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Order {
     /// Columns that have the same value in all rows.
     pub(super) fixed: Vec<usize>,
-    /// The rows are sorted by these, the first one first.
+    /// The sort columns, most significant first.
     pub(super) columns: Vec<Sorted>,
-    /// No two rows are equal in all of `columns`.
+    /// Whether no two rows are equal in all of `columns`.
     pub(super) unique: bool,
 }
 
-/// A pair of columns that a join compares, of the left and of the right row.
+/// A left and a right column that a merge join compares.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MergeKey {
     pub(crate) left: usize,
@@ -39,7 +38,7 @@ pub(crate) struct MergeKey {
 }
 
 impl Order {
-    /// Whether rows that are equal in `columns` follow each other.
+    /// Whether rows that are equal in `columns` are adjacent.
     fn groups(&self, columns: &[usize]) -> bool {
         let mut wanted: Vec<usize> =
             columns.iter().copied().filter(|column| !self.fixed.contains(column)).collect();
@@ -49,7 +48,7 @@ impl Order {
         leading == wanted.len() || (self.unique && leading == self.columns.len())
     }
 
-    /// Whether rows in this order are also in that of `keys`.
+    /// Whether this order implies the order of `keys`.
     pub(crate) fn satisfies(&self, keys: &[SortKey]) -> bool {
         let mut columns = self.columns.iter();
         for key in keys {
@@ -63,7 +62,7 @@ impl Order {
                         return false;
                     }
                 }
-                // There are no two rows left to order.
+                // The earlier keys are unique, so later ones have no effect.
                 None if self.unique => return true,
                 _ => return false,
             }
@@ -71,7 +70,7 @@ impl Order {
         true
     }
 
-    /// The order of rows that are made of these by expressions.
+    /// Returns the order after a projection to `exprs`.
     fn through(&self, exprs: &[Expr]) -> Self {
         let place =
             |column: usize| exprs.iter().position(|e| matches!(e, Expr::Column(c) if *c == column));
@@ -89,7 +88,7 @@ impl Order {
 }
 
 impl Scan {
-    /// The order of the keys, behind those that have a single value.
+    /// Returns the order of the key columns that follow those with a single value.
     pub(super) fn order(&self) -> Order {
         let equal = self.constraint.equal_columns();
         let sorted = |part: &crate::catalog::KeyColumn| Sorted {
@@ -110,7 +109,7 @@ impl Scan {
 }
 
 impl Plan {
-    /// The order in which the rows come.
+    /// Returns the known order of the plan's rows.
     pub(crate) fn order(&self) -> Order {
         crdb_value::stack::maybe_grow(|| self.known_order())
     }
@@ -138,7 +137,7 @@ impl Plan {
                 let order = input.grouped_order(Some(groups));
                 order.map(|order| order.through(groups)).unwrap_or_default()
             }
-            // Each row of the left side with its partners.
+            // These joins return each left row's matches in the order of the left side.
             Self::Join(join) if matches!(join.kind, JoinKind::Inner | JoinKind::Left) => {
                 Order { unique: false, ..join.left.order() }
             }
@@ -146,13 +145,12 @@ impl Plan {
         }
     }
 
-    /// Whether rows in which expressions are equal follow each other; without expressions, rows
-    /// that are equal as a whole.
+    /// Whether rows that are equal in `on`, or in all columns if it is `None`, are adjacent.
     pub(crate) fn is_grouped(&self, on: Option<&[Expr]>) -> bool {
         self.grouped_order(on).is_some()
     }
 
-    /// The order of the rows, if it is such.
+    /// Returns the order of the rows if [`Plan::is_grouped`] holds.
     fn grouped_order(&self, on: Option<&[Expr]>) -> Option<Order> {
         let column = |e: &Expr| if let Expr::Column(column) = e { Some(*column) } else { None };
         let columns: Vec<usize> = match (on, self) {
@@ -165,10 +163,10 @@ impl Plan {
 }
 
 impl Join {
-    /// The columns that are compared, if both sides come in their order.
+    /// Returns the keys for a merge join, if both inputs are sorted by them.
     pub(crate) fn merge_keys(&self) -> Option<Vec<MergeKey>> {
-        // A table whose rows are locked is not read from end to end: each row of the other side
-        // looks for its own. They come in the order of the left side, as they would here.
+        // A merge join would lock the whole table, so use a lookup join, which locks only the
+        // matches. It also returns rows in the order of the left side.
         let locks = |side: &Plan| matches!(side, Plan::Scan(scan) if scan.lock.is_some());
         let as_left = matches!(self.kind, JoinKind::Inner | JoinKind::Left);
         if as_left && (locks(&self.left) || locks(&self.right)) {
@@ -187,7 +185,7 @@ impl Join {
         let mut keys = Vec::with_capacity(pairs.len());
         while !pairs.is_empty() {
             let (l, r) = (next_left.as_slice().first(), next_right.as_slice().first());
-            // A column with a single value has a place anywhere in the order.
+            // A column with a single value fits anywhere in the order.
             let place = |(a, b): &(usize, usize)| {
                 let l = l.filter(|s| s.column == *a);
                 let r = r.filter(|s| s.column == *b);

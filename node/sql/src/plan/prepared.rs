@@ -1,4 +1,4 @@
-//! An analyzed statement with the columns of its result.
+//! Prepared statements, and the description of their result columns.
 
 use std::sync::Arc;
 
@@ -11,26 +11,26 @@ use super::CachedPlan;
 /// A column of a result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Column {
-    /// Name.
+    /// The column's name.
     pub name: String,
-    /// Type.
+    /// The column's type.
     pub ty: SqlType,
     /// Type modifier, -1 for none.
     pub typmod: i32,
-    /// Object id of the table the column comes from, 0 for none.
+    /// The OID of the table that the column comes from, or 0.
     pub table_oid: u32,
-    /// Number of the column in that table, 0 for none.
+    /// The column's number in that table, or 0.
     pub attribute: i16,
 }
 
 impl Column {
-    /// A column that comes from no table.
+    /// Creates a column that does not come from a table.
     pub fn new(name: impl Into<String>, ty: SqlType) -> Self {
         Self { name: name.into(), ty, typmod: -1, table_oid: 0, attribute: 0 }
     }
 }
 
-/// A statement that was analyzed: its parameters and columns are known.
+/// An analyzed statement, whose parameter types and result columns are known.
 #[derive(Debug)]
 pub struct Prepared {
     /// The statement.
@@ -41,7 +41,7 @@ pub struct Prepared {
     pub columns: Option<Arc<[Column]>>,
     /// The newest plan; replaced when the catalog or the session's settings have changed.
     pub(crate) plan: Mutex<Arc<CachedPlan>>,
-    /// What the client sent, if `parsed` is only its template.
+    /// The client's original text, if `parsed` is only its template.
     pub(crate) sent: Option<Arc<str>>,
 }
 

@@ -1,10 +1,9 @@
-//! Rules: conditions move to where their rows come from, joins find their equal expressions, scans
-//! read only the columns that are used.
+//! Rewrite rules: filter pushdown, extraction of equi-join keys, and column pruning.
 
 use super::{Constraint, Join, JoinKind, Plan};
 use crate::expr::{CmpOp, Expr};
 
-/// Applies conditions to a plan as deep as possible.
+/// Pushes conditions as far down a plan as possible.
 pub(crate) fn push_filter(plan: Plan, mut conditions: Vec<Expr>) -> Plan {
     if conditions.is_empty() {
         return plan;
@@ -35,14 +34,14 @@ pub(crate) fn push_filter(plan: Plan, mut conditions: Vec<Expr>) -> Plan {
     }
 }
 
-/// Which sides of a join a condition reads: left, right.
+/// Returns whether a condition reads the left and the right side of a join.
 fn sides(condition: &Expr, left_width: usize) -> (bool, bool) {
     let mut columns = Vec::new();
     condition.columns(&mut columns);
     (columns.iter().any(|c| *c < left_width), columns.iter().any(|c| *c >= left_width))
 }
 
-/// Whether an expression may have another value each time.
+/// Whether an expression calls a volatile function.
 pub(crate) fn volatile<U>(condition: &Expr<U>) -> bool {
     condition.any(&mut |e| matches!(e, Expr::Call(f, _) if f.0.volatile))
 }
@@ -71,7 +70,7 @@ fn push_into_join(mut join: Join, conditions: Vec<Expr>) -> Plan {
     Plan::Join(Box::new(join)).filter(Expr::all_of(above))
 }
 
-/// Gives a join the conditions that decide which rows are partners.
+/// Adds ON conditions to a join, as equality keys, pushed-down filters or a residual condition.
 pub(crate) fn with_condition(mut join: Join, conditions: Vec<Expr>) -> Join {
     let offset = isize::try_from(join.left_width).unwrap_or(isize::MAX);
     let mut rest: Vec<Expr> = join.condition.take().into_iter().collect();
@@ -94,7 +93,8 @@ pub(crate) fn with_condition(mut join: Join, conditions: Vec<Expr>) -> Join {
                 continue;
             }
         }
-        // A condition on the side that may come out empty selects its partners.
+        // A condition on one side can be pushed down unless the join keeps that side's unmatched
+        // rows.
         let (l, r) = sides(&condition, join.left_width);
         match (l, r, join.kind) {
             _ if volatile(&condition) => rest.push(condition),
@@ -113,7 +113,7 @@ pub(crate) fn with_condition(mut join: Join, conditions: Vec<Expr>) -> Join {
     join
 }
 
-/// Tells the scans of a FROM clause which of their columns are used. Returns the width.
+/// Marks the `used` columns as needed in the scans of a FROM clause.
 pub(crate) fn use_columns(plan: &mut Plan, used: &[bool]) {
     match plan {
         Plan::Scan(scan) => {
@@ -133,7 +133,7 @@ pub(crate) fn use_columns(plan: &mut Plan, used: &[bool]) {
         Plan::Filter { input, .. } | Plan::Apply { input, .. } | Plan::ProjectSet { input, .. } => {
             use_columns(input, used);
         }
-        // The right side is a whole query or function, which reads what it needs.
+        // The right side is a whole query or function, whose columns are already marked.
         Plan::LateralJoin(join) => {
             use_columns(&mut join.left, used.get(..join.left_width).unwrap_or(used));
         }

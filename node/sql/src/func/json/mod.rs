@@ -1,4 +1,4 @@
-//! The functions of JSONB.
+//! The JSONB functions.
 
 pub(super) mod operators;
 mod path;
@@ -17,7 +17,7 @@ fn invalid(message: &str) -> SqlError {
     SqlError::new(SqlState::INVALID_PARAMETER_VALUE, message)
 }
 
-/// A value as JSON.
+/// Converts a SQL value to JSON.
 pub(super) fn to_json(ctx: &EvalCtx<'_>, value: &Datum) -> Result<Json> {
     Ok(match value {
         Datum::Null => Json::Null,
@@ -46,7 +46,7 @@ pub(super) fn to_json(ctx: &EvalCtx<'_>, value: &Datum) -> Result<Json> {
     })
 }
 
-/// A timestamp's text with a T before the time, and with the minutes of its offset.
+/// Converts a timestamp's text to ISO 8601: a `T` before the time, and minutes in the offset.
 fn iso_8601(text: &str) -> String {
     let Some((date, rest)) = text.split_once(' ') else { return text.to_owned() };
     let (time, era) = rest.split_at(rest.find(' ').unwrap_or(rest.len()));
@@ -54,7 +54,7 @@ fn iso_8601(text: &str) -> String {
     format!("{date}T{time}{}{era}", if whole_hours { ":00" } else { "" })
 }
 
-/// The JSON of a datum; the resolver saw to its type.
+/// Returns the JSON value of a datum. Overload resolution guarantees its type.
 pub(super) fn value_of(datum: &Datum) -> &Json {
     if let Datum::Json(value) = datum { value } else { &Json::Null }
 }
@@ -139,7 +139,7 @@ fn extract(args: &[Datum]) -> Option<&Json> {
     path::follow(json_at(args, 0), args.get(1..)?)
 }
 
-/// The text that `->>` yields.
+/// Converts a JSON value to text, as `->>` does.
 pub(crate) fn as_text(value: &Json) -> Datum {
     match value {
         Json::Null => Datum::Null,

@@ -1,4 +1,4 @@
-//! The operators of JSONB.
+//! The JSONB operators.
 
 use std::slice;
 
@@ -9,7 +9,7 @@ use super::{as_text, invalid, path, value_of};
 use crate::expr::BinaryFn;
 use crate::func::op::Op;
 
-/// The operator `name`, if JSONB has it for operands of these types.
+/// Resolves the JSONB operator `name` for the operand types, if there is one.
 pub(in crate::func) fn find(name: &'static str, l: S, r: S) -> Option<BinaryFn> {
     let both = matches!((l, r), (S::Jsonb, S::Jsonb | S::Unknown) | (S::Unknown, S::Jsonb));
     let key = if r.is_int() { S::Int8 } else { S::Text };
@@ -34,12 +34,12 @@ pub(in crate::func) fn find(name: &'static str, l: S, r: S) -> Option<BinaryFn> 
     Some(BinaryFn { name, left: S::Jsonb, right, result, f })
 }
 
-/// The elements of an array of keys, or a single key.
+/// Returns the elements of an array of keys, or a single key as a slice.
 pub(super) fn steps(keys: &Datum) -> &[Datum] {
     if let Datum::Array(array) = keys { &array.items } else { slice::from_ref(keys) }
 }
 
-/// The items of an array. Many operators treat any other value as an array of one.
+/// Returns an array's items. Many operators treat any other value as a one-element array.
 fn items(value: &Json) -> &[Json] {
     if let Json::Array(items) = value { items } else { slice::from_ref(value) }
 }
@@ -67,12 +67,12 @@ pub(super) fn has_key(value: &Json, key: &str) -> bool {
     }
 }
 
-/// For each key that is not NULL, whether the value has it.
+/// Returns, for each non-NULL key, whether the value contains it.
 fn found(value: &Datum, keys: &Datum) -> impl Iterator<Item = bool> {
     steps(keys).iter().filter_map(Datum::as_str).map(|key| has_key(value_of(value), key))
 }
 
-/// `whole @> part`. Only at the top does an array contain a bare scalar.
+/// Evaluates `whole @> part`. An array contains a bare scalar only at the top level.
 fn contains(whole: &Datum, part: &Datum) -> Datum {
     let (whole, part) = (value_of(whole), value_of(part));
     Datum::Bool(if part.is_scalar() { items(whole).contains(part) } else { covers(whole, part) })

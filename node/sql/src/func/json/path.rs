@@ -4,13 +4,13 @@ use crdb_value::{Datum, Json, Result, SqlError, SqlState};
 
 use super::invalid;
 
-/// Where `index` points in an array of `len` items; a negative one counts from the end.
+/// Resolves an index into an array of `len` items. A negative index counts from the end.
 pub(super) fn position(len: usize, index: i64) -> Option<usize> {
     let distance = usize::try_from(index.unsigned_abs()).ok()?;
     if index < 0 { len.checked_sub(distance) } else { (distance < len).then_some(distance) }
 }
 
-/// The value at the end of a path.
+/// Returns the value at the end of a path.
 pub(super) fn follow<'a>(value: &'a Json, steps: &[Datum]) -> Option<&'a Json> {
     steps.iter().try_fold(value, |value, step| match value {
         Json::Object(map) => map.get(step.as_str()?),
@@ -19,7 +19,7 @@ pub(super) fn follow<'a>(value: &'a Json, steps: &[Datum]) -> Option<&'a Json> {
     })
 }
 
-/// What happens at the end of a path.
+/// The change to make at the end of a path.
 #[derive(Clone, Copy)]
 pub(super) enum Edit<'a> {
     Remove,
@@ -30,7 +30,7 @@ pub(super) enum Edit<'a> {
     },
 }
 
-/// A copy of `value` with an edit. A path that leads nowhere changes nothing.
+/// Returns an edited copy of `value`. A path that does not exist changes nothing.
 pub(super) fn edit(value: &Json, steps: &[Datum], edit: Edit<'_>) -> Result<Datum> {
     if value.is_scalar() {
         return Err(invalid(match edit {
@@ -72,7 +72,8 @@ pub(super) fn edit(value: &Json, steps: &[Datum], edit: Edit<'_>) -> Result<Datu
     edited.checked().map(Datum::json)
 }
 
-/// Edits an item. One that is created goes to the end of the array that the index lies beyond.
+/// Edits an array item. With `create`, an index out of bounds prepends the item if it is negative,
+/// and appends it otherwise.
 pub(super) fn edit_item(items: &mut Vec<Json>, index: i64, edit: Edit<'_>) {
     match (position(items.len(), index), edit) {
         (Some(at), Edit::Remove) => drop(items.remove(at)),
