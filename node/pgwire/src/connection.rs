@@ -610,7 +610,8 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     ) -> Step<(ExecResult, Rows)> {
         self.guard.flag.reset();
         let flag = self.guard.flag.clone();
-        let answer = self.guard.run(self.session.answer(prepared, params, &flag, last)).await?;
+        let answer =
+            self.guard.run(self.session.execute_streaming(prepared, params, &flag, last)).await?;
         let (result, rows) = Rows::of(answer);
         self.answer = Some(self.output.buffer.len());
         self.aside(&result.notices, &result.parameters);

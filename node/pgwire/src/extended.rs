@@ -65,7 +65,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             let error = SqlError::new(SqlState::PROGRAM_LIMIT, message);
             return Err(error.with_hint("Close or DEALLOCATE those no longer needed.").into());
         }
-        let prepared = match self.session.recall(query, types) {
+        let prepared = match self.session.cached(query, types) {
             Some(prepared) => Some(prepared),
             None => self.prepare(query, types).await?,
         };
@@ -84,7 +84,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let Some(parsed) = parsed.pop().map(Arc::new) else { return Ok(None) };
         self.guard.flag.reset();
         let prepared = Arc::new(self.guard.run(self.session.prepare(&parsed, types)).await?);
-        self.session.keep(query, types, &prepared);
+        self.session.cache(query, types, &prepared);
         Ok(Some(prepared))
     }
 
@@ -109,7 +109,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
         let types = prepared.as_ref().map_or(&[][..], |prepared| &prepared.param_types);
         if types.contains(&SqlType::Regclass) {
             self.guard.flag.reset();
-            self.guard.run(self.session.learn_names()).await?;
+            self.guard.run(self.session.refresh_names()).await?;
         }
         let params = parameters(&bind, types, self.session.format_settings())?;
         self.revalidate(prepared.as_ref()).await?;

@@ -3,7 +3,7 @@
 //! The query advances only as the client reads. While the client does not read, the statement holds
 //! only its operators' state. It still ends on cancellation, timeout, disconnection or shutdown.
 
-use crdb_sql::{Answer, Column, CopyLines, ExecResult, HeldMemory, Rest, Row};
+use crdb_sql::{Column, CopyLines, ExecResult, Execution, HeldMemory, RemainingRows, Row};
 use tokio::io::AsyncWrite;
 
 use crate::connection::{End, Step, Worker, shutting_down};
@@ -15,7 +15,7 @@ pub(crate) struct Rows {
     here: std::vec::IntoIter<Row>,
     /// The memory reservation for the buffered rows.
     memory: HeldMemory,
-    rest: Option<Rest>,
+    rest: Option<RemainingRows>,
     /// Whether the statement has already committed.
     committed: bool,
 }
@@ -30,10 +30,10 @@ pub(crate) enum Shape<'a> {
 
 impl Rows {
     /// Splits a statement's result into its metadata and its rows.
-    pub(crate) fn of(answer: Answer) -> (ExecResult, Rows) {
+    pub(crate) fn of(answer: Execution) -> (ExecResult, Rows) {
         let (mut result, rest) = match answer {
-            Answer::Whole(result) => (result, None),
-            Answer::Begun(result, rest) => (result, Some(rest)),
+            Execution::Complete(result) => (result, None),
+            Execution::Partial(result, rest) => (result, Some(rest)),
         };
         let here = std::mem::take(&mut result.rows).into_iter();
         let memory = std::mem::take(&mut result.memory);
@@ -98,7 +98,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
             rows.memory = HeldMemory::default();
             let Some(rest) = &mut rows.rest else { return Ok(sent) };
             let flag = self.guard.flag.clone();
-            match self.guard.run(self.session.more(rest, &flag)).await? {
+            match self.guard.run(self.session.fetch(rest, &flag)).await? {
                 Some(more) => rows.here = more.into_iter(),
                 None => rows.rest = None,
             }
@@ -107,7 +107,7 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
 
     /// Flushes a full buffer while the query is still running. The statement's timeout also limits
     /// the wait for a client that does not read.
-    async fn flush_between(&mut self, rest: &Rest) -> Step {
+    async fn flush_between(&mut self, rest: &RemainingRows) -> Step {
         if self.output.buffer.len() < self.server.config.output_bytes {
             return Ok(());
         }

@@ -93,7 +93,7 @@ impl PgServer {
         if owner == self.registry.node() {
             return self.cancel_here(process_id, &secret);
         }
-        self.node.cancel_elsewhere(owner, process_id, secret).await
+        self.node.forward_cancel(owner, process_id, secret).await
     }
 
     /// Returns the number of open connections.

@@ -47,10 +47,10 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
     }
 
     async fn simple_text(&mut self, text: &str, inbox: &mut Inbox) -> Step {
-        let recalled = self.session.recall(text, &[]);
+        let recalled = self.session.cached(text, &[]);
         let recalled = recalled.filter(|one| one.param_types.is_empty());
         let recalled = recalled.map(|prepared| (prepared, Vec::new()));
-        if let Some((prepared, params)) = recalled.or_else(|| self.session.recall_template(text)) {
+        if let Some((prepared, params)) = recalled.or_else(|| self.session.cached_template(text)) {
             let statement = Simple::Prepared(prepared, params);
             return self.simple_statement(statement, Duration::ZERO, true).await;
         }
@@ -97,14 +97,14 @@ impl<W: AsyncWrite + Unpin> Worker<'_, W> {
                     Simple::Parsed(parsed, whole) => {
                         let prepared = Arc::new(Box::pin(session.prepare(&parsed, &[])).await?);
                         if let Some(text) = whole {
-                            session.keep(text, &[], &prepared);
-                            Box::pin(session.keep_template(text)).await;
+                            session.cache(text, &[], &prepared);
+                            Box::pin(session.cache_template(text)).await;
                         }
                         (prepared, Vec::new())
                     }
                 };
                 let planned = Instant::now();
-                Ok((session.answer(&prepared, &params, &flag, last).await?, planned))
+                Ok((session.execute_streaming(&prepared, &params, &flag, last).await?, planned))
             })
             .await?;
         self.latencies = Latencies { parse, plan: planned - began, exec: planned.elapsed() };

@@ -88,10 +88,10 @@ async fn texts(report: &Report, session: &mut Session) {
     }
     report.print("text, parsed each time: point read", started.elapsed());
     let first = Arc::new(session.prepare(&parsed(sql), &[]).await.expect("it is valid"));
-    session.keep(sql, &[], &first);
+    session.cache(sql, &[], &first);
     let started = Instant::now();
     for _ in 0..report.times {
-        let prepared = session.recall(sql, &[]).expect("it is kept");
+        let prepared = session.cached(sql, &[]).expect("it is kept");
         session.execute(&prepared, &[], &cancel, true).await.expect("it runs");
     }
     report.print("text, recalled: point read", started.elapsed());

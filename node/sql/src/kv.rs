@@ -137,17 +137,17 @@ pub(crate) struct Reply {
 /// The part of a request's span that its response does not cover. This is the only sign of a
 /// partial response, because a range may stop before it reaches any limit of the request.
 #[derive(Debug)]
-#[must_use = "what is left of the span is to be asked for, or to be an error"]
-pub(crate) enum Rest {
+#[must_use = "the rest of the span must be requested, or reported as an error"]
+pub(crate) enum ResumeSpan {
     /// The response covers the whole span.
     Nothing,
     /// This part of the span is still to be read.
     More(Span),
 }
 
-impl Rest {
+impl ResumeSpan {
     /// Pushes the remaining span, if any, onto the stack of spans to read.
-    pub(crate) fn leaving(self, spans: &mut Vec<Span>) {
+    pub(crate) fn push_onto(self, spans: &mut Vec<Span>) {
         match self {
             Self::Nothing => {}
             Self::More(span) => spans.push(span),
@@ -161,21 +161,23 @@ impl Rest {
 #[must_use]
 pub(crate) struct Page {
     rows: Vec<kv::KeyValue>,
-    rest: Rest,
+    rest: ResumeSpan,
 }
 
 impl Page {
     /// Returns the rows, and pushes the resume span, if any, onto the stack of spans to read.
-    pub(crate) fn leaving(self, spans: &mut Vec<Span>) -> Vec<kv::KeyValue> {
-        self.rest.leaving(spans);
+    pub(crate) fn into_rows(self, spans: &mut Vec<Span>) -> Vec<kv::KeyValue> {
+        self.rest.push_onto(spans);
         self.rows
     }
 
     /// Returns the rows of a scan without limits. Fails if the response is partial.
-    pub(crate) fn whole(self) -> Result<Vec<kv::KeyValue>> {
+    pub(crate) fn all_rows(self) -> Result<Vec<kv::KeyValue>> {
         match self.rest {
-            Rest::Nothing => Ok(self.rows),
-            Rest::More(_) => Err(SqlError::internal("a scan without a bound was answered in part")),
+            ResumeSpan::Nothing => Ok(self.rows),
+            ResumeSpan::More(_) => {
+                Err(SqlError::internal("a scan without a bound was answered in part"))
+            }
         }
     }
 }
@@ -204,7 +206,7 @@ impl Reply {
     }
 
     /// Takes the count and the resume span of the counting scan at `index`.
-    pub(crate) fn count(&mut self, index: usize) -> Result<(u64, Rest)> {
+    pub(crate) fn count(&mut self, index: usize) -> Result<(u64, ResumeSpan)> {
         match self.take(index) {
             Some(kv::response::Kind::Scan(scan)) => Ok((scan.count, scan.resume.into())),
             _ => Err(other_kind()),
@@ -212,7 +214,7 @@ impl Reply {
     }
 
     /// Takes the resume span of the limited range deletion at `index`.
-    pub(crate) fn deleted(&mut self, index: usize) -> Result<Rest> {
+    pub(crate) fn deleted(&mut self, index: usize) -> Result<ResumeSpan> {
         match self.take(index) {
             Some(kv::response::Kind::DeleteRange(deleted)) => Ok(deleted.resume.into()),
             _ => Err(other_kind()),
@@ -220,7 +222,7 @@ impl Reply {
     }
 }
 
-impl From<Option<kv::Span>> for Rest {
+impl From<Option<kv::Span>> for ResumeSpan {
     fn from(resume: Option<kv::Span>) -> Self {
         resume.map_or(Self::Nothing, |span| Self::More(span.into()))
     }
@@ -280,7 +282,7 @@ impl Kv {
     }
 
     /// Reads a batch at a historical timestamp.
-    pub(crate) async fn read_past(&self, batch: Batch, as_of: AsOf) -> Result<Reply> {
+    pub(crate) async fn read_as_of(&self, batch: Batch, as_of: AsOf) -> Result<Reply> {
         let options = TxnOptions {
             read_only: true,
             as_of: Some(as_of),

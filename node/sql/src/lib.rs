@@ -59,15 +59,15 @@ mod kv;
 mod limits;
 mod memory;
 mod node;
-mod pace;
 mod plan;
 mod ranges;
 mod schema;
 mod session;
 mod tables;
 mod timer;
+mod yield_budget;
 
-pub use activity::{CancelFlag, SqlPeers, Target, WriteFlag};
+pub use activity::{CancelFlag, CancelTarget, SqlPeers, WriteFlag};
 pub use crdb_value::{
     ArrayValue, Category, Datum, Decimal, ErrorFields, FormatSettings, Interval, Json,
     RelationNames, Result, Row, SqlError, SqlState, SqlType, TypeSpec,
@@ -79,7 +79,7 @@ pub use plan::{Column, Prepared};
 pub use ranges::RangeInfo;
 pub use schema::{ConformanceReport, ZoneAuthor, ZoneReport};
 pub use session::{
-    Answer, CopyIn, CopyLines, CopyListed, CopyOut, Effect, ExecResult, Notice, Rest, Session,
-    SessionArgs, Severity, TransactionStatus,
+    CopyGuard, CopyIn, CopyLines, CopyOut, Effect, ExecResult, Execution, Notice, RemainingRows,
+    Session, SessionArgs, Severity, TransactionStatus,
 };
 pub use timer::Timer;

@@ -14,7 +14,7 @@ crdb_settings::limits! {
         /// SQL memory raises it, see `memory_divisor`.
         pub memory_bytes: usize = 64 << 20, min 1 << 20;
         /// One statement may hold the node's SQL memory divided by this number.
-        pub memory_part: usize = 4, min 1;
+        pub memory_divisor: usize = 4, min 1;
         /// The granularity in bytes in which a statement reserves memory from its node.
         pub memory_step: usize = 64 << 10, min 1;
         /// The maximum bytes of a result that are buffered before rows go to the client, unless
@@ -62,11 +62,11 @@ crdb_settings::limits! {
         pub batch_rows: usize = 1024, min 1;
         /// The number of rows that a scan passes to an aggregate at once, small enough to stay in
         /// the CPU caches and in the allocator's thread cache.
-        pub piece_rows: usize = 64, min 1;
+        pub aggregate_batch_rows: usize = 64, min 1;
         /// The size in bytes at which an operator's output batch is full.
         pub batch_bytes: usize = 1 << 20, min 1;
         /// The time slice after which a statement yields to other tasks.
-        pub slice: Duration = Duration::from_millis(1), min Duration::from_millis(1);
+        pub time_slice: Duration = Duration::from_millis(1), min Duration::from_millis(1);
         /// The number of rows after which a statement yields even if its time slice has not ended.
         pub slice_rows: usize = 10_000, min 1;
         /// The row limit of one scan request.
@@ -79,19 +79,19 @@ crdb_settings::limits! {
         /// The maximum number of keys in one lookup request.
         pub lookup_keys: usize = 512, min 1;
         /// The number of keys in the first lookup request, when row sizes are still unknown.
-        pub lookup_first: usize = 16, min 1;
+        pub lookup_first_keys: usize = 16, min 1;
         /// The target size of a lookup response, estimated from earlier rows. Larger responses fall
         /// out of the CPU caches before they are decoded.
         pub lookup_bytes: usize = 2 << 20, min 1;
         /// The multiple of `lookup_bytes` at which a lookup is aborted and retried with fewer keys.
-        pub lookup_excess: usize = 8, min 1;
+        pub lookup_budget_factor: usize = 8, min 1;
 
         /// The time that a statement or commit waits for the node's expired liveness record to be
         /// renewed before it fails. On a busy machine the record can expire without a network
         /// failure.
         pub liveness_wait: Duration = Duration::from_secs(10), min Duration::ZERO;
         /// The interval between checks of the liveness record during `liveness_wait`.
-        pub liveness_pause: Duration = Duration::from_millis(50), min Duration::from_millis(1);
+        pub liveness_poll_interval: Duration = Duration::from_millis(50), min Duration::from_millis(1);
         /// The number of automatic retries after conflicts before a statement fails with 40001.
         pub retries: u32 = 10, min 0;
         /// The number of conflicts after which an autocommit write locks everything that it reads.
@@ -105,7 +105,7 @@ crdb_settings::limits! {
 
         /// The number of new rows from which a large transaction flushes them at once instead of
         /// checking their keys first.
-        pub sent_unread_rows: usize = 100, min 20;
+        pub unchecked_insert_rows: usize = 100, min 20;
 
         /// The maximum number of rows in each INSERT that a COPY runs.
         pub copy_rows: usize = 500, min 1;
@@ -122,7 +122,7 @@ crdb_settings::limits! {
         /// alive.
         pub rekey_renew: Duration = Duration::from_secs(5), min Duration::from_millis(1);
         /// The time after which another node takes over a stalled schema change from its gateway.
-        pub take_over: Duration = Duration::from_secs(20), min Duration::from_secs(10);
+        pub schema_change_takeover: Duration = Duration::from_secs(20), min Duration::from_secs(10);
         /// The number of keys of a dropped table that one batch deletes.
         pub delete_keys: u64 = 1000, min 1;
         /// The number of retained-key records that one round of catalog maintenance checks for
@@ -141,15 +141,15 @@ crdb_settings::limits! {
         /// fails with 40003.
         pub schema_change_sends: u32 = 5, min 1;
         /// The initial polling interval while a schema change waits.
-        pub schema_change_pause: Duration = Duration::from_millis(20), min Duration::from_millis(1);
+        pub schema_change_poll_interval: Duration = Duration::from_millis(20), min Duration::from_millis(1);
         /// The polling interval while a statement waits for an offline table.
-        pub offline_pause: Duration = Duration::from_millis(20), min Duration::from_millis(1);
+        pub offline_poll_interval: Duration = Duration::from_millis(20), min Duration::from_millis(1);
         /// The number of historical catalog versions that are cached.
-        pub past_versions: usize = 8, min 1;
+        pub history_versions: usize = 8, min 1;
 
         /// The number of concurrent range status requests. Each unresponsive range takes a full RPC
         /// timeout.
-        pub ranges_asked: usize = 64, min 1;
+        pub range_status_concurrency: usize = 64, min 1;
         /// The number of events that a zone's residency history keeps. Older ones are dropped and
         /// counted.
         pub residency_events: usize = 64, min 16;
@@ -164,21 +164,21 @@ crdb_settings::limits! {
         /// fails with 40001.
         pub residency_tries: usize = 8, min 4;
         /// The maximum number of range ids listed in a violation or an event.
-        pub ranges_named: usize = 8, min 1;
+        pub ranges_listed: usize = 8, min 1;
         /// The number of ranges that SCATTER rebalances concurrently.
-        pub scattered_at_once: usize = 4, min 1;
+        pub scatter_concurrency: usize = 4, min 1;
         /// The polling interval while RELOCATE or SCATTER waits for a replica to move.
-        pub relocation_pause: Duration = Duration::from_millis(100), min Duration::from_millis(1);
+        pub relocation_poll_interval: Duration = Duration::from_millis(100), min Duration::from_millis(1);
         /// The number of polls without progress after which a replica move counts as stuck.
-        pub relocation_looks: u32 = 600, min 10;
+        pub relocation_polls: u32 = 600, min 10;
         /// The number of meta entries that one request reads.
         pub meta_rows: u64 = 1000, min 1;
         /// The number of locks requested from a range at a time for `crdb_internal.cluster_locks`.
-        pub locks_asked: u64 = 1000, min 1;
+        pub locks_per_request: u64 = 1000, min 1;
 
         /// The length in bytes to which statement texts are truncated in SHOW QUERIES and similar
         /// lists.
-        pub shown_bytes: usize = 1000, min 3;
+        pub statement_text_bytes: usize = 1000, min 3;
         /// The maximum length of a statement text whose plan is cached. Longer texts rarely repeat,
         /// and their trees are large.
         pub plan_text_bytes: usize = 4 << 10, min 0;

@@ -117,7 +117,7 @@ impl Account {
             // If a whole step is not available, reserve only what is needed.
             let more = [whole - self.taken, least];
             let Some(more) = more.into_iter().find(|more| self.session.take(*more)) else {
-                return Err(beyond_node(self.session.node.limit));
+                return Err(node_out_of_memory(self.session.node.limit));
             };
             self.taken += more;
         } else if self.taken - held > 2 * self.step {
@@ -137,7 +137,7 @@ impl Drop for Account {
 
 /// Returns the memory limit for one statement on a node with `node_bytes` of SQL memory.
 pub(crate) fn share(node_bytes: usize, limits: &Limits) -> usize {
-    let part = node_bytes / limits.memory_part;
+    let part = node_bytes / limits.memory_divisor;
     // A limit below the default was set on purpose, so it is not raised.
     let lowered = limits.memory_bytes < Limits::default().memory_bytes;
     let share = if lowered { limits.memory_bytes } else { limits.memory_bytes.max(part) };
@@ -157,7 +157,7 @@ pub(crate) fn out_of_memory(share: usize) -> SqlError {
 }
 
 /// Returns the error for a statement that finds the node's SQL memory exhausted.
-fn beyond_node(limit: usize) -> SqlError {
+fn node_out_of_memory(limit: usize) -> SqlError {
     SqlError::new(
         SqlState::OUT_OF_MEMORY,
         format!("the statements of this node need more than its SQL memory of {limit} bytes"),
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_comes_back_however_it_ends() {
+    fn a_reservation_is_released_on_shrink_and_drop() {
         let node = NodeMemory::new(1000);
         let session = SessionMemory::new(&node);
         let mut first = account(&session, 900);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn all_of_the_node_can_be_taken_and_no_more() {
+    fn accounts_can_reserve_exactly_the_node_limit() {
         let node = NodeMemory::new(1050);
         let (one, other) = (SessionMemory::new(&node), SessionMemory::new(&node));
         let (mut first, mut second) = (account(&one, 900), account(&other, 900));
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_statement_may_hold_a_part_of_the_node_but_what_production_promises_at_least() {
+    fn the_statement_limit_scales_with_the_node_above_the_default() {
         let limits = Limits::default();
         assert_eq!(share(4 << 30, &limits), 1 << 30);
         assert_eq!(share(100 << 20, &limits), 64 << 20);

@@ -11,7 +11,7 @@ use crdb_proto::peer::SqlSession;
 use crdb_settings::Settings;
 use parking_lot::Mutex;
 
-use crate::activity::{Registry, SqlPeers, Target};
+use crate::activity::{CancelTarget, Registry, SqlPeers};
 use crate::catalog::Catalog;
 use crate::expr::{NodeEnv, RandomState};
 use crate::kv::Kv;
@@ -93,7 +93,7 @@ impl SqlNode {
             txns: config.txns,
             auto_retries: AtomicU64::new(0),
             plans: PlanCache::new(&config.limits),
-            activity: Registry::new(config.node_id, config.limits.shown_bytes, &memory),
+            activity: Registry::new(config.node_id, config.limits.statement_text_bytes, &memory),
             memory,
             peers: OnceLock::new(),
         })
@@ -140,13 +140,13 @@ impl SqlNode {
 
     /// Cancels a statement or session on this node, and returns whether the id was found.
     #[must_use]
-    pub fn cancel(&self, target: Target) -> bool {
+    pub fn cancel(&self, target: CancelTarget) -> bool {
         self.activity.cancel(target)
     }
 
     /// Forwards a client's CancelRequest to the node that has its session. Returns whether that
     /// node was reached and accepted the request.
-    pub async fn cancel_elsewhere(&self, node: u32, process_id: i32, secret: Bytes) -> bool {
+    pub async fn forward_cancel(&self, node: u32, process_id: i32, secret: Bytes) -> bool {
         let node = NodeId(node);
         let Some(peers) = self.peers().filter(|peers| peers.nodes().contains(&node)) else {
             return false;

@@ -12,7 +12,7 @@ const FLOORS: &[&[&str]] = &[
     &["plan"],
     &["activity"],
     &["node"],
-    &["context", "pace", "ranges"],
+    &["context", "ranges", "yield_budget"],
     &["analyze"],
     &["exec"],
     &["schema"],

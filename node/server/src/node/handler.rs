@@ -24,7 +24,7 @@ use crdb_proto::peer::{
 };
 use crdb_raftstore::Input;
 use crdb_settings::Version;
-use crdb_sql::Target;
+use crdb_sql::CancelTarget;
 use futures::future::BoxFuture;
 use tokio::sync::{mpsc, oneshot};
 use tonic::{Code, Status};
@@ -123,7 +123,7 @@ impl PeerHandler for Shared {
         self.running.get().map(|running| running.sql.sessions()).unwrap_or_default()
     }
 
-    fn cancel_sql(&self, target: Target) -> bool {
+    fn cancel_sql(&self, target: CancelTarget) -> bool {
         self.running.get().is_some_and(|running| running.sql.cancel(target))
     }
 

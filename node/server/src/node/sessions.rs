@@ -14,7 +14,7 @@ use crdb_proto::peer::{
     AdoptCatalogRequest, BackendKey, CancelSqlRequest, Hello, ListReplicasRequest,
     ListSqlSessionsRequest, SqlSession,
 };
-use crdb_sql::{SqlPeers, Target};
+use crdb_sql::{CancelTarget, SqlPeers};
 use futures::future::{BoxFuture, join, join_all};
 use tokio::sync::Semaphore;
 use tonic::Status;
@@ -87,11 +87,11 @@ impl SqlPeers for NodeSqlPeers {
         })
     }
 
-    fn cancel(&self, node: NodeId, target: Target) -> BoxFuture<'_, Result<bool, String>> {
+    fn cancel(&self, node: NodeId, target: CancelTarget) -> BoxFuture<'_, Result<bool, String>> {
         Box::pin(async move {
             let (id, session) = match target {
-                Target::Query(id) => (id, false),
-                Target::Session(id) => (id, true),
+                CancelTarget::Query(id) => (id, false),
+                CancelTarget::Session(id) => (id, true),
             };
             let answer = self.ask(node, |mut client, greeting| async move {
                 let id = id.to_be_bytes().to_vec().into();

@@ -45,7 +45,7 @@ use crdb_proto::peer::{
     PromiseResponse, RaftBatch, SnapshotFrame, SnapshotOffer, SnapshotResult, SqlSession,
 };
 use crdb_settings::ActiveVersion;
-use crdb_sql::Target;
+use crdb_sql::CancelTarget;
 pub use dial::{admin_call, call_any, call_each, call_once, dial_any};
 use futures::future::BoxFuture;
 pub use links::PeerLinks;
@@ -138,7 +138,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     fn sql_sessions(&self) -> Vec<SqlSession>;
 
     /// Cancels a statement or a session on this node. Returns false if the id is unknown here.
-    fn cancel_sql(&self, target: Target) -> bool;
+    fn cancel_sql(&self, target: CancelTarget) -> bool;
 
     /// Handles a forwarded CancelRequest: cancels the session's statement if `secret` matches its
     /// key.

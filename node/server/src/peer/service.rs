@@ -11,7 +11,7 @@ use crdb_proto::peer::{
     ListSqlSessionsRequest, ListSqlSessionsResponse, PromiseRequest, PromiseResponse,
     SnapshotFrame, SnapshotResult,
 };
-use crdb_sql::Target;
+use crdb_sql::CancelTarget;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
@@ -187,7 +187,8 @@ impl Peer for PeerService {
         }
         let id = <[u8; 16]>::try_from(&*request.id).map(u128::from_be_bytes);
         let id = id.map_err(|_| Status::invalid_argument("an id has 16 bytes"))?;
-        let target = if request.session { Target::Session(id) } else { Target::Query(id) };
+        let target =
+            if request.session { CancelTarget::Session(id) } else { CancelTarget::Query(id) };
         Ok(Response::new(CancelSqlResponse { found: self.handler.cancel_sql(target) }))
     }
 }

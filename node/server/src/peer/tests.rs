@@ -18,7 +18,7 @@ use crdb_proto::peer::{
     SqlSession,
 };
 use crdb_settings::{ActiveVersion, Version};
-use crdb_sql::Target;
+use crdb_sql::CancelTarget;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
@@ -137,7 +137,7 @@ impl PeerHandler for Notes {
         Vec::new()
     }
 
-    fn cancel_sql(&self, _: Target) -> bool {
+    fn cancel_sql(&self, _: CancelTarget) -> bool {
         false
     }
 
@@ -229,7 +229,8 @@ async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
     let ((rpc, calls), (offers, offered)) = (mpsc::channel(4), mpsc::channel(4));
     let rpc_slots = Slots::new(limits.grpc_connections_max, &limits);
     let destinations = Destinations { rpc, rpc_slots, streams: offers, sql: Arc::new(NoSql) };
-    let (bounds, ends) = (AcceptLimits::new(limits.pending_handshakes_max, &limits), server_stop.clone());
+    let (bounds, ends) =
+        (AcceptLimits::new(limits.pending_handshakes_max, &limits), server_stop.clone());
     tasks.spawn(accept_loop(listener, Accepts::Rpc, bounds, destinations, tasks.clone(), ends));
     tasks.spawn(Arc::clone(&service).serve_streams(offered));
     let serving = tonic::transport::Server::builder()

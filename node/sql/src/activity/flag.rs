@@ -15,17 +15,17 @@ const QUERY: u8 = 2;
 /// A CANCEL SESSION statement named the session.
 const SESSION: u8 = 4;
 /// The statement timed out while a write was in flight, so it must not start anything new.
-const OVERDUE: u8 = 8;
+const TIMED_OUT: u8 = 8;
 
 /// The signal that cancels a session's statement or closes the session. Clones share one flag. Any
 /// number of callers may raise it; only the session's task waits for it.
 #[derive(Clone, Debug, Default)]
-pub struct CancelFlag(Arc<Shared>);
+pub struct CancelFlag(Arc<FlagState>);
 
 #[derive(Debug, Default)]
-struct Shared {
+struct FlagState {
     /// The reasons for which the flag is raised, one bit each.
-    asked: AtomicU8,
+    reasons: AtomicU8,
     waker: AtomicWaker,
 }
 
@@ -38,50 +38,50 @@ impl CancelFlag {
 
     /// Cancels the statement at the request of its own client.
     pub fn cancel(&self) {
-        self.ask(REQUEST);
+        self.raise(REQUEST);
     }
 
     /// Cancels the statement on behalf of a CANCEL QUERY.
     pub(super) fn cancel_query(&self) {
-        self.ask(QUERY);
+        self.raise(QUERY);
     }
 
     /// Closes the session on behalf of a CANCEL SESSION.
     pub(super) fn close_session(&self) {
-        self.ask(SESSION);
+        self.raise(SESSION);
     }
 
     /// Sets or clears the mark that keeps a timed-out statement from starting new work.
-    pub(crate) fn set_overdue(&self, overdue: bool) {
+    pub(crate) fn set_timed_out(&self, overdue: bool) {
         if overdue {
-            self.0.asked.fetch_or(OVERDUE, Ordering::AcqRel);
+            self.0.reasons.fetch_or(TIMED_OUT, Ordering::AcqRel);
         } else {
-            self.0.asked.fetch_and(!OVERDUE, Ordering::AcqRel);
+            self.0.reasons.fetch_and(!TIMED_OUT, Ordering::AcqRel);
         }
     }
 
-    fn ask(&self, what: u8) {
-        self.0.asked.fetch_or(what, Ordering::AcqRel);
+    fn raise(&self, reason: u8) {
+        self.0.reasons.fetch_or(reason, Ordering::AcqRel);
         self.0.waker.wake();
     }
 
     /// Lowers the flag for the next statement. A request to close the session stays in force.
     pub fn reset(&self) {
-        if self.0.asked.load(Ordering::Acquire) != 0 {
-            self.0.asked.fetch_and(SESSION, Ordering::AcqRel);
+        if self.0.reasons.load(Ordering::Acquire) != 0 {
+            self.0.reasons.fetch_and(SESSION, Ordering::AcqRel);
         }
     }
 
     /// Whether the statement was cancelled.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
-        self.0.asked.load(Ordering::Acquire) & !OVERDUE != 0
+        self.0.reasons.load(Ordering::Acquire) & !TIMED_OUT != 0
     }
 
     /// Whether the session must close.
     #[must_use]
     pub fn is_closed(&self) -> bool {
-        self.0.asked.load(Ordering::Acquire) & SESSION != 0
+        self.0.reasons.load(Ordering::Acquire) & SESSION != 0
     }
 
     /// Waits until the statement is cancelled.
@@ -106,15 +106,15 @@ impl CancelFlag {
     /// Returns the error that the client receives for the cancellation.
     #[must_use]
     pub fn error(&self) -> SqlError {
-        let asked = self.0.asked.load(Ordering::Acquire);
-        if asked & SESSION != 0 {
+        let reasons = self.0.reasons.load(Ordering::Acquire);
+        if reasons & SESSION != 0 {
             return SqlError::new(
                 SqlState::ADMIN_SHUTDOWN,
                 "terminating connection due to administrator command",
             )
             .with_detail("The session was canceled by CANCEL SESSION.");
         }
-        let message = if asked & QUERY == 0 {
+        let message = if reasons & QUERY == 0 {
             "canceling statement due to user request"
         } else {
             "query execution canceled"
@@ -124,7 +124,7 @@ impl CancelFlag {
 
     /// Fails if the statement must stop for any reason, including a timeout.
     pub(crate) fn check(&self) -> Result<()> {
-        if self.0.asked.load(Ordering::Acquire) == 0 { Ok(()) } else { Err(self.error()) }
+        if self.0.reasons.load(Ordering::Acquire) == 0 { Ok(()) } else { Err(self.error()) }
     }
 }
 

@@ -49,7 +49,7 @@ pub trait SqlPeers: Send + Sync + 'static {
 
     /// Cancels a statement or session on a node, and returns whether the id was found. Fails like
     /// [`Self::sessions`], in which case the outcome is unknown.
-    fn cancel(&self, node: NodeId, target: Target) -> BoxFuture<'_, Result<bool, String>>;
+    fn cancel(&self, node: NodeId, target: CancelTarget) -> BoxFuture<'_, Result<bool, String>>;
 
     /// Forwards a CancelRequest of the wire protocol to the node that has the session. Fails like
     /// [`Self::sessions`].
@@ -78,7 +78,7 @@ pub trait SqlPeers: Send + Sync + 'static {
 
 /// The statement or session to cancel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Target {
+pub enum CancelTarget {
     /// The statement with this id.
     Query(u128),
     /// The session with this id.
@@ -90,13 +90,13 @@ pub(crate) struct Registry {
     node: NodeId,
     ids: AtomicU32,
     /// The length in bytes to which listed statement texts are truncated.
-    shown_bytes: usize,
+    statement_text_bytes: usize,
     memory: Arc<NodeMemory>,
     sessions: Mutex<BTreeMap<u128, Arc<Entry>>>,
 }
 
 /// The user and client of a session.
-pub(crate) struct Who {
+pub(crate) struct ClientInfo {
     pub(crate) user: String,
     pub(crate) client_address: String,
     pub(crate) backend_pid: u32,
@@ -105,7 +105,7 @@ pub(crate) struct Who {
 /// The registry's record of one session.
 struct Entry {
     id: u128,
-    who: Who,
+    client: ClientInfo,
     started_micros: i64,
     cancel: CancelFlag,
     memory: Arc<SessionMemory>,
@@ -116,15 +116,15 @@ struct Entry {
 struct State {
     application: String,
     database: String,
-    statement: Option<Running>,
-    last: Option<Text>,
+    statement: Option<RunningStatement>,
+    last: Option<StatementText>,
     txn: Option<TxnState>,
     txns_executed: u64,
 }
 
-struct Running {
+struct RunningStatement {
     id: u128,
-    text: Text,
+    text: StatementText,
     started_micros: i64,
     preparing: bool,
     /// Whether it is already counted among the statements of its transaction.
@@ -135,31 +135,31 @@ struct Running {
 
 /// The text of a statement.
 #[derive(Clone, Debug)]
-pub(crate) enum Text {
+pub(crate) enum StatementText {
     /// The text that the client sent.
     Parsed(Arc<Parsed>),
     /// A text that was assembled or truncated on this node.
-    Made(Arc<str>),
+    Generated(Arc<str>),
     /// A constant text for an implicit statement, such as the COMMIT of an implicit transaction.
     Fixed(&'static str),
 }
 
-impl Text {
-    fn whole(&self) -> &str {
+impl StatementText {
+    fn full(&self) -> &str {
         match self {
             Self::Parsed(parsed) => &parsed.text,
-            Self::Made(text) => text,
+            Self::Generated(text) => text,
             Self::Fixed(text) => text,
         }
     }
 
     fn is_long(&self, most: usize) -> bool {
-        self.whole().len() > most
+        self.full().len() > most
     }
 
     /// Returns the text, truncated to `most` bytes including a trailing ellipsis.
     fn shown(&self, most: usize) -> String {
-        let text = self.whole();
+        let text = self.full();
         if text.len() <= most {
             return text.to_owned();
         }
@@ -182,7 +182,7 @@ pub(crate) struct TxnInfo {
 struct TxnState {
     info: TxnInfo,
     /// Whether the transaction consists of one statement and ends with it.
-    alone: bool,
+    autocommit: bool,
     statements: u64,
     restarts: u64,
     auto_retries: u64,
@@ -190,17 +190,28 @@ struct TxnState {
 }
 
 impl TxnState {
-    fn new(info: TxnInfo, alone: bool) -> Self {
-        Self { info, alone, statements: 0, restarts: 0, auto_retries: 0, reason: String::new() }
+    fn new(info: TxnInfo, autocommit: bool) -> Self {
+        Self {
+            info,
+            autocommit,
+            statements: 0,
+            restarts: 0,
+            auto_retries: 0,
+            reason: String::new(),
+        }
     }
 }
 
 impl Registry {
-    pub(crate) fn new(node: NodeId, shown_bytes: usize, memory: &Arc<NodeMemory>) -> Arc<Self> {
+    pub(crate) fn new(
+        node: NodeId,
+        statement_text_bytes: usize,
+        memory: &Arc<NodeMemory>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             node,
             ids: AtomicU32::new(0),
-            shown_bytes,
+            statement_text_bytes,
             memory: Arc::clone(memory),
             sessions: Mutex::default(),
         })
@@ -213,22 +224,22 @@ impl Registry {
     }
 
     /// Adds a session, which stays listed until the returned guard is dropped.
-    pub(crate) fn register(self: &Arc<Self>, who: Who, nanos: u64) -> Seat {
+    pub(crate) fn register(self: &Arc<Self>, client: ClientInfo, nanos: u64) -> SessionGuard {
         let entry = Arc::new(Entry {
             id: self.id(nanos),
-            who,
+            client,
             started_micros: micros(nanos),
             cancel: CancelFlag::new(),
             memory: SessionMemory::new(&self.memory),
             state: Mutex::default(),
         });
         self.sessions.lock().insert(entry.id, Arc::clone(&entry));
-        Seat { registry: Arc::clone(self), entry, in_txn: false }
+        SessionGuard { registry: Arc::clone(self), entry, in_txn: false }
     }
 
     /// Lists the sessions, oldest first.
     pub(crate) fn list(&self) -> Vec<SqlSession> {
-        self.entries().iter().map(|entry| entry.describe(self.shown_bytes)).collect()
+        self.entries().iter().map(|entry| entry.describe(self.statement_text_bytes)).collect()
     }
 
     fn entries(&self) -> Vec<Arc<Entry>> {
@@ -247,17 +258,17 @@ impl Registry {
     }
 
     /// Cancels a statement or session, and returns whether the id was found.
-    pub(crate) fn cancel(&self, target: Target) -> bool {
+    pub(crate) fn cancel(&self, target: CancelTarget) -> bool {
         match target {
-            Target::Session(id) => match self.sessions.lock().get(&id) {
+            CancelTarget::Session(id) => match self.sessions.lock().get(&id) {
                 Some(entry) => entry.cancel.close_session(),
                 None => return false,
             },
-            Target::Query(id) => {
-                let is_it = |running: &Running| running.id == id;
+            CancelTarget::Query(id) => {
+                let is_target = |running: &RunningStatement| running.id == id;
                 return self.entries().iter().any(|entry| {
                     let state = entry.state.lock();
-                    let found = state.statement.as_ref().is_some_and(is_it);
+                    let found = state.statement.as_ref().is_some_and(is_target);
                     if found {
                         entry.cancel.cancel_query();
                     }
@@ -278,7 +289,7 @@ fn id_bytes(id: u128) -> Bytes {
 }
 
 /// Formats an id for users.
-pub(crate) fn shown_id(id: u128) -> String {
+pub(crate) fn format_id(id: u128) -> String {
     format!("{id:032x}")
 }
 
@@ -288,29 +299,29 @@ pub(crate) fn node_of(id: u128) -> NodeId {
 }
 
 /// A session's registration. Dropping it removes the session from the registry.
-pub(crate) struct Seat {
+pub(crate) struct SessionGuard {
     registry: Arc<Registry>,
     entry: Arc<Entry>,
     /// Whether a multi-statement transaction is listed.
     in_txn: bool,
 }
 
-impl Drop for Seat {
+impl Drop for SessionGuard {
     fn drop(&mut self) {
         self.registry.sessions.lock().remove(&self.entry.id);
     }
 }
 
-impl Seat {
+impl SessionGuard {
     pub(crate) fn id(&self) -> u128 {
         self.entry.id
     }
 
     /// Whether `target` is this session or its running statement.
-    pub(crate) fn is(&self, target: Target) -> bool {
+    pub(crate) fn is_target(&self, target: CancelTarget) -> bool {
         match target {
-            Target::Session(id) => id == self.entry.id,
-            Target::Query(id) => {
+            CancelTarget::Session(id) => id == self.entry.id,
+            CancelTarget::Query(id) => {
                 self.entry.state.lock().statement.as_ref().is_some_and(|running| running.id == id)
             }
         }
@@ -326,7 +337,7 @@ impl Seat {
     }
 
     /// Updates the listed application name and database.
-    pub(crate) fn name(&self, application: &str, database: &str) {
+    pub(crate) fn set_names(&self, application: &str, database: &str) {
         let mut state = self.entry.state.lock();
         if state.application != application {
             application.clone_into(&mut state.application);
@@ -337,24 +348,35 @@ impl Seat {
     }
 
     /// Lists a statement until the returned guard is dropped. Nested statements are not listed.
-    pub(crate) fn begin(&self, text: Text, nanos: u64, preparing: bool) -> Busy {
+    pub(crate) fn begin_statement(
+        &self,
+        text: StatementText,
+        nanos: u64,
+        preparing: bool,
+    ) -> StatementGuard {
         let mut state = self.entry.state.lock();
         if state.statement.is_some() {
-            return Busy(None, 0);
+            return StatementGuard(None, 0);
         }
         let id = self.registry.id(nanos);
         let started_micros = micros(nanos);
-        state.statement =
-            Some(Running { id, text, started_micros, preparing, counted: false, ended_txn: false });
+        state.statement = Some(RunningStatement {
+            id,
+            text,
+            started_micros,
+            preparing,
+            counted: false,
+            ended_txn: false,
+        });
         drop(state);
-        Busy(Some(Arc::clone(&self.entry)), self.registry.shown_bytes)
+        StatementGuard(Some(Arc::clone(&self.entry)), self.registry.statement_text_bytes)
     }
 
     /// Records that the statement runs in its own autocommit transaction.
-    pub(crate) fn alone(&self, info: TxnInfo) {
+    pub(crate) fn set_autocommit_txn(&self, info: TxnInfo) {
         let mut state = self.entry.state.lock();
         // A query nested in a statement of an open transaction does not replace that transaction.
-        if state.txn.as_ref().is_some_and(|txn| !txn.alone) {
+        if state.txn.as_ref().is_some_and(|txn| !txn.autocommit) {
             return;
         }
         let txn = state.txn.get_or_insert_with(|| TxnState::new(info, true));
@@ -363,7 +385,7 @@ impl Seat {
     }
 
     /// Records that the statement runs in the open transaction.
-    pub(crate) fn in_open(&mut self, info: TxnInfo) {
+    pub(crate) fn count_in_open_txn(&mut self, info: TxnInfo) {
         self.in_txn = true;
         let mut state = self.entry.state.lock();
         let state = &mut *state;
@@ -376,7 +398,7 @@ impl Seat {
     }
 
     /// Records the open multi-statement transaction, or that there is none.
-    pub(crate) fn open(&mut self, open: Option<TxnInfo>) {
+    pub(crate) fn set_open_txn(&mut self, open: Option<TxnInfo>) {
         if open.is_none() && !self.in_txn {
             return;
         }
@@ -387,7 +409,7 @@ impl Seat {
                 let txn = state.txn.get_or_insert_with(|| TxnState::new(info, false));
                 txn.info = info;
                 // An autocommit transaction may stay open for the rest of a streamed result.
-                txn.alone = false;
+                txn.autocommit = false;
             }
             None => {
                 state.txn = None;
@@ -418,15 +440,15 @@ impl Seat {
 /// A guard that keeps a statement listed until it is dropped.
 ///
 /// The second field is the length in bytes to which the text is truncated.
-pub(crate) struct Busy(Option<Arc<Entry>>, usize);
+pub(crate) struct StatementGuard(Option<Arc<Entry>>, usize);
 
-impl std::fmt::Debug for Busy {
+impl std::fmt::Debug for StatementGuard {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Busy").field(&self.0.is_some()).finish()
+        f.debug_tuple("StatementGuard").field(&self.0.is_some()).finish()
     }
 }
 
-impl Drop for Busy {
+impl Drop for StatementGuard {
     fn drop(&mut self) {
         let Some(entry) = &self.0 else { return };
         let mut state = entry.state.lock();
@@ -434,13 +456,13 @@ impl Drop for Busy {
         if running.preparing {
             return;
         }
-        if state.txn.as_ref().is_none_or(|txn| txn.alone) {
+        if state.txn.as_ref().is_none_or(|txn| txn.autocommit) {
             state.txn = None;
             state.txns_executed += u64::from(!running.ended_txn);
         }
         // Truncate the text, or an idle session would keep a bulk INSERT in memory.
         let (last, long) = if running.text.is_long(self.1) {
-            (Text::Made(running.text.shown(self.1).into()), Some(running.text))
+            (StatementText::Generated(running.text.shown(self.1).into()), Some(running.text))
         } else {
             (running.text, None)
         };
@@ -451,13 +473,13 @@ impl Drop for Busy {
 }
 
 impl Entry {
-    fn describe(&self, shown_bytes: usize) -> SqlSession {
+    fn describe(&self, statement_text_bytes: usize) -> SqlSession {
         let bytes = |bytes: usize| u64::try_from(bytes).unwrap_or(u64::MAX);
         let (held, most_held) = self.memory.used();
         let state = self.state.lock();
         let statement = state.statement.as_ref().map(|running| SqlStatement {
             id: id_bytes(running.id),
-            text: running.text.shown(shown_bytes),
+            text: running.text.shown(statement_text_bytes),
             started_micros: running.started_micros,
             preparing: running.preparing,
         });
@@ -473,16 +495,16 @@ impl Entry {
         });
         SqlSession {
             id: id_bytes(self.id),
-            user: self.who.user.clone(),
-            client_address: self.who.client_address.clone(),
+            user: self.client.user.clone(),
+            client_address: self.client.client_address.clone(),
             application_name: state.application.clone(),
             database: state.database.clone(),
             started_micros: self.started_micros,
-            backend_pid: self.who.backend_pid,
+            backend_pid: self.client.backend_pid,
             last_statement: state
                 .last
                 .as_ref()
-                .map(|text| text.shown(shown_bytes))
+                .map(|text| text.shown(statement_text_bytes))
                 .unwrap_or_default(),
             txns_executed: state.txns_executed,
             statement,
@@ -500,16 +522,18 @@ mod tests {
     const TEXT_BYTES: usize = 1000;
 
     #[test]
-    fn a_long_statement_that_is_over_is_not_held() {
-        let who = Who { user: "root".into(), client_address: String::new(), backend_pid: 1 };
-        let seat = Registry::new(NodeId(1), TEXT_BYTES, &NodeMemory::new(0)).register(who, 1);
-        let last = || seat.registry.list().remove(0).last_statement;
+    fn a_finished_long_statement_is_kept_only_truncated() {
+        let client =
+            ClientInfo { user: "root".into(), client_address: String::new(), backend_pid: 1 };
+        let registration =
+            Registry::new(NodeId(1), TEXT_BYTES, &NodeMemory::new(0)).register(client, 1);
+        let last = || registration.registry.list().remove(0).last_statement;
         for (len, held) in [(10, true), (TEXT_BYTES, true), (TEXT_BYTES + 1, false)] {
             let mut text = "SELECT ".to_owned();
             text.extend(std::iter::repeat_n('1', len - text.len()));
             let parsed = Arc::new(crdb_sqlfront::parse(&text).unwrap().remove(0));
             let watched = Arc::downgrade(&parsed);
-            drop(seat.begin(Text::Parsed(parsed), 2, false));
+            drop(registration.begin_statement(StatementText::Parsed(parsed), 2, false));
             assert_eq!(watched.upgrade().is_some(), held, "{len} bytes");
             let shown = last();
             assert!(shown.len() <= TEXT_BYTES && text.starts_with(shown.trim_end_matches('…')));

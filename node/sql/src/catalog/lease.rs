@@ -33,39 +33,39 @@ use crate::timer::Timer;
 const ENDED: u64 = 0;
 
 /// The deadline for using the catalog snapshots that share this lease.
-pub(super) struct Lease {
+pub(super) struct CatalogLease {
     /// The expiration, in wall clock nanoseconds.
     until: AtomicU64,
-    patience: Option<Patience>,
+    wait: Option<LeaseWait>,
 }
 
 /// The settings for waiting until an expired lease is renewed.
-struct Patience {
+struct LeaseWait {
     timer: Arc<dyn Timer>,
-    wait: Duration,
+    timeout: Duration,
     /// The interval between checks.
     pause: Duration,
 }
 
-impl fmt::Debug for Lease {
+impl fmt::Debug for CatalogLease {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "until {}", self.until.load(Ordering::Relaxed))
     }
 }
 
-impl Lease {
+impl CatalogLease {
     pub(super) fn new(until: Timestamp, timer: &Arc<dyn Timer>, limits: &Limits) -> Self {
-        let patience = Patience {
+        let wait = LeaseWait {
             timer: Arc::clone(timer),
-            wait: limits.liveness_wait,
-            pause: limits.liveness_pause,
+            timeout: limits.liveness_wait,
+            pause: limits.liveness_poll_interval,
         };
-        Self { until: AtomicU64::new(until.wall_nanos), patience: Some(patience) }
+        Self { until: AtomicU64::new(until.wall_nanos), wait: Some(wait) }
     }
 
     /// Creates a lease that never expires.
-    pub(super) fn for_ever() -> Self {
-        Self { until: AtomicU64::new(u64::MAX), patience: None }
+    pub(super) fn unlimited() -> Self {
+        Self { until: AtomicU64::new(u64::MAX), wait: None }
     }
 
     pub(super) fn is_valid_at(&self, wall_nanos: u64) -> bool {
@@ -82,25 +82,25 @@ impl Lease {
     }
 }
 
-impl crdb_kv::TxnDeadline for Lease {
+impl crdb_kv::TxnDeadline for CatalogLease {
     fn until(&self) -> Timestamp {
         Timestamp::new(self.until.load(Ordering::Acquire), 0)
     }
 
     fn wait_for_extension(&self, at: Timestamp) -> BoxFuture<'_, bool> {
         Box::pin(async move {
-            let mut left = self.patience.as_ref().map_or(Duration::ZERO, |patience| patience.wait);
+            let mut left = self.wait.as_ref().map_or(Duration::ZERO, |wait| wait.timeout);
             loop {
                 let until = self.until();
                 if at <= until {
                     return true;
                 }
-                let Some(patience) = &self.patience else { return false };
+                let Some(wait) = &self.wait else { return false };
                 if until.wall_nanos == ENDED || left.is_zero() {
                     return false;
                 }
-                let pause = patience.pause.min(left);
-                patience.timer.sleep(pause).await;
+                let pause = wait.pause.min(left);
+                wait.timer.sleep(pause).await;
                 left -= pause;
             }
         })

@@ -19,9 +19,9 @@
 
 mod bootstrap;
 mod desc;
+mod history;
 mod lease;
 pub(crate) mod partition;
-mod past;
 mod relation;
 mod retained;
 mod zone_object;
@@ -42,7 +42,7 @@ pub use desc::{
     ColumnDesc, DatabaseDesc, DescState, Descriptor, DroppedSpan, IndexDesc, KeyColumn, TableDesc,
     VersionRecord,
 };
-use lease::Lease;
+use lease::CatalogLease;
 use parking_lot::Mutex;
 pub use partition::Partitioning;
 pub(crate) use relation::{
@@ -79,14 +79,14 @@ pub struct CatalogData {
 #[derive(Debug)]
 pub struct Snapshot {
     data: Arc<CatalogData>,
-    lease: Arc<Lease>,
+    lease: Arc<CatalogLease>,
 }
 
 struct State {
     current: Option<Arc<Snapshot>>,
     older: Vec<(u64, Weak<Snapshot>)>,
     /// The lease of the current liveness record.
-    lease: Arc<Lease>,
+    lease: Arc<CatalogLease>,
 }
 
 /// A node's cached view of the catalog.
@@ -96,7 +96,7 @@ pub struct Catalog {
     pub(crate) timer: Arc<dyn Timer>,
     pub(crate) limits: Limits,
     state: Mutex<State>,
-    past: past::Past,
+    history: history::CatalogHistory,
 }
 
 impl CatalogData {
@@ -174,7 +174,7 @@ impl CatalogData {
             retained: Vec::new(),
             dropped_databases: BTreeMap::new(),
         };
-        for row in reply.page(1)?.whole()? {
+        for row in reply.page(1)?.all_rows()? {
             match Descriptor::decode(&row.value)? {
                 Descriptor::Database(db) => {
                     data.databases.insert(db.name.clone(), db);
@@ -184,7 +184,7 @@ impl CatalogData {
                 }
             }
         }
-        for row in reply.page(2)?.whole()? {
+        for row in reply.page(2)?.all_rows()? {
             if let Some((parent @ 1.., name)) = layout::parse_namespace_key(&row.key) {
                 let id = <[u8; 8]>::try_from(row.value.as_ref()).map(u64::from_be_bytes);
                 let id = id.map_err(|_| {
@@ -201,8 +201,8 @@ impl CatalogData {
             let config = ZoneConfig::decode(&row.value).map_err(damaged_zone);
             Ok((id?, config?))
         };
-        data.zones = reply.page(3)?.whole()?.into_iter().map(zone).collect::<Result<_>>()?;
-        for row in reply.page(4)?.whole()? {
+        data.zones = reply.page(3)?.all_rows()?.into_iter().map(zone).collect::<Result<_>>()?;
+        for row in reply.page(4)?.all_rows()? {
             data.add_retained(Retained::decode(&row.value)?);
         }
         Ok(Some(Arc::new(data)))
@@ -253,7 +253,7 @@ impl Snapshot {
 
     /// Returns the source of the snapshot's deadline, which advances with each liveness heartbeat.
     pub(crate) fn lease(&self) -> Arc<dyn crdb_kv::TxnDeadline> {
-        Arc::<Lease>::clone(&self.lease)
+        Arc::<CatalogLease>::clone(&self.lease)
     }
 
     /// Returns the time after which the snapshot may not be used for reads or writes.
@@ -298,10 +298,10 @@ impl State {
 
 impl Catalog {
     pub(crate) fn new(kv: Kv, clock: Clock, timer: Arc<dyn Timer>, limits: Limits) -> Self {
-        let lease = Arc::new(Lease::new(Timestamp::ZERO, &timer, &limits));
+        let lease = Arc::new(CatalogLease::new(Timestamp::ZERO, &timer, &limits));
         let state = State { current: None, older: Vec::new(), lease };
-        let past = past::Past::new(limits.past_versions);
-        Self { kv, clock, timer, limits, state: Mutex::new(state), past }
+        let history = history::CatalogHistory::new(limits.history_versions);
+        Self { kv, clock, timer, limits, state: Mutex::new(state), history }
     }
 
     /// See [`crate::SqlNode::set_liveness_expiration`].
@@ -312,7 +312,7 @@ impl Catalog {
         } else {
             // The record expired, so other nodes may have changed the catalog without waiting for
             // this one. Existing snapshots keep their old deadline until the catalog is read again.
-            state.lease = Arc::new(Lease::new(expiration, &self.timer, &self.limits));
+            state.lease = Arc::new(CatalogLease::new(expiration, &self.timer, &self.limits));
         }
     }
 
@@ -351,7 +351,7 @@ impl Catalog {
                         "Repeat the statement when the node has joined its cluster again.",
                     ));
                 }
-                let pause = self.limits.liveness_pause.min(left);
+                let pause = self.limits.liveness_poll_interval.min(left);
                 self.timer.sleep(pause).await;
                 left -= pause;
             }
@@ -409,7 +409,7 @@ impl Catalog {
             let (mut reply, at) = sql(self.kv.send_timed(batch, None, None).await)?;
             if reply.value(0)?.ok_or_else(missing)? == known.record_bytes {
                 if let Some(at) = at {
-                    self.past.confirm(&known, at);
+                    self.history.confirm(&known, at);
                 }
                 return Ok(known);
             }

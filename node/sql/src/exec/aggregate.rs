@@ -3,7 +3,7 @@
 use crdb_value::{Datum, Result, Row, RowMap};
 
 use super::ExecCtx;
-use super::op::{Made, Op};
+use super::op::{Op, OutputBatch};
 use super::sort::sort;
 use crate::expr::{AggCall, EvalCtx, Expr};
 use crate::func::agg::Accumulator;
@@ -36,7 +36,7 @@ impl<'p> AggregateOp<'p> {
         streams: bool,
     ) -> Self {
         if let Op::Scan(scan) = &mut input {
-            scan.in_pieces = true;
+            scan.small_batches = true;
         }
         let pending = Vec::new().into_iter();
         let mut op = Self { input, groups, aggs, streams, pending, current: None, done: false };
@@ -58,7 +58,7 @@ impl<'p> AggregateOp<'p> {
 
     /// Returns the next finished groups of a streaming aggregation.
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = Made::new(ctx);
+        let mut out = OutputBatch::new(ctx);
         while !out.is_full() && !self.done {
             let Some(row) = self.pending.next() else {
                 match self.input.next(ctx).await? {
@@ -70,8 +70,8 @@ impl<'p> AggregateOp<'p> {
                 }
                 continue;
             };
-            ctx.pace.row().await?;
-            if !self.is_of_current(&ctx.eval(), &row)? {
+            ctx.yield_budget.spend().await?;
+            if !self.is_in_current_group(&ctx.eval(), &row)? {
                 self.end_group(ctx, &mut out).await?;
                 let eval = ctx.eval();
                 let key = self.groups.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?;
@@ -94,7 +94,7 @@ impl<'p> AggregateOp<'p> {
         }
     }
 
-    fn is_of_current(&self, eval: &EvalCtx<'_>, row: &Row) -> Result<bool> {
+    fn is_in_current_group(&self, eval: &EvalCtx<'_>, row: &Row) -> Result<bool> {
         let Some((key, ..)) = &self.current else { return Ok(false) };
         for (e, value) in self.groups.iter().zip(key) {
             if *e.eval_ref(eval, row)? != *value {
@@ -104,7 +104,7 @@ impl<'p> AggregateOp<'p> {
         Ok(true)
     }
 
-    async fn end_group(&mut self, ctx: &mut ExecCtx<'_>, out: &mut Made) -> Result<()> {
+    async fn end_group(&mut self, ctx: &mut ExecCtx<'_>, out: &mut OutputBatch) -> Result<()> {
         if let Some((key, group, held)) = self.current.take() {
             out.push(finish_group(ctx, self.aggs, key, group).await?)?;
             ctx.release(held);
@@ -120,7 +120,7 @@ impl<'p> AggregateOp<'p> {
         let mut key = Row::with_capacity(self.groups.len());
         while let Some(rows) = self.input.next(ctx).await? {
             for row in rows {
-                ctx.pace.row().await?;
+                ctx.yield_budget.spend().await?;
                 let mut grown = 0;
                 let eval = ctx.eval();
                 key.clear();
@@ -145,7 +145,7 @@ impl<'p> AggregateOp<'p> {
         }
         let mut out = Vec::with_capacity(groups.len());
         for (key, group) in groups {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             out.push(finish_group(ctx, self.aggs, key, group).await?);
         }
         Ok(out)
@@ -173,7 +173,7 @@ async fn finish(
     rows: Vec<Row>,
 ) -> Result<Datum> {
     for row in sort(ctx, rows, &agg.order_by).await? {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let eval = ctx.eval();
         state.add(&eval, &arguments(&eval, agg, &row)?)?;
     }

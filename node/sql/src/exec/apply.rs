@@ -3,7 +3,7 @@
 
 use crdb_value::{Datum, Result, Row};
 
-use super::op::{Made, Op};
+use super::op::{Op, OutputBatch};
 use super::{ExecCtx, column_array, scalar};
 use crate::expr::quantified;
 use crate::plan::{ApplyItem, ApplyKind, Plan, SubqueryKind};
@@ -20,11 +20,11 @@ pub(super) async fn next(
         let Some(rows) = input.next(ctx).await? else { return Ok(None) };
         *pending = rows.into_iter();
     }
-    let mut out = Made::new(ctx);
+    let mut out = OutputBatch::new(ctx);
     while !out.is_full()
         && let Some(row) = pending.next()
     {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         out.push(apply(ctx, row, items).await?)?;
     }
     Ok(Some(out.rows))

@@ -25,7 +25,7 @@ impl<'p> CountOp<'p> {
         }
         let mut count = 0u64;
         while let Some(more) = self.scan.count(ctx).await? {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             count = count.saturating_add(more);
         }
         let count = Datum::Int(i64::try_from(count).unwrap_or(i64::MAX));

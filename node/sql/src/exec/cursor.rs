@@ -30,7 +30,7 @@ use crate::context::SessionInfo;
 use crate::plan::{CachedPlan, StatementPlan};
 
 /// Everything that a suspended query needs, owned so that it can outlive the call that started it.
-pub(crate) struct Baggage {
+pub(crate) struct QueryContext {
     /// The session's state when the query began.
     pub(crate) info: SessionInfo,
     pub(crate) plan: Arc<CachedPlan>,
@@ -41,7 +41,7 @@ pub(crate) struct Baggage {
 }
 
 /// A batch of result rows with their size in bytes.
-pub(crate) struct Batch {
+pub(crate) struct RowBatch {
     pub(crate) rows: Vec<Row>,
     pub(crate) bytes: usize,
 }
@@ -51,48 +51,48 @@ pub(crate) struct Cursor {
     /// The query's future, or `None` once it has ended. The mutex is never contended; it only makes
     /// the cursor `Sync`.
     run: Option<Mutex<BoxFuture<'static, Result<()>>>>,
-    desk: Arc<Desk>,
+    slot: Arc<TxnSlot>,
 }
 
 /// The slot through which a session and its cursor exchange the transaction and result batches.
 #[derive(Default)]
-struct Desk {
+struct TxnSlot {
     txn: Mutex<Option<Txn>>,
-    batch: Mutex<Option<Batch>>,
+    batch: Mutex<Option<RowBatch>>,
 }
 
 impl Cursor {
     /// Creates a cursor for a query without starting it.
-    pub(crate) fn new(baggage: Baggage) -> Self {
-        let desk = Arc::<Desk>::default();
-        let lent = Lent { txn: None, desk: Arc::clone(&desk) };
-        Self { run: Some(Mutex::new(Box::pin(run(baggage, lent)))), desk }
+    pub(crate) fn new(query_context: QueryContext) -> Self {
+        let slot = Arc::<TxnSlot>::default();
+        let borrowed = BorrowedTxn { txn: None, slot: Arc::clone(&slot) };
+        Self { run: Some(Mutex::new(Box::pin(run(query_context, borrowed)))), slot }
     }
 
     /// Returns the next non-empty batch, or `None` at the end. The transaction is moved out of
-    /// `home` for the duration of the call. An error, or dropping the future, ends the query.
-    pub(crate) async fn next(&mut self, home: &mut Option<Txn>) -> Result<Option<Batch>> {
-        *self.desk.txn.lock() = home.take();
-        let mut visit = Visit { cursor: self, home, ended: false };
-        poll_fn(|cx| visit.poll(cx)).await
+    /// `owner` for the duration of the call. An error, or dropping the future, ends the query.
+    pub(crate) async fn next(&mut self, owner: &mut Option<Txn>) -> Result<Option<RowBatch>> {
+        *self.slot.txn.lock() = owner.take();
+        let mut call = NextCall { cursor: self, owner, ended: false };
+        poll_fn(|cx| call.poll(cx)).await
     }
 }
 
 /// One call of [`Cursor::next`]. Dropping it gives the transaction back to the caller.
-struct Visit<'a> {
+struct NextCall<'a> {
     cursor: &'a mut Cursor,
-    home: &'a mut Option<Txn>,
+    owner: &'a mut Option<Txn>,
     ended: bool,
 }
 
-impl Visit<'_> {
-    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Batch>>> {
+impl NextCall<'_> {
+    fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<RowBatch>>> {
         let Some(run) = &mut self.cursor.run else {
             self.ended = true;
             return Poll::Ready(Ok(None));
         };
         let polled = run.get_mut().as_mut().poll(cx);
-        let batch = self.cursor.desk.batch.lock().take();
+        let batch = self.cursor.slot.batch.lock().take();
         let outcome = match (polled, batch) {
             (Poll::Pending, None) => return Poll::Pending,
             (Poll::Pending, batch) => Ok(batch),
@@ -106,40 +106,40 @@ impl Visit<'_> {
     }
 }
 
-impl Drop for Visit<'_> {
+impl Drop for NextCall<'_> {
     fn drop(&mut self) {
         if !self.ended {
             // Dropping the operators puts the borrowed transaction back into the slot.
             self.cursor.run = None;
         }
-        *self.home = self.cursor.desk.txn.lock().take();
+        *self.owner = self.cursor.slot.txn.lock().take();
     }
 }
 
 /// A cursor's handle on the session's transaction, which it takes from the slot on first use.
-pub(super) struct Lent {
+pub(super) struct BorrowedTxn {
     txn: Option<Txn>,
-    desk: Arc<Desk>,
+    slot: Arc<TxnSlot>,
 }
 
-impl Lent {
+impl BorrowedTxn {
     pub(super) fn txn(&mut self) -> Result<&mut Txn> {
         if self.txn.is_none() {
-            self.txn = self.desk.txn.lock().take();
+            self.txn = self.slot.txn.lock().take();
         }
         self.txn.as_mut().ok_or_else(|| SqlError::internal("a query has lost its transaction"))
     }
 
     fn give_back(&mut self) {
         if let Some(txn) = self.txn.take() {
-            *self.desk.txn.lock() = Some(txn);
+            *self.slot.txn.lock() = Some(txn);
         }
     }
 
     /// Publishes a batch and pauses until the caller asks for the next one.
-    async fn hand_over(&mut self, batch: Batch) {
+    async fn yield_batch(&mut self, batch: RowBatch) {
         self.give_back();
-        *self.desk.batch.lock() = Some(batch);
+        *self.slot.batch.lock() = Some(batch);
         let mut stopped = false;
         // No waker is needed: the next call of `Cursor::next` polls again.
         let asked = |_: &mut Context<'_>| match std::mem::replace(&mut stopped, true) {
@@ -150,31 +150,31 @@ impl Lent {
     }
 }
 
-impl Drop for Lent {
+impl Drop for BorrowedTxn {
     fn drop(&mut self) {
         self.give_back();
     }
 }
 
-async fn run(baggage: Baggage, lent: Lent) -> Result<()> {
-    let Baggage { info, plan, params, cancel, write_flag, lock_timeout } = baggage;
+async fn run(query_context: QueryContext, borrowed: BorrowedTxn) -> Result<()> {
+    let QueryContext { info, plan, params, cancel, write_flag, lock_timeout } = query_context;
     let StatementPlan::Query(query) = &plan.statement else {
         return Err(SqlError::internal("only queries run piece by piece"));
     };
-    let txn = StatementTxn::lent(lent, lock_timeout);
+    let txn = StatementTxn::borrowed(borrowed, lock_timeout);
     let mut ctx = ExecCtx::new(&info, &params, &cancel, &write_flag, txn);
     ctx.run_slots(query).await?;
     let mut root = Op::new(&query.root);
     while let Some(rows) = root.next(&mut ctx).await? {
         let mut bytes = 0;
         for row in &rows {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             bytes += row_memory(row);
         }
         if !rows.is_empty()
-            && let Some(lent) = ctx.txn.as_lent()
+            && let Some(borrowed) = ctx.txn.as_borrowed()
         {
-            lent.hand_over(Batch { rows, bytes }).await;
+            borrowed.yield_batch(RowBatch { rows, bytes }).await;
         }
     }
     Ok(())

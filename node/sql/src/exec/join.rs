@@ -4,7 +4,7 @@
 use crdb_value::{Datum, Result, Row, RowMap};
 
 use super::ExecCtx;
-use super::op::{Made, Op};
+use super::op::{Op, OutputBatch};
 use crate::expr::{EvalCtx, Expr};
 use crate::plan::{Join, JoinKind, KeyLookup, Scan};
 
@@ -13,7 +13,7 @@ pub(crate) struct JoinOp<'p> {
     join: &'p Join,
     left: Op<'p>,
     right: Op<'p>,
-    built: Option<Built>,
+    built: Option<BuildSide>,
     /// Set for a lookup join, which reads only the right rows that match each left batch, because a
     /// locking scan must not touch other rows. Maps the join keys to the right table's leading key
     /// columns.
@@ -26,7 +26,7 @@ pub(crate) struct JoinOp<'p> {
 }
 
 /// The materialized right side of a join, with its hash table.
-struct Built {
+struct BuildSide {
     rows: Vec<Row>,
     table: RowMap<Vec<usize>>,
     /// Whether each row has matched, for right and full outer joins.
@@ -37,7 +37,7 @@ impl<'p> JoinOp<'p> {
     pub(super) fn new(join: &'p Join) -> Self {
         let right = Op::new(&join.right);
         let keeps_right = matches!(join.kind, JoinKind::Right | JoinKind::Full);
-        let lookup = whole(&right).filter(|scan| scan.lock.is_some() && !keeps_right);
+        let lookup = as_full_scan(&right).filter(|scan| scan.lock.is_some() && !keeps_right);
         let lookup =
             lookup.and_then(|scan| KeyLookup::new(&scan.table, join.keys.iter().map(|(_, r)| r)));
         Self {
@@ -78,14 +78,14 @@ impl<'p> JoinOp<'p> {
             if !matches!(self.join.kind, JoinKind::Right | JoinKind::Full) {
                 return Ok(None);
             }
-            return lonely(ctx, self.join, built).await.map(Some);
+            return unmatched_right_rows(ctx, self.join, built).await.map(Some);
         }
         // One left batch may have very many matches, so stop when the output batch is full.
-        let mut out = Made::new(ctx);
+        let mut out = OutputBatch::new(ctx);
         while !out.is_full()
             && let Some(left) = self.pending.next()
         {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             // The positions of the right rows with equal keys, or `None` if there are no keys.
             let equal = if self.join.keys.is_empty() {
                 None
@@ -99,12 +99,12 @@ impl<'p> JoinOp<'p> {
         Ok(Some(out.rows))
     }
 
-    async fn build(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Built> {
+    async fn build(&mut self, ctx: &mut ExecCtx<'_>) -> Result<BuildSide> {
         let rows = self.right.drain(ctx).await?;
         let mut table: RowMap<Vec<usize>> = RowMap::default();
         if !self.join.keys.is_empty() {
             for (i, row) in rows.iter().enumerate() {
-                ctx.pace.row().await?;
+                ctx.yield_budget.spend().await?;
                 let key = keys(&ctx.eval(), self.join.keys.iter().map(|(_, r)| r), row)?;
                 if let Some(key) = key {
                     ctx.hold_row(&key)?;
@@ -116,14 +116,14 @@ impl<'p> JoinOp<'p> {
         if self.lookup.is_none() {
             self.narrow_left(ctx, &table);
         }
-        Ok(Built { rows, table, matched })
+        Ok(BuildSide { rows, table, matched })
     }
 
     /// Restricts a scan on the left side to the keys in the hash table, if the scan locks or the
     /// keys are few.
     fn narrow_left(&mut self, ctx: &ExecCtx<'_>, table: &RowMap<Vec<usize>>) {
         let keeps_left = matches!(self.join.kind, JoinKind::Left | JoinKind::Full);
-        let Some(scan) = whole(&self.left).filter(|_| !keeps_left) else { return };
+        let Some(scan) = as_full_scan(&self.left).filter(|_| !keeps_left) else { return };
         let lookup = KeyLookup::new(&scan.table, self.join.keys.iter().map(|(l, _)| l));
         let few = table.len() <= ctx.limits.lookup_keys;
         if let Some(lookup) = lookup
@@ -142,16 +142,16 @@ impl<'p> JoinOp<'p> {
         };
         ctx.release(self.held);
         let before = ctx.memory;
-        let mut partners = Vec::new();
+        let mut matches = Vec::new();
         for row in &rows {
-            ctx.pace.row().await?;
-            partners.extend(keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), row)?);
+            ctx.yield_budget.spend().await?;
+            matches.extend(keys(&ctx.eval(), self.join.keys.iter().map(|(l, _)| l), row)?);
         }
         self.right = Op::new(&self.join.right);
         if let (Op::Scan(op), Some(lookup)) = (&mut self.right, &self.lookup)
-            && let Some(scan) = op.whole()
+            && let Some(scan) = op.as_full_scan()
         {
-            op.narrow(lookup.spans(scan, partners.iter()));
+            op.narrow(lookup.spans(scan, matches.iter()));
         }
         self.built = Some(self.build(ctx).await?);
         self.held = ctx.memory.saturating_sub(before);
@@ -161,8 +161,8 @@ impl<'p> JoinOp<'p> {
 }
 
 /// Returns the scan if `op` is a full table scan that has not started.
-fn whole<'p>(op: &Op<'p>) -> Option<&'p Scan> {
-    if let Op::Scan(op) = op { op.whole() } else { None }
+fn as_full_scan<'p>(op: &Op<'p>) -> Option<&'p Scan> {
+    if let Op::Scan(op) = op { op.as_full_scan() } else { None }
 }
 
 /// Evaluates the join keys of a row. Returns `None` if any is NULL.
@@ -183,13 +183,13 @@ fn keys<'e>(
 }
 
 /// Pads a left row that has no match with NULLs.
-pub(super) fn left_alone(join: &Join, mut row: Row) -> Row {
+pub(super) fn pad_left(join: &Join, mut row: Row) -> Row {
     row.resize(join.left_width + join.right_width, Datum::Null);
     row
 }
 
 /// Pads a right row that has no match with NULLs.
-pub(super) fn right_alone(join: &Join, row: &[Datum]) -> Row {
+pub(super) fn pad_right(join: &Join, row: &[Datum]) -> Row {
     let mut pair = Vec::with_capacity(join.left_width + row.len());
     pair.resize(join.left_width, Datum::Null);
     pair.extend_from_slice(row);
@@ -197,12 +197,16 @@ pub(super) fn right_alone(join: &Join, row: &[Datum]) -> Row {
 }
 
 /// Returns the right rows that have no match, padded with NULLs.
-async fn lonely(ctx: &mut ExecCtx<'_>, join: &Join, built: &Built) -> Result<Vec<Row>> {
+async fn unmatched_right_rows(
+    ctx: &mut ExecCtx<'_>,
+    join: &Join,
+    built: &BuildSide,
+) -> Result<Vec<Row>> {
     let mut out = Vec::new();
     for (row, matched) in built.rows.iter().zip(&built.matched) {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         if !matched {
-            out.push(right_alone(join, row));
+            out.push(pad_right(join, row));
         }
     }
     Ok(out)
@@ -216,11 +220,11 @@ pub(super) async fn probe(
     (rows, equal, matched): (&[Row], Option<&[usize]>, &mut [bool]),
     left: Row,
     keeps_left: bool,
-    out: &mut Made,
+    out: &mut OutputBatch,
 ) -> Result<()> {
     let mut found = false;
     for nth in 0..equal.map_or(rows.len(), <[usize]>::len) {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let at = equal.map_or(Some(nth), |equal| equal.get(nth).copied());
         let Some((at, right)) = at.and_then(|at| Some((at, rows.get(at)?))) else { break };
         let mut pair = Vec::with_capacity(left.len() + right.len());
@@ -245,7 +249,7 @@ pub(super) async fn probe(
         out.push(pair)?;
     }
     if keeps_left && !found {
-        out.push(left_alone(join, left))?;
+        out.push(pad_left(join, left))?;
     }
     Ok(())
 }

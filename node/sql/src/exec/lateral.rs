@@ -3,7 +3,7 @@
 use crdb_value::{Datum, Result, Row};
 
 use super::ExecCtx;
-use super::op::{Made, Op};
+use super::op::{Op, OutputBatch};
 use crate::plan::LateralJoin;
 
 /// The operator for lateral joins.
@@ -24,11 +24,11 @@ impl<'p> LateralOp<'p> {
             let Some(rows) = self.left.next(ctx).await? else { return Ok(None) };
             self.pending = rows.into_iter();
         }
-        let mut out = Made::new(ctx);
+        let mut out = OutputBatch::new(ctx);
         while !out.is_full()
             && let Some(left) = self.pending.next()
         {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             let before = ctx.memory;
             ctx.outer.push(left);
             let right = Op::new(&self.join.right).drain(ctx).await;
@@ -46,11 +46,11 @@ async fn combine(
     join: &LateralJoin,
     left: Row,
     right: Vec<Row>,
-    out: &mut Made,
+    out: &mut OutputBatch,
 ) -> Result<()> {
     let mut found = false;
     for row in right {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let mut pair = Vec::with_capacity(join.left_width + join.right_width);
         pair.extend_from_slice(&left);
         pair.extend(row);

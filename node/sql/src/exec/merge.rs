@@ -6,8 +6,8 @@ use std::cmp::Ordering;
 use crdb_value::{Datum, Result, Row, SqlError};
 
 use super::ExecCtx;
-use super::join::{left_alone, probe, right_alone};
-use super::op::{Made, Op};
+use super::join::{pad_left, pad_right, probe};
+use super::op::{Op, OutputBatch};
 use crate::plan::{Join, JoinKind, MergeKey};
 
 /// The operator for merge joins.
@@ -77,9 +77,9 @@ impl<'p> MergeOp<'p> {
     }
 
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = Made::new(ctx);
+        let mut out = OutputBatch::new(ctx);
         while !out.is_full() {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             if !self.step(ctx, &mut out).await? {
                 return Ok((!out.rows.is_empty()).then_some(out.rows));
             }
@@ -96,11 +96,11 @@ impl<'p> MergeOp<'p> {
     }
 
     /// Advances past one row or one group. Returns false when the join is finished.
-    async fn step(&mut self, ctx: &mut ExecCtx<'_>, out: &mut Made) -> Result<bool> {
+    async fn step(&mut self, ctx: &mut ExecCtx<'_>, out: &mut OutputBatch) -> Result<bool> {
         let Some(left) = self.left.peek(ctx).await? else { return self.finish(ctx, out).await };
         // NULL is equal to nothing.
         if self.keys.iter().any(|key| value(left, key.left).is_null()) {
-            return self.leave_left(out);
+            return self.skip_left(out);
         }
         match self.group.first().map(|first| compare(&self.keys, left, first)) {
             Some(Ordering::Equal) => {
@@ -112,34 +112,34 @@ impl<'p> MergeOp<'p> {
                 return Ok(true);
             }
             Some(Ordering::Less) => return Err(SqlError::internal("a merged side is unordered")),
-            Some(Ordering::Greater) => self.leave_group(ctx, out).await?,
+            Some(Ordering::Greater) => self.release_group(ctx, out).await?,
             None => {}
         }
         let Some(right) = self.right.peek(ctx).await? else {
-            return if self.keeps_left() { self.leave_left(out) } else { Ok(false) };
+            return if self.keeps_left() { self.skip_left(out) } else { Ok(false) };
         };
         let Some(left) = self.left.rows.as_slice().first() else { return Ok(true) };
         match compare(&self.keys, left, right) {
-            Ordering::Less => self.leave_left(out),
-            Ordering::Greater => self.leave_right(out),
+            Ordering::Less => self.skip_left(out),
+            Ordering::Greater => self.skip_right(out),
             Ordering::Equal => self.take_group(ctx).await,
         }
     }
 
     /// Skips a left row that has no match, and outputs it if the join is an outer join on that
     /// side.
-    fn leave_left(&mut self, out: &mut Made) -> Result<bool> {
+    fn skip_left(&mut self, out: &mut OutputBatch) -> Result<bool> {
         if let Some(row) = self.left.rows.next().filter(|_| self.keeps_left()) {
-            out.push(left_alone(self.join, row))?;
+            out.push(pad_left(self.join, row))?;
         }
         Ok(true)
     }
 
     /// Skips a right row that has no match, and outputs it if the join is an outer join on that
     /// side.
-    fn leave_right(&mut self, out: &mut Made) -> Result<bool> {
+    fn skip_right(&mut self, out: &mut OutputBatch) -> Result<bool> {
         if let Some(row) = self.right.rows.next().filter(|_| self.keeps_right()) {
-            out.push(right_alone(self.join, &row))?;
+            out.push(pad_right(self.join, &row))?;
         }
         Ok(true)
     }
@@ -151,7 +151,7 @@ impl<'p> MergeOp<'p> {
             if compare(&self.keys, left, right).is_ne() {
                 break;
             }
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             if let Some(row) = self.right.rows.next() {
                 let bytes = super::row_memory(&row);
                 ctx.hold(bytes)?;
@@ -164,12 +164,12 @@ impl<'p> MergeOp<'p> {
     }
 
     /// Releases the current group, after outputting its unmatched rows for an outer join.
-    async fn leave_group(&mut self, ctx: &mut ExecCtx<'_>, out: &mut Made) -> Result<()> {
+    async fn release_group(&mut self, ctx: &mut ExecCtx<'_>, out: &mut OutputBatch) -> Result<()> {
         if self.keeps_right() {
             for (row, matched) in self.group.iter().zip(&self.matched) {
-                ctx.pace.row().await?;
+                ctx.yield_budget.spend().await?;
                 if !matched {
-                    out.push(right_alone(self.join, row))?;
+                    out.push(pad_right(self.join, row))?;
                 }
             }
         }
@@ -180,11 +180,11 @@ impl<'p> MergeOp<'p> {
     }
 
     /// Handles the end of the left input, after which no right row can match.
-    async fn finish(&mut self, ctx: &mut ExecCtx<'_>, out: &mut Made) -> Result<bool> {
-        self.leave_group(ctx, out).await?;
+    async fn finish(&mut self, ctx: &mut ExecCtx<'_>, out: &mut OutputBatch) -> Result<bool> {
+        self.release_group(ctx, out).await?;
         if !self.keeps_right() || self.right.peek(ctx).await?.is_none() {
             return Ok(false);
         }
-        self.leave_right(out)
+        self.skip_right(out)
     }
 }

@@ -27,18 +27,18 @@ use std::sync::Arc;
 
 use crdb_keys::Span;
 use crdb_value::{Datum, Result, Row, SqlError, SqlState};
-pub(crate) use cursor::{Baggage, Batch, Cursor};
+pub(crate) use cursor::{Cursor, QueryContext, RowBatch};
 pub(crate) use op::Op;
 pub(crate) use txn::{StatementTxn, commit};
-pub(crate) use write::{WriteOutcome, commit_alone, run_delete, run_insert, run_update};
+pub(crate) use write::{WriteOutcome, commit_statement, run_delete, run_insert, run_update};
 
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::context::SessionInfo;
 use crate::expr::{EvalCtx, SlotRows, SlotValue};
 use crate::limits::Limits;
 use crate::memory::{Account, HeldMemory, out_of_memory};
-use crate::pace::Pace;
 use crate::plan::{Plan, QueryPlan, SlotKind, SlotPlan};
+use crate::yield_budget::YieldBudget;
 
 /// The execution state that all operators of a statement share.
 pub(crate) struct ExecCtx<'a> {
@@ -49,7 +49,7 @@ pub(crate) struct ExecCtx<'a> {
     pub(crate) write_flag: &'a WriteFlag,
     pub(crate) txn: StatementTxn<'a>,
     /// The budget to which every loop over rows charges its work.
-    pub(crate) pace: Pace<'a>,
+    pub(crate) yield_budget: YieldBudget<'a>,
     outer: Vec<Row>,
     slots: Vec<SlotValue>,
     /// The bytes that operators hold. An operator may reset this to an earlier value without
@@ -65,10 +65,10 @@ pub(crate) struct ExecCtx<'a> {
     /// The working table of each running recursive query, by number.
     work_tables: HashMap<usize, Vec<Row>>,
     /// The batch size for lookups in the table that the statement writes.
-    lookups: Lookups,
+    lookups: LookupSizer,
     /// Whether new rows are inserted without an existence check and without being kept in memory. A
     /// duplicate key error is then built by decoding the key.
-    unseen: bool,
+    inserts_unchecked: bool,
 }
 
 impl<'a> ExecCtx<'a> {
@@ -86,7 +86,7 @@ impl<'a> ExecCtx<'a> {
             cancel,
             write_flag,
             txn,
-            pace: Pace::new(&info.node, cancel),
+            yield_budget: YieldBudget::new(&info.node, cancel),
             outer: Vec::new(),
             slots: Vec::new(),
             memory: 0,
@@ -96,8 +96,8 @@ impl<'a> ExecCtx<'a> {
             shared: HashMap::new(),
             shared_bytes: 0,
             work_tables: HashMap::new(),
-            lookups: Lookups::default(),
-            unseen: false,
+            lookups: LookupSizer::default(),
+            inserts_unchecked: false,
         }
     }
 
@@ -145,7 +145,7 @@ impl<'a> ExecCtx<'a> {
             let value = match self.slot_value(slot).await {
                 // Defer the error: the value may never be used, as in a CASE branch that is not
                 // taken.
-                Err(error) if is_of_values(&error) => SlotValue::Failed(error),
+                Err(error) if is_data_error(&error) => SlotValue::Failed(error),
                 value => value?,
             };
             self.slots.push(value);
@@ -182,7 +182,7 @@ impl<'a> ExecCtx<'a> {
     async fn slot_rows(&mut self, rows: Vec<Row>) -> Result<SlotRows> {
         let mut slot = SlotRows::with_capacity(rows.len());
         for row in rows {
-            self.pace.row().await?;
+            self.yield_budget.spend().await?;
             slot.push(row);
         }
         Ok(slot)
@@ -190,7 +190,7 @@ impl<'a> ExecCtx<'a> {
 
     /// Runs a query to completion and buffers all its rows.
     pub(crate) async fn run_query(&mut self, query: &QueryPlan) -> Result<Vec<Row>> {
-        if let Some(rows) = self.run_small(query).await? {
+        if let Some(rows) = self.run_fast_path(query).await? {
             return Ok(rows);
         }
         self.run_slots(query).await?;
@@ -199,7 +199,7 @@ impl<'a> ExecCtx<'a> {
 
     /// Runs a point read or a short VALUES list without building operators, which is the common
     /// case. Returns `None` for any other query.
-    pub(crate) async fn run_small(&mut self, query: &QueryPlan) -> Result<Option<Vec<Row>>> {
+    pub(crate) async fn run_fast_path(&mut self, query: &QueryPlan) -> Result<Option<Vec<Row>>> {
         if !query.slots.is_empty() {
             return Ok(None);
         }
@@ -237,7 +237,7 @@ impl<'a> ExecCtx<'a> {
         }
         let mut rows = Vec::with_capacity(exprs.len());
         for exprs in exprs {
-            self.pace.row().await?;
+            self.yield_budget.spend().await?;
             let eval = self.eval();
             let row: Row = exprs.iter().map(|e| e.eval(&eval, &[])).collect::<Result<_>>()?;
             self.hold_row(&row)?;
@@ -251,25 +251,25 @@ impl<'a> ExecCtx<'a> {
 /// near `lookup_bytes`. If the estimate is far too low, the request exceeds its budget and fails,
 /// and the next one is smaller.
 #[derive(Debug, Default)]
-struct Lookups {
+struct LookupSizer {
     asked: bool,
     /// The size in bytes of the largest row found so far.
     largest: usize,
 }
 
-impl Lookups {
+impl LookupSizer {
     /// Returns the number of keys for the next request.
     fn next(&mut self, limits: &Limits) -> usize {
         let known = std::mem::replace(&mut self.asked, true);
         let fits = limits.lookup_bytes / self.largest.max(1);
-        let most = if known { limits.lookup_keys } else { limits.lookup_first };
+        let most = if known { limits.lookup_keys } else { limits.lookup_first_keys };
         most.min(limits.lookup_keys).min(fits).max(1)
     }
 
     /// Returns the maximum bytes that a request may read. It is at least `lookup_bytes`, so the
     /// retry of a request that exceeded it has fewer keys.
     fn budget(limits: &Limits) -> usize {
-        limits.lookup_bytes.saturating_mul(limits.lookup_excess)
+        limits.lookup_bytes.saturating_mul(limits.lookup_budget_factor)
     }
 
     /// Records the size of a row that was found.
@@ -285,7 +285,7 @@ fn row_memory(row: &[Datum]) -> usize {
 
 /// Whether an error is caused by the data (SQLSTATE classes 21 and 22) rather than by the
 /// execution.
-fn is_of_values(error: &SqlError) -> bool {
+fn is_data_error(error: &SqlError) -> bool {
     matches!(error.code.as_str().get(..2), Some("21" | "22"))
 }
 

@@ -63,7 +63,7 @@ pub(crate) enum Op<'p> {
     Distinct {
         input: Box<Op<'p>>,
         on: Option<&'p [Expr]>,
-        seen: Seen,
+        seen: DistinctState,
     },
     Combine(Box<super::setop::SetOperation<'p>>),
     Enclosing {
@@ -135,8 +135,8 @@ impl<'p> Op<'p> {
             Plan::Distinct { input, on } => {
                 let on = on.as_deref();
                 let seen = match input.is_grouped(on) {
-                    true => Seen::Last(None),
-                    false => Seen::All(RowSet::default()),
+                    true => DistinctState::Last(None),
+                    false => DistinctState::All(RowSet::default()),
                 };
                 Self::Distinct { input: boxed(input), on, seen }
             }
@@ -165,7 +165,7 @@ impl<'p> Op<'p> {
     ) -> BoxFuture<'s, Result<Option<Vec<Row>>>> {
         let mut pull = async move {
             // Charge every pull, because a parent may loop over empty batches.
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             self.pull(ctx).await
         }
         .boxed();
@@ -276,7 +276,7 @@ impl<'p> Op<'p> {
             let mut all: Vec<Row> = Vec::new();
             while let Some(rows) = self.next(ctx).await? {
                 for row in &rows {
-                    ctx.pace.row().await?;
+                    ctx.yield_budget.spend().await?;
                     ctx.hold_row(row)?;
                 }
                 if all.is_empty() {
@@ -292,7 +292,7 @@ impl<'p> Op<'p> {
 }
 
 /// The rows that a DISTINCT remembers in order to detect duplicates.
-pub(crate) enum Seen {
+pub(crate) enum DistinctState {
     /// All distinct rows, because duplicates may appear anywhere.
     All(RowSet),
     /// Only the last row, because duplicates are adjacent.
@@ -304,17 +304,17 @@ async fn distinct(
     ctx: &mut ExecCtx<'_>,
     rows: Vec<Row>,
     on: Option<&[Expr]>,
-    seen: &mut Seen,
+    seen: &mut DistinctState,
 ) -> Result<Vec<Row>> {
     let mut out = Vec::with_capacity(rows.len());
     for row in rows {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let key = match on {
             None => row.clone(),
             Some(on) => on.iter().map(|e| e.eval(&ctx.eval(), &row)).collect::<Result<_>>()?,
         };
         let is_new = match seen {
-            Seen::All(seen) => {
+            DistinctState::All(seen) => {
                 let bytes = super::row_memory(&key);
                 let is_new = seen.insert(key);
                 if is_new {
@@ -322,7 +322,7 @@ async fn distinct(
                 }
                 is_new
             }
-            Seen::Last(last) => {
+            DistinctState::Last(last) => {
                 let is_new = last.as_ref() != Some(&key);
                 if is_new {
                     *last = Some(key);
@@ -345,7 +345,7 @@ pub(super) async fn keep(
 ) -> Result<()> {
     let (mut at, mut kept) = (0, 0);
     while let Some(row) = rows.get(at) {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         if predicate.eval_bool(&ctx.eval(), row)? {
             rows.swap(kept, at);
             kept += 1;
@@ -358,13 +358,13 @@ pub(super) async fn keep(
 
 /// An operator's output batch under construction. It exceeds the row and byte limits of a batch by
 /// at most its last row, and does not count against the statement's memory.
-pub(super) struct Made {
+pub(super) struct OutputBatch {
     pub(super) rows: Vec<Row>,
     bytes: usize,
     limits: Limits,
 }
 
-impl Made {
+impl OutputBatch {
     pub(super) fn new(ctx: &ExecCtx<'_>) -> Self {
         Self { rows: Vec::new(), bytes: 0, limits: ctx.limits }
     }
@@ -400,11 +400,11 @@ pub(super) async fn project(
         };
         return Ok(rows.map(cut).collect());
     }
-    let mut out = Made::new(ctx);
+    let mut out = OutputBatch::new(ctx);
     while !out.is_full()
         && let Some(row) = rows.next()
     {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let eval = ctx.eval();
         out.push(exprs.iter().map(|e| e.eval(&eval, &row)).collect::<Result<_>>()?)?;
     }
@@ -460,11 +460,11 @@ async fn values(
     ctx: &mut ExecCtx<'_>,
     rows: &mut std::slice::Iter<'_, Vec<Expr>>,
 ) -> Result<Option<Vec<Row>>> {
-    let mut out = Made::new(ctx);
+    let mut out = OutputBatch::new(ctx);
     while !out.is_full()
         && let Some(exprs) = rows.next()
     {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let eval = ctx.eval();
         out.push(exprs.iter().map(|e| e.eval(&eval, &[])).collect::<Result<_>>()?)?;
     }

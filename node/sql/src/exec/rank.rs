@@ -24,7 +24,7 @@ impl<'p> RankOp<'p> {
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
         let Some(mut rows) = self.input.next(ctx).await? else { return Ok(None) };
         for row in &mut rows {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             let keys: Row =
                 self.window.keys.iter().map(|e| e.eval(&ctx.eval(), row)).collect::<Result<_>>()?;
             let partition = ..self.window.partitioning;

@@ -45,7 +45,7 @@ impl<'p> RecursiveOp<'p> {
         ctx.memory = held;
         let mut newest = Vec::with_capacity(rows.len());
         for row in rows {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             if self.plan.all || self.seen.insert(row.clone()) {
                 ctx.hold_row(&row)?;
                 newest.push(row);

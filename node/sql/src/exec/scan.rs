@@ -16,8 +16,8 @@ use crdb_proto::kv::KeyValue;
 use crdb_value::{Result, Row, SqlState};
 
 use super::op::{keep, row_count};
-use super::txn::{Looked, strength};
-use super::{ExecCtx, Lookups};
+use super::txn::{LookupResult, strength};
+use super::{ExecCtx, LookupSizer};
 use crate::encoding::RowDecoder;
 use crate::kv::Batch;
 use crate::plan::{LockWait, Point, Scan};
@@ -29,13 +29,13 @@ pub(crate) struct ScanOp<'p> {
     /// Spans that replace those of the scan's constraint, if a join narrowed the scan.
     narrowed: Option<Vec<Span>>,
     state: State,
-    lookups: Lookups,
+    lookups: LookupSizer,
     /// The number of keys that were prefetched. The next lookup must request exactly these.
-    keys_ahead: Option<usize>,
+    prefetched_keys: Option<usize>,
     /// Rows that were read and not decoded yet.
     page: std::vec::IntoIter<KeyValue>,
     /// Whether the consumer is faster with small batches.
-    pub(super) in_pieces: bool,
+    pub(super) small_batches: bool,
     /// Cleared rows whose allocations are reused, at most one small batch of them.
     spare: Vec<Row>,
 }
@@ -57,21 +57,21 @@ impl<'p> ScanOp<'p> {
             decoder,
             narrowed: None,
             state: State::Start,
-            lookups: Lookups::default(),
-            keys_ahead: None,
+            lookups: LookupSizer::default(),
+            prefetched_keys: None,
             page: Vec::new().into_iter(),
-            in_pieces: false,
+            small_batches: false,
             spare: Vec::new(),
         }
     }
 
     /// Returns the plan of this scan if it is a full table scan that has not started.
-    pub(super) fn whole(&self) -> Option<&'p Scan> {
-        let whole = matches!(self.state, State::Start)
+    pub(super) fn as_full_scan(&self) -> Option<&'p Scan> {
+        let as_full_scan = matches!(self.state, State::Start)
             && self.narrowed.is_none()
             && self.scan.constraint.is_full()
             && self.scan.limit.is_none();
-        whole.then_some(self.scan)
+        as_full_scan.then_some(self.scan)
     }
 
     /// Restricts the scan to `spans`.
@@ -81,7 +81,7 @@ impl<'p> ScanOp<'p> {
 
     /// Takes back a row that the consumer is done with, to reuse its allocation.
     pub(super) fn recycle(&mut self, ctx: &ExecCtx<'_>, mut row: Row) {
-        if self.spare.len() < ctx.limits.piece_rows {
+        if self.spare.len() < ctx.limits.aggregate_batch_rows {
             row.clear();
             self.spare.push(row);
         }
@@ -108,7 +108,7 @@ impl<'p> ScanOp<'p> {
                 batch.scan(span, limits.scan_rows, limits.scan_bytes, reverse);
                 batch
             };
-            self.page = ctx.txn.read(page_of(&span)).await?.page(0)?.leaving(spans).into_iter();
+            self.page = ctx.txn.read(page_of(&span)).await?.page(0)?.into_rows(spans).into_iter();
             if let Some(next) = spans.last().filter(|span| !span.is_point()) {
                 ctx.txn.read_ahead(page_of(next), None)?;
             }
@@ -147,18 +147,18 @@ impl<'p> ScanOp<'p> {
 
     /// Decodes the next rows of the page and returns those that pass the filter.
     async fn decode_page(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Vec<Row>> {
-        let most = if self.in_pieces { ctx.limits.piece_rows } else { usize::MAX };
+        let most = if self.small_batches { ctx.limits.aggregate_batch_rows } else { usize::MAX };
         let mut rows = Vec::with_capacity(self.page.len().min(most));
         while rows.len() < most
             && let Some(pair) = self.page.next()
         {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             let width = self.scan.table.columns.len();
             let mut row = self.spare.pop().unwrap_or_else(|| Row::with_capacity(width));
             self.decoder.decode_into(&mut row, &pair.key, &pair.value)?;
             if self.scan.filter.is_some() {
                 // A filter can cost as much as decoding, so it is charged separately.
-                ctx.pace.row().await?;
+                ctx.yield_budget.spend().await?;
             }
             if self.passes(ctx, &row)? {
                 rows.push(row);
@@ -182,7 +182,7 @@ impl<'p> ScanOp<'p> {
             let mut batch = Batch::new();
             batch.count(&span, ctx.limits.scan_rows);
             let (count, rest) = ctx.txn.read(batch).await?.count(0)?;
-            rest.leaving(spans);
+            rest.push_onto(spans);
             return Ok(Some(count));
         }
         let rows = self.next(ctx).await?;
@@ -221,7 +221,7 @@ impl<'p> ScanOp<'p> {
         let mut bytes = key.1.iter().map(|s| 2 * s.start.len() + size_of::<Span>()).sum::<usize>();
         while let Some(rows) = self.read(ctx, &mut spans, &mut left).await? {
             for row in &rows {
-                ctx.pace.row().await?;
+                ctx.yield_budget.spend().await?;
                 ctx.hold_row(row)?;
                 bytes += super::row_memory(row);
             }
@@ -266,18 +266,19 @@ impl<'p> ScanOp<'p> {
         &mut self,
         ctx: &mut ExecCtx<'_>,
         spans: &mut Vec<Span>,
-        goes_on: bool,
+        prefetch: bool,
     ) -> Result<Vec<Row>> {
         let keys = self.next_keys(ctx, spans);
         let (behind, _) = spans.split_at(spans.len() - keys.len());
         // Until a row has been found, the size of the next response cannot be estimated.
-        if goes_on && self.lookups.largest > 0 && behind.last().is_some_and(Span::is_point) {
+        if prefetch && self.lookups.largest > 0 && behind.last().is_some_and(Span::is_point) {
             let next = self.next_keys(ctx, behind);
-            let budget = Some(Lookups::budget(&ctx.limits));
-            self.keys_ahead = ctx.txn.read_ahead(self.gets(&next), budget)?.then_some(next.len());
+            let budget = Some(LookupSizer::budget(&ctx.limits));
+            self.prefetched_keys =
+                ctx.txn.read_ahead(self.gets(&next), budget)?.then_some(next.len());
         }
         let Some(rows) = self.look_up(ctx, &keys).await? else {
-            self.keys_ahead = None;
+            self.prefetched_keys = None;
             return Ok(Vec::new());
         };
         spans.truncate(spans.len() - keys.len());
@@ -287,7 +288,7 @@ impl<'p> ScanOp<'p> {
     /// Returns the point keys at the end of `spans` that the next request looks up.
     fn next_keys(&mut self, ctx: &ExecCtx<'_>, spans: &[Span]) -> Vec<Bytes> {
         let points = spans.iter().rev().take_while(|span| span.is_point());
-        let most = self.keys_ahead.take().unwrap_or_else(|| self.lookups.next(&ctx.limits));
+        let most = self.prefetched_keys.take().unwrap_or_else(|| self.lookups.next(&ctx.limits));
         points.take(most).map(|span| span.start.clone()).collect()
     }
 
@@ -302,18 +303,18 @@ impl<'p> ScanOp<'p> {
     /// Looks up `keys` with the scan's lock, and returns the rows that exist. Returns `None` if the
     /// rows exceed the budget; the caller then retries with fewer keys.
     async fn look_up(&mut self, ctx: &mut ExecCtx<'_>, keys: &[Bytes]) -> Result<Option<Vec<Row>>> {
-        let (batch, budget) = (self.gets(keys), Lookups::budget(&ctx.limits));
-        let looked = ctx.txn.look_up(batch, self.scan.lock, &self.scan.table, budget).await?;
-        let mut reply = match looked {
-            Looked::Found(reply) => reply,
-            Looked::OverBudget(largest) => {
+        let (batch, budget) = (self.gets(keys), LookupSizer::budget(&ctx.limits));
+        let result = ctx.txn.look_up(batch, self.scan.lock, &self.scan.table, budget).await?;
+        let mut reply = match result {
+            LookupResult::Found(reply) => reply,
+            LookupResult::OverBudget(largest) => {
                 self.lookups.found(largest);
                 return Ok(None);
             }
         };
         let mut rows = Vec::with_capacity(keys.len());
         for (i, key) in keys.iter().enumerate() {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             // The row does not exist, or SKIP LOCKED skipped it.
             let Some(value) = reply.value(i)? else { continue };
             self.lookups.found(value.len());
@@ -341,10 +342,10 @@ impl<'p> ScanOp<'p> {
         let lock = strength(self.scan.lock);
         batch.scan_locked(&span, wanted, ctx.limits.scan_bytes, self.scan.reverse, lock);
         let mut reply = ctx.txn.read_locking(batch, self.scan.lock, &self.scan.table).await?;
-        let pairs = reply.page(0)?.leaving(spans);
+        let pairs = reply.page(0)?.into_rows(spans);
         let mut rows = Vec::with_capacity(pairs.len());
         for pair in &pairs {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             rows.push(self.decoder.decode(&pair.key, &pair.value)?);
         }
         Ok(rows)
@@ -364,11 +365,11 @@ impl<'p> ScanOp<'p> {
         // NOWAIT and SKIP LOCKED do not wait for intents either.
         let no_wait = self.scan.lock.filter(|lock| lock.wait != LockWait::Block);
         let mut reply = ctx.txn.read_locking(batch, no_wait, &self.scan.table).await?;
-        let pairs = reply.page(0)?.leaving(spans);
+        let pairs = reply.page(0)?.into_rows(spans);
         let wanted = left.and_then(|left| usize::try_from(left).ok()).unwrap_or(usize::MAX);
         let mut passing = Vec::new();
         for pair in pairs {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             self.lookups.found(pair.value.len());
             let row = self.decoder.decode(&pair.key, &pair.value)?;
             if self.passes(ctx, &row)? {

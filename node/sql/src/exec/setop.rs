@@ -31,7 +31,7 @@ impl<'p> SetOperation<'p> {
         if self.counts.is_none() {
             let mut counts: RowMap<usize> = RowMap::default();
             for row in self.right.drain(ctx).await? {
-                ctx.pace.row().await?;
+                ctx.yield_budget.spend().await?;
                 *counts.entry(row).or_default() += 1;
             }
             self.counts = Some(counts);
@@ -40,7 +40,7 @@ impl<'p> SetOperation<'p> {
         let Some(counts) = &mut self.counts else { return Ok(None) };
         let mut out = Vec::new();
         for row in rows {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             let keep = match counts.get_mut(&row) {
                 Some(count) if *count > 0 => {
                     if self.all {
@@ -72,7 +72,7 @@ impl<'p> SetOperation<'p> {
         }
         let mut out = Vec::with_capacity(rows.len());
         for row in rows {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             if first_time(ctx, &mut self.seen, &row)? {
                 out.push(row);
             }

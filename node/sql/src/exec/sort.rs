@@ -68,10 +68,10 @@ async fn top(
     keys: &[SortKey],
     most: usize,
 ) -> Result<Vec<Row>> {
-    let mut best = Best::default();
+    let mut best = TopK::default();
     while let Some(rows) = input.next(ctx).await? {
         for row in rows {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             let row = keyed(ctx, row, keys)?;
             // Skip the row if `most` rows already sort before it.
             let last = best.rows.get(most.saturating_sub(1)).filter(|_| best.cut);
@@ -93,7 +93,7 @@ async fn top(
 
 /// The state of a top-k sort: the best rows at the last truncation, followed by later candidates.
 #[derive(Default)]
-struct Best {
+struct TopK {
     rows: Vec<Keyed>,
     /// Whether `rows` starts with a full, sorted set of k rows.
     cut: bool,
@@ -101,7 +101,7 @@ struct Best {
     held: usize,
 }
 
-impl Best {
+impl TopK {
     /// Sorts the rows and keeps the first `most`.
     fn cut(&mut self, ctx: &mut ExecCtx<'_>, keys: &[SortKey], most: usize) {
         self.rows.sort_by(|a, b| compare(keys, a, b));
@@ -132,7 +132,7 @@ pub(super) async fn sort(
     while rows.len() > 0 {
         let mut run = Vec::with_capacity(rows.len().min(RUN));
         for row in rows.by_ref().take(RUN) {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             run.push(keyed(ctx, row, keys)?);
         }
         run.sort_by(|a, b| compare(keys, a, b));
@@ -151,7 +151,7 @@ pub(super) async fn sort(
     }
     let mut sorted = Vec::with_capacity(count);
     for (_, row) in runs.into_iter().flatten() {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         sorted.push(row);
     }
     Ok(sorted)
@@ -165,18 +165,18 @@ async fn merge(
     keys: &[SortKey],
 ) -> Result<Vec<Keyed>> {
     // Runs that are already in order are concatenated without comparing their rows.
-    let apart = match (first.last(), second.first()) {
+    let in_order = match (first.last(), second.first()) {
         (Some(last), Some(next)) => compare(keys, last, next).is_le(),
         _ => true,
     };
-    if apart {
+    if in_order {
         first.extend(second);
         return Ok(first);
     }
     let mut out = Vec::with_capacity(first.len() + second.len());
     let (mut first, mut second) = (first.into_iter(), second.into_iter());
     while let (Some(a), Some(b)) = (first.as_slice().first(), second.as_slice().first()) {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let next = if compare(keys, a, b).is_le() { first.next() } else { second.next() };
         out.extend(next);
     }

@@ -3,7 +3,7 @@
 use crdb_value::{Datum, Decimal, Json, Result, Row, SqlError, SqlState, SqlType};
 
 use super::ExecCtx;
-use super::op::{Made, Op};
+use super::op::{Op, OutputBatch};
 use crate::expr::{Expr, SrfKind};
 use crate::func::{json, op, regexp_matches, regexp_split};
 
@@ -31,9 +31,9 @@ impl<'p> ProjectSetOp<'p> {
     }
 
     pub(super) async fn next(&mut self, ctx: &mut ExecCtx<'_>) -> Result<Option<Vec<Row>>> {
-        let mut out = Made::new(ctx);
+        let mut out = OutputBatch::new(ctx);
         while !out.is_full() {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             if let Some(series) = &mut self.series {
                 match series.next() {
                     Some(row) => out.push(row)?,
@@ -101,7 +101,7 @@ async fn project_set(
     let mut columns: Vec<_> = columns.into_iter().map(Vec::into_iter).collect();
     let mut out = Vec::with_capacity(height);
     for _ in 0..height {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let mut next = Vec::with_capacity(row.len() + columns.len());
         next.extend_from_slice(row);
         next.extend(columns.iter_mut().map(|c| c.next().unwrap_or_default()));
@@ -143,7 +143,7 @@ async fn call(ctx: &mut ExecCtx<'_>, kind: SrfKind, args: &[Datum]) -> Result<Ve
             let mut out = Vec::new();
             let mut at = from.as_ref().clone();
             while (step > zero && at <= **to) || (step < zero && at >= **to) {
-                ctx.pace.row().await?;
+                ctx.yield_budget.spend().await?;
                 reserve(ctx, 4)?;
                 out.push(Datum::decimal(at.clone()));
                 at = at.add(&step)?;
@@ -195,7 +195,7 @@ async fn series(ctx: &mut ExecCtx<'_>, from: i64, to: i64, step: i64) -> Result<
     let mut out = Vec::with_capacity(count);
     let mut at = Some(from);
     while let Some(value) = at.filter(|v| if step > 0 { *v <= to } else { *v >= to }) {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         out.push(Datum::Int(value));
         at = value.checked_add(step);
     }
@@ -222,7 +222,7 @@ async fn series_time(
     let mut out = Vec::new();
     let mut at = from.clone();
     while if forward { at <= *to } else { at >= *to } {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         reserve(ctx, 1)?;
         out.push(at.clone());
         at = (plus.f)(&ctx.eval(), &at, step)?;

@@ -8,7 +8,7 @@ use crdb_kv::{CommitOutcome, ReadOptions, TxnError};
 use crdb_proto::kv::{LockStrength, WaitPolicy};
 use crdb_value::{Result, SqlError, SqlState};
 
-use super::cursor::Lent;
+use super::cursor::BorrowedTxn;
 use crate::activity::{CancelFlag, WriteFlag};
 use crate::catalog::TableDesc;
 use crate::kv::{Batch, Reply, txn_error};
@@ -16,10 +16,10 @@ use crate::plan::{LockWait, RowLock};
 
 /// The operations that a statement may perform on its transaction.
 pub(crate) struct StatementTxn<'a> {
-    held: Held<'a>,
+    access: TxnAccess<'a>,
     /// Whether this is the only statement of its transaction. The check that a new key is absent
     /// can then be left to the commit.
-    pub(crate) alone: bool,
+    pub(crate) autocommit: bool,
     /// Whether plain reads also lock their rows, because the statement keeps conflicting with
     /// writers.
     pub(crate) locks_reads: bool,
@@ -27,11 +27,11 @@ pub(crate) struct StatementTxn<'a> {
 }
 
 /// A statement's access to its KV transaction.
-enum Held<'a> {
+enum TxnAccess<'a> {
     /// Exclusive access until the statement ends.
-    Borrowed(&'a mut crdb_kv::Txn),
+    Exclusive(&'a mut crdb_kv::Txn),
     /// A cursor's access, which other statements may use between its batches.
-    Lent(Box<Lent>),
+    Cursor(Box<BorrowedTxn>),
 }
 
 /// The result so far of checking that inserted keys are absent.
@@ -43,7 +43,7 @@ pub(crate) enum NewKeys {
 
 /// The result of a lookup of several keys.
 #[must_use]
-pub(super) enum Looked {
+pub(super) enum LookupResult {
     Found(Reply),
     /// The rows exceed the byte budget. The value is the size of the largest one seen.
     OverBudget(usize),
@@ -59,27 +59,32 @@ pub(super) fn strength(lock: Option<RowLock>) -> LockStrength {
 }
 
 impl<'a> StatementTxn<'a> {
-    pub(crate) fn new(kv: &'a mut crdb_kv::Txn, alone: bool, lock_timeout: Duration) -> Self {
-        Self { held: Held::Borrowed(kv), alone, locks_reads: false, lock_timeout }
+    pub(crate) fn new(kv: &'a mut crdb_kv::Txn, autocommit: bool, lock_timeout: Duration) -> Self {
+        Self { access: TxnAccess::Exclusive(kv), autocommit, locks_reads: false, lock_timeout }
     }
 
     /// Creates the view for a cursor.
-    pub(super) fn lent(lent: Lent, lock_timeout: Duration) -> Self {
-        Self { held: Held::Lent(Box::new(lent)), alone: false, locks_reads: false, lock_timeout }
+    pub(super) fn borrowed(borrowed: BorrowedTxn, lock_timeout: Duration) -> Self {
+        Self {
+            access: TxnAccess::Cursor(Box::new(borrowed)),
+            autocommit: false,
+            locks_reads: false,
+            lock_timeout,
+        }
     }
 
     /// Returns the borrowed transaction if the statement is a cursor.
-    pub(super) fn as_lent(&mut self) -> Option<&mut Lent> {
-        match &mut self.held {
-            Held::Borrowed(_) => None,
-            Held::Lent(lent) => Some(lent),
+    pub(super) fn as_borrowed(&mut self) -> Option<&mut BorrowedTxn> {
+        match &mut self.access {
+            TxnAccess::Exclusive(_) => None,
+            TxnAccess::Cursor(borrowed) => Some(borrowed),
         }
     }
 
     fn kv(&mut self) -> Result<&mut crdb_kv::Txn> {
-        match &mut self.held {
-            Held::Borrowed(kv) => Ok(kv),
-            Held::Lent(lent) => lent.txn(),
+        match &mut self.access {
+            TxnAccess::Exclusive(kv) => Ok(kv),
+            TxnAccess::Cursor(borrowed) => borrowed.txn(),
         }
     }
 
@@ -122,15 +127,15 @@ impl<'a> StatementTxn<'a> {
         lock: Option<RowLock>,
         table: &TableDesc,
         budget: usize,
-    ) -> Result<Looked> {
+    ) -> Result<LookupResult> {
         if lock.is_none() && self.locks_reads {
             batch.lock_reads();
         }
         let wait = lock.map_or(LockWait::Block, |lock| lock.wait);
         let options = ReadOptions { budget_bytes: budget as u64, ..self.options(wait) };
         match self.kv()?.read(batch.into_requests(), options).await {
-            Ok(responses) => Ok(Looked::Found(Reply { responses })),
-            Err(TxnError::OverBudget { largest }) => Ok(Looked::OverBudget(largest)),
+            Ok(responses) => Ok(LookupResult::Found(Reply { responses })),
+            Err(TxnError::OverBudget { largest }) => Ok(LookupResult::OverBudget(largest)),
             Err(error) => Err(read_error(error, table)),
         }
     }

@@ -88,8 +88,8 @@ async fn table_size(ctx: &mut ExecCtx<'_>, table: &TableDesc) -> Result<i64> {
     while let Some(span) = shared.pop() {
         let mut batch = Batch::new();
         batch.scan(&span, ctx.limits.scan_rows, ctx.limits.scan_bytes, false);
-        for row in ctx.txn.read(batch).await?.page(0)?.leaving(&mut shared) {
-            ctx.pace.row().await?;
+        for row in ctx.txn.read(batch).await?.page(0)?.into_rows(&mut shared) {
+            ctx.yield_budget.spend().await?;
             bytes += (row.key.len() + row.value.len()) as u64;
         }
     }

@@ -24,7 +24,7 @@ fn from_part(key: &[u8], parts: usize) -> String {
 
 /// The format in which range boundaries are printed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Form {
+pub(crate) enum KeyFormat {
     /// Whole keys.
     Whole,
     /// Relative to a table.
@@ -45,44 +45,48 @@ pub(crate) struct Bounds<'a> {
 }
 
 /// Formats the start key of a range.
-pub(crate) fn start(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
+pub(crate) fn start(form: KeyFormat, key: &[u8], bounds: Bounds<'_>) -> String {
     let before = || format!("<before:{}>", pretty(key));
     let (table, index) = (&*bounds.table.start, &*bounds.index.start);
     match form {
-        Form::Whole => pretty(key),
-        Form::TableIndexes | Form::Index if key == index => "…/<IndexMin>".to_owned(),
-        Form::Index if key == table => "…/TableMin".to_owned(),
-        Form::Index if key < index => before(),
-        Form::Table | Form::TableIndexes | Form::Row if key == table => "…/<TableMin>".to_owned(),
-        Form::Table | Form::TableIndexes | Form::Row if key < table => before(),
-        Form::Table | Form::TableIndexes => from_part(key, 1),
-        Form::Index | Form::Row => from_part(key, 2),
+        KeyFormat::Whole => pretty(key),
+        KeyFormat::TableIndexes | KeyFormat::Index if key == index => "…/<IndexMin>".to_owned(),
+        KeyFormat::Index if key == table => "…/TableMin".to_owned(),
+        KeyFormat::Index if key < index => before(),
+        KeyFormat::Table | KeyFormat::TableIndexes | KeyFormat::Row if key == table => {
+            "…/<TableMin>".to_owned()
+        }
+        KeyFormat::Table | KeyFormat::TableIndexes | KeyFormat::Row if key < table => before(),
+        KeyFormat::Table | KeyFormat::TableIndexes => from_part(key, 1),
+        KeyFormat::Index | KeyFormat::Row => from_part(key, 2),
     }
 }
 
 /// Formats the exclusive end key of a range.
-pub(crate) fn end(form: Form, key: &[u8], bounds: Bounds<'_>) -> String {
+pub(crate) fn end(form: KeyFormat, key: &[u8], bounds: Bounds<'_>) -> String {
     let after = || format!("<after:{}>", pretty(key));
     let (table, index) = (&*bounds.table.end, &*bounds.index.end);
     match form {
-        Form::Whole => pretty(key),
-        Form::TableIndexes | Form::Index if key == index => "…/<IndexMax>".to_owned(),
-        Form::Table | Form::TableIndexes | Form::Index | Form::Row if key == table => {
+        KeyFormat::Whole => pretty(key),
+        KeyFormat::TableIndexes | KeyFormat::Index if key == index => "…/<IndexMax>".to_owned(),
+        KeyFormat::Table | KeyFormat::TableIndexes | KeyFormat::Index | KeyFormat::Row
+            if key == table =>
+        {
             "…/<TableMax>".to_owned()
         }
-        Form::Index if key > index => after(),
-        Form::Table | Form::TableIndexes | Form::Row if key > table => after(),
-        Form::Table | Form::TableIndexes => from_part(key, 1),
-        Form::Index | Form::Row => from_part(key, 2),
+        KeyFormat::Index if key > index => after(),
+        KeyFormat::Table | KeyFormat::TableIndexes | KeyFormat::Row if key > table => after(),
+        KeyFormat::Table | KeyFormat::TableIndexes => from_part(key, 1),
+        KeyFormat::Index | KeyFormat::Row => from_part(key, 2),
     }
 }
 
 /// Formats a boundary of a table or an index.
-pub(crate) fn object(form: Form, key: &[u8]) -> String {
+pub(crate) fn object(form: KeyFormat, key: &[u8]) -> String {
     match form {
-        Form::Whole => pretty(key),
-        Form::Table | Form::TableIndexes => from_part(key, 1),
-        Form::Index | Form::Row => from_part(key, 2),
+        KeyFormat::Whole => pretty(key),
+        KeyFormat::Table | KeyFormat::TableIndexes => from_part(key, 1),
+        KeyFormat::Index | KeyFormat::Row => from_part(key, 2),
     }
 }
 
@@ -94,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bounds_read_from_where_they_are_looked_at() {
+    fn boundaries_are_formatted_relative_to_the_table_or_index() {
         let (table, index) = (layout::table_span(104), layout::index_span(104, 2));
         let bounds = Bounds { table: &table, index: &index };
         let mut row = layout::index_prefix(104, 2);
@@ -110,7 +114,13 @@ mod tests {
             layout::KEY_MAX,
         ];
         let mut out = String::new();
-        for form in [Form::Whole, Form::Table, Form::TableIndexes, Form::Index, Form::Row] {
+        for form in [
+            KeyFormat::Whole,
+            KeyFormat::Table,
+            KeyFormat::TableIndexes,
+            KeyFormat::Index,
+            KeyFormat::Row,
+        ] {
             out.push_str(&format!("{form:?}\n"));
             for key in &keys {
                 out.push_str(&format!(

@@ -74,16 +74,16 @@ impl SqlNode {
 pub(crate) async fn load(node: &SqlNode, span: &Span, with_stats: bool) -> Result<Vec<RangeInfo>> {
     let hints = read_meta(node, span).await?;
     let mut found: BTreeMap<Key, RangeInfo> = BTreeMap::new();
-    let mut silent: BTreeSet<Key> = BTreeSet::new();
+    let mut unavailable: BTreeSet<Key> = BTreeSet::new();
     let keys: Vec<Key> =
         hints.iter().map(|hint| hint.start_key.clone().max(span.start.clone())).collect();
     let ask = async |key: Key| (key.clone(), status(node, key, with_stats).await);
-    let at_once = node.limits.ranges_asked;
+    let at_once = node.limits.range_status_concurrency;
     let mut asked = stream::iter(keys).map(|key| ask(key).boxed()).buffer_unordered(at_once);
     while let Some((key, answer)) = asked.next().await {
         match answer {
             Ok(info) => drop(found.insert(info.start().clone(), info)),
-            Err(SendError::Unavailable { .. }) => drop(silent.insert(key)),
+            Err(SendError::Unavailable { .. }) => drop(unavailable.insert(key)),
             Err(error) => return Err(to_sql_error(error)),
         }
     }
@@ -95,8 +95,8 @@ pub(crate) async fn load(node: &SqlNode, span: &Span, with_stats: bool) -> Resul
         let info = match known.filter(|info| at < *info.end()) {
             Some(info) => info.clone(),
             // This range has just timed out, so do not wait for it again.
-            None if silent.contains(&at) => believe(&at, &hints)?,
-            None => ask_or_believe(node, &at, &hints, with_stats).await?,
+            None if unavailable.contains(&at) => from_meta(&at, &hints)?,
+            None => status_or_meta(node, &at, &hints, with_stats).await?,
         };
         if *info.end() <= at {
             return Err(damaged("a range ends before it starts"));
@@ -108,7 +108,7 @@ pub(crate) async fn load(node: &SqlNode, span: &Span, with_stats: bool) -> Resul
 }
 
 /// Returns the range that contains `key`, falling back to its meta entry if it is unavailable.
-async fn ask_or_believe(
+async fn status_or_meta(
     node: &SqlNode,
     key: &Key,
     hints: &[RangeDescriptor],
@@ -117,14 +117,14 @@ async fn ask_or_believe(
     match status(node, key.clone(), with_stats).await {
         Ok(info) => Ok(info),
         Err(error @ SendError::Unavailable { .. }) => {
-            believe(key, hints).map_err(|_| to_sql_error(error))
+            from_meta(key, hints).map_err(|_| to_sql_error(error))
         }
         Err(error) => Err(to_sql_error(error)),
     }
 }
 
 /// Returns the range that contains `key` according to the meta entries.
-fn believe(key: &Key, hints: &[RangeDescriptor]) -> Result<RangeInfo> {
+fn from_meta(key: &Key, hints: &[RangeDescriptor]) -> Result<RangeInfo> {
     let covers = |hint: &&RangeDescriptor| hint.start_key <= *key && *key < hint.end_key;
     match hints.iter().find(covers) {
         Some(hint) => Ok(RangeInfo { descriptor: hint.clone(), status: None }),
@@ -138,7 +138,7 @@ pub(crate) async fn status(
     key: Key,
     with_stats: bool,
 ) -> std::result::Result<RangeInfo, SendError> {
-    ask_status(node, kv::RangeStatusRequest { key, with_stats, probe_end: Bytes::new() }).await
+    request_status(node, kv::RangeStatusRequest { key, with_stats, probe_end: Bytes::new() }).await
 }
 
 /// Whether the leaseholders store nothing in `span`: no version of any age and no intent.
@@ -147,7 +147,7 @@ pub(crate) async fn is_empty(node: &SqlNode, span: &Span) -> std::result::Result
     while key < span.end {
         let request =
             kv::RangeStatusRequest { key, with_stats: false, probe_end: span.end.clone() };
-        let range = ask_status(node, request).await?;
+        let range = request_status(node, request).await?;
         if !range.status.is_some_and(|status| status.probe_empty) {
             return Ok(false);
         }
@@ -156,7 +156,7 @@ pub(crate) async fn is_empty(node: &SqlNode, span: &Span) -> std::result::Result
     Ok(true)
 }
 
-async fn ask_status(
+async fn request_status(
     node: &SqlNode,
     request: kv::RangeStatusRequest,
 ) -> std::result::Result<RangeInfo, SendError> {
@@ -182,7 +182,7 @@ async fn read_meta(node: &SqlNode, span: &Span) -> Result<Vec<RangeDescriptor>> 
         let mut batch = Batch::new();
         batch.scan(&rest, node.limits.meta_rows, 0, false);
         let page = sql(node.kv.send(batch, None, None).await)?.page(0)?;
-        for row in page.leaving(&mut left) {
+        for row in page.into_rows(&mut left) {
             let hint = RangeDescriptor::decode(&*row.value)
                 .map_err(|error| damaged(&format!("a meta entry does not decode: {error}")))?;
             if hint.start_key >= span.end {
@@ -203,7 +203,7 @@ pub(crate) async fn localities(node: &SqlNode) -> Result<BTreeMap<u32, String>> 
     let mut batch = Batch::new();
     batch.scan(&layout::node_descriptor_span(), 0, 0, false);
     let mut found = BTreeMap::new();
-    for row in sql(node.kv.send(batch, None, None).await)?.page(0)?.whole()? {
+    for row in sql(node.kv.send(batch, None, None).await)?.page(0)?.all_rows()? {
         let node = kv::NodeDescriptor::decode(&*row.value)
             .map_err(|error| damaged(&format!("a node descriptor does not decode: {error}")))?;
         let tiers: Vec<String> =

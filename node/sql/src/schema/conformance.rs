@@ -96,7 +96,7 @@ impl SqlNode {
             max_offset: crdb_keys::nanos(self.clock.max_offset()),
             events_max: self.limits.residency_events,
             marks_max: self.limits.residency_marks,
-            range_ids_max: self.limits.ranges_named,
+            range_ids_max: self.limits.ranges_listed,
         };
         let zones: BTreeMap<_, _> =
             catalog.zones_in_force().into_iter().map(|it| (it.1.id, it)).collect();
@@ -146,7 +146,7 @@ impl SqlNode {
         while let Some(rest) = left.pop() {
             let mut batch = Batch::new();
             batch.scan(&rest, self.limits.residency_batch as u64, 0, false);
-            for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.leaving(&mut left) {
+            for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.into_rows(&mut left) {
                 records.push((row.value.clone(), decode(row.value)?));
             }
         }

@@ -220,7 +220,7 @@ impl Catalog {
     /// Sleeps between polls of a wait that began at `started`. The interval grows with the wait, so
     /// that a long wait causes little load.
     pub(super) async fn pause(&self, started: u64) {
-        let pause = self.limits.schema_change_pause.max(self.since(started) / 16);
+        let pause = self.limits.schema_change_poll_interval.max(self.since(started) / 16);
         self.timer.sleep(pause).await;
     }
 
@@ -238,7 +238,7 @@ impl Catalog {
             select(&mut adopted, pin!(self.pause(started))).await;
             let mut batch = Batch::new();
             batch.scan(&layout::liveness_record_span(), 0, 0, false);
-            let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.whole()?;
+            let rows = sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
             let now = self.clock.now();
             let offset = crdb_keys::nanos(self.clock.max_offset());
             let mut behind = Vec::new();
@@ -263,8 +263,8 @@ impl Catalog {
 
 impl SqlNode {
     pub(super) async fn wait(&self, version: u64) -> Result<()> {
-        let alone = || ready(()).boxed();
-        let adopted = self.peers().map_or_else(alone, |peers| peers.adopt_catalog(version));
+        let autocommit = || ready(()).boxed();
+        let adopted = self.peers().map_or_else(autocommit, |peers| peers.adopt_catalog(version));
         self.catalog().wait_for_version(version, adopted).await
     }
 

@@ -6,7 +6,7 @@ use crdb_kv::SendError;
 use crdb_value::Result;
 
 use crate::catalog::DroppedSpan;
-use crate::kv::{Batch, Rest, sql, to_sql_error};
+use crate::kv::{Batch, ResumeSpan, sql, to_sql_error};
 use crate::node::SqlNode;
 use crate::ranges::status;
 
@@ -16,7 +16,7 @@ impl SqlNode {
     /// few seconds on every node.
     pub async fn maintain_catalog(&self) -> Result<()> {
         let now = self.clock.wall_nanos();
-        let take_over = crdb_keys::nanos(self.limits.take_over);
+        let take_over = crdb_keys::nanos(self.limits.schema_change_takeover);
         let stale = |since: u64| since.saturating_add(take_over) < now;
         let (tables, databases, rewriting) = {
             let snapshot = self.catalog().pin().await?;
@@ -35,7 +35,7 @@ impl SqlNode {
             (tables, databases, rewriting)
         };
         for (table, index) in rewriting {
-            self.give_up_rewriting(table, index, |t| stale(t.modified_nanos)).await?;
+            self.abort_rewrite(table, index, |t| stale(t.modified_nanos)).await?;
         }
         if !tables.is_empty() {
             self.finish_tables(&tables).await?;
@@ -54,7 +54,7 @@ impl SqlNode {
     ) -> Result<()> {
         let mut batch = Batch::new();
         batch.scan(&layout::dropped_span_span(), 0, 0, false);
-        for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.whole()? {
+        for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()? {
             let entry = DroppedSpan::decode(&row.value)?;
             if !chosen(&entry) {
                 continue;
@@ -79,8 +79,8 @@ impl SqlNode {
             batch.delete_range(&piece, self.limits.delete_keys);
             at = match self.kv.send(batch, None, None).await {
                 Ok(mut reply) => match reply.deleted(0)? {
-                    Rest::Nothing => end,
-                    Rest::More(rest) => rest.start,
+                    ResumeSpan::Nothing => end,
+                    ResumeSpan::More(rest) => rest.start,
                 },
                 // The range was split meanwhile.
                 Err(SendError::CrossRange { .. }) => piece.start,

@@ -42,7 +42,7 @@ use crate::node::SqlNode;
 pub(crate) type NewKey<'a> = &'a (dyn Fn(&TableDesc) -> Result<TableDesc> + Sync);
 
 /// The outcome of the first catalog version of a primary index change.
-enum Begun {
+enum FirstStep {
     /// The change is complete, with these notices.
     Done(Vec<String>),
     /// The table is offline.
@@ -51,14 +51,14 @@ enum Begun {
 
 /// The handling of zone configurations in one change.
 #[derive(Clone, Copy)]
-struct Zoning<'a> {
+struct ZoneHandling<'a> {
     /// The placement inputs, if the partitions change.
     placement: Option<&'a Placement>,
     /// Whether the cluster version supports retained keys.
     retains: bool,
 }
 
-impl Zoning<'_> {
+impl ZoneHandling<'_> {
     /// Returns the zone configurations that will apply once `new` replaces the table.
     fn zones_for(self, snapshot: &Snapshot, new: &mut TableDesc) -> Result<ZoneConfigs> {
         let mut draft = Change::new(snapshot);
@@ -80,7 +80,7 @@ impl SqlNode {
         cancel: &CancelFlag,
     ) -> Result<Vec<String>> {
         let started = self.clock.wall_nanos();
-        let zoning = Zoning { placement, retains: self.may_retain().await? };
+        let zoning = ZoneHandling { placement, retains: self.may_retain().await? };
         let (begun, version) = self
             .catalog()
             .change(self.env.random_u64(), |snapshot, now| {
@@ -94,7 +94,7 @@ impl SqlNode {
                     && table.primary.partitioning.prefixes == new.primary.partitioning.prefixes
                 {
                     let (change, notices) = switch(snapshot, table, &new, zoning, now);
-                    return Ok(Decision::Publish(change, Begun::Done(notices)));
+                    return Ok(Decision::Publish(change, FirstStep::Done(notices)));
                 }
                 let mut change = Change::new(snapshot);
                 let mut offline = mark_table(table, DescState::Offline, snapshot, now);
@@ -110,12 +110,12 @@ impl SqlNode {
                     );
                 }
                 change.put_table(&offline);
-                Ok(Decision::Publish(change, Begun::Offline(Arc::new(offline))))
+                Ok(Decision::Publish(change, FirstStep::Offline(Arc::new(offline))))
             })
             .await?;
         let old = match begun {
-            Begun::Done(notices) => return self.wait(version).await.map(|()| notices),
-            Begun::Offline(old) => old,
+            FirstStep::Done(notices) => return self.wait(version).await.map(|()| notices),
+            FirstStep::Offline(old) => old,
         };
         let outcome = async {
             let hint =
@@ -133,7 +133,7 @@ impl SqlNode {
         // If either cleanup fails here, catalog maintenance on some node repeats it.
         match outcome {
             Ok(_) => drop(self.delete_dropped_rows(|entry| entry.dropped_nanos >= started).await),
-            Err(_) => drop(self.give_up_rewriting(old.id, old.rewriting, |_| true).await),
+            Err(_) => drop(self.abort_rewrite(old.id, old.rewriting, |_| true).await),
         }
         outcome
     }
@@ -156,7 +156,7 @@ impl SqlNode {
                 let row = RowDecoder::new(old, &wanted).decode(&pair.key, &pair.value)?;
                 return Err(unlisted(new, &row));
             }
-            self.renew_rewriting(old, &mut renewed).await?;
+            self.renew_rewrite(old, &mut renewed).await?;
         }
         Ok(())
     }
@@ -174,9 +174,9 @@ impl SqlNode {
             for pair in pairs {
                 rows.push(moved(old, new, decoder.decode(&pair.key, &pair.value)?)?);
             }
-            self.renew_rewriting(old, &mut renewed).await?;
-            let deadline =
-                Timestamp::new(renewed, 0).add_nanos(crdb_keys::nanos(self.limits.take_over));
+            self.renew_rewrite(old, &mut renewed).await?;
+            let deadline = Timestamp::new(renewed, 0)
+                .add_nanos(crdb_keys::nanos(self.limits.schema_change_takeover));
             // The table is offline and cannot change, so the next chunk can be read concurrently.
             let (written, next) =
                 futures::join!(self.write_rows(new, rows, deadline), self.read_chunk(&mut left));
@@ -192,7 +192,7 @@ impl SqlNode {
         let mut batch = Batch::new();
         batch.scan(&span, self.limits.rekey_rows, self.limits.rekey_bytes, false);
         let page = sql(self.kv.send(batch, None, None).await)?.page(0)?;
-        Ok(Some(page.leaving(left)))
+        Ok(Some(page.into_rows(left)))
     }
 
     /// Writes rows under the new index, in as many batches as they need.
@@ -239,7 +239,7 @@ impl SqlNode {
                     )
                     .with_hint("The table is as it was; repeat the statement."));
                 }
-                Err(SendError::DeadlineExceeded { .. }) => return Err(given_up()),
+                Err(SendError::DeadlineExceeded { .. }) => return Err(rewrite_aborted()),
                 Err(error) => return Err(to_sql_error(error)),
             }
         }
@@ -248,7 +248,7 @@ impl SqlNode {
 
     /// Renews the descriptor if that is due, to show that the rewrite is alive. Fails if another
     /// node has aborted the rewrite.
-    pub(super) async fn renew_rewriting(&self, old: &TableDesc, renewed: &mut u64) -> Result<()> {
+    pub(super) async fn renew_rewrite(&self, old: &TableDesc, renewed: &mut u64) -> Result<()> {
         let renew = crdb_keys::nanos(self.limits.rekey_renew);
         if self.clock.wall_nanos().saturating_sub(*renewed) <= renew {
             return Ok(());
@@ -270,7 +270,7 @@ impl SqlNode {
         &self,
         old: &TableDesc,
         new: &TableDesc,
-        zoning: Zoning<'_>,
+        zoning: ZoneHandling<'_>,
     ) -> Result<Vec<String>> {
         let (notices, _) = self
             .catalog()
@@ -285,7 +285,7 @@ impl SqlNode {
 
     /// Reverts a table to its old index, if it is still being rewritten to `rewriting` and `chosen`
     /// accepts it.
-    pub(crate) async fn give_up_rewriting(
+    pub(crate) async fn abort_rewrite(
         &self,
         table: u64,
         rewriting: Option<u64>,
@@ -301,7 +301,9 @@ impl SqlNode {
                 change.drop_rows(found.id, rewriting, now);
                 if let Some(target) = snapshot.copy_target(table) {
                     // Wait out the deadline of every write that may still be in flight.
-                    let grace = crdb_keys::nanos(self.limits.take_over + self.clock.max_offset());
+                    let grace = crdb_keys::nanos(
+                        self.limits.schema_change_takeover + self.clock.max_offset(),
+                    );
                     change.put_retained(&Retained {
                         writable_until: now.saturating_add(grace),
                         ..target.clone()
@@ -327,7 +329,7 @@ fn switch(
     snapshot: &Snapshot,
     old: &TableDesc,
     new: &TableDesc,
-    zoning: Zoning<'_>,
+    zoning: ZoneHandling<'_>,
     now: u64,
 ) -> (Change, Vec<String>) {
     let (mut change, mut notices) = (Change::new(snapshot), Vec::new());
@@ -407,10 +409,10 @@ fn under_rewriting(
     let found = table.filter(|table| {
         table.state == DescState::Offline && table.rewriting == rewriting && rewriting.is_some()
     });
-    found.ok_or_else(given_up)
+    found.ok_or_else(rewrite_aborted)
 }
 
-fn given_up() -> SqlError {
+fn rewrite_aborted() -> SqlError {
     SqlError::new(
         SqlState::OBJECT_NOT_IN_STATE,
         "the new primary key was given up by another node, which did not hear of this one",
@@ -472,7 +474,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_are_as_large_as_they_may_be() {
+    fn chunks_fill_the_byte_limit() {
         let pairs: Vec<(Key, Bytes)> = [1, 1, 9, 2, 3]
             .map(|bytes| (Key::from(vec![0; 1]), Bytes::from(vec![0; bytes])))
             .into();

@@ -230,7 +230,7 @@ impl SqlNode {
                 return Err(not_placed(target, span));
             }
             cancel.check()?;
-            self.renew_rewriting(old, renewed).await?;
+            self.renew_rewrite(old, renewed).await?;
             self.catalog().pause(progressed).await;
         }
     }

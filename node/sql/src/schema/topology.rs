@@ -87,7 +87,7 @@ impl SqlNode {
         let scan = async |span| {
             let mut batch = Batch::new();
             batch.scan(&span, 0, 0, false);
-            sql(self.kv.send(batch, None, None).await)?.page(0)?.whole()
+            sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()
         };
         let mut topology = Topology { nodes: Vec::new(), decommissioned: BTreeSet::new() };
         for row in scan(layout::node_descriptor_span()).await? {

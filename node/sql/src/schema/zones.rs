@@ -142,7 +142,7 @@ impl SqlNode {
         let mut batch = Batch::new();
         batch.scan(&layout::node_descriptor_span(), 0, 0, false);
         let mut localities = Vec::new();
-        for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.whole()? {
+        for row in sql(self.kv.send(batch, None, None).await)?.page(0)?.all_rows()? {
             let node = NodeDescriptor::decode(row.value).map_err(|error| {
                 let message = format!("a node descriptor does not decode: {error}");
                 SqlError::new(SqlState::DATA_CORRUPTED, message)

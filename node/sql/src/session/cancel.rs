@@ -7,7 +7,7 @@ use crdb_sqlfront::ast::{CancelIds, CancelKind};
 use crdb_value::{Datum, Result, SqlError, SqlState, SqlType as S, TypeSpec};
 
 use super::{CancelFlag, ExecResult, Session};
-use crate::activity::{Target, node_of};
+use crate::activity::{CancelTarget, node_of};
 use crate::analyze::constant;
 use crate::context::Params;
 use crate::node::SqlNode;
@@ -41,11 +41,11 @@ impl Session {
                 .with_position(statement.pos.0)
             })?;
             targets.push(match what {
-                CancelKind::Query => Target::Query(id),
-                CancelKind::Session => Target::Session(id),
+                CancelKind::Query => CancelTarget::Query(id),
+                CancelKind::Session => CancelTarget::Session(id),
             });
         }
-        targets.sort_by_key(|target| self.seat.is(*target));
+        targets.sort_by_key(|target| self.registration.is_target(*target));
         let node = Arc::clone(&self.info.node);
         let mut count = 0_u64;
         for target in targets {
@@ -106,10 +106,10 @@ fn parse(id: &str) -> Option<u128> {
 async fn cancel_one(
     node: &SqlNode,
     what: CancelKind,
-    target: Target,
+    target: CancelTarget,
 ) -> Result<std::result::Result<(), SqlError>> {
-    let (Target::Query(id) | Target::Session(id)) = target;
-    let (owner, shown, noun) = (node_of(id), crate::activity::shown_id(id), noun(what));
+    let (CancelTarget::Query(id) | CancelTarget::Session(id)) = target;
+    let (owner, shown, noun) = (node_of(id), crate::activity::format_id(id), noun(what));
     let found = if owner == node.node_id {
         node.cancel(target)
     } else {

@@ -4,8 +4,8 @@ use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::{Statement, TransactionModes};
 use crdb_value::{Result, SqlError, SqlState};
 
-use super::run::{Tries, no_transaction, retryable};
-use super::txn::{LogLimits, Modes, Open, RESTART_SAVEPOINT, Step};
+use super::run::{RetryState, no_transaction, retryable};
+use super::txn::{LogLimits, LogStep, Modes, OpenTxn, RESTART_SAVEPOINT};
 use super::{CancelFlag, ExecResult, Notice, Session, Severity};
 use crate::exec;
 use crate::expr::Vars;
@@ -76,7 +76,7 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn open_transaction(&mut self) -> Result<&mut Open> {
+    pub(super) fn open_transaction(&mut self) -> Result<&mut OpenTxn> {
         self.txn.as_mut().ok_or_else(no_transaction)
     }
 
@@ -85,11 +85,12 @@ impl Session {
         let modes = self.allowed(modes);
         let vars = self.info.env.vars.clone();
         self.info.env.begin_transaction();
-        let answers = self.results_buffer();
+        let result_bytes = self.results_buffer();
         let limits = &self.info.node.limits;
-        let log = LogLimits { steps: limits.log_steps, asked: limits.log_bytes, answers };
-        self.txn = Some(Open::new(modes, explicit, self.now_micros(), vars, log));
-        self.show_transaction();
+        let log =
+            LogLimits { steps: limits.log_steps, statement_bytes: limits.log_bytes, result_bytes };
+        self.txn = Some(OpenTxn::new(modes, explicit, self.now_micros(), vars, log));
+        self.publish_txn_state();
     }
 
     /// Runs a transaction control statement. Returns `None` for any other statement.
@@ -120,7 +121,7 @@ impl Session {
         }))
     }
 
-    async fn begin(&mut self, asked: &TransactionModes) -> Result<ExecResult> {
+    async fn begin(&mut self, requested: &TransactionModes) -> Result<ExecResult> {
         let mut result = ExecResult::default();
         match &mut self.txn {
             Some(open) if open.explicit => {
@@ -129,13 +130,13 @@ impl Session {
             }
             Some(open) => {
                 let (modes, used) = (open.modes, open.used);
-                let modes = self.with_modes(modes, asked, used).await?;
+                let modes = self.with_modes(modes, requested, used).await?;
                 let open = self.open_transaction()?;
                 open.modes = modes;
                 open.explicit = true;
             }
             None => {
-                let mut modes = self.with_modes(self.defaults, asked, false).await?;
+                let mut modes = self.with_modes(self.defaults, requested, false).await?;
                 if modes.read_only && modes.as_of.is_none() {
                     modes.as_of = self.follower_read();
                 }
@@ -145,7 +146,7 @@ impl Session {
         Ok(result)
     }
 
-    async fn set_transaction(&mut self, asked: &TransactionModes) -> Result<ExecResult> {
+    async fn set_transaction(&mut self, requested: &TransactionModes) -> Result<ExecResult> {
         let mut result = tagged("SET");
         let Some(open) = self.txn.as_ref().filter(|open| open.explicit) else {
             let message = "SET TRANSACTION can only be used in transaction blocks";
@@ -153,7 +154,7 @@ impl Session {
             return Ok(result);
         };
         let (modes, used) = (open.modes, open.used);
-        let modes = self.with_modes(modes, asked, used).await?;
+        let modes = self.with_modes(modes, requested, used).await?;
         self.open_transaction()?.modes = modes;
         Ok(result)
     }
@@ -166,13 +167,13 @@ impl Session {
         }
         open.ends = true;
         let mut result = if failed {
-            let parameters = self.abandon().await;
+            let parameters = self.rollback_open().await;
             ExecResult { parameters, ..tagged("ROLLBACK") }
         } else {
             match self.commit(cancel).await {
                 Ok(parameters) => ExecResult { parameters, ..tagged("COMMIT") },
                 Err(error) => {
-                    self.untold = self.abandon().await;
+                    self.pending_parameters = self.rollback_open().await;
                     return Err(error);
                 }
             }
@@ -193,7 +194,7 @@ impl Session {
         if !explicit && chain {
             return no_block("ROLLBACK", chain);
         }
-        let parameters = self.abandon().await;
+        let parameters = self.rollback_open().await;
         let mut result = ExecResult { parameters, ..tagged("ROLLBACK") };
         if !explicit {
             let message = "there is no transaction in progress";
@@ -210,19 +211,19 @@ impl Session {
     pub(super) async fn commit(&mut self, cancel: &CancelFlag) -> Result<Vec<(String, String)>> {
         self.commit_open(cancel).await?;
         let open = self.txn.take();
-        let told = self.reset_locals(open.map(|open| open.locals).unwrap_or_default());
-        self.show_transaction();
-        Ok(told)
+        let changed = self.reset_locals(open.map(|open| open.locals).unwrap_or_default());
+        self.publish_txn_state();
+        Ok(changed)
     }
 
     /// Commits the KV transaction, and replays it after a conflict if possible.
     async fn commit_open(&mut self, cancel: &CancelFlag) -> Result<()> {
-        let mut tries = Tries::default();
+        let mut retries = RetryState::default();
         loop {
             match self.try_commit(cancel).await {
                 Err(error) if retryable(&error) => {
                     // A conflict at commit affects the whole transaction, at any isolation level.
-                    self.again(&mut tries, &error, true, cancel).await?;
+                    self.prepare_retry(&mut retries, &error, true, cancel).await?;
                 }
                 result => return result,
             }
@@ -230,18 +231,18 @@ impl Session {
     }
 
     async fn try_commit(&mut self, cancel: &CancelFlag) -> Result<()> {
-        let patience = self.write_patience();
+        let lock_timeout = self.write_lock_timeout();
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         if open.released {
             return Ok(());
         }
         let Some(kv) = open.begun() else { return Ok(()) };
-        kv.set_lock_timeout(patience);
+        kv.set_lock_timeout(lock_timeout);
         exec::commit(kv, &self.write_flag, cancel).await?.map_err(txn_error)
     }
 
     /// Rolls back the open transaction, and returns the changed variables to report to the client.
-    pub(super) async fn abandon(&mut self) -> Vec<(String, String)> {
+    pub(super) async fn rollback_open(&mut self) -> Vec<(String, String)> {
         if let Some(open) = &mut self.txn {
             // A cancellation may drop this future while it waits. The session keeps the transaction
             // until then, so that the following call of `fail` finishes the rollback.
@@ -249,10 +250,10 @@ impl Session {
             open.restart().await;
         }
         let Some(open) = self.txn.take() else { return Vec::new() };
-        let told =
+        let changed =
             if open.released { self.reset_locals(open.locals) } else { self.restore(open.vars) };
-        self.show_transaction();
-        told
+        self.publish_txn_state();
+        changed
     }
 
     fn savepoint(&mut self, name: &str) -> Result<ExecResult> {
@@ -272,7 +273,7 @@ impl Session {
             open.restart_savepoint(vars);
         } else {
             open.savepoint(&self.info.node.txns, name, vars);
-            open.note(Step::Savepoint(name.to_owned()));
+            open.log_step(LogStep::Savepoint(name.to_owned()));
         }
         Ok(tagged("SAVEPOINT"))
     }
@@ -286,7 +287,7 @@ impl Session {
             if let Err(error) = self.commit_open(cancel).await {
                 if error.code == SqlState::COMPLETION_UNKNOWN {
                     // The commit may have succeeded, so it can be neither retried nor rolled back.
-                    self.untold = self.abandon().await;
+                    self.pending_parameters = self.rollback_open().await;
                 }
                 return Err(error);
             }
@@ -296,7 +297,7 @@ impl Session {
             open.kv = None;
         } else {
             open.release(name)?;
-            open.note(Step::Release(name.to_owned()));
+            open.log_step(LogStep::Release(name.to_owned()));
         }
         Ok(tagged("RELEASE"))
     }
@@ -317,11 +318,11 @@ impl Session {
         let at = open.find(name)?;
         let vars = if open.savepoints.get(at).is_some_and(|s| s.id.is_none()) {
             open.restart().await;
-            self.seat.restarted();
+            self.registration.restarted();
             open.start_over()
         } else {
             if !open.failed {
-                self.hold_results(cancel).await?;
+                self.buffer_results(cancel).await?;
             }
             let open = self.open_transaction()?;
             if open.failed {
@@ -329,7 +330,7 @@ impl Session {
                 open.log = None;
             }
             let vars = open.rollback_to(name).await?;
-            open.note(Step::RollbackTo(name.to_owned()));
+            open.log_step(LogStep::RollbackTo(name.to_owned()));
             vars
         };
         self.open_transaction()?.failed = false;
@@ -340,9 +341,9 @@ impl Session {
     /// Restores all variables, and returns the changed ones to report to the client.
     pub(super) fn restore(&mut self, vars: Vars) -> Vec<(String, String)> {
         let before = std::mem::replace(&mut self.info.env.vars, vars);
-        let told = self.info.env.vars.reported_changes(&before);
-        self.follow_variables();
-        told
+        let changed = self.info.env.vars.reported_changes(&before);
+        self.reapply_variables();
+        changed
     }
 
     /// Reverts the effects of SET LOCAL.

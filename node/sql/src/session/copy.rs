@@ -11,12 +11,12 @@ use crdb_sqlfront::{Parsed, ast};
 use crdb_value::copy::{Format, Reader, write_header, write_row};
 use crdb_value::{Datum, FormatSettings, Result, SqlError, SqlState, SqlType};
 
-use super::{Answer, CancelFlag, ExecResult, Notice, Session, Severity};
-use crate::activity::{Busy, Text};
+use super::{CancelFlag, ExecResult, Execution, Notice, Session, Severity};
+use crate::activity::{StatementGuard, StatementText};
 use crate::analyze::user_table;
 use crate::limits::Limits;
-use crate::pace::Pace;
 use crate::plan::{Column, Prepared};
+use crate::yield_budget::YieldBudget;
 
 /// The state of a running COPY ... FROM STDIN.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub struct CopyIn {
     prepared: Option<(usize, Arc<Prepared>)>,
     count: u64,
     /// Keeps the whole COPY listed as one statement.
-    _listed: Busy,
+    _listed: StatementGuard,
 }
 
 impl CopyIn {
@@ -61,14 +61,14 @@ pub struct CopyOut {
     /// The formatter for the rows.
     pub lines: CopyLines,
     /// The rows.
-    pub answer: Answer,
+    pub answer: Execution,
     /// Keeps the whole COPY listed as one statement.
-    pub listed: CopyListed,
+    pub listed: CopyGuard,
 }
 
 /// A guard that keeps a COPY listed as a running statement until it is dropped.
 #[derive(Debug)]
-pub struct CopyListed(#[expect(dead_code, reason = "its drop is what it is for")] Busy);
+pub struct CopyGuard(#[expect(dead_code, reason = "its drop is what it is for")] StatementGuard);
 
 /// A formatter that writes rows as COPY lines.
 #[derive(Debug)]
@@ -93,7 +93,7 @@ impl CopyLines {
 impl Session {
     /// Begins a COPY ... FROM STDIN.
     pub async fn copy_in(&mut self, copy: &ast::Copy) -> Result<CopyIn> {
-        let listed = self.listed_copy(copy);
+        let listed = self.list_copy(copy);
         let format = Format::new(&copy.options)?;
         let CopyTarget::Table(name, named) = &copy.target else {
             return Err(SqlError::syntax("COPY FROM STDIN takes a table"));
@@ -149,8 +149,8 @@ impl Session {
     }
 
     /// Lists the COPY as the running statement, which hides the statements that it runs internally.
-    fn listed_copy(&self, copy: &ast::Copy) -> Busy {
-        self.listed(Text::Made(copy.to_string().into()), false)
+    fn list_copy(&self, copy: &ast::Copy) -> StatementGuard {
+        self.list_statement(StatementText::Generated(copy.to_string().into()), false)
     }
 
     /// Consumes a chunk of the input, and inserts rows whenever enough are buffered.
@@ -183,9 +183,9 @@ impl Session {
     async fn take_rows(&mut self, copy: &mut CopyIn, cancel: &CancelFlag) -> Result<()> {
         let node = Arc::clone(&self.info.node);
         let limits = node.limits;
-        let mut pace = Pace::new(&node, cancel);
+        let mut yield_budget = YieldBudget::new(&node, cancel);
         loop {
-            pace.row().await?;
+            yield_budget.spend().await?;
             let before = copy.values.len();
             if !copy.reader.next(&mut copy.values, &self.info.env.format)? {
                 return Ok(());
@@ -234,7 +234,7 @@ impl Session {
         cancel: &CancelFlag,
         last: bool,
     ) -> Result<CopyOut> {
-        let listed = CopyListed(self.listed_copy(copy));
+        let listed = CopyGuard(self.list_copy(copy));
         let format = Format::new(&copy.options)?;
         let text = match &copy.target {
             CopyTarget::Query(query) => query.to_string(),
@@ -249,7 +249,7 @@ impl Session {
         let parsed = parse_one(&text)?;
         let prepared = Arc::new(self.prepare(&Arc::new(parsed), &[]).await?);
         let columns = prepared.columns.clone().unwrap_or_default();
-        let answer = self.answer(&prepared, &[], cancel, last).await?;
+        let answer = self.execute_streaming(&prepared, &[], cancel, last).await?;
         let header = format.header.then(|| {
             let names: Vec<&str> = columns.iter().map(|column| column.name.as_str()).collect();
             let mut line = Vec::new();

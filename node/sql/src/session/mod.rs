@@ -20,7 +20,7 @@ mod relocate;
 mod results;
 mod run;
 mod settings;
-mod time;
+mod timeout;
 mod txn;
 mod utility;
 mod version;
@@ -30,18 +30,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub use api::{Effect, ExecResult, Notice, SessionArgs, Severity};
-pub use copy::{CopyIn, CopyLines, CopyListed, CopyOut};
+pub use copy::{CopyGuard, CopyIn, CopyLines, CopyOut};
 use crdb_kv::AsOf;
 use crdb_settings::RESULTS_BUFFER_SIZE;
 use crdb_sqlfront::ast;
 use crdb_sqlfront::ast::Statement;
 use crdb_value::datetime::parse_zone;
 use crdb_value::{DateOrder, Datum, FormatSettings, Result, SqlError, SqlState};
-pub use results::{Answer, Rest};
+pub use results::{Execution, RemainingRows};
 pub use txn::TransactionStatus;
-use txn::{Modes, Open};
+use txn::{Modes, OpenTxn};
 
-use crate::activity::{Busy, CancelFlag, Seat, Text, Who, WriteFlag, shown_id};
+use crate::activity::{
+    CancelFlag, ClientInfo, SessionGuard, StatementGuard, StatementText, WriteFlag, format_id,
+};
 use crate::catalog::{DEFAULT_DATABASE, Snapshot};
 use crate::context::SessionInfo;
 use crate::expr::{Env, Vars, backend_pid};
@@ -54,7 +56,7 @@ use crate::tables::{CatalogNames, SYSTEM_TABLES};
 pub struct Session {
     info: SessionInfo,
     /// The session's entry in the node's registry.
-    seat: Seat,
+    registration: SessionGuard,
     write_flag: WriteFlag,
     /// The variables from which the fields below were last derived.
     applied: Vars,
@@ -71,10 +73,10 @@ pub struct Session {
     /// The default modes for new transactions.
     defaults: Modes,
     /// The open multi-statement transaction, if any.
-    txn: Option<Open>,
+    txn: Option<OpenTxn>,
     /// Changed variables to report with the next result.
-    untold: Vec<(String, String)>,
-    untold_notices: Vec<Notice>,
+    pending_parameters: Vec<(String, String)>,
+    pending_notices: Vec<Notice>,
 }
 
 impl Session {
@@ -84,13 +86,13 @@ impl Session {
         vars.set_fixed("session_authorization", args.user.clone());
         vars.set_fixed("session_user", args.user.clone());
         vars.set_fixed("crdb_version", version_text(&node.env.build_tag));
-        let who = Who {
+        let who = ClientInfo {
             user: args.user.clone(),
             client_address: args.client_address,
             backend_pid: backend_pid(args.session_id),
         };
-        let seat = node.activity.register(who, node.clock.wall_nanos());
-        vars.set_fixed("session_id", shown_id(seat.id()));
+        let registration = node.activity.register(who, node.clock.wall_nanos());
+        vars.set_fixed("session_id", format_id(registration.id()));
         let database =
             if args.database.is_empty() { DEFAULT_DATABASE.to_owned() } else { args.database };
         vars.set("database", &database)?;
@@ -98,10 +100,10 @@ impl Session {
             info: SessionInfo {
                 env: Env::new(Arc::clone(&node.env), args.user, args.session_id, vars),
                 node,
-                memory: seat.memory(),
+                memory: registration.memory(),
                 tables: &SYSTEM_TABLES,
             },
-            seat,
+            registration,
             write_flag: WriteFlag::default(),
             applied: Vars::default(),
             plan_settings: Arc::default(),
@@ -113,8 +115,8 @@ impl Session {
             follower_reads: false,
             defaults: Modes::default(),
             txn: None,
-            untold: Vec::new(),
-            untold_notices: Vec::new(),
+            pending_parameters: Vec::new(),
+            pending_notices: Vec::new(),
         };
         session.apply_variables()?;
         for (name, value) in &args.settings {
@@ -128,7 +130,7 @@ impl Session {
     /// Fails with 3D000 if the session's database does not exist. Call it once, before confirming
     /// the connection to the client.
     pub async fn check_database(&mut self) -> Result<()> {
-        let snapshot = self.learn_names().await?;
+        let snapshot = self.refresh_names().await?;
         match snapshot.database(&self.info.env.database) {
             Some(_) => Ok(()),
             None => Err(SqlError::new(
@@ -139,7 +141,7 @@ impl Session {
     }
 
     /// Refreshes the catalog that resolves the relation names in `regclass` parameters.
-    pub async fn learn_names(&mut self) -> Result<Arc<Snapshot>> {
+    pub async fn refresh_names(&mut self) -> Result<Arc<Snapshot>> {
         let snapshot = self.info.node.catalog().pin().await?;
         self.use_catalog(&snapshot);
         Ok(snapshot)
@@ -168,7 +170,7 @@ impl Session {
     /// runs the session must watch it.
     #[must_use]
     pub fn cancel_flag(&self) -> CancelFlag {
-        self.seat.cancel_flag()
+        self.registration.cancel_flag()
     }
 
     /// Returns the current database.
@@ -193,13 +195,13 @@ impl Session {
     }
 
     fn set_variable(&mut self, name: &str, value: &str) -> Result<Option<(String, String)>> {
-        let told = self.info.env.vars.set(name, value)?;
+        let changed = self.info.env.vars.set(name, value)?;
         self.apply_variables()?;
-        Ok(told)
+        Ok(changed)
     }
 
     /// Like [`Self::apply_variables`], for variables that were restored to previously valid values.
-    fn follow_variables(&mut self) {
+    fn reapply_variables(&mut self) {
         if self.apply_variables().is_err() {
             self.plan_settings = Arc::default();
         }
@@ -230,7 +232,7 @@ impl Session {
         self.transaction_timeout = vars.milliseconds("transaction_timeout")?;
         self.lock_timeout = Duration::from_millis(vars.milliseconds("lock_timeout")?);
         self.defaults = Modes::defaults(vars)?;
-        self.seat.name(vars.get("application_name")?, &self.info.env.database);
+        self.registration.set_names(vars.get("application_name")?, &self.info.env.database);
         self.follower_reads = vars.get("default_transaction_use_follower_reads")? == "on";
         let settings = PlanSettings {
             database: self.info.env.database.clone(),
@@ -247,10 +249,10 @@ impl Session {
             self.applied.clone_from(&self.info.env.vars);
             // A replay under different variables could give different results.
             if let Some(open) = &mut self.txn {
-                open.seal();
+                open.disable_replay();
             }
         }
-        self.show_transaction();
+        self.publish_txn_state();
         Ok(())
     }
 
@@ -265,7 +267,7 @@ impl Session {
         let snapshot = match as_of {
             None => {
                 let newest = catalog.pin().await?;
-                self.txn.as_ref().and_then(|open| open.awaited_pin(&newest)).unwrap_or(newest)
+                self.txn.as_ref().and_then(|open| open.blocking_snapshot(&newest)).unwrap_or(newest)
             }
             Some(as_of) => catalog.at(as_of).await?,
         };
@@ -299,7 +301,7 @@ impl Session {
 
     async fn wait_offline(&self) -> Result<()> {
         let node = &self.info.node;
-        node.timer.sleep(node.limits.offline_pause).await;
+        node.timer.sleep(node.limits.offline_poll_interval).await;
         self.info.node.catalog().adopt_latest().await?;
         Ok(())
     }
@@ -317,18 +319,18 @@ impl Session {
         cancel: &CancelFlag,
         last: bool,
     ) -> Result<ExecResult> {
-        self.answer_within(prepared, params, cancel, last, usize::MAX).await?.whole()
+        self.answer_within(prepared, params, cancel, last, usize::MAX).await?.into_complete()
     }
 
     /// Like [`Self::execute`], but returns the first rows of a large result before the rest is
     /// read. In that case [`Self::finish`] commits after the last row, whatever `last` is.
-    pub async fn answer(
+    pub async fn execute_streaming(
         &mut self,
         prepared: &Arc<Prepared>,
         params: &[Datum],
         cancel: &CancelFlag,
         last: bool,
-    ) -> Result<Answer> {
+    ) -> Result<Execution> {
         let buffer = self.results_buffer().min(self.info.node.limits.results_bytes);
         self.answer_within(prepared, params, cancel, last, buffer).await
     }
@@ -347,36 +349,36 @@ impl Session {
         cancel: &CancelFlag,
         last: bool,
         buffer: usize,
-    ) -> Result<Answer> {
-        let listed = self.listed(text_of(prepared), false);
+    ) -> Result<Execution> {
+        let listed = self.list_statement(text_of(prepared), false);
         // ROLLBACK has no timeout, so that a transaction that timed out can be rolled back.
         let limit = match &prepared.parsed.statement {
             Statement::Rollback { .. } => None,
             _ => self.time_limit(),
         };
-        let waiting = self.waiting(listed, limit);
+        let clock = self.start_clock(listed, limit);
         self.info.env.changes.lock().clear();
         let answer = match limit.map(|limit| self.start(limit)) {
             None => self.run(prepared, params, cancel, last, buffer).await,
             Some(limit) => {
                 let run = Box::pin(self.run(prepared, params, cancel, last, buffer));
-                limit.bound(cancel, run).await
+                limit.enforce(cancel, run).await
             }
         };
         let answer = match answer {
-            Ok(answer) => self.take_changes().await.map(|told| (answer, told)),
+            Ok(answer) => self.apply_set_config().await.map(|changed| (answer, changed)),
             Err(error) => Err(error),
         };
-        self.show_transaction();
+        self.publish_txn_state();
         match answer {
-            Ok((mut answer, told)) => {
-                let (Answer::Whole(result) | Answer::Begun(result, _)) = &mut answer;
-                result.parameters.extend(told);
+            Ok((mut answer, changed)) => {
+                let (Execution::Complete(result) | Execution::Partial(result, _)) = &mut answer;
+                result.parameters.extend(changed);
                 // Pending reports are older, so they go first.
-                result.parameters.splice(0..0, self.untold.drain(..));
-                result.notices.splice(0..0, self.untold_notices.drain(..));
-                if let Answer::Begun(_, rest) = &mut answer {
-                    rest.go_on(waiting);
+                result.parameters.splice(0..0, self.pending_parameters.drain(..));
+                result.notices.splice(0..0, self.pending_notices.drain(..));
+                if let Execution::Partial(_, rest) = &mut answer {
+                    rest.keep_running(clock);
                 }
                 Ok(answer)
             }
@@ -388,8 +390,8 @@ impl Session {
     }
 
     /// Lists a statement as running until the returned guard is dropped.
-    fn listed(&self, text: Text, preparing: bool) -> Busy {
-        self.seat.begin(text, self.info.node.clock.wall_nanos(), preparing)
+    fn list_statement(&self, text: StatementText, preparing: bool) -> StatementGuard {
+        self.registration.begin_statement(text, self.info.node.clock.wall_nanos(), preparing)
     }
 
     async fn run(
@@ -399,7 +401,7 @@ impl Session {
         cancel: &CancelFlag,
         last: bool,
         buffer: usize,
-    ) -> Result<Answer> {
+    ) -> Result<Execution> {
         if params.len() != prepared.param_types.len() {
             return Err(SqlError::new(
                 SqlState("08P01"),
@@ -416,7 +418,7 @@ impl Session {
         if matches!(prepared.plan().statement, StatementPlan::Utility) {
             let params = crate::context::Params { types: &prepared.param_types, values: params };
             let done = Box::pin(self.utility(&prepared.parsed.statement, params, cancel)).await;
-            return done.map(Answer::Whole);
+            return done.map(Execution::Complete);
         }
         self.run_planned(prepared, params, cancel, last, buffer).await
     }
@@ -428,7 +430,7 @@ impl Session {
         cancel: &CancelFlag,
         last: bool,
         buffer: usize,
-    ) -> Result<Answer> {
+    ) -> Result<Execution> {
         let mut as_of = self.statement_as_of(&prepared.parsed.statement).await?;
         if as_of.is_none()
             && self.txn.is_none()
@@ -438,7 +440,8 @@ impl Session {
         }
         if self.txn.is_none() {
             if last {
-                return Box::pin(self.run_alone(prepared, params, cancel, as_of, buffer)).await;
+                return Box::pin(self.run_autocommit(prepared, params, cancel, as_of, buffer))
+                    .await;
             }
             self.open(self.defaults, false);
         }
@@ -449,10 +452,10 @@ impl Session {
         let buffer = if commits && self.has_written() { usize::MAX } else { buffer };
         let ran = Box::pin(self.run_in_transaction(prepared, params, cancel, buffer)).await?;
         match ran {
-            Answer::Whole(mut result) if commits => {
+            Execution::Complete(mut result) if commits => {
                 result.committed = self.has_written();
                 self.commit(cancel).await?;
-                Ok(Answer::Whole(result))
+                Ok(Execution::Complete(result))
             }
             ran => Ok(ran),
         }
@@ -476,14 +479,15 @@ impl Session {
             return Ok(());
         }
         // A read-only transaction commits instantly, so it is not worth listing.
-        let _listed = self.has_written().then(|| self.listed(Text::Fixed("COMMIT"), false));
+        let _listed =
+            self.has_written().then(|| self.list_statement(StatementText::Fixed("COMMIT"), false));
         let committed = match self.time_limit().map(|limit| self.start(limit)) {
             None => self.commit(cancel).await,
-            Some(limit) => limit.bound(cancel, Box::pin(self.commit(cancel))).await,
+            Some(limit) => limit.enforce(cancel, Box::pin(self.commit(cancel))).await,
         };
         match committed {
-            Ok(mut told) => {
-                self.untold.append(&mut told);
+            Ok(mut changed) => {
+                self.pending_parameters.append(&mut changed);
                 Ok(())
             }
             Err(error) => {
@@ -509,34 +513,37 @@ impl Session {
                 open.restart().await;
             }
         } else {
-            let mut told = self.abandon().await;
-            self.untold.append(&mut told);
+            let mut changed = self.rollback_open().await;
+            self.pending_parameters.append(&mut changed);
         }
-        self.show_transaction();
+        self.publish_txn_state();
     }
 
     /// Takes the notices to send along with an error. They describe what happened before the
     /// failure, such as an automatic commit.
     #[must_use]
     pub fn take_notices(&mut self) -> Vec<Notice> {
-        std::mem::take(&mut self.untold_notices)
+        std::mem::take(&mut self.pending_notices)
     }
 
     /// Rolls back any open transaction. Call it when the client disconnects.
     pub async fn close(&mut self) {
-        drop(self.abandon().await);
+        drop(self.rollback_open().await);
     }
 
     /// Returns the transaction status to report to the client.
     #[must_use]
     pub fn status(&self) -> TransactionStatus {
-        self.txn.as_ref().map_or(TransactionStatus::Idle, Open::status)
+        self.txn.as_ref().map_or(TransactionStatus::Idle, OpenTxn::status)
     }
 }
 
 /// Returns the text under which a running statement is listed.
-fn text_of(prepared: &Prepared) -> Text {
-    prepared.sent.clone().map_or_else(|| Text::Parsed(Arc::clone(&prepared.parsed)), Text::Made)
+fn text_of(prepared: &Prepared) -> StatementText {
+    prepared.sent.clone().map_or_else(
+        || StatementText::Parsed(Arc::clone(&prepared.parsed)),
+        StatementText::Generated,
+    )
 }
 
 /// Returns the text of a constant in a SET statement.

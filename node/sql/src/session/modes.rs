@@ -56,7 +56,7 @@ impl Modes {
 
 impl Session {
     /// Publishes the current transaction state to the `transaction_*` variables and the registry.
-    pub(super) fn show_transaction(&mut self) {
+    pub(super) fn publish_txn_state(&mut self) {
         let modes =
             self.txn.as_ref().map_or_else(|| self.allowed(self.defaults), |open| open.modes);
         let status = match &self.txn {
@@ -78,7 +78,7 @@ impl Session {
                 kv.and_then(crdb_kv::Txn::read_timestamp)
             }),
         };
-        self.seat.open(self.txn.as_ref().map(super::txn::Open::info));
+        self.registration.set_open_txn(self.txn.as_ref().map(super::txn::OpenTxn::info));
     }
 
     /// Applies the modes of a BEGIN or SET TRANSACTION. `used` is whether the transaction has
@@ -86,10 +86,10 @@ impl Session {
     pub(super) async fn with_modes(
         &mut self,
         mut modes: Modes,
-        asked: &TransactionModes,
+        requested: &TransactionModes,
         used: bool,
     ) -> Result<Modes> {
-        for mode in &asked.modes {
+        for mode in &requested.modes {
             match mode {
                 BeginMode::Isolation(level) => {
                     let wanted = isolation(level_name(*level));
@@ -123,7 +123,7 @@ impl Session {
             }
         }
         if modes.as_of.is_some() {
-            if asked.modes.iter().any(|m| matches!(m, BeginMode::ReadOnly(false))) {
+            if requested.modes.iter().any(|m| matches!(m, BeginMode::ReadOnly(false))) {
                 return Err(SqlError::syntax("AS OF SYSTEM TIME specified with READ WRITE mode"));
             }
             modes.read_only = true;
@@ -142,8 +142,8 @@ impl Session {
     }
 
     /// Runs SET SESSION CHARACTERISTICS, which changes the default modes.
-    pub(super) fn set_characteristics(&mut self, asked: &TransactionModes) -> Result<()> {
-        for mode in &asked.modes {
+    pub(super) fn set_characteristics(&mut self, requested: &TransactionModes) -> Result<()> {
+        for mode in &requested.modes {
             let (name, value) = match mode {
                 BeginMode::Isolation(level) => {
                     ("default_transaction_isolation", level_name(*level))
@@ -206,7 +206,7 @@ impl Session {
             }
             _ => return Ok(false),
         }
-        self.show_transaction();
+        self.publish_txn_state();
         Ok(true)
     }
 }

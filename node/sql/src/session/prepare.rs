@@ -9,7 +9,7 @@ use crdb_value::{Datum, Result, Retry, SqlError, SqlState, SqlType};
 use parking_lot::Mutex;
 
 use super::{CancelFlag, Session, TransactionStatus, control, ranges, text_of};
-use crate::activity::Text;
+use crate::activity::StatementText;
 use crate::analyze;
 use crate::analyze::Analyzed;
 use crate::catalog::Snapshot;
@@ -23,7 +23,7 @@ impl Session {
     /// Analyzes a statement. `param_oids` are the types that the client gave for `$1`, `$2` and so
     /// on, where 0 means infer.
     pub async fn prepare(&mut self, parsed: &Arc<Parsed>, param_oids: &[u32]) -> Result<Prepared> {
-        let _listed = self.listed(Text::Parsed(Arc::clone(parsed)), true);
+        let _listed = self.list_statement(StatementText::Parsed(Arc::clone(parsed)), true);
         let prepared = self.try_prepare(parsed, param_oids).await;
         if prepared.is_err() {
             self.fail().await;
@@ -120,7 +120,7 @@ impl Session {
     /// Returns the cached statement for a text, which any session of this node may have prepared,
     /// if its plan is still valid.
     #[must_use]
-    pub fn recall(&self, text: &str, param_oids: &[u32]) -> Option<Arc<Prepared>> {
+    pub fn cached(&self, text: &str, param_oids: &[u32]) -> Option<Arc<Prepared>> {
         let node = &self.info.node;
         let found = node.plans.get(text, param_oids, &self.plan_settings)?;
         self.holds(&found.plan()).then_some(found)
@@ -129,9 +129,9 @@ impl Session {
     /// Returns the cached statement for a text that differs from an earlier one only in the numbers
     /// of its conditions, with those numbers as its parameters.
     #[must_use]
-    pub fn recall_template(&self, text: &str) -> Option<(Arc<Prepared>, Vec<Datum>)> {
+    pub fn cached_template(&self, text: &str) -> Option<(Arc<Prepared>, Vec<Datum>)> {
         let (template, oids) = self.template(text)?;
-        let found = self.recall(&template.text, &oids)?;
+        let found = self.cached(&template.text, &oids)?;
         let prepared = Prepared {
             parsed: Arc::clone(&found.parsed),
             param_types: found.param_types.clone(),
@@ -144,12 +144,12 @@ impl Session {
 
     /// Caches the template of a text that was just prepared. A template that fails to prepare is
     /// skipped, so that every analysis error refers to a text as the client sent it.
-    pub async fn keep_template(&mut self, text: &str) {
+    pub async fn cache_template(&mut self, text: &str) {
         let Some((template, oids)) = self.template(text) else { return };
         let parsed = crdb_sqlfront::parse(&template.text).ok().and_then(|mut all| all.pop());
-        let Some(parsed) = parsed.filter(|parsed| !has_own_time(&parsed.statement)) else { return };
+        let Some(parsed) = parsed.filter(|parsed| !has_as_of(&parsed.statement)) else { return };
         if let Ok(prepared) = self.try_prepare(&Arc::new(parsed), &oids).await {
-            self.keep(&template.text, &oids, &Arc::new(prepared));
+            self.cache(&template.text, &oids, &Arc::new(prepared));
         }
     }
 
@@ -179,25 +179,25 @@ impl Session {
     pub fn is_valid(&self, prepared: &Prepared) -> bool {
         let plan = prepared.plan();
         // A statement with its own AS OF SYSTEM TIME is validated when it runs.
-        let own_time = has_own_time(&prepared.parsed.statement);
+        let has_as_of_clause = has_as_of(&prepared.parsed.statement);
         matches!(plan.statement, StatementPlan::Utility)
-            || own_time
+            || has_as_of_clause
             || self.status() == TransactionStatus::Failed
             || self.holds(&plan)
     }
 
     /// Plans a statement again after a catalog change. Fails if its result columns have changed.
     pub async fn revalidate(&mut self, prepared: &Prepared, cancel: &CancelFlag) -> Result<()> {
-        let _listed = self.listed(text_of(prepared), true);
+        let _listed = self.list_statement(text_of(prepared), true);
         self.set_transaction_time(self.txn.as_ref().map(|open| open.micros));
         self.plan_of(prepared, cancel, self.txn_as_of()).await.map(drop)
     }
 
     /// Adds a statement to the node's plan cache. It must have just been prepared, and be the only
     /// statement in `text`.
-    pub fn keep(&self, text: &str, param_oids: &[u32], prepared: &Arc<Prepared>) {
+    pub fn cache(&self, text: &str, param_oids: &[u32], prepared: &Arc<Prepared>) {
         // Its timestamp, and so possibly its catalog, differs with each execution.
-        if has_own_time(&prepared.parsed.statement) {
+        if has_as_of(&prepared.parsed.statement) {
             return;
         }
         let plan = prepared.plan();
@@ -209,7 +209,7 @@ impl Session {
 }
 
 /// Whether a statement has an AS OF SYSTEM TIME clause.
-fn has_own_time(statement: &Statement) -> bool {
+fn has_as_of(statement: &Statement) -> bool {
     matches!(statement, Statement::Query(query) if query.as_of.is_some())
 }
 

@@ -21,11 +21,11 @@ use crate::kv::{Batch, sql};
 use crate::node::SqlNode;
 use crate::plan::Column;
 use crate::ranges::{load, pretty};
-use crate::tables::range_columns::{Object, enforced_until, micros};
+use crate::tables::range_columns::{TableSpans, enforced_until, micros};
 use crate::tables::ranges::{split_key, table_of};
 
 /// The expiration, in nanoseconds, of a split that never expires.
-const FOR_EVER: u64 = i64::MAX.unsigned_abs();
+const NEVER_EXPIRES: u64 = i64::MAX.unsigned_abs();
 
 /// Returns the result columns of a statement that changes ranges, or `None` for other statements.
 pub(super) fn columns(statement: &Statement) -> Option<Vec<Column>> {
@@ -91,12 +91,13 @@ impl Session {
         let prepared = self.try_prepare(&Arc::new(parsed), &oids).await?;
         let columns = prepared.columns.clone().unwrap_or_default();
         let all = usize::MAX;
-        let result =
-            Box::pin(self.run_alone(&prepared, params.values, cancel, None, all)).await?.whole()?;
+        let result = Box::pin(self.run_autocommit(&prepared, params.values, cancel, None, all))
+            .await?
+            .into_complete()?;
         Ok((columns, result.rows))
     }
 
-    pub(super) async fn object(&mut self, of: &ast::TableOrIndex) -> Result<Object> {
+    pub(super) async fn object(&mut self, of: &ast::TableOrIndex) -> Result<TableSpans> {
         let snapshot = self.begin_statement().await?;
         table_of(&self.info, &snapshot, of)
     }
@@ -104,7 +105,7 @@ impl Session {
     /// Runs a query and encodes each of its rows as a key prefix of the table.
     async fn keys_of(
         &mut self,
-        object: &Object,
+        object: &TableSpans,
         query: &ast::Query,
         what: &str,
         params: Params<'_>,
@@ -150,7 +151,7 @@ impl Session {
     ) -> Result<Vec<Row>> {
         let object = self.object(&split.of).await?;
         let until = match &split.expiration {
-            None => Timestamp::new(FOR_EVER, 0),
+            None => Timestamp::new(NEVER_EXPIRES, 0),
             Some(at) => self.expiration(at, params).await?,
         };
         let keys = self.keys_of(&object, &split.rows, "SPLIT AT", params, cancel).await?;
@@ -174,7 +175,7 @@ impl Session {
         let now = self.info.env.format.now_micros;
         match value {
             Datum::TimestampTz(at) if at > now => {
-                let nanos = u64::try_from(at).unwrap_or(0).saturating_mul(1000).min(FOR_EVER);
+                let nanos = u64::try_from(at).unwrap_or(0).saturating_mul(1000).min(NEVER_EXPIRES);
                 Ok(Timestamp::new(nanos, 0))
             }
             Datum::TimestampTz(_) => Err(SqlError::new(
@@ -225,7 +226,7 @@ impl Session {
 }
 
 /// Fails if a split key is longer than any row's key can be.
-fn check_split_key(node: &SqlNode, object: &Object, key: &Key) -> Result<()> {
+fn check_split_key(node: &SqlNode, object: &TableSpans, key: &Key) -> Result<()> {
     let most = node.limits.key_bytes;
     if key.len() <= most {
         return Ok(());

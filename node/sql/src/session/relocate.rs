@@ -95,13 +95,13 @@ impl Session {
         let node = Arc::clone(&self.info.node);
         let starts: Vec<Key> =
             load(&node, &span, false).await?.iter().map(|range| range.start().clone()).collect();
-        let level = |key: &Key| level_range(&node, key.clone(), cancel).boxed();
-        let mut levelled =
-            stream::iter(&starts).map(level).buffer_unordered(node.limits.scattered_at_once);
-        while let Some(done) = levelled.next().await {
+        let rebalance = |key: &Key| rebalance_range(&node, key.clone(), cancel).boxed();
+        let mut rebalanced =
+            stream::iter(&starts).map(rebalance).buffer_unordered(node.limits.scatter_concurrency);
+        while let Some(done) = rebalanced.next().await {
             done?;
         }
-        drop(levelled);
+        drop(rebalanced);
         Ok(starts.iter().map(|key| vec![bytes(key), Datum::text(pretty(key))]).collect())
     }
 
@@ -161,14 +161,14 @@ async fn move_replica(
 ) -> Result<String> {
     let (mut generation, mut unchanged) = (0, 0);
     let mut why = "it does not answer".to_owned();
-    while unchanged < node.limits.relocation_looks {
+    while unchanged < node.limits.relocation_polls {
         cancel.check()?;
         let wanted = Some(kv::ReplicaMove { from_node, to_node });
         let request = kv::EnqueueRequest { key: key.clone(), r#move: wanted, level: false };
         if let Err(SendError::Invalid { message }) = enqueue(node, request).await {
             return Ok(message);
         }
-        node.timer.sleep(node.limits.relocation_pause).await;
+        node.timer.sleep(node.limits.relocation_poll_interval).await;
         unchanged += 1;
         let Ok(range) = status(node, key.clone(), false).await else { continue };
         let replicas = &range.descriptor.replicas;
@@ -191,9 +191,9 @@ async fn move_replica(
 
 /// Asks the leaseholder of the range at `key` to rebalance it, until nothing changes or the range
 /// is blocked.
-async fn level_range(node: &SqlNode, key: Key, cancel: &CancelFlag) -> Result<()> {
+async fn rebalance_range(node: &SqlNode, key: Key, cancel: &CancelFlag) -> Result<()> {
     let mut before = None;
-    for _ in 0..node.limits.relocation_looks {
+    for _ in 0..node.limits.relocation_polls {
         cancel.check()?;
         let range = sql(status(node, key.clone(), false).await)?;
         let settled = !range.descriptor.is_changing();
@@ -208,7 +208,7 @@ async fn level_range(node: &SqlNode, key: Key, cancel: &CancelFlag) -> Result<()
             // The lease may have moved meanwhile. The next poll finds the new leaseholder.
             drop(enqueue(node, request).await);
         }
-        node.timer.sleep(node.limits.relocation_pause).await;
+        node.timer.sleep(node.limits.relocation_poll_interval).await;
     }
     Ok(())
 }

@@ -29,81 +29,81 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use super::run::retryable;
-use super::time::Waiting;
+use super::timeout::StatementClock;
 use super::{CancelFlag, ExecResult, Session};
-use crate::activity::Text;
-use crate::exec::{Batch, Cursor};
+use crate::activity::StatementText;
+use crate::exec::{Cursor, RowBatch};
 use crate::kv::retry_error;
 use crate::memory::Account;
 
 /// The outcome of a statement whose result may be streamed.
 #[derive(Debug)]
 #[must_use]
-pub enum Answer {
+pub enum Execution {
     /// The whole result.
-    Whole(ExecResult),
+    Complete(ExecResult),
     /// The first rows of a query, with a command tag that counts only these. [`Session::fetch`]
     /// returns the others.
-    Begun(ExecResult, Rest),
+    Partial(ExecResult, RemainingRows),
 }
 
-impl Answer {
+impl Execution {
     /// Unwraps the result of a statement that ran with an unlimited buffer.
-    pub(super) fn whole(self) -> Result<ExecResult> {
+    pub(super) fn into_complete(self) -> Result<ExecResult> {
         match self {
-            Self::Whole(result) => Ok(result),
-            Self::Begun(..) => Err(SqlError::internal("a part of a result is not all of it")),
+            Self::Complete(result) => Ok(result),
+            Self::Partial(..) => Err(SqlError::internal("a part of a result is not all of it")),
         }
     }
 }
 
 /// A handle on the unread rows of a result. Dropping it stops the query.
 #[derive(Debug)]
-pub struct Rest {
-    left: Shared,
-    text: Text,
+pub struct RemainingRows {
+    left: SharedResult,
+    text: StatementText,
     /// The statement's clock, which runs only while the client waits for rows.
-    waiting: Option<Waiting>,
+    clock: Option<StatementClock>,
 }
 
 /// An open result, shared between its handle and its transaction. `None` once the transaction has
 /// ended.
 #[derive(Clone, Default)]
-struct Shared(Arc<Mutex<Option<Left>>>);
+struct SharedResult(Arc<Mutex<Option<OpenResult>>>);
 
-impl fmt::Debug for Shared {
+impl fmt::Debug for SharedResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Shared")
+        f.write_str("SharedResult")
     }
 }
 
-impl Rest {
+impl RemainingRows {
     /// Keeps the statement listed and its timeout running.
-    pub(super) fn go_on(&mut self, waiting: Waiting) {
-        self.waiting = Some(waiting);
+    pub(super) fn keep_running(&mut self, clock: StatementClock) {
+        self.clock = Some(clock);
     }
 
     /// Suspends the statement's timeout until the client asks for more rows.
     pub fn pause(&mut self) {
-        self.waiting = None;
+        self.clock = None;
     }
 
     /// Returns a future that completes with the error when the statement times out. The task that
     /// waits for the client to receive rows must watch it.
     #[must_use]
     pub fn overdue(&self) -> BoxFuture<'static, SqlError> {
-        match &self.waiting {
-            Some(waiting) => waiting.over(),
+        match &self.clock {
+            Some(clock) => clock.over(),
             None => Box::pin(std::future::pending()),
         }
     }
 }
 
 /// A query that is not finished, with any rows that were buffered ahead of the client.
-pub(super) struct Left {
+pub(super) struct OpenResult {
     /// The running query, or `None` once all rows are buffered.
     cursor: Option<Cursor>,
-    held: VecDeque<Batch>,
+    held: VecDeque<RowBatch>,
     held_bytes: usize,
     /// The size in bytes of the batch that was returned last.
     out_bytes: usize,
@@ -112,7 +112,7 @@ pub(super) struct Left {
     failed: Option<SqlError>,
 }
 
-impl Left {
+impl OpenResult {
     pub(super) fn new(cursor: Cursor, memory: Account) -> Self {
         Self {
             cursor: Some(cursor),
@@ -125,14 +125,14 @@ impl Left {
     }
 
     /// Returns the next batch, whose memory stays reserved until the following call.
-    async fn next(&mut self, kv: &mut Option<Txn>) -> Result<Option<Batch>> {
+    async fn next(&mut self, kv: &mut Option<Txn>) -> Result<Option<RowBatch>> {
         let next = self.take(kv).await?;
         self.out_bytes = next.as_ref().map_or(0, |batch| batch.bytes);
         self.memory.cover(self.held_bytes + self.out_bytes)?;
         Ok(next)
     }
 
-    async fn take(&mut self, kv: &mut Option<Txn>) -> Result<Option<Batch>> {
+    async fn take(&mut self, kv: &mut Option<Txn>) -> Result<Option<RowBatch>> {
         if let Some(batch) = self.held.pop_front() {
             self.held_bytes -= batch.bytes;
             return Ok(Some(batch));
@@ -170,11 +170,11 @@ impl Left {
 
 /// The open results of a transaction.
 #[derive(Default)]
-pub(super) struct Results(Vec<Weak<Mutex<Option<Left>>>>);
+pub(super) struct OpenResults(Vec<Weak<Mutex<Option<OpenResult>>>>);
 
-impl Results {
-    fn add(&mut self, left: Left) -> Shared {
-        let shared = Shared(Arc::new(Mutex::new(Some(left))));
+impl OpenResults {
+    fn add(&mut self, left: OpenResult) -> SharedResult {
+        let shared = SharedResult(Arc::new(Mutex::new(Some(left))));
         self.0.retain(|known| known.strong_count() > 0);
         self.0.push(Arc::downgrade(&shared.0));
         shared
@@ -189,7 +189,7 @@ impl Results {
     }
 }
 
-impl Drop for Results {
+impl Drop for OpenResults {
     fn drop(&mut self) {
         self.close();
     }
@@ -197,27 +197,37 @@ impl Drop for Results {
 
 impl Session {
     /// Registers an unfinished query as an open result of the transaction.
-    pub(super) fn leave(&mut self, left: Left, text: Text) -> Result<Rest> {
+    pub(super) fn register_result(
+        &mut self,
+        left: OpenResult,
+        text: StatementText,
+    ) -> Result<RemainingRows> {
         let open = self.open_transaction()?;
         // Streamed rows are not logged, so a replay could not verify them.
         open.log = None;
-        Ok(Rest { left: open.results.add(left), text, waiting: None })
+        Ok(RemainingRows { left: open.results.add(left), text, clock: None })
     }
 
     /// Returns the next rows of a result, or `None` at its end. An error, or dropping the future,
     /// closes the result and fails the statement as for [`Self::execute`].
-    pub async fn more(&mut self, rest: &mut Rest, cancel: &CancelFlag) -> Result<Option<Vec<Row>>> {
+    pub async fn fetch(
+        &mut self,
+        rest: &mut RemainingRows,
+        cancel: &CancelFlag,
+    ) -> Result<Option<Vec<Row>>> {
         let Some(mut left) = rest.left.0.lock().take() else {
             return Err(SqlError::new(
                 SqlState::INVALID_CURSOR_NAME,
                 "the transaction of the portal has ended",
             ));
         };
-        let waiting = match rest.waiting.take() {
-            Some(waiting) => waiting,
-            None => self.waiting(self.listed(rest.text.clone(), false), self.time_limit()),
+        let clock = match rest.clock.take() {
+            Some(clock) => clock,
+            None => {
+                self.start_clock(self.list_statement(rest.text.clone(), false), self.time_limit())
+            }
         };
-        let limit = waiting.left().map(|limit| self.start(limit));
+        let limit = clock.left().map(|limit| self.start(limit));
         let kv = &mut self.open_transaction()?.kv;
         let next = Box::pin(async {
             cancel.check()?;
@@ -225,18 +235,18 @@ impl Session {
         });
         let next = match limit {
             None => next.await,
-            Some(limit) => limit.bound(cancel, next).await,
+            Some(limit) => limit.enforce(cancel, next).await,
         };
         match next {
             Ok(batch) => {
                 *rest.left.0.lock() = Some(left);
-                rest.waiting = Some(waiting);
-                let told = self.take_changes().await?;
-                self.untold.extend(told);
+                rest.clock = Some(clock);
+                let changed = self.apply_set_config().await?;
+                self.pending_parameters.extend(changed);
                 Ok(batch.map(|batch| batch.rows))
             }
             Err(error) => {
-                let error = self.too_late(error);
+                let error = self.after_first_rows(error);
                 self.fail().await;
                 Err(error)
             }
@@ -244,7 +254,7 @@ impl Session {
     }
 
     /// Turns a retryable error into 40001, because the client has already received rows.
-    fn too_late(&mut self, error: SqlError) -> SqlError {
+    fn after_first_rows(&mut self, error: SqlError) -> SqlError {
         if !retryable(&error) {
             return error;
         }
@@ -256,7 +266,7 @@ impl Session {
 
     /// Buffers the remaining rows of all open results, before the transaction does something that
     /// they must not see.
-    pub(super) async fn hold_results(&mut self, cancel: &CancelFlag) -> Result<()> {
+    pub(super) async fn buffer_results(&mut self, cancel: &CancelFlag) -> Result<()> {
         let Some(open) = &mut self.txn else { return Ok(()) };
         for shared in open.results.0.iter().filter_map(Weak::upgrade) {
             let Some(mut left) = shared.lock().take() else { continue };

@@ -7,15 +7,15 @@ use crdb_kv::{AsOf, Txn};
 use crdb_proto::kv::Isolation;
 use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState, SqlType};
 
-use super::results::Left;
-use super::txn::Step;
-use super::{Answer, CancelFlag, ExecResult, Session, text_of};
+use super::results::OpenResult;
+use super::txn::LogStep;
+use super::{CancelFlag, ExecResult, Execution, Session, text_of};
 use crate::activity::WriteFlag;
 use crate::catalog::Snapshot;
 use crate::context::SessionInfo;
 use crate::exec::{
-    Baggage, Cursor, ExecCtx, StatementTxn, WriteOutcome, commit_alone, run_delete, run_insert,
-    run_update,
+    Cursor, ExecCtx, QueryContext, StatementTxn, WriteOutcome, commit_statement, run_delete,
+    run_insert, run_update,
 };
 use crate::kv::retry_error;
 use crate::memory::{Account, HeldMemory};
@@ -23,7 +23,7 @@ use crate::plan::{CachedPlan, Prepared, QueryPlan, StatementPlan};
 
 /// The automatic retries of one statement or commit: their number and the first cause.
 #[derive(Default)]
-pub(super) struct Tries {
+pub(super) struct RetryState {
     count: u32,
     cause: String,
 }
@@ -35,14 +35,14 @@ pub(super) fn retryable(error: &SqlError) -> bool {
 }
 
 /// The inputs for running one plan.
-struct Run<'a> {
+struct PlanRun<'a> {
     info: &'a SessionInfo,
     write_flag: &'a WriteFlag,
     params: &'a [Datum],
     cancel: &'a CancelFlag,
     lock_timeout: Duration,
     /// Whether this is the only statement of its transaction.
-    alone: bool,
+    autocommit: bool,
     /// See [`StatementTxn::locks_reads`].
     locks_reads: bool,
     /// The bytes of rows that a query may buffer before it returns a partial result.
@@ -50,13 +50,13 @@ struct Run<'a> {
 }
 
 /// The result of running a plan.
-enum Ran {
-    Whole(ExecResult),
+enum PlanResult {
+    Complete(ExecResult),
     /// The first rows of a query, and the unfinished query.
-    Begun(ExecResult, Left),
+    Partial(ExecResult, OpenResult),
 }
 
-impl Tries {
+impl RetryState {
     /// Records a failed attempt. Fails with the error for the client once the retries are
     /// exhausted.
     pub(super) fn failed(&mut self, session: &Session, error: &SqlError) -> Result<()> {
@@ -66,8 +66,8 @@ impl Tries {
             self.cause.clone_from(&error.message);
         }
         session.info.node.count_auto_retry();
-        session.seat.retried(&error.message);
-        if self.count > session.info.node.limits.retries { Err(self.give_up()) } else { Ok(()) }
+        session.registration.retried(&error.message);
+        if self.count > session.info.node.limits.retries { Err(self.error()) } else { Ok(()) }
     }
 
     /// Whether the next attempt of an autocommit statement locks what it reads. This helps only a
@@ -79,7 +79,7 @@ impl Tries {
     }
 
     /// Returns the error for the client when retrying stops.
-    pub(super) fn give_up(&self) -> SqlError {
+    pub(super) fn error(&self) -> SqlError {
         retry_error(&self.cause)
     }
 
@@ -97,15 +97,15 @@ impl Tries {
 impl Session {
     /// Runs a statement in its own transaction and commits it. A query with more than `buffer`
     /// bytes of rows leaves the transaction open instead.
-    pub(super) async fn run_alone(
+    pub(super) async fn run_autocommit(
         &mut self,
         prepared: &Prepared,
         params: &[Datum],
         cancel: &CancelFlag,
         as_of: Option<AsOf>,
         buffer: usize,
-    ) -> Result<Answer> {
-        let mut tries = Tries::default();
+    ) -> Result<Execution> {
+        let mut retries = RetryState::default();
         self.set_transaction_time(None);
         let mut modes = self.allowed(self.defaults);
         modes.as_of = as_of;
@@ -117,44 +117,45 @@ impl Session {
             self.check_read_only(&plan.statement, modes.read_only)?;
             let mut kv = self.info.node.txns.begin(modes.options(true));
             kv.bind_deadline(snapshot.lease());
-            kv.set_lock_timeout(self.write_patience());
-            self.seat.alone(modes.info(Some(&kv), self.info.env.statement_micros));
-            let run = Run {
+            kv.set_lock_timeout(self.write_lock_timeout());
+            self.registration
+                .set_autocommit_txn(modes.info(Some(&kv), self.info.env.statement_micros));
+            let run = PlanRun {
                 info: &self.info,
                 write_flag: &self.write_flag,
                 params,
                 cancel,
                 lock_timeout: self.lock_timeout,
-                alone: true,
-                locks_reads: tries.locks_reads(self, modes.isolation, &plan.statement),
+                autocommit: true,
+                locks_reads: retries.locks_reads(self, modes.isolation, &plan.statement),
                 buffer,
             };
-            let mut home = Some(kv);
-            let error = match run.plan(&plan, &mut home).await {
-                Ok(Ran::Whole(mut result)) => {
+            let mut kv_slot = Some(kv);
+            let error = match run.plan(&plan, &mut kv_slot).await {
+                Ok(PlanResult::Complete(mut result)) => {
                     result.columns.clone_from(&prepared.columns);
-                    return Ok(Answer::Whole(result));
+                    return Ok(Execution::Complete(result));
                 }
-                Ok(Ran::Begun(mut result, left)) => {
+                Ok(PlanResult::Partial(mut result, left)) => {
                     result.columns.clone_from(&prepared.columns);
                     // The client is about to see rows, so no automatic retry is possible from here
                     // on.
                     self.open(modes, false);
-                    self.open_transaction()?.adopt(home, &snapshot);
-                    let rest = self.leave(left, text_of(prepared))?;
-                    return Ok(Answer::Begun(result, rest));
+                    self.open_transaction()?.adopt(kv_slot, &snapshot);
+                    let rest = self.register_result(left, text_of(prepared))?;
+                    return Ok(Execution::Partial(result, rest));
                 }
                 Err(error) => error,
             };
-            if let Some(kv) = &mut home {
+            if let Some(kv) = &mut kv_slot {
                 kv.rollback().await;
             }
             drop(snapshot);
             if !retryable(&error) {
                 return Err(error);
             }
-            tries.failed(self, &error)?;
-            tries.back_off(self).await;
+            retries.failed(self, &error)?;
+            retries.back_off(self).await;
         }
     }
 
@@ -165,41 +166,41 @@ impl Session {
         params: &[Datum],
         cancel: &CancelFlag,
         buffer: usize,
-    ) -> Result<Answer> {
-        let mut tries = Tries::default();
+    ) -> Result<Execution> {
+        let mut retries = RetryState::default();
         let began = self.open_transaction()?.micros;
         loop {
             self.set_transaction_time(Some(began));
             let error = match self.step(prepared, params, cancel, buffer).await {
                 Ok(answer) => {
-                    if let Answer::Whole(result) = &answer {
-                        self.note_statement(prepared, params, result);
+                    if let Execution::Complete(result) = &answer {
+                        self.log_statement(prepared, params, result);
                     }
                     return Ok(answer);
                 }
                 Err(error) if retryable(&error) => error,
                 Err(error) => return Err(error),
             };
-            self.again(&mut tries, &error, false, cancel).await?;
+            self.prepare_retry(&mut retries, &error, false, cancel).await?;
         }
     }
 
     /// Prepares the open transaction for another attempt at the statement or commit that failed.
     /// With `whole`, the transaction is replayed even under READ COMMITTED.
-    pub(super) async fn again(
+    pub(super) async fn prepare_retry(
         &mut self,
-        tries: &mut Tries,
+        retries: &mut RetryState,
         error: &SqlError,
         whole: bool,
         cancel: &CancelFlag,
     ) -> Result<()> {
         let mut error = error.clone();
         loop {
-            if let Err(end) = tries.failed(self, &error) {
-                return Err(self.doom(tries, end));
+            if let Err(end) = retries.failed(self, &error) {
+                return Err(self.doom(retries, end));
             }
             cancel.check()?;
-            tries.back_off(self).await;
+            retries.back_off(self).await;
             // Under READ COMMITTED only the statement is retried, and it is already rolled back.
             let open = self.open_transaction()?;
             if !whole
@@ -208,11 +209,11 @@ impl Session {
             {
                 return Ok(());
             }
-            match self.replay(&tries.cause, cancel).await {
+            match self.replay(&retries.cause, cancel).await {
                 Ok(true) => return Ok(()),
                 Ok(false) => {
-                    let end = tries.give_up();
-                    return Err(self.doom(tries, end));
+                    let end = retries.error();
+                    return Err(self.doom(retries, end));
                 }
                 Err(again) if retryable(&again) => error = again,
                 Err(other) => return Err(other),
@@ -221,9 +222,9 @@ impl Session {
     }
 
     /// Marks the open transaction as beyond recovery by ordinary savepoints.
-    fn doom(&mut self, tries: &Tries, error: SqlError) -> SqlError {
+    fn doom(&mut self, retries: &RetryState, error: SqlError) -> SqlError {
         if let Some(open) = &mut self.txn {
-            open.doomed = Some(tries.cause.clone());
+            open.doomed = Some(retries.cause.clone());
         }
         error
     }
@@ -242,12 +243,12 @@ impl Session {
         let client = self.info.node.txns.clone();
         for step in &log.steps {
             match step {
-                Step::Statement { prepared, params, micros, rows, tag } => {
+                LogStep::Statement { prepared, params, micros, rows, tag } => {
                     self.set_transaction_time(Some(began));
                     self.info.env.statement_micros = *micros;
                     match self.step(prepared, params, cancel, usize::MAX).await {
-                        Ok(Answer::Whole(result)) if result.rows == *rows && result.tag == *tag => {
-                        }
+                        Ok(Execution::Complete(result))
+                            if result.rows == *rows && result.tag == *tag => {}
                         Ok(_) => return Ok(false),
                         Err(error) if retryable(&error) || cancel.check().is_err() => {
                             return Err(error);
@@ -255,12 +256,12 @@ impl Session {
                         Err(_) => return Ok(false),
                     }
                 }
-                Step::Savepoint(name) => {
+                LogStep::Savepoint(name) => {
                     let vars = self.info.env.vars.clone();
                     self.open_transaction()?.savepoint(&client, name, vars);
                 }
-                Step::Release(name) => self.open_transaction()?.release(name)?,
-                Step::RollbackTo(name) => {
+                LogStep::Release(name) => self.open_transaction()?.release(name)?,
+                LogStep::RollbackTo(name) => {
                     self.open_transaction()?.rollback_to(name).await?;
                 }
             }
@@ -277,17 +278,17 @@ impl Session {
         params: &[Datum],
         cancel: &CancelFlag,
         buffer: usize,
-    ) -> Result<Answer> {
+    ) -> Result<Execution> {
         let as_of = self.txn_as_of();
         let (snapshot, plan) = self.plan_of(prepared, cancel, as_of).await?;
         let reads = matches!(plan.statement, StatementPlan::Query(_) | StatementPlan::Explain(_));
         let moves = self.open_transaction()?.modes.isolation == Isolation::ReadCommitted;
         // Results that are still being read must not see the new snapshot or the new writes.
         if moves || !reads {
-            self.hold_results(cancel).await?;
+            self.buffer_results(cancel).await?;
         }
         let client = self.info.node.txns.clone();
-        let patience = self.write_patience();
+        let lock_timeout = self.write_lock_timeout();
         let open = self.txn.as_mut().ok_or_else(no_transaction)?;
         open.used = true;
         open.pin(&snapshot);
@@ -295,17 +296,17 @@ impl Session {
             (open.modes.read_only, open.modes.isolation == Isolation::ReadCommitted);
         let kv = open.txn(&client);
         kv.begin_statement();
-        kv.set_lock_timeout(patience);
+        kv.set_lock_timeout(lock_timeout);
         let mark = committed.then(|| kv.savepoint());
-        self.seat.in_open(open.info());
+        self.registration.count_in_open_txn(open.info());
         self.check_read_only(&plan.statement, read_only)?;
-        let run = Run {
+        let run = PlanRun {
             info: &self.info,
             write_flag: &self.write_flag,
             params,
             cancel,
             lock_timeout: self.lock_timeout,
-            alone: false,
+            autocommit: false,
             locks_reads: false,
             buffer,
         };
@@ -316,13 +317,13 @@ impl Session {
             (Ok(ran), mark) => {
                 mark.into_iter().for_each(|mark| kv.release(mark));
                 let (mut result, left) = match ran {
-                    Ran::Whole(result) => (result, None),
-                    Ran::Begun(result, left) => (result, Some(left)),
+                    PlanResult::Complete(result) => (result, None),
+                    PlanResult::Partial(result, left) => (result, Some(left)),
                 };
                 result.columns.clone_from(&prepared.columns);
-                let Some(left) = left else { return Ok(Answer::Whole(result)) };
-                let rest = self.leave(left, text_of(prepared))?;
-                Ok(Answer::Begun(result, rest))
+                let Some(left) = left else { return Ok(Execution::Complete(result)) };
+                let rest = self.register_result(left, text_of(prepared))?;
+                Ok(Execution::Partial(result, rest))
             }
             (Err(error), Some(mark)) if error.retry == Some(Retry::Conflict) => {
                 kv.rollback_to(mark).await.map_err(crate::kv::txn_error)?;
@@ -333,20 +334,20 @@ impl Session {
         }
     }
 
-    fn note_statement(&mut self, prepared: &Arc<Prepared>, params: &[Datum], result: &ExecResult) {
+    fn log_statement(&mut self, prepared: &Arc<Prepared>, params: &[Datum], result: &ExecResult) {
         let micros = self.info.env.statement_micros;
         let Some(open) = &mut self.txn else { return };
         if !open.has_room(prepared, params, &result.rows) {
             return;
         }
-        let step = Step::Statement {
+        let step = LogStep::Statement {
             prepared: Arc::clone(prepared),
             params: params.into(),
             micros,
             rows: result.rows.clone(),
             tag: result.tag.clone(),
         };
-        open.note(step);
+        open.log_step(step);
     }
 
     /// Pins the current or historical catalog, and plans the statement again if its plan is for
@@ -415,18 +416,18 @@ pub(super) fn no_transaction() -> SqlError {
     SqlError::internal("no transaction is open")
 }
 
-impl Run<'_> {
+impl PlanRun<'_> {
     /// Runs a plan. An autocommit statement also commits, unless it returns a partial result.
-    async fn plan(&self, plan: &Arc<CachedPlan>, home: &mut Option<Txn>) -> Result<Ran> {
+    async fn plan(&self, plan: &Arc<CachedPlan>, kv_slot: &mut Option<Txn>) -> Result<PlanResult> {
         if let StatementPlan::Query(query) = &plan.statement {
-            return self.query(plan, query, home).await;
+            return self.query(plan, query, kv_slot).await;
         }
-        let mut ctx = self.ctx(home)?;
+        let mut ctx = self.ctx(kv_slot)?;
         let (tag, table, outcome) = match &plan.statement {
             StatementPlan::Explain(lines) => {
                 let rows = lines.iter().map(|l| vec![Datum::text(l.as_str())]).collect();
                 let tag = "EXPLAIN".to_owned();
-                return Ok(Ran::Whole(ExecResult { rows, tag, ..ExecResult::default() }));
+                return Ok(PlanResult::Complete(ExecResult { rows, tag, ..ExecResult::default() }));
             }
             StatementPlan::Insert(insert) => {
                 ("INSERT 0", &insert.table, run_insert(&mut ctx, insert).await?)
@@ -441,19 +442,25 @@ impl Run<'_> {
                 return Err(SqlError::internal("a statement without a plan of its own"));
             }
         };
-        let WriteOutcome { count, rows, unproven } = outcome;
-        if self.alone {
-            commit_alone(&mut ctx, Some(table), &unproven).await?;
+        let WriteOutcome { count, rows, unchecked } = outcome;
+        if self.autocommit {
+            commit_statement(&mut ctx, Some(table), &unchecked).await?;
         }
         let memory = if rows.is_empty() { HeldMemory::default() } else { ctx.into_memory() };
         let tag = format!("{tag} {count}");
-        let committed = self.alone;
-        Ok(Ran::Whole(ExecResult { rows, tag, committed, memory, ..ExecResult::default() }))
+        let committed = self.autocommit;
+        Ok(PlanResult::Complete(ExecResult {
+            rows,
+            tag,
+            committed,
+            memory,
+            ..ExecResult::default()
+        }))
     }
 
-    fn ctx<'a>(&'a self, home: &'a mut Option<Txn>) -> Result<ExecCtx<'a>> {
-        let kv = home.as_mut().ok_or_else(no_transaction)?;
-        let mut txn = StatementTxn::new(kv, self.alone, self.lock_timeout);
+    fn ctx<'a>(&'a self, kv_slot: &'a mut Option<Txn>) -> Result<ExecCtx<'a>> {
+        let kv = kv_slot.as_mut().ok_or_else(no_transaction)?;
+        let mut txn = StatementTxn::new(kv, self.autocommit, self.lock_timeout);
         txn.locks_reads = self.locks_reads;
         Ok(ExecCtx::new(self.info, self.params, self.cancel, self.write_flag, txn))
     }
@@ -463,42 +470,42 @@ impl Run<'_> {
         &self,
         plan: &Arc<CachedPlan>,
         query: &QueryPlan,
-        home: &mut Option<Txn>,
-    ) -> Result<Ran> {
+        kv_slot: &mut Option<Txn>,
+    ) -> Result<PlanResult> {
         let selected = |rows: Vec<Row>, memory| {
             let tag = format!("SELECT {}", rows.len());
             ExecResult { rows, tag, memory, ..ExecResult::default() }
         };
-        let mut ctx = self.ctx(home)?;
-        if let Some(rows) = ctx.run_small(query).await? {
+        let mut ctx = self.ctx(kv_slot)?;
+        if let Some(rows) = ctx.run_fast_path(query).await? {
             self.end_locks(&mut ctx, query).await?;
-            return Ok(Ran::Whole(selected(rows, ctx.into_memory())));
+            return Ok(PlanResult::Complete(selected(rows, ctx.into_memory())));
         }
         drop(ctx);
         let account = || Account::new(&self.info.memory, &self.info.node.limits);
         let (mut rows, mut bytes, mut memory) = (Vec::new(), 0, account());
-        let mut cursor = Cursor::new(self.baggage(plan));
-        while let Some(mut batch) = cursor.next(home).await? {
+        let mut cursor = Cursor::new(self.query_context(plan));
+        while let Some(mut batch) = cursor.next(kv_slot).await? {
             bytes += batch.bytes;
             memory.cover(bytes)?;
             rows.append(&mut batch.rows);
             if bytes > self.buffer {
                 let first = selected(rows, HeldMemory::of(memory));
-                return Ok(Ran::Begun(first, Left::new(cursor, account())));
+                return Ok(PlanResult::Partial(first, OpenResult::new(cursor, account())));
             }
         }
-        self.end_locks(&mut self.ctx(home)?, query).await?;
-        Ok(Ran::Whole(selected(rows, HeldMemory::of(memory))))
+        self.end_locks(&mut self.ctx(kv_slot)?, query).await?;
+        Ok(PlanResult::Complete(selected(rows, HeldMemory::of(memory))))
     }
 
     /// Releases the locks of an autocommit query.
     async fn end_locks(&self, ctx: &mut ExecCtx<'_>, query: &QueryPlan) -> Result<()> {
-        if self.alone && query.locks { commit_alone(ctx, None, &[]).await } else { Ok(()) }
+        if self.autocommit && query.locks { commit_statement(ctx, None, &[]).await } else { Ok(()) }
     }
 
     /// Copies the state that a cursor needs to outlive this call.
-    fn baggage(&self, plan: &Arc<CachedPlan>) -> Baggage {
-        Baggage {
+    fn query_context(&self, plan: &Arc<CachedPlan>) -> QueryContext {
+        QueryContext {
             info: self.info.clone(),
             plan: Arc::clone(plan),
             params: self.params.into(),

@@ -31,7 +31,7 @@ use crdb_kv::{AsOf, SavepointId, TxnClient, TxnOptions};
 use crdb_proto::kv::{Isolation, TxnPriority};
 use crdb_value::{Datum, Row, SqlError, SqlState};
 
-use super::results::Results;
+use super::results::OpenResults;
 use super::run::no_transaction;
 use crate::activity::TxnInfo;
 use crate::catalog::{DescState, Snapshot};
@@ -114,7 +114,7 @@ pub(super) struct Savepoint {
 
 /// An entry of the replay log.
 #[derive(Clone)]
-pub(super) enum Step {
+pub(super) enum LogStep {
     Statement {
         prepared: Arc<Prepared>,
         params: Box<[Datum]>,
@@ -131,12 +131,12 @@ pub(super) enum Step {
 
 /// The steps of a transaction so far, for replaying it after a conflict.
 #[derive(Clone, Default)]
-pub(super) struct Log {
-    pub(super) steps: Vec<Step>,
+pub(super) struct ReplayLog {
+    pub(super) steps: Vec<LogStep>,
     /// The size of the logged results in bytes.
     bytes: usize,
     /// The size of the logged statements and parameters in bytes.
-    asked: usize,
+    statement_bytes: usize,
 }
 
 /// The size limits of a replay log.
@@ -144,13 +144,13 @@ pub(super) struct Log {
 pub(super) struct LogLimits {
     pub(super) steps: usize,
     /// The maximum bytes of statements and their parameters.
-    pub(super) asked: usize,
+    pub(super) statement_bytes: usize,
     /// The maximum bytes of results.
-    pub(super) answers: usize,
+    pub(super) result_bytes: usize,
 }
 
 /// An open multi-statement transaction.
-pub(super) struct Open {
+pub(super) struct OpenTxn {
     /// The KV transaction, begun when a statement first needs it.
     pub(super) kv: Option<crdb_kv::Txn>,
     pub(super) modes: Modes,
@@ -172,16 +172,16 @@ pub(super) struct Open {
     pins: Vec<Arc<Snapshot>>,
     pub(super) savepoints: Vec<Savepoint>,
     /// The replay log, or `None` once the transaction cannot be retried automatically.
-    pub(super) log: Option<Log>,
+    pub(super) log: Option<ReplayLog>,
     log_limits: LogLimits,
     /// The session variables at its start, which ROLLBACK restores.
     pub(super) vars: Vars,
     /// The variables changed by SET LOCAL, with their previous values.
     pub(super) locals: Vec<(String, String)>,
-    pub(super) results: Results,
+    pub(super) results: OpenResults,
 }
 
-impl Open {
+impl OpenTxn {
     pub(super) fn new(
         modes: Modes,
         explicit: bool,
@@ -201,11 +201,11 @@ impl Open {
             micros,
             pins: Vec::new(),
             savepoints: Vec::new(),
-            log: Some(Log::default()),
+            log: Some(ReplayLog::default()),
             log_limits,
             vars,
             locals: Vec::new(),
-            results: Results::default(),
+            results: OpenResults::default(),
         }
     }
 
@@ -232,7 +232,7 @@ impl Open {
     /// Returns the transaction's last catalog version if a table has gone offline since. The schema
     /// change waits for this transaction, so waiting for the table would deadlock. The old version
     /// stays valid until the transaction ends.
-    pub(super) fn awaited_pin(&self, newest: &Snapshot) -> Option<Arc<Snapshot>> {
+    pub(super) fn blocking_snapshot(&self, newest: &Snapshot) -> Option<Arc<Snapshot>> {
         let last = self.pins.last().filter(|last| last.version() < newest.version())?;
         let was_public = |id| last.table_by_id(id).is_some_and(|it| it.state == DescState::Public);
         let mut offline = newest.unfinished().filter(|table| table.state == DescState::Offline);
@@ -283,7 +283,7 @@ impl Open {
     /// Resets the transaction to its restart savepoint, and returns the session variables to
     /// restore.
     pub(super) fn start_over(&mut self) -> Vars {
-        self.log = Some(Log::default());
+        self.log = Some(ReplayLog::default());
         self.doomed = None;
         self.used = false;
         self.savepoints.first().map(|s| s.vars.clone()).unwrap_or_default()
@@ -298,10 +298,10 @@ impl Open {
         rows: &[Row],
     ) -> bool {
         let limits = self.log_limits;
-        let bytes_max = limits.answers;
+        let bytes_max = limits.result_bytes;
         let Some(log) = &mut self.log else { return false };
-        log.asked += statement.parsed.text.len() * TREE_FACTOR;
-        log.asked += params.iter().map(Datum::memory).sum::<usize>();
+        log.statement_bytes += statement.parsed.text.len() * TREE_FACTOR;
+        log.statement_bytes += params.iter().map(Datum::memory).sum::<usize>();
         log.bytes += 128;
         for row in rows {
             log.bytes += 24 + row.iter().map(Datum::memory).sum::<usize>();
@@ -309,7 +309,7 @@ impl Open {
                 break;
             }
         }
-        let full = log.bytes > bytes_max || log.asked > limits.asked;
+        let full = log.bytes > bytes_max || log.statement_bytes > limits.statement_bytes;
         if full || log.steps.len() >= limits.steps {
             self.log = None;
         }
@@ -317,14 +317,14 @@ impl Open {
     }
 
     /// Disables automatic retries if any step has been logged.
-    pub(super) fn seal(&mut self) {
+    pub(super) fn disable_replay(&mut self) {
         if self.log.as_ref().is_some_and(|log| !log.steps.is_empty()) {
             self.log = None;
         }
     }
 
     /// Appends a step to the log, or discards the log if it is full.
-    pub(super) fn note(&mut self, step: Step) {
+    pub(super) fn log_step(&mut self, step: LogStep) {
         let most = self.log_limits.steps;
         if let Some(log) = self.log.take().filter(|log| log.steps.len() < most) {
             let log = self.log.insert(log);

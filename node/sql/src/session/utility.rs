@@ -88,9 +88,9 @@ impl Session {
                 self.set(*scope, name, value, params).await.map_err(|e| e.with_position(pos.0))
             }
             Statement::ResetVariable { name, pos } => {
-                let told = self.info.env.vars.reset(name).map_err(|e| e.with_position(pos.0))?;
+                let changed = self.info.env.vars.reset(name).map_err(|e| e.with_position(pos.0))?;
                 self.apply_variables()?;
-                Ok(ExecResult { parameters: told.into_iter().collect(), ..tagged("RESET") })
+                Ok(ExecResult { parameters: changed.into_iter().collect(), ..tagged("RESET") })
             }
             Statement::ResetAll => {
                 let parameters = self.info.env.vars.reset_all();
@@ -286,9 +286,12 @@ impl Session {
         let text = |value: &ast::Expr| literal_text(&self.bind_setting(value, params)?);
         let values = match value {
             SetValue::Default => {
-                let told = self.info.env.vars.reset(name)?;
+                let changed = self.info.env.vars.reset(name)?;
                 self.apply_variables()?;
-                return Ok(ExecResult { parameters: told.into_iter().collect(), ..tagged("SET") });
+                return Ok(ExecResult {
+                    parameters: changed.into_iter().collect(),
+                    ..tagged("SET")
+                });
             }
             SetValue::Values(values)
                 if name == "timezone"
@@ -301,8 +304,8 @@ impl Session {
                 values.iter().map(text).collect::<Result<Vec<_>>>()?.join(", ")
             }
         };
-        let told = self.assign(name, &values).await?;
-        Ok(ExecResult { parameters: told.into_iter().collect(), ..tagged("SET") })
+        let changed = self.assign(name, &values).await?;
+        Ok(ExecResult { parameters: changed.into_iter().collect(), ..tagged("SET") })
     }
 
     /// Replaces a parameter in the value of a SET with its text.
@@ -343,24 +346,24 @@ impl Session {
 
     /// Applies the statement's calls of `set_config`, and returns the changes to report to the
     /// client.
-    pub(super) async fn take_changes(&mut self) -> Result<Vec<(String, String)>> {
+    pub(super) async fn apply_set_config(&mut self) -> Result<Vec<(String, String)>> {
         let changes = std::mem::take(&mut *self.info.env.changes.lock());
-        let mut told = Vec::new();
+        let mut changed = Vec::new();
         for VarChange { name, value, local } in changes {
             if local && !self.remember_local(&name)? {
                 // Outside BEGIN, a local setting lasts only for its statement.
                 continue;
             }
-            told.extend(match value {
+            changed.extend(match value {
                 Some(value) => self.assign(&name, &value).await?,
                 None => {
-                    let told = self.info.env.vars.reset(&name)?;
+                    let changed = self.info.env.vars.reset(&name)?;
                     self.apply_variables()?;
-                    told
+                    changed
                 }
             });
         }
-        Ok(told)
+        Ok(changed)
     }
 
     /// Saves a variable's value before SET LOCAL changes it. Returns false outside BEGIN.
@@ -413,7 +416,7 @@ impl Session {
             ));
         }
         match self.commit(cancel).await {
-            Ok(told) => self.untold.extend(told),
+            Ok(changed) => self.pending_parameters.extend(changed),
             Err(error) => {
                 // The client did not ask for this commit, so its failure aborts the transaction
                 // like any error. Only after a conflict may the client retry from a savepoint.
@@ -423,7 +426,7 @@ impl Session {
                 return Err(error);
             }
         }
-        self.untold_notices.push(Notice::new(format!(
+        self.pending_notices.push(Notice::new(format!(
             "auto-committing transaction before processing {what} due to autocommit_before_ddl \
              setting"
         )));
@@ -455,7 +458,7 @@ impl Session {
             let text = "TRUNCATE".to_owned();
             let parsed = Arc::new(Parsed { statement, text, placeholders: 0 });
             let prepared = Arc::new(self.try_prepare(&parsed, &[]).await?);
-            self.run_in_transaction(&prepared, &[], cancel, usize::MAX).await?.whole()?;
+            self.run_in_transaction(&prepared, &[], cancel, usize::MAX).await?.into_complete()?;
         }
         Ok(tagged("TRUNCATE TABLE"))
     }

@@ -23,7 +23,7 @@ use crate::node::SqlNode;
 
 /// The stored cluster version, and the versions that the nodes support.
 #[derive(Debug)]
-struct Stored {
+struct StoredVersion {
     /// The raw value of the setting, for the conditional put.
     text: Option<Bytes>,
     active: Version,
@@ -31,7 +31,7 @@ struct Stored {
     newest: BTreeMap<NodeId, Version>,
 }
 
-impl Stored {
+impl StoredVersion {
     /// Returns the reason why the version cannot be raised to `wanted`, if there is one.
     fn refuse(&self, wanted: Version) -> Option<String> {
         if wanted < self.active {
@@ -96,7 +96,7 @@ impl SqlNode {
         Ok(Some(next))
     }
 
-    async fn stored_version(&self) -> Result<Stored> {
+    async fn stored_version(&self) -> Result<StoredVersion> {
         let mut batch = Batch::new();
         batch.get(layout::setting_key("version"));
         batch.scan(&layout::node_descriptor_span(), 0, 0, false);
@@ -114,12 +114,12 @@ impl SqlNode {
                 .ok_or_else(|| damaged("the stored version of the cluster cannot be read"))?,
         };
         let mut newest = BTreeMap::new();
-        for row in reply.page(1)?.whole()? {
+        for row in reply.page(1)?.all_rows()? {
             let descriptor = NodeDescriptor::decode(row.value)
                 .map_err(|_| damaged("the stored descriptor of a node cannot be read"))?;
             newest.insert(NodeId(descriptor.node_id), Version::named(descriptor.newest_version));
         }
-        for row in reply.page(2)?.whole()? {
+        for row in reply.page(2)?.all_rows()? {
             let record = LivenessRecord::decode(&row.value)
                 .map_err(|_| damaged("the liveness record of a node cannot be read"))?;
             if record.membership == Membership::Decommissioned {
@@ -129,10 +129,10 @@ impl SqlNode {
                 newest.entry(record.node).or_insert(Version::FIRST);
             }
         }
-        Ok(Stored { text, active, newest })
+        Ok(StoredVersion { text, active, newest })
     }
 
-    async fn store_version(&self, stored: &Stored, next: Version) -> Result<()> {
+    async fn store_version(&self, stored: &StoredVersion, next: Version) -> Result<()> {
         let mut batch = Batch::new();
         let key = layout::setting_key("version");
         batch.conditional_put(key, next.to_string().into(), stored.text.clone());
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn the_version_is_raised_to_what_every_node_can_run() {
         let version = |step| Version::new(0, 1, step);
-        let stored = |active, newest: &[u32]| Stored {
+        let stored = |active, newest: &[u32]| StoredVersion {
             text: None,
             active: version(active),
             newest: (1..).map(NodeId).zip(newest.iter().map(|step| version(*step))).collect(),

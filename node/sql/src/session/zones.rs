@@ -32,10 +32,10 @@ fn change(
         }
         ZoneAction::Set(fields) => {
             let mut set = Vec::with_capacity(fields.len());
-            for asked in fields {
-                let at = |error: ZoneError| zone_error(error).with_position(asked.pos.0);
-                let field = Field::find(&asked.name).map_err(at)?;
-                let value = match &asked.value {
+            for requested in fields {
+                let at = |error: ZoneError| zone_error(error).with_position(requested.pos.0);
+                let field = Field::find(&requested.name).map_err(at)?;
+                let value = match &requested.value {
                     None => None,
                     Some(value) => Some(
                         field_value(info, catalog, field, value, params)?

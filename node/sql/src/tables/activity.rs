@@ -10,7 +10,7 @@ use crdb_value::{Datum, Row, SqlType as S};
 use futures::future::join_all;
 
 use super::text;
-use crate::activity::shown_id;
+use crate::activity::format_id;
 use crate::context::SessionInfo;
 use crate::node::SqlNode;
 use crate::plan::Column;
@@ -149,11 +149,11 @@ pub(crate) async fn table_rows(info: &SessionInfo, what: Activity, local: bool) 
 }
 
 /// A node's sessions, or the error from requesting them.
-type Listed = (NodeId, Result<Vec<SqlSession>, String>);
+type NodeSessions = (NodeId, Result<Vec<SqlSession>, String>);
 
 /// Collects the sessions of this node and, unless `local` is set, of all others, in node order.
-async fn sessions(node: &SqlNode, local: bool) -> Vec<Listed> {
-    let mut listed: Vec<Listed> = Vec::new();
+async fn sessions(node: &SqlNode, local: bool) -> Vec<NodeSessions> {
+    let mut listed: Vec<NodeSessions> = Vec::new();
     if let Some(peers) = node.peers().filter(|_| !local) {
         let asked =
             peers.nodes().into_iter().map(|id| async move { (id, peers.sessions(id).await) });
@@ -164,11 +164,11 @@ async fn sessions(node: &SqlNode, local: bool) -> Vec<Listed> {
     listed
 }
 
-fn make(what: Activity, listed: &[Listed], wanted: impl Fn(&SqlSession) -> bool) -> Vec<Row> {
+fn make(what: Activity, listed: &[NodeSessions], wanted: impl Fn(&SqlSession) -> bool) -> Vec<Row> {
     let mut rows = Vec::new();
-    for (node, said) in listed {
-        match said {
-            Err(reason) => rows.push(silent(what, *node, reason)),
+    for (node, response) in listed {
+        match response {
+            Err(reason) => rows.push(unreachable_row(what, *node, reason)),
             Ok(sessions) => {
                 let wanted = sessions.iter().filter(|session| wanted(session));
                 rows.extend(wanted.filter_map(|session| row(what, *node, session)));
@@ -179,7 +179,7 @@ fn make(what: Activity, listed: &[Listed], wanted: impl Fn(&SqlSession) -> bool)
 }
 
 /// Returns the placeholder row for an unreachable node.
-fn silent(what: Activity, node: NodeId, reason: &str) -> Row {
+fn unreachable_row(what: Activity, node: NodeId, reason: &str) -> Row {
     let cell = |(name, _): &(&str, S)| match *name {
         "node_id" => number(node.get()),
         "active_queries" | "query" | "txn_string" => Datum::text(format!("-- {reason}")),
@@ -267,5 +267,5 @@ fn uuid(bytes: &[u8]) -> Datum {
 
 fn id(bytes: &[u8]) -> Datum {
     let id = <[u8; 16]>::try_from(bytes).map(u128::from_be_bytes);
-    id.map_or(Datum::Null, |id| Datum::text(shown_id(id)))
+    id.map_or(Datum::Null, |id| Datum::text(format_id(id)))
 }

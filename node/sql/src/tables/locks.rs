@@ -8,7 +8,7 @@ use crdb_proto::kv::{Isolation, LockInfo, LockStrength, request, response};
 use crdb_value::system_names::PUBLIC;
 use crdb_value::{Datum, Interval, Result, Row, SqlError, SqlType as S};
 
-use super::range_columns::{Object, micros};
+use super::range_columns::{TableSpans, micros};
 use super::text;
 use crate::catalog::CatalogData;
 use crate::context::SessionInfo;
@@ -55,7 +55,7 @@ pub(crate) async fn rows(info: &SessionInfo) -> Result<Vec<Row>> {
 async fn locks_of(node: &SqlNode, range: &RangeInfo) -> Result<Vec<LockInfo>> {
     let mut out = Vec::new();
     let mut start = range.start().clone();
-    let mut max_locks = node.limits.locks_asked;
+    let mut max_locks = node.limits.locks_per_request;
     let mut before = 0;
     while start < *range.end() {
         let mut batch = Batch::new();
@@ -71,9 +71,9 @@ async fn locks_of(node: &SqlNode, range: &RangeInfo) -> Result<Vec<LockInfo>> {
             return Err(SqlError::internal("a range gave an answer of another kind"));
         };
         match next_page(&mut found.locks, before) {
-            Next::End => return Ok(out),
-            Next::From(next) => start = next,
-            Next::Larger => {
+            NextPage::End => return Ok(out),
+            NextPage::From(next) => start = next,
+            NextPage::Larger => {
                 before = found.locks.len();
                 max_locks = max_locks.saturating_mul(2);
                 continue;
@@ -86,7 +86,7 @@ async fn locks_of(node: &SqlNode, range: &RangeInfo) -> Result<Vec<LockInfo>> {
 }
 
 /// The request that follows a page of locks.
-enum Next {
+enum NextPage {
     /// All locks have been listed.
     End,
     From(Bytes),
@@ -97,13 +97,13 @@ enum Next {
 /// Decides how to continue after a page, which the range may have cut anywhere, even among the
 /// holders of one key. The last key is therefore left to the next page. If it is the only key, it
 /// is requested again with a larger limit, until the page is no longer than `before`.
-fn next_page(locks: &mut Vec<LockInfo>, before: usize) -> Next {
-    let Some(last) = locks.last().map(|lock| lock.key.clone()) else { return Next::End };
+fn next_page(locks: &mut Vec<LockInfo>, before: usize) -> NextPage {
+    let Some(last) = locks.last().map(|lock| lock.key.clone()) else { return NextPage::End };
     if locks.first().is_some_and(|first| first.key < last) {
         locks.retain(|lock| lock.key != last);
-        return Next::From(last);
+        return NextPage::From(last);
     }
-    if locks.len() > before { Next::Larger } else { Next::From(next_key(&last).into()) }
+    if locks.len() > before { NextPage::Larger } else { NextPage::From(next_key(&last).into()) }
 }
 
 fn duration(nanos: u64) -> Datum {
@@ -120,11 +120,11 @@ fn strength(strength: LockStrength) -> Datum {
 }
 
 /// The table that a key belongs to.
-fn object(catalog: &CatalogData, key: &[u8]) -> Option<Object> {
+fn object(catalog: &CatalogData, key: &[u8]) -> Option<TableSpans> {
     let (table, _, _) = layout::parse_table_key(key)?;
     let table = catalog.table_by_id(table)?;
     let database = catalog.databases().find(|database| database.id == table.database)?;
-    Some(Object::new(&database.name, table))
+    Some(TableSpans::new(&database.name, table))
 }
 
 fn lock_rows(catalog: &CatalogData, lock: &LockInfo, out: &mut Vec<Row>) {

@@ -10,7 +10,7 @@ use crdb_value::{Datum, Decimal, Json, SqlType as S};
 
 use super::text;
 use crate::catalog::TableDesc;
-use crate::ranges::keys::{Bounds, Form};
+use crate::ranges::keys::{Bounds, KeyFormat};
 use crate::ranges::{RangeInfo, keys};
 
 /// A column of SHOW RANGES, SHOW RANGE FOR ROW or `crdb_internal.ranges`.
@@ -92,14 +92,14 @@ impl Col {
 
 /// A table with its database name and key spans.
 #[derive(Clone, Debug)]
-pub(crate) struct Object {
+pub(crate) struct TableSpans {
     pub(crate) database: String,
     pub(crate) table: Arc<TableDesc>,
     pub(crate) table_span: Span,
     pub(crate) index_span: Span,
 }
 
-impl Object {
+impl TableSpans {
     pub(crate) fn new(database: &str, table: &Arc<TableDesc>) -> Self {
         Self {
             database: database.to_owned(),
@@ -112,10 +112,10 @@ impl Object {
 
 /// The inputs for one row of SHOW RANGES.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Line<'a> {
+pub(super) struct RangeRow<'a> {
     pub(super) range: &'a RangeInfo,
-    pub(super) object: Option<&'a Object>,
-    pub(super) form: Form,
+    pub(super) object: Option<&'a TableSpans>,
+    pub(super) form: KeyFormat,
     pub(super) localities: &'a BTreeMap<u32, String>,
 }
 
@@ -131,7 +131,7 @@ fn ints(values: impl IntoIterator<Item = u32>) -> Datum {
     Datum::array(S::Int8, values.into_iter().map(|value| Datum::Int(value.into())).collect())
 }
 
-impl Line<'_> {
+impl RangeRow<'_> {
     /// The value of a column.
     pub(super) fn cell(&self, column: Col) -> Datum {
         match column {
@@ -165,7 +165,7 @@ impl Line<'_> {
         }
     }
 
-    fn object_cell(&self, object: &Object, column: Col) -> Datum {
+    fn object_cell(&self, object: &TableSpans, column: Col) -> Datum {
         let shown = |key: &[u8]| text(keys::object(self.form, key));
         match column {
             Col::DatabaseName => text(object.database.as_str()),

@@ -6,13 +6,13 @@ use crdb_sqlfront::ast::{RangesTarget, TableOrIndex};
 use crdb_value::{Datum, Json, Result, Row, SqlError, SqlState, SqlType as S, SqlType, TypeSpec};
 use crdb_zoneconfig::{FieldValue, NamedZone, ZonePath};
 
-use super::range_columns::{Col, Line, Object};
+use super::range_columns::{Col, RangeRow, TableSpans};
 use crate::analyze::{constant, user_table};
 use crate::catalog::{CatalogData, TableDesc};
 use crate::context::{Params, SessionInfo};
 use crate::encoding::encode_key_datum;
 use crate::plan::Column;
-use crate::ranges::keys::Form;
+use crate::ranges::keys::KeyFormat;
 use crate::ranges::{RangeInfo, load, localities};
 
 /// The target and options of a SHOW RANGES statement.
@@ -59,12 +59,12 @@ impl<'a> Request<'a> {
         self.tables || self.indexes
     }
 
-    fn form(&self) -> Form {
+    fn form(&self) -> KeyFormat {
         match self.of {
-            RangesTarget::Table(of) if of.index.is_some() => Form::Index,
-            RangesTarget::Table(_) if self.indexes => Form::TableIndexes,
-            RangesTarget::Table(_) => Form::Table,
-            _ => Form::Whole,
+            RangesTarget::Table(of) if of.index.is_some() => KeyFormat::Index,
+            RangesTarget::Table(_) if self.indexes => KeyFormat::TableIndexes,
+            RangesTarget::Table(_) => KeyFormat::Table,
+            _ => KeyFormat::Whole,
         }
     }
 
@@ -138,13 +138,13 @@ pub(crate) fn table_of(
     info: &SessionInfo,
     catalog: &CatalogData,
     of: &TableOrIndex,
-) -> Result<Object> {
+) -> Result<TableSpans> {
     let table = user_table(info, catalog, &of.table)?;
     if let Some(index) = &of.index {
         table.check_index(&index.value).map_err(|error| error.with_position(index.pos.0))?;
     }
     let database = catalog.database_of(&table);
-    Ok(Object::new(database.map_or("", |database| database.name.as_str()), &table))
+    Ok(TableSpans::new(database.map_or("", |database| database.name.as_str()), &table))
 }
 
 /// The tables whose ranges are listed, in the order of their keys.
@@ -152,12 +152,12 @@ pub(crate) fn objects(
     info: &SessionInfo,
     catalog: &CatalogData,
     of: &RangesTarget,
-) -> Result<Vec<Object>> {
-    let mut objects: Vec<Object> = match of {
+) -> Result<Vec<TableSpans>> {
+    let mut objects: Vec<TableSpans> = match of {
         RangesTarget::Table(of) => vec![table_of(info, catalog, of)?],
         RangesTarget::Cluster => catalog
             .databases()
-            .flat_map(|d| catalog.tables(d.id).map(|table| Object::new(&d.name, table)))
+            .flat_map(|d| catalog.tables(d.id).map(|table| TableSpans::new(&d.name, table)))
             .collect(),
         RangesTarget::CurrentCatalog | RangesTarget::Database(_) => {
             let name = match of {
@@ -170,7 +170,7 @@ pub(crate) fn objects(
                     format!("database \"{name}\" does not exist"),
                 )
             })?;
-            catalog.tables(database.id).map(|table| Object::new(name, table)).collect()
+            catalog.tables(database.id).map(|table| TableSpans::new(name, table)).collect()
         }
     };
     objects.sort_by(|a, b| a.table_span.start.cmp(&b.table_span.start));
@@ -190,8 +190,9 @@ pub(crate) async fn ranges_rows(
 ) -> Result<Vec<Row>> {
     let request = Request::new(of, options)?;
     let objects = objects(info, catalog, of)?;
-    let by_index = request.indexes || request.form() == Form::Index;
-    let span_of = |o: &Object| if by_index { o.index_span.clone() } else { o.table_span.clone() };
+    let by_index = request.indexes || request.form() == KeyFormat::Index;
+    let span_of =
+        |o: &TableSpans| if by_index { o.index_span.clone() } else { o.table_span.clone() };
     if request.explain {
         let spans = match of {
             RangesTarget::Cluster => vec![all_keys()],
@@ -209,13 +210,13 @@ pub(crate) async fn ranges_rows(
     let localities = localities(&info.node).await?;
     let columns = request.columns();
     let mut rows = Vec::new();
-    let mut line = |range: &RangeInfo, object: Option<&Object>| {
-        let line = Line { range, object, form: request.form(), localities: &localities };
+    let mut line = |range: &RangeInfo, object: Option<&TableSpans>| {
+        let line = RangeRow { range, object, form: request.form(), localities: &localities };
         let zone = zones.as_ref().map(|zones| zone_config(catalog, zones, range.start()));
         rows.push(columns.iter().map(|column| line.cell(*column)).chain(zone).collect());
     };
     for range in &ranges {
-        let inside: Vec<&Object> =
+        let inside: Vec<&TableSpans> =
             objects.iter().filter(|object| range.overlaps(&span_of(object))).collect();
         match (inside.as_slice(), of) {
             ([], RangesTarget::Cluster) => line(range, None),
@@ -260,12 +261,16 @@ fn zone_config(catalog: &CatalogData, zones: &[(Span, ZonePath)], key: &Key) -> 
 }
 
 /// Returns the row of SHOW RANGE ... FOR ROW for an encoded key.
-pub(crate) async fn row_range(info: &SessionInfo, object: &Object, key: Key) -> Result<Vec<Row>> {
+pub(crate) async fn row_range(
+    info: &SessionInfo,
+    object: &TableSpans,
+    key: Key,
+) -> Result<Vec<Row>> {
     let ranges = load(&info.node, &Span::new(key.clone(), encoding::next_key(&key)), false).await?;
     let localities = localities(&info.node).await?;
     let row = |range: &RangeInfo| {
-        let form = Form::Row;
-        let line = Line { range, object: Some(object), form, localities: &localities };
+        let form = KeyFormat::Row;
+        let line = RangeRow { range, object: Some(object), form, localities: &localities };
         ROW_COLUMNS.iter().map(|column| line.cell(*column)).collect()
     };
     Ok(ranges.iter().map(row).collect())
@@ -294,7 +299,8 @@ pub(crate) async fn internal_rows(info: &SessionInfo, columns: &[Col]) -> Result
     let ranges = load(&info.node, &all_keys(), with_stats).await?;
     let localities = localities(&info.node).await?;
     let row = |range: &RangeInfo| {
-        let line = Line { range, object: None, form: Form::Whole, localities: &localities };
+        let line =
+            RangeRow { range, object: None, form: KeyFormat::Whole, localities: &localities };
         columns.iter().map(|column| line.cell(*column)).collect()
     };
     Ok(ranges.iter().map(row).collect())
@@ -331,7 +337,7 @@ pub(crate) async fn range_of_row(
 pub(crate) fn key_of(
     info: &SessionInfo,
     catalog: &CatalogData,
-    object: &Object,
+    object: &TableSpans,
     values: &[ast::Expr],
     params: Params<'_>,
 ) -> Result<Key> {

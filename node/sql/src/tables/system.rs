@@ -29,7 +29,7 @@ pub(super) const TABLES: &[VirtualTable] = &[VirtualTable {
 async fn events(info: &SessionInfo) -> Result<Vec<Row>> {
     let mut batch = Batch::new();
     batch.scan(&layout::event_span(), 0, 0, false);
-    let found = sql(info.node.kv.send(batch, None, None).await)?.page(0)?.whole()?;
+    let found = sql(info.node.kv.send(batch, None, None).await)?.page(0)?.all_rows()?;
     let row = |row: crdb_proto::kv::KeyValue| {
         let event = Event::decode(row.value).map_err(|error| {
             let message = format!("an event does not decode: {error}");

@@ -143,7 +143,7 @@ fn read_committed_transactions_that_lock_lose_no_money() {
 /// Another client updates a row between any two requests of the statement, so no optimistic attempt
 /// can commit.
 #[test]
-fn a_write_that_reads_hot_rows_comes_to_its_end() {
+fn a_write_that_reads_hot_rows_is_not_starved() {
     let cluster = Cluster::new(2);
     let (mut slow, mut busy) = (cluster.session(0), cluster.session(1));
     for sql in [

@@ -14,10 +14,10 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::harness::{Cluster, block_on, run, turn};
+use crate::harness::{Cluster, block_on, run, yield_now};
 
 /// A sender that logs the batches for user tables.
-struct Watch {
+struct RecordingSender {
     local: Arc<LocalSender>,
     log: Arc<Mutex<Vec<String>>>,
     /// Whether commits are applied but their response is lost.
@@ -41,7 +41,7 @@ fn name(request: &kv::Request) -> Option<(&'static str, &[u8])> {
     })
 }
 
-impl Sender for Watch {
+impl Sender for RecordingSender {
     fn send(&self, batch: kv::BatchRequest) -> BoxFuture<'_, Result<kv::BatchResponse, SendError>> {
         async move {
             let one_phase = batch.header.as_ref().is_some_and(|header| header.one_phase);
@@ -54,7 +54,7 @@ impl Sender for Watch {
             }
             if one_phase && self.delays_commits.load(Ordering::SeqCst) {
                 for _ in 0..20 {
-                    turn().await;
+                    yield_now().await;
                 }
             }
             let answer = self.local.send(batch).await;
@@ -67,7 +67,7 @@ impl Sender for Watch {
     }
 }
 
-struct Watched {
+struct Fixture {
     session: Session,
     other: Session,
     log: Arc<Mutex<Vec<String>>>,
@@ -77,7 +77,7 @@ struct Watched {
     _cluster: Arc<Cluster>,
 }
 
-fn watched() -> Watched {
+fn fixture() -> Fixture {
     let log: Arc<Mutex<Vec<String>>> = Arc::default();
     let loses_commits: Arc<AtomicBool> = Arc::default();
     let delays_commits: Arc<AtomicBool> = Arc::default();
@@ -86,14 +86,14 @@ fn watched() -> Watched {
     let cluster = Cluster::over(1, move |local| {
         let (log, loses_commits) = (Arc::clone(&notes), Arc::clone(&loses));
         let delays_commits = Arc::clone(&delays);
-        Arc::new(Watch { local, log, loses_commits, delays_commits })
+        Arc::new(RecordingSender { local, log, loses_commits, delays_commits })
     });
     let (mut session, other) = (cluster.session(0), cluster.session(0));
     block_on(run(&mut session, "CREATE TABLE t (k INT PRIMARY KEY, v INT)")).unwrap();
     block_on(run(&mut session, "CREATE TABLE r (v INT)")).unwrap();
     block_on(run(&mut session, "INSERT INTO t VALUES (1, 10), (2, 20)")).unwrap();
     log.lock().clear();
-    Watched { session, other, log, loses_commits, delays_commits, _cluster: cluster }
+    Fixture { session, other, log, loses_commits, delays_commits, _cluster: cluster }
 }
 
 const STATEMENTS: &[&str] = &[
@@ -124,7 +124,7 @@ const STATEMENTS: &[&str] = &[
 
 #[test]
 fn a_statement_sends_no_more_than_it_must() {
-    let Watched { mut session, log, .. } = watched();
+    let Fixture { mut session, log, .. } = fixture();
     let mut out = String::new();
     for sql in STATEMENTS {
         block_on(run(&mut session, sql)).unwrap();
@@ -197,7 +197,7 @@ fn a_commit_of_unknown_outcome_is_reported_and_not_sent_again() {
             "RELEASE cockroach_restart",
         ][..],
     ] {
-        let Watched { mut session, log, loses_commits, .. } = watched();
+        let Fixture { mut session, log, loses_commits, .. } = fixture();
         loses_commits.store(true, Ordering::SeqCst);
         let (last, before) = statements.split_last().unwrap();
         for sql in before {
@@ -216,8 +216,8 @@ fn a_commit_of_unknown_outcome_is_reported_and_not_sent_again() {
 }
 
 #[test]
-fn a_statement_whose_time_is_over_as_its_commit_is_refused_waits_no_more() {
-    let Watched { mut session, mut other, log, delays_commits, _cluster, .. } = watched();
+fn a_statement_that_times_out_during_a_blocked_commit_stops_waiting() {
+    let Fixture { mut session, mut other, log, delays_commits, _cluster, .. } = fixture();
     block_on(async {
         run(&mut other, "BEGIN").await.unwrap();
         run(&mut other, "SELECT v FROM t WHERE k = 1 FOR UPDATE").await.unwrap();
@@ -236,8 +236,8 @@ fn a_statement_whose_time_is_over_as_its_commit_is_refused_waits_no_more() {
 }
 
 #[test]
-fn a_commit_at_the_end_of_a_batch_takes_no_longer_than_a_statement() {
-    let Watched { mut session, mut other, _cluster, .. } = watched();
+fn an_implicit_commit_obeys_the_statement_timeout() {
+    let Fixture { mut session, mut other, _cluster, .. } = fixture();
     block_on(async {
         run(&mut other, "BEGIN").await.unwrap();
         run(&mut other, "SELECT v FROM t WHERE k = 1 FOR UPDATE").await.unwrap();

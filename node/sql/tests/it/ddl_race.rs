@@ -11,7 +11,7 @@ use crdb_sql::{Datum, SqlState};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
-use crate::harness::{Cluster, block_on, interleave, run, turn};
+use crate::harness::{Cluster, block_on, interleave, run, yield_now};
 
 const GATEWAYS: usize = 3;
 const SEEDS: u64 = 60;
@@ -56,7 +56,7 @@ async fn writer(cluster: &Cluster, history: &History, gateway: usize, stop: &Ato
             }
             Err(error) => panic!("insert on gateway {gateway}: {error:?}"),
         }
-        turn().await;
+        yield_now().await;
     }
 }
 
@@ -67,7 +67,7 @@ async fn reader(cluster: &Cluster, history: &History, gateway: usize, stop: &Ato
         let result = run(&mut session, "SELECT id FROM t").await.expect("a read");
         let ended = history.now();
         history.reads.lock().unwrap().push((ids(&result.rows), began, ended));
-        turn().await;
+        yield_now().await;
     }
 }
 
@@ -75,7 +75,7 @@ async fn truncater(cluster: &Cluster, history: &History, stop: &AtomicBool) {
     let mut session = cluster.session(0);
     for _ in 0..4 {
         for _ in 0..50 {
-            turn().await;
+            yield_now().await;
         }
         let began = history.now();
         run(&mut session, "TRUNCATE t").await.expect("a truncate");
@@ -83,7 +83,7 @@ async fn truncater(cluster: &Cluster, history: &History, stop: &AtomicBool) {
         history.truncates.lock().unwrap().push((began, ended));
     }
     for _ in 0..50 {
-        turn().await;
+        yield_now().await;
     }
     stop.store(true, Ordering::SeqCst);
 }
@@ -169,7 +169,7 @@ fn drop_and_create_race_inserts_of_every_gateway() {
                                 assert_eq!(error.code, SqlState::UNDEFINED_TABLE, "{error:?}")
                             }
                         }
-                        turn().await;
+                        yield_now().await;
                     }
                 }
                 .boxed(),
@@ -180,7 +180,7 @@ fn drop_and_create_race_inserts_of_every_gateway() {
                 let mut session = cluster_ref.session(0);
                 for _ in 0..3 {
                     for _ in 0..40 {
-                        turn().await;
+                        yield_now().await;
                     }
                     run(&mut session, "DROP TABLE t").await.unwrap();
                     // The table is gone on every gateway at once.
@@ -234,7 +234,7 @@ fn stored_tables(cluster: &Cluster) -> usize {
 }
 
 #[test]
-fn a_gateway_that_died_half_way_is_replaced() {
+fn another_node_finishes_the_truncate_of_a_dead_gateway() {
     let cluster = Cluster::new(2);
     block_on(async {
         let mut session = cluster.session(1);
@@ -296,7 +296,7 @@ fn a_gateway_that_was_cut_off_cannot_use_its_old_catalog() {
 }
 
 #[test]
-fn what_runs_goes_on_after_a_lapse_in_which_nothing_changed() {
+fn a_transaction_survives_liveness_expiry_if_the_catalog_is_unchanged() {
     let cluster = Cluster::new(2);
     let lapse = || cluster.advance(Duration::from_secs(20));
     block_on(async {
@@ -315,7 +315,7 @@ fn what_runs_goes_on_after_a_lapse_in_which_nothing_changed() {
 }
 
 #[test]
-fn what_ran_before_a_lapse_in_which_the_catalog_changed_runs_again() {
+fn a_transaction_is_retried_if_the_catalog_changed_during_liveness_expiry() {
     let cluster = Cluster::new(2);
     block_on(async {
         let mut session = cluster.session(1);
@@ -336,7 +336,7 @@ fn what_ran_before_a_lapse_in_which_the_catalog_changed_runs_again() {
 }
 
 #[test]
-fn a_slow_node_is_named() {
+fn a_schema_change_timeout_names_the_slow_node() {
     let cluster = Cluster::new(2);
     block_on(async {
         let mut session = cluster.session(0);
@@ -406,7 +406,7 @@ fn statements_are_serializable_across_gateways() {
 }
 
 #[test]
-fn a_read_of_the_catalog_that_a_new_liveness_record_overtakes_is_repeated() {
+fn a_catalog_read_is_repeated_if_a_new_lease_begins_meanwhile() {
     let cluster = Cluster::new(2);
     cluster.down[1].store(true, Ordering::Relaxed);
     block_on(async {

@@ -22,8 +22,8 @@ use crdb_proto::kv;
 use crdb_proto::peer::SqlSession;
 use crdb_settings::Version;
 use crdb_sql::{
-    Answer, CancelFlag, Datum, ExecResult, Limits, Session, SessionArgs, Severity, SqlError,
-    SqlNode, SqlNodeConfig, SqlPeers, Target, Timer,
+    CancelFlag, CancelTarget, Datum, ExecResult, Execution, Limits, Session, SessionArgs, Severity,
+    SqlError, SqlNode, SqlNodeConfig, SqlPeers, Timer,
 };
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either, select};
@@ -55,13 +55,13 @@ pub(crate) struct Cluster {
 }
 
 /// A future that yields once, so that other tasks can run.
-pub(crate) struct Turn(bool);
+pub(crate) struct Yield(bool);
 
-pub(crate) fn turn() -> Turn {
-    Turn(false)
+pub(crate) fn yield_now() -> Yield {
+    Yield(false)
 }
 
-impl Future for Turn {
+impl Future for Yield {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -74,14 +74,14 @@ impl Future for Turn {
 }
 
 /// A sender that yields before and after each batch.
-struct TurningSender(Arc<LocalSender>);
+struct YieldingSender(Arc<LocalSender>);
 
-impl Sender for TurningSender {
+impl Sender for YieldingSender {
     fn send(&self, batch: kv::BatchRequest) -> BoxFuture<'_, Result<kv::BatchResponse, SendError>> {
         async move {
-            turn().await;
+            yield_now().await;
             let response = self.0.send(batch).await;
-            turn().await;
+            yield_now().await;
             response
         }
         .boxed()
@@ -95,12 +95,12 @@ impl Timer for TestTimer {
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
         let cluster = self.0.get().and_then(Weak::upgrade);
         async move {
-            turn().await;
+            yield_now().await;
             if let Some(cluster) = cluster {
                 cluster.wall.advance(duration);
                 cluster.heartbeat().await;
             }
-            turn().await;
+            yield_now().await;
         }
         .boxed()
     }
@@ -118,7 +118,7 @@ fn at(node: NodeId) -> usize {
 
 impl Peers {
     async fn ask<T>(&self, node: NodeId, what: impl Fn(&SqlNode) -> T) -> Result<T, String> {
-        turn().await;
+        yield_now().await;
         let cluster = self.cluster.upgrade().ok_or("the test is over")?;
         if cluster.down[at(node)].load(Ordering::Relaxed) {
             return Err(format!("{node} is down"));
@@ -165,7 +165,7 @@ impl SqlPeers for Peers {
         self.ask(node, SqlNode::sessions).boxed()
     }
 
-    fn cancel(&self, node: NodeId, target: Target) -> BoxFuture<'_, Result<bool, String>> {
+    fn cancel(&self, node: NodeId, target: CancelTarget) -> BoxFuture<'_, Result<bool, String>> {
         self.ask(node, move |sql| sql.cancel(target)).boxed()
     }
 
@@ -194,13 +194,13 @@ impl SqlPeers for Peers {
     }
 
     fn adopt_catalog(&self, _version: u64) -> BoxFuture<'_, ()> {
-        turn().boxed()
+        yield_now().boxed()
     }
 }
 
 impl Cluster {
     pub(crate) fn new(gateways: u32) -> Arc<Self> {
-        Self::over(gateways, |local| Arc::new(TurningSender(local)))
+        Self::over(gateways, |local| Arc::new(YieldingSender(local)))
     }
 
     /// Creates gateways with the usual limits, or with random ones for every fourth seed. The
@@ -227,12 +227,12 @@ impl Cluster {
         let limits = Limits { memory_bytes: MEMORY_BYTES, range_max_bytes_min, ..drawn };
         let kv_limits = crdb_kv::Limits::draw(&mut below);
         println!("seed {seed}: sql {}, kv {}", limits.changed(), kv_limits.changed());
-        Self::with(gateways, (limits, kv_limits), |local| Arc::new(TurningSender(local)))
+        Self::with(gateways, (limits, kv_limits), |local| Arc::new(YieldingSender(local)))
     }
 
     /// Wraps the store in a sender that yields around each batch.
-    pub(crate) fn turning(local: Arc<LocalSender>) -> Arc<dyn Sender> {
-        Arc::new(TurningSender(local))
+    pub(crate) fn yielding(local: Arc<LocalSender>) -> Arc<dyn Sender> {
+        Arc::new(YieldingSender(local))
     }
 
     /// Creates gateways that reach the store through a custom sender.
@@ -322,7 +322,7 @@ impl Cluster {
     }
 
     /// Registers one node in each of `regions`, and sets the cluster to the newest version.
-    pub(crate) fn settle(&self, regions: &[&str]) {
+    pub(crate) fn set_regions(&self, regions: &[&str]) {
         for (id, region) in (1..).zip(regions) {
             let tier = kv::Tier { key: "region".to_owned(), value: (*region).to_owned() };
             let node =
@@ -392,7 +392,7 @@ pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, 
     let ended = {
         let statement = async {
             let prepared = session.prepare(&Arc::new(parsed.remove(0)), &[]).await?;
-            let answer = session.answer(&Arc::new(prepared), &[], &flag, true).await?;
+            let answer = session.execute_streaming(&Arc::new(prepared), &[], &flag, true).await?;
             whole(session, answer, &flag).await
         };
         let cancelled = std::pin::pin!(flag.cancelled());
@@ -415,14 +415,14 @@ pub(crate) async fn run(session: &mut Session, sql: &str) -> Result<ExecResult, 
 /// Reads a result to its end, as a client does.
 pub(crate) async fn whole(
     session: &mut Session,
-    answer: Answer,
+    answer: Execution,
     flag: &CancelFlag,
 ) -> Result<ExecResult, SqlError> {
     let (mut result, mut rest) = match answer {
-        Answer::Whole(result) => return Ok(result),
-        Answer::Begun(result, rest) => (result, rest),
+        Execution::Complete(result) => return Ok(result),
+        Execution::Partial(result, rest) => (result, rest),
     };
-    while let Some(rows) = session.more(&mut rest, flag).await? {
+    while let Some(rows) = session.fetch(&mut rest, flag).await? {
         assert!(!rows.is_empty(), "a piece of a result has rows");
         result.rows.extend(rows);
     }

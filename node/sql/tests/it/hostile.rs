@@ -61,7 +61,7 @@ fn many_large_values_are_out_of_memory() {
 }
 
 #[test]
-fn many_large_values_that_nobody_holds_take_no_memory() {
+fn streamed_large_values_do_not_exhaust_memory() {
     for sql in [
         "SELECT count(*) FROM (SELECT repeat('x' || g, 100000) FROM generate_series(1, 1000) AS g) q",
         "SELECT count(s) FROM (SELECT (SELECT repeat('x' || g, 100000)) AS s FROM generate_series(1, 300) AS g) q",

@@ -20,13 +20,13 @@ const BYTES: i64 = 40 + (ROWS - 40) * LARGE;
 const HELD: usize = (1 << 20) + 2 * (5 << 20);
 
 /// A sender that records the size of the largest response.
-struct Scale {
+struct SizeRecorder {
     local: Arc<LocalSender>,
     is_remote: bool,
     largest: Arc<AtomicUsize>,
 }
 
-impl Sender for Scale {
+impl Sender for SizeRecorder {
     fn send(&self, batch: kv::BatchRequest) -> BoxFuture<'_, Result<kv::BatchResponse, SendError>> {
         Box::pin(async move {
             let answer = self.local.send(batch).await?;
@@ -43,11 +43,11 @@ impl Sender for Scale {
 /// Runs a test on the table `t` that `create` defines, and checks that no response was too large.
 fn with_table(is_remote: bool, create: &[&str], test: impl AsyncFnOnce(&mut Session)) {
     let largest = Arc::<AtomicUsize>::default();
-    let limits = Limits { lookup_bytes: 256 << 10, lookup_excess: 4, ..Limits::default() };
+    let limits = Limits { lookup_bytes: 256 << 10, lookup_budget_factor: 4, ..Limits::default() };
     let cluster = Cluster::with(1, (limits, crdb_kv::Limits::default()), |local| {
-        Arc::new(Scale { local, is_remote, largest: Arc::clone(&largest) })
+        Arc::new(SizeRecorder { local, is_remote, largest: Arc::clone(&largest) })
     });
-    cluster.settle(&["us"]);
+    cluster.set_regions(&["us"]);
     let mut session = cluster.session(0);
     let fill = format!(
         "INSERT INTO t SELECT g, g % 2, 0, repeat('x', CASE WHEN g <= 40 THEN 1 ELSE {LARGE} END)

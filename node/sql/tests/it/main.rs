@@ -6,13 +6,12 @@
 
 mod bank;
 mod batches;
-mod bounds;
 mod ddl_race;
 mod harness;
 mod hostile;
+mod limits;
 mod lookups;
 mod order;
-mod pace;
 mod partitions;
 mod prepared;
 mod ranges;
@@ -22,4 +21,5 @@ mod retention;
 mod scripts;
 mod sorting;
 mod transactions;
+mod yielding;
 mod zones;

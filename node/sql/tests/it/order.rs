@@ -158,7 +158,7 @@ fn seeds() -> impl Iterator<Item = u64> {
 }
 
 #[test]
-fn answers_do_not_depend_on_what_is_known_of_the_order() {
+fn results_are_the_same_with_and_without_known_order() {
     for seed in seeds() {
         let cluster = Cluster::drawn(1, seed);
         let mut rng = StdRng::seed_from_u64(seed);
@@ -168,7 +168,7 @@ fn answers_do_not_depend_on_what_is_known_of_the_order() {
 
 /// Checks `min` and `max` of a key column, with its order known and hidden.
 #[test]
-fn the_ends_of_a_key_are_its_least_and_greatest_values() {
+fn min_and_max_of_a_key_match_a_full_scan() {
     for seed in seeds() {
         let cluster = Cluster::drawn(1, seed);
         let (mut session, mut rng) = (cluster.session(0), StdRng::seed_from_u64(seed));
@@ -189,7 +189,7 @@ fn the_ends_of_a_key_are_its_least_and_greatest_values() {
 }
 
 #[test]
-fn keys_are_counted_as_rows_are() {
+fn a_pushed_down_count_matches_a_row_count() {
     for seed in seeds() {
         let cluster = Cluster::drawn(1, seed);
         let (mut session, mut rng) = (cluster.session(0), StdRng::seed_from_u64(seed));

@@ -27,7 +27,7 @@ fn rows(session: &mut Session, sql: &str) -> Vec<Row> {
 }
 
 fn session(cluster: &Cluster, create: &str) -> Session {
-    cluster.settle(&["eu"]);
+    cluster.set_regions(&["eu"]);
     let mut session = cluster.session(0);
     rows(&mut session, create);
     session
@@ -103,9 +103,9 @@ fn copy_refuses_an_id_that_another_partition_has() {
 }
 
 /// A sender that takes no locks for reads, like a leaseholder that crashes and loses them.
-struct Forgetful(Arc<dyn Sender>);
+struct LockLosingSender(Arc<dyn Sender>);
 
-impl Sender for Forgetful {
+impl Sender for LockLosingSender {
     fn send(&self, mut batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>> {
         for request in &mut batch.requests {
             if let Some(request::Kind::Get(get)) = &mut request.kind
@@ -119,8 +119,8 @@ impl Sender for Forgetful {
     }
 }
 
-fn forgetful(local: Arc<LocalSender>) -> Arc<dyn Sender> {
-    Arc::new(Forgetful(Cluster::turning(local)))
+fn lock_losing(local: Arc<LocalSender>) -> Arc<dyn Sender> {
+    Arc::new(LockLosingSender(Cluster::yielding(local)))
 }
 
 /// Runs a script until a statement fails with an `expected` code. Increments `succeeded` if none
@@ -148,7 +148,7 @@ fn client<'c>(
 fn gateways_that_write_one_id_to_different_partitions_leave_one_row() {
     for seed in 0..100 {
         let mut rng = StdRng::seed_from_u64(seed);
-        let cluster = if rng.random() { Cluster::over(3, forgetful) } else { Cluster::new(3) };
+        let cluster = if rng.random() { Cluster::over(3, lock_losing) } else { Cluster::new(3) };
         let mut admin = session(&cluster, &format!("{TABLE} {BY_R}"));
         rows(&mut admin, "INSERT INTO t VALUES (10, 0), (11, 1), (12, 2)");
         if rng.random() {
@@ -175,7 +175,7 @@ fn gateways_that_write_one_id_to_different_partitions_leave_one_row() {
 }
 
 #[test]
-fn repartitioning_beside_writers_neither_hides_nor_duplicates_a_row() {
+fn repartitioning_with_concurrent_writers_neither_hides_nor_duplicates_a_row() {
     for seed in 0..30 {
         let cluster = Cluster::of_seed(2, seed);
         let mut admin = session(&cluster, &format!("{TABLE} {BY_R}"));

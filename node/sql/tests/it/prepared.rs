@@ -113,7 +113,7 @@ fn plans_follow_the_catalog() {
 }
 
 #[test]
-fn texts_are_recalled_while_they_hold() {
+fn cached_plans_are_reused_while_they_are_valid() {
     let cluster = Cluster::new(2);
     block_on(async {
         let (mut a, mut b) = (cluster.session(0), cluster.session(0));
@@ -121,15 +121,15 @@ fn texts_are_recalled_while_they_hold() {
         run(&mut a, "CREATE TABLE t (id INT PRIMARY KEY, s STRING)").await.unwrap();
         run(&mut a, "INSERT INTO t VALUES (1, 'x')").await.unwrap();
         let sql = "SELECT s FROM t WHERE id = 1";
-        assert!(a.recall(sql, &[]).is_none());
+        assert!(a.cached(sql, &[]).is_none());
         let prepared = Arc::new(a.prepare(&parsed(sql), &[]).await.unwrap());
-        a.keep(sql, &[], &prepared);
+        a.cache(sql, &[], &prepared);
         // Any session of the node finds it, but not with other types or settings.
         let cancel = CancelFlag::new();
-        let found = b.recall(sql, &[]).unwrap();
+        let found = b.cached(sql, &[]).unwrap();
         assert_eq!(b.execute(&found, &[], &cancel, true).await.unwrap().rows.len(), 1);
-        assert!(b.recall(sql, &[20]).is_none());
-        assert!(elsewhere.recall(sql, &[]).is_none());
+        assert!(b.cached(sql, &[20]).is_none());
+        assert!(elsewhere.cached(sql, &[]).is_none());
         for (set, reset) in [
             ("SET database = postgres", "SET database = defaultdb"),
             ("SET search_path = nosuch", "RESET search_path"),
@@ -138,26 +138,26 @@ fn texts_are_recalled_while_they_hold() {
             ("SET extra_float_digits = 0", "RESET ALL"),
         ] {
             run(&mut b, set).await.unwrap();
-            assert!(b.recall(sql, &[]).is_none(), "{set}");
+            assert!(b.cached(sql, &[]).is_none(), "{set}");
             run(&mut b, reset).await.unwrap();
-            assert!(b.recall(sql, &[]).is_some(), "{reset}");
+            assert!(b.cached(sql, &[]).is_some(), "{reset}");
         }
         // A schema change invalidates the cached plan, and executing the statement refreshes it.
         run(&mut elsewhere, "CREATE TABLE u (id INT PRIMARY KEY)").await.unwrap();
-        assert!(a.recall(sql, &[]).is_none());
+        assert!(a.cached(sql, &[]).is_none());
         assert_eq!(a.execute(&prepared, &[], &cancel, true).await.unwrap().rows.len(), 1);
-        assert!(a.recall(sql, &[]).is_some());
+        assert!(a.cached(sql, &[]).is_some());
         run(&mut elsewhere, "DROP TABLE t").await.unwrap();
-        assert!(a.recall(sql, &[]).is_none());
+        assert!(a.cached(sql, &[]).is_none());
         // Utility statements are not cached.
         let show = Arc::new(a.prepare(&parsed("SHOW timezone"), &[]).await.unwrap());
-        a.keep("SHOW timezone", &[], &show);
-        assert!(a.recall("SHOW timezone", &[]).is_none());
+        a.cache("SHOW timezone", &[], &show);
+        assert!(a.cached("SHOW timezone", &[]).is_none());
     });
 }
 
 #[test]
-fn constants_that_follow_the_time_are_not_kept() {
+fn time_dependent_constants_are_evaluated_on_each_execution() {
     let cluster = Cluster::new(1);
     block_on(async {
         let mut session = cluster.session(0);
@@ -181,7 +181,7 @@ fn constants_that_follow_the_time_are_not_kept() {
 }
 
 #[test]
-fn statements_stop_when_asked() {
+fn a_raised_cancel_flag_stops_a_statement() {
     let cluster = Cluster::new(1);
     let mut session = cluster.session(0);
     block_on(async {
@@ -199,7 +199,7 @@ fn statements_stop_when_asked() {
 }
 
 #[test]
-fn a_join_yields_its_rows_piece_by_piece() {
+fn a_join_streams_its_output() {
     let cluster = Cluster::new(1);
     let mut session = cluster.session(0);
     block_on(async {
@@ -243,12 +243,12 @@ fn texts_that_differ_in_a_compared_number_share_a_plan_until_the_schema_changes(
     block_on(async {
         run(&mut session, "CREATE TABLE t (k INT PRIMARY KEY, v INT)").await.unwrap();
         let text = |k: u32| format!("SELECT v FROM t WHERE k = {k}");
-        assert!(session.recall_template(&text(1)).is_none());
-        session.keep_template(&text(1)).await;
-        let (_, params) = session.recall_template(&text(22)).unwrap();
+        assert!(session.cached_template(&text(1)).is_none());
+        session.cache_template(&text(1)).await;
+        let (_, params) = session.cached_template(&text(22)).unwrap();
         assert_eq!(params, [Datum::Int(22)]);
-        assert!(session.recall_template("SELECT k FROM t WHERE k = 22").is_none());
+        assert!(session.cached_template("SELECT k FROM t WHERE k = 22").is_none());
         run(&mut session, "DROP TABLE t").await.unwrap();
-        assert!(session.recall_template(&text(22)).is_none());
+        assert!(session.cached_template(&text(22)).is_none());
     });
 }

@@ -17,14 +17,14 @@ use prost::Message as _;
 use crate::harness::{Cluster, block_on, run, run_params, show};
 
 /// Fake ranges by start key, each with its descriptor and leaseholder.
-struct Books {
+struct FakeRanges {
     local: Arc<LocalSender>,
     ranges: Mutex<BTreeMap<Bytes, (RangeDescriptor, u32)>>,
     /// A range that is unavailable, and the number of requests that it received.
     silent: Mutex<Option<(u64, u32)>>,
 }
 
-impl Books {
+impl FakeRanges {
     fn new(local: Arc<LocalSender>) -> Self {
         let replica = |node| ReplicaDescriptor {
             node_id: node,
@@ -129,7 +129,7 @@ impl Books {
     }
 }
 
-impl Sender for Books {
+impl Sender for FakeRanges {
     fn send(&self, batch: kv::BatchRequest) -> BoxFuture<'_, Result<kv::BatchResponse, SendError>> {
         let only = match batch.requests.as_slice() {
             [kv::Request { kind: Some(kind) }] => self.answer(kind),
@@ -171,25 +171,25 @@ fn describe_nodes(local: &LocalSender) {
 fn ranges_are_listed_split_and_moved() {
     let dir = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("testscripts");
     let input = std::fs::read_to_string(dir.join("ranges.sql")).expect("the script");
-    let books: Mutex<Option<Arc<Books>>> = Mutex::new(None);
+    let ranges: Mutex<Option<Arc<FakeRanges>>> = Mutex::new(None);
     let cluster = Cluster::over(1, |local| {
         describe_nodes(&local);
-        let kept = Arc::new(Books::new(local));
-        *books.lock() = Some(Arc::clone(&kept));
+        let kept = Arc::new(FakeRanges::new(local));
+        *ranges.lock() = Some(Arc::clone(&kept));
         kept
     });
-    let books = books.lock().clone().expect("one gateway");
+    let ranges = ranges.lock().clone().expect("one gateway");
     let mut session = cluster.session(0);
     let mut out = String::new();
     for statement in input.split("\n\n").map(str::trim).filter(|s| !s.is_empty()) {
         if let Some(range) = statement.strip_prefix("-- silent ") {
-            *books.silent.lock() = range.parse().ok().map(|range| (range, 0));
+            *ranges.silent.lock() = range.parse().ok().map(|range| (range, 0));
             out.push_str(&format!("{statement}\n\n"));
             continue;
         }
         let result = block_on(run(&mut session, statement));
         out.push_str(&format!("{statement}\n----\n{}", show(&session, &result)));
-        if let Some((silent, asked)) = &mut *books.silent.lock() {
+        if let Some((silent, asked)) = &mut *ranges.silent.lock() {
             out.push_str(&format!("r{silent} was asked {asked} times\n"));
             *asked = 0;
         }
@@ -239,7 +239,7 @@ fn parameters_of_utility_statements_act_as_literals() {
     let clusters = [(); 2].map(|()| {
         Cluster::over(1, |local| {
             describe_nodes(&local);
-            Arc::new(Books::new(local))
+            Arc::new(FakeRanges::new(local))
         })
     });
     let [mut bound, mut literal] = clusters.each_ref().map(|cluster| cluster.session(0));

@@ -9,7 +9,7 @@ use crdb_sql::{Datum, SqlError};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 
-use crate::harness::{Cluster, block_on, interleave, run, turn};
+use crate::harness::{Cluster, block_on, interleave, run, yield_now};
 
 const GATEWAYS: usize = 3;
 const SEEDS: u64 = 40;
@@ -30,18 +30,18 @@ async fn writer(cluster: &Cluster, gateway: usize, kept: &Mutex<Vec<i64>>, stop:
         next += 1;
         run(&mut session, &format!("INSERT INTO t (id) VALUES ({next})")).await.unwrap();
         kept.lock().unwrap().push(next);
-        turn().await;
+        yield_now().await;
     }
 }
 
 async fn alter(cluster: &Cluster, stop: &AtomicBool) {
     let mut session = cluster.session(0);
     for _ in 0..60 {
-        turn().await;
+        yield_now().await;
     }
     run(&mut session, "ALTER TABLE t ADD PRIMARY KEY (id)").await.unwrap();
     for _ in 0..60 {
-        turn().await;
+        yield_now().await;
     }
     stop.store(true, Ordering::SeqCst);
 }

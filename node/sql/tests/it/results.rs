@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use crdb_kv::Sender;
 use crdb_kv::local::LocalSender;
-use crdb_sql::{Answer, CancelFlag, Datum, Limits, Rest, Row, Session, SqlError, SqlState};
+use crdb_sql::{
+    CancelFlag, Datum, Execution, Limits, RemainingRows, Row, Session, SqlError, SqlState,
+};
 
 use crate::harness::{Cluster, block_on, run};
 
@@ -44,21 +46,21 @@ fn pass(cluster: &Cluster, seconds: u64) {
 }
 
 /// Starts a query whose result must be streamed.
-fn begin(session: &mut Session, sql: &str) -> (Vec<Row>, Rest) {
+fn begin(session: &mut Session, sql: &str) -> (Vec<Row>, RemainingRows) {
     let parsed = Arc::new(crdb_sqlfront::parse(sql).unwrap().remove(0));
     let prepared = Arc::new(block_on(session.prepare(&parsed, &[])).unwrap());
-    match block_on(session.answer(&prepared, &[], &CancelFlag::new(), true)).unwrap() {
-        Answer::Begun(result, rest) => (result.rows, rest),
-        Answer::Whole(result) => panic!("{sql}: all {} rows came at once", result.rows.len()),
+    match block_on(session.execute_streaming(&prepared, &[], &CancelFlag::new(), true)).unwrap() {
+        Execution::Partial(result, rest) => (result.rows, rest),
+        Execution::Complete(result) => panic!("{sql}: all {} rows came at once", result.rows.len()),
     }
 }
 
-fn more(session: &mut Session, rest: &mut Rest) -> Result<Option<Vec<Row>>, SqlError> {
-    block_on(session.more(rest, &CancelFlag::new()))
+fn more(session: &mut Session, rest: &mut RemainingRows) -> Result<Option<Vec<Row>>, SqlError> {
+    block_on(session.fetch(rest, &CancelFlag::new()))
 }
 
 /// Reads the remaining rows.
-fn all(session: &mut Session, (mut rows, mut rest): (Vec<Row>, Rest)) -> Vec<Row> {
+fn all(session: &mut Session, (mut rows, mut rest): (Vec<Row>, RemainingRows)) -> Vec<Row> {
     while let Some(next) = more(session, &mut rest).unwrap() {
         rows.extend(next);
     }
@@ -79,7 +81,7 @@ fn untouched() -> Vec<(i64, i64)> {
 }
 
 #[test]
-fn a_result_of_more_than_the_memory_comes_in_pieces() {
+fn a_result_larger_than_memory_is_streamed() {
     let cluster = cluster(Limits { memory_bytes: 1 << 20, ..Limits::default() });
     let node = &cluster.nodes[0];
     let mut session = cluster.session(0);
@@ -134,7 +136,7 @@ fn a_result_does_not_see_what_its_transaction_writes_later() {
 }
 
 #[test]
-fn results_that_do_not_fit_when_they_must_be_held_fail_alone() {
+fn a_result_too_large_to_buffer_fails_only_when_fetched() {
     let cluster = cluster(Limits { memory_bytes: 1 << 20, ..Limits::default() });
     let mut session = cluster.session(0);
     ok(&mut session, "BEGIN");
@@ -173,7 +175,7 @@ fn a_result_is_one_snapshot_whatever_others_write() {
 }
 
 #[test]
-fn a_race_lost_behind_the_first_rows_is_the_clients() {
+fn a_conflict_after_the_first_rows_is_reported_to_the_client() {
     for begin_with in [None, Some("BEGIN")] {
         let cluster = cluster(Limits::default());
         let (mut reader, mut writer) = (cluster.session(0), cluster.session(1));
@@ -206,10 +208,10 @@ async fn sum(session: &mut Session) -> Result<(i64, usize), SqlError> {
 }
 
 #[test]
-fn what_readers_saw_is_what_their_transaction_read() {
+fn streamed_results_are_consistent_under_concurrent_writes() {
     let (mut whole, mut lost) = (0, 0);
     for seed in 0..12 {
-        let cluster = over(Limits { scan_rows: 5, ..Limits::default() }, Cluster::turning);
+        let cluster = over(Limits { scan_rows: 5, ..Limits::default() }, Cluster::yielding);
         let cluster = &cluster;
         let mut tasks: Vec<futures::future::BoxFuture<'_, ()>> = Vec::new();
         for writer in 0..2 {
@@ -254,7 +256,7 @@ fn what_readers_saw_is_what_their_transaction_read() {
 }
 
 #[test]
-fn a_result_ends_when_its_time_is_over_and_when_it_is_cancelled() {
+fn a_streamed_result_obeys_timeout_and_cancellation() {
     let cluster = cluster(Limits::default());
     let mut session = cluster.session(0);
     ok(&mut session, "SET statement_timeout = '10s'");
@@ -277,7 +279,7 @@ fn a_result_ends_when_its_time_is_over_and_when_it_is_cancelled() {
         let (_, mut rest) = begin(&mut session, "SELECT k, v FROM t");
         let flag = session.cancel_flag();
         flag.cancel();
-        let error = block_on(session.more(&mut rest, &flag)).unwrap_err();
+        let error = block_on(session.fetch(&mut rest, &flag)).unwrap_err();
         assert_eq!(error.code, SqlState::QUERY_CANCELED);
         drop(block_on(run(&mut session, "ROLLBACK")));
         assert_eq!(cluster.nodes[0].memory_used(), 0);
@@ -307,7 +309,7 @@ fn locks_of_a_result_last_as_long_as_its_transaction() {
 fn a_transaction_ends_although_a_cancel_drops_its_rollback_halfway() {
     // There is no background task here, so the session waits for its own cleanup, as it does on a
     // node whose cleanup queue is full.
-    let cluster = over(Limits::default(), Cluster::turning);
+    let cluster = over(Limits::default(), Cluster::yielding);
     let (mut session, mut other) = (cluster.session(0), cluster.session(0));
     let flag = CancelFlag::new();
     let prepare = |session: &mut Session, sql: &str| {
@@ -320,11 +322,11 @@ fn a_transaction_ends_although_a_cancel_drops_its_rollback_halfway() {
         block_on(session.execute(&statement, &[], &flag, false)).unwrap();
     }
     let query = prepare(&mut session, "SELECT * FROM t FOR UPDATE");
-    let answer = block_on(session.answer(&query, &[], &flag, true)).unwrap();
-    let Answer::Begun(_, mut rest) = answer else { panic!("all rows came at once") };
+    let answer = block_on(session.execute_streaming(&query, &[], &flag, true)).unwrap();
+    let Execution::Partial(_, mut rest) = answer else { panic!("all rows came at once") };
 
     flag.cancel();
-    assert!(futures::FutureExt::now_or_never(session.more(&mut rest, &flag)).is_none());
+    assert!(futures::FutureExt::now_or_never(session.fetch(&mut rest, &flag)).is_none());
     drop(rest);
     block_on(session.fail());
 

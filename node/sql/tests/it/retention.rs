@@ -33,7 +33,7 @@ fn script(session: &mut Session, script: &str) {
 /// A table `d.t` with rows in the region eu, and [`PIN`] on `target`.
 fn pinned(target: &str) -> (Arc<Cluster>, Session) {
     let cluster = Cluster::new(2);
-    cluster.settle(&["eu", "us"]);
+    cluster.set_regions(&["eu", "us"]);
     let mut session = cluster.session(1);
     let setup = format!(
         "CREATE DATABASE d;\
@@ -75,7 +75,7 @@ fn stored_configs(cluster: &Cluster) -> Vec<String> {
 }
 
 /// Advances the clock beyond every schema change timeout, and runs catalog maintenance.
-fn upkeep(cluster: &Cluster) {
+fn maintain(cluster: &Cluster) {
     cluster.advance(Duration::from_secs(40));
     block_on(cluster.heartbeat());
     block_on(cluster.nodes.last().unwrap().maintain_catalog()).unwrap();
@@ -84,7 +84,7 @@ fn upkeep(cluster: &Cluster) {
 /// Garbage collects all tables, as a store's GC queue would, and runs catalog maintenance.
 fn collect(cluster: &Cluster) {
     let threshold = Some(cluster.local.clock().now().into());
-    upkeep(cluster);
+    maintain(cluster);
     let Span { start, end } = layout::tables_span();
     // The first request may leave tombstones, which are removed only if their keys are listed.
     for bare in [Vec::new(), stored_keys(cluster).into_iter().collect()] {
@@ -93,7 +93,7 @@ fn collect(cluster: &Cluster) {
         let requests = vec![kv::Request { kind: Some(kv::request::Kind::Gc(gc)) }];
         cluster.local.execute(&kv::BatchRequest { header: None, requests }).unwrap();
     }
-    upkeep(cluster);
+    maintain(cluster);
 }
 
 /// The number of stored zone configurations and records of retained keys.
@@ -138,7 +138,7 @@ fn rows_keep_their_configuration_until_they_are_collected() {
             script(&mut session, step);
             assert_eq!(stored_configs(&cluster), [PINNED], "{target}: {statement}: {step}");
             // gc.ttlseconds passes, but nothing is collected.
-            upkeep(&cluster);
+            maintain(&cluster);
             assert_eq!(stored_configs(&cluster), [PINNED], "{target}: {statement}: {step}");
         }
         assert!(!nameless_zones(&cluster).is_empty(), "{target}: {statement}");
@@ -155,7 +155,7 @@ fn rows_keep_their_configuration_until_they_are_collected() {
 }
 
 #[test]
-fn old_rows_do_not_follow_a_partition_that_comes_to_mean_other_rows() {
+fn old_rows_keep_their_configuration_when_a_partition_name_is_reused() {
     let (cluster, mut session) = pinned("PARTITION eu OF TABLE d.t");
     let old = stored_keys(&cluster);
     script(&mut session, REWRITE);
@@ -180,12 +180,12 @@ fn a_value_that_is_listed_again_belongs_to_its_new_partition() {
     );
     script(&mut session, &steps);
     assert_eq!(stored_configs(&cluster), [FREE]);
-    upkeep(&cluster);
+    maintain(&cluster);
     assert_eq!(records(&cluster), 0);
 }
 
 #[test]
-fn a_dropped_table_goes_on_inheriting_from_its_database() {
+fn a_dropped_table_still_inherits_from_its_database() {
     let (cluster, mut session) = pinned("DATABASE d");
     script(&mut session, "DROP TABLE d.t; ALTER DATABASE d CONFIGURE ZONE USING gc.ttlseconds = 1");
     assert_eq!(stored_configs(&cluster), ["[+region=eu] 1"]);
@@ -211,7 +211,7 @@ fn a_rewrite_that_is_abandoned_at_any_step_leaves_no_row_unconfined() {
         with_copied_rows += usize::from(stored_keys(&cluster).len() > 2);
         for _ in 0..3 {
             assert_eq!(stored_configs(&cluster), [PINNED], "after {steps} steps");
-            upkeep(&cluster);
+            maintain(&cluster);
         }
         collect(&cluster);
         assert_eq!((stored_keys(&cluster).len(), records(&cluster)), (2, 1), "after {steps} steps");
@@ -236,6 +236,6 @@ fn no_row_is_copied_to_a_range_outside_of_its_region() {
     assert!(error.message.contains("partition \"eu\" of table \"t\""), "{error:?}");
     assert_eq!(stored_keys(&cluster), before);
     script(&mut session, "INSERT INTO d.t (id, region) VALUES (3, 'eu')");
-    upkeep(&cluster);
+    maintain(&cluster);
     assert_eq!(records(&cluster), 1);
 }

@@ -13,10 +13,10 @@ fn script(name: &str) {
     let drawn = Cluster::drawn(1, crdb_testkit::seed());
     for cluster in [Cluster::new(1), drawn] {
         match name {
-            "zones" | "zone_errors" => cluster.settle(&["eu", "us"]),
-            "multi_region" => cluster.settle(&["a", "b", "c"]),
+            "zones" | "zone_errors" => cluster.set_regions(&["eu", "us"]),
+            "multi_region" => cluster.set_regions(&["a", "b", "c"]),
             _ if name.starts_with("partition") => {
-                cluster.settle(&["us-east-1", "us-west-1", "eu-central-1"])
+                cluster.set_regions(&["us-east-1", "us-west-1", "eu-central-1"])
             }
             _ => {}
         }

@@ -17,7 +17,7 @@ fn pairs(session: &mut Session, sql: &str) -> Vec<(i64, i64)> {
 }
 
 #[test]
-fn equal_rows_stay_in_the_order_they_came() {
+fn the_sort_is_stable() {
     let cluster = Cluster::new(1);
     let mut session = cluster.session(0);
     let mut expected = pairs(&mut session, ROWS);
@@ -28,7 +28,7 @@ fn equal_rows_stay_in_the_order_they_came() {
 }
 
 #[test]
-fn the_first_rows_are_those_of_the_whole_order() {
+fn top_k_matches_the_full_sort() {
     let cluster = Cluster::new(1);
     let mut session = cluster.session(0);
     for order in ["2", "2 DESC", "2, 1 DESC", "1", "1 DESC"] {

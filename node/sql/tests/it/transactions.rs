@@ -32,15 +32,15 @@ use crate::harness::{Cluster, run, show};
 const WATCH: Duration = Duration::from_millis(30);
 
 /// A session that is idle, running a statement, or holding its result.
-enum Seat {
+enum SessionState {
     Free(Box<Session>),
-    Busy(BoxFuture<'static, (Box<Session>, String)>),
+    Running(BoxFuture<'static, (Box<Session>, String)>),
     /// The statement finished while the script waited for another one.
     Done(Box<Session>, String),
 }
 
 struct Sessions {
-    seats: BTreeMap<String, Seat>,
+    states: BTreeMap<String, SessionState>,
 }
 
 async fn answer(mut session: Box<Session>, statement: String) -> (Box<Session>, String) {
@@ -58,24 +58,24 @@ impl Sessions {
     /// Polls every running statement once.
     fn poll(&mut self) {
         let mut cx = Context::from_waker(Waker::noop());
-        for seat in self.seats.values_mut() {
-            if let Seat::Busy(future) = seat
+        for state in self.states.values_mut() {
+            if let SessionState::Running(future) = state
                 && let Poll::Ready((session, text)) = future.as_mut().poll(&mut cx)
             {
-                *seat = Seat::Done(session, text);
+                *state = SessionState::Done(session, text);
             }
         }
         std::thread::yield_now();
     }
 
     fn start(&mut self, cluster: &Cluster, name: &str, statement: &str) {
-        let session = match self.seats.remove(name) {
-            None => Box::new(cluster.session(self.seats.len() % cluster.nodes.len())),
-            Some(Seat::Free(session)) => session,
+        let session = match self.states.remove(name) {
+            None => Box::new(cluster.session(self.states.len() % cluster.nodes.len())),
+            Some(SessionState::Free(session)) => session,
             Some(_) => panic!("{name} still runs a statement when it gets {statement}"),
         };
         let running = answer(session, statement.trim_end_matches(';').to_owned()).boxed();
-        self.seats.insert(name.to_owned(), Seat::Busy(running));
+        self.states.insert(name.to_owned(), SessionState::Running(running));
     }
 
     /// Waits for a session's statement and returns its output, or `None` after `limit`.
@@ -83,9 +83,11 @@ impl Sessions {
         let started = Instant::now();
         loop {
             self.poll();
-            if matches!(self.seats.get(name), Some(Seat::Done(..))) {
-                let Some(Seat::Done(session, text)) = self.seats.remove(name) else { return None };
-                self.seats.insert(name.to_owned(), Seat::Free(session));
+            if matches!(self.states.get(name), Some(SessionState::Done(..))) {
+                let Some(SessionState::Done(session, text)) = self.states.remove(name) else {
+                    return None;
+                };
+                self.states.insert(name.to_owned(), SessionState::Free(session));
                 return Some(text);
             }
             if started.elapsed() > limit {
@@ -99,7 +101,7 @@ fn script(name: &str) {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("testscripts/transactions");
     let input = std::fs::read_to_string(dir.join(format!("{name}.sql"))).expect("the script");
     let cluster = Cluster::new(3);
-    let mut sessions = Sessions { seats: BTreeMap::new() };
+    let mut sessions = Sessions { states: BTreeMap::new() };
     let mut out = String::new();
     for line in input.lines() {
         out.push_str(&format!("{line}\n"));

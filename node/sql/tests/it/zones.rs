@@ -74,10 +74,10 @@ fn the_ttl_setting_of_version_0_1_becomes_that_of_the_default_zone() {
 }
 
 #[test]
-fn a_zone_configuration_goes_with_its_table_and_no_other_change_takes_it() {
+fn a_zone_configuration_is_removed_only_with_its_table() {
     for seed in 0..SEEDS {
         let cluster = Cluster::of_seed(2, seed);
-        cluster.settle(&["eu"]);
+        cluster.set_regions(&["eu"]);
         let mut session = cluster.session(0);
         for table in ["gone", "kept"] {
             block_on(run(&mut session, &format!("CREATE TABLE {table} (id INT PRIMARY KEY)")))

@@ -15,14 +15,14 @@ use crate::plan::{DeletePlan, Plan, QueryPlan, UpdatePlan};
 pub(crate) async fn run_update(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
     // If the key changed, a streaming scan could find the updated row again.
     let keys_stay = !plan.sets.iter().any(|(column, _)| plan.table.is_key_column(*column));
-    if keys_stay && goes_once(ctx, &plan.query)? {
-        return update_pieces(ctx, plan).await;
+    if keys_stay && is_single_pass(ctx, &plan.query)? {
+        return update_streaming(ctx, plan).await;
     }
     update_all(ctx, plan).await
 }
 
 /// Updates rows as the scan finds them, without buffering them all.
-async fn update_pieces(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
+async fn update_streaming(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOutcome> {
     let table = &plan.table;
     let width = table.columns.len();
     ctx.run_slots(&plan.query).await?;
@@ -32,7 +32,7 @@ async fn update_pieces(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<Write
         outcome.count += input.len();
         let mut changed = Vec::with_capacity(input.len());
         for row in input {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             let old = row.get(..width).unwrap_or(&row);
             let mut new = assigned(ctx, table, &plan.sets, old, &row)?;
             let key = encode_row_key(table, old);
@@ -56,7 +56,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
     let mut out = Vec::with_capacity(input.len());
     let mut old_keys: HashSet<Key> = HashSet::new();
     for row in input {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let old = row.get(..width).unwrap_or(&row);
         let old_key = encode_row_key(table, old);
         // A row that a join yields several times is changed once.
@@ -77,7 +77,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
     let count = changed.len();
     let new_keys: HashSet<&Key> = changed.iter().map(|(_, new, _)| new).collect();
     for (old_key, _, _) in &changed {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         if !new_keys.contains(old_key) {
             RowWriter(table).delete(ctx, old_key.clone()).await?;
         }
@@ -86,7 +86,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
     if implicit || new_keys.len() != changed.len() {
         let mut seen: HashSet<Key> = HashSet::new();
         for (_, key, row) in &changed {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             if !seen.insert(identity(table, key, row)) {
                 return Err(duplicate(ctx, table, row));
             }
@@ -94,7 +94,7 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
     }
     let (mut moved_keys, mut moved) = (Vec::new(), Vec::new());
     for (_, new_key, new) in changed {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         if old_keys.contains(&new_key) {
             RowWriter(table).replace(ctx, new_key, &new).await?;
         } else {
@@ -104,13 +104,13 @@ async fn update_all(ctx: &mut ExecCtx<'_>, plan: &UpdatePlan) -> Result<WriteOut
     }
     insert_rows(ctx, table, moved_keys, &moved, implicit).await?;
     let rows = returned(ctx, &out, plan.returning.as_deref()).await?;
-    Ok(WriteOutcome { count, rows, unproven: moved })
+    Ok(WriteOutcome { count, rows, unchecked: moved })
 }
 
 /// Runs a DELETE.
 pub(crate) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
-    if goes_once(ctx, &plan.query)? {
-        return delete_pieces(ctx, plan).await;
+    if is_single_pass(ctx, &plan.query)? {
+        return delete_streaming(ctx, plan).await;
     }
     let table = &plan.table;
     let width = table.columns.len();
@@ -118,7 +118,7 @@ pub(crate) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Resu
     let mut keys: HashSet<Key> = HashSet::new();
     let mut out = Vec::with_capacity(input.len());
     for row in input {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let key = encode_row_key(table, row.get(..width).unwrap_or(&row));
         if keys.insert(key.clone()) {
             RowWriter(table).delete(ctx, key).await?;
@@ -131,7 +131,7 @@ pub(crate) async fn run_delete(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Resu
 }
 
 /// Deletes rows as the scan finds them, without buffering them all.
-async fn delete_pieces(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
+async fn delete_streaming(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<WriteOutcome> {
     let table = &plan.table;
     ctx.run_slots(&plan.query).await?;
     let mut query = Op::new(&plan.query.root);
@@ -139,7 +139,7 @@ async fn delete_pieces(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<Write
     while let Some(input) = query.next(ctx).await? {
         outcome.count += input.len();
         for row in &input {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             let key = encode_row_key(table, row.get(..table.columns.len()).unwrap_or(row));
             RowWriter(table).delete(ctx, key).await?;
         }
@@ -150,7 +150,7 @@ async fn delete_pieces(ctx: &mut ExecCtx<'_>, plan: &DeletePlan) -> Result<Write
 
 /// Whether a query is a single pass over one table, so that it never sees writes to rows that it
 /// has already returned. Its uncorrelated subqueries run before the first write.
-fn goes_once(ctx: &ExecCtx<'_>, query: &QueryPlan) -> Result<bool> {
+fn is_single_pass(ctx: &ExecCtx<'_>, query: &QueryPlan) -> Result<bool> {
     let mut plan = &query.root;
     while let Plan::Filter { input, .. } | Plan::Limit { input, .. } = plan {
         plan = input;

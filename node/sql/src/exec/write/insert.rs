@@ -7,7 +7,8 @@ use crdb_value::{Datum, Result, Row, SqlError, SqlState};
 
 use super::unique::{identity, lock_rows};
 use super::{
-    RowWriter, Seen, WriteOutcome, assigned, check_not_null, duplicate, insert_rows, returned,
+    RowWriter, WriteOutcome, WrittenKeys, assigned, check_not_null, duplicate, insert_rows,
+    returned,
 };
 use crate::catalog::TableDesc;
 use crate::encoding::{RowDecoder, has_exact_keys};
@@ -16,22 +17,22 @@ use crate::plan::{Conflict, InsertPlan, Plan};
 
 /// Runs an INSERT or UPSERT.
 pub(crate) async fn run_insert(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
-    if comes_in_pieces(plan) {
-        return insert_pieces(ctx, plan).await;
+    if can_stream(plan) {
+        return insert_streaming(ctx, plan).await;
     }
     let input = ctx.run_query(&plan.query).await?;
-    let alone = ctx.txn.alone;
-    insert_input(ctx, plan, input, alone, &mut Seen::default()).await
+    let autocommit = ctx.txn.autocommit;
+    insert_input(ctx, plan, input, autocommit, &mut WrittenKeys::default()).await
 }
 
 /// Whether rows can be inserted while the source query runs, which is safe if it does not read the
 /// target table.
-fn comes_in_pieces(plan: &InsertPlan) -> bool {
-    fn apart(plan: &Plan, table: u64) -> bool {
+fn can_stream(plan: &InsertPlan) -> bool {
+    fn avoids_table(plan: &Plan, table: u64) -> bool {
         match plan {
             Plan::Scan(scan) => scan.table.id != table,
             Plan::Values(_) | Plan::Virtual(_) | Plan::WorkTable(_) => true,
-            Plan::Recursive(it) => apart(&it.first, table) && apart(&it.step, table),
+            Plan::Recursive(it) => avoids_table(&it.first, table) && avoids_table(&it.step, table),
             Plan::Filter { input, .. }
             | Plan::Project { input, .. }
             | Plan::ProjectSet { input, .. }
@@ -41,23 +42,29 @@ fn comes_in_pieces(plan: &InsertPlan) -> bool {
             | Plan::Sort { input, .. }
             | Plan::Enclosing { input, .. }
             | Plan::Rank { input, .. }
-            | Plan::Limit { input, .. } => apart(input, table),
+            | Plan::Limit { input, .. } => avoids_table(input, table),
             Plan::Join(join) => {
                 join.subquery_filter.is_none()
-                    && apart(&join.left, table)
-                    && apart(&join.right, table)
+                    && avoids_table(&join.left, table)
+                    && avoids_table(&join.right, table)
             }
-            Plan::LateralJoin(join) => apart(&join.left, table) && apart(&join.right, table),
-            Plan::SetOp { left, right, .. } => apart(left, table) && apart(right, table),
+            Plan::LateralJoin(join) => {
+                avoids_table(&join.left, table) && avoids_table(&join.right, table)
+            }
+            Plan::SetOp { left, right, .. } => {
+                avoids_table(left, table) && avoids_table(right, table)
+            }
             Plan::Apply { input, items } => {
-                apart(input, table)
-                    && items.iter().all(|item| item.plan().is_some_and(|plan| apart(plan, table)))
+                avoids_table(input, table)
+                    && items
+                        .iter()
+                        .all(|item| item.plan().is_some_and(|plan| avoids_table(plan, table)))
             }
-            Plan::Shared { plan, .. } => apart(plan, table),
+            Plan::Shared { plan, .. } => avoids_table(plan, table),
             Plan::Show(_) => false,
         }
     }
-    !matches!(plan.query.root, Plan::Values(_)) && apart(&plan.query.root, plan.table.id)
+    !matches!(plan.query.root, Plan::Values(_)) && avoids_table(&plan.query.root, plan.table.id)
 }
 
 /// Inserts the rows of a query batch by batch, without buffering them all.
@@ -65,30 +72,30 @@ fn comes_in_pieces(plan: &InsertPlan) -> bool {
 /// Their keys are checked for existence unless the commit can do that. It can for an autocommit
 /// statement, if the rows are few enough to keep until then, or if the key alone is enough for the
 /// duplicate key error.
-async fn insert_pieces(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
+async fn insert_streaming(ctx: &mut ExecCtx<'_>, plan: &InsertPlan) -> Result<WriteOutcome> {
     ctx.run_slots(&plan.query).await?;
     let mut query = Op::new(&plan.query.root);
-    let mut seen = Seen::default();
+    let mut seen = WrittenKeys::default();
     let first = query.next(ctx).await?.unwrap_or_default();
-    let mut piece = query.next(ctx).await?;
-    let few = piece.is_none();
-    ctx.unseen = ctx.txn.alone
+    let mut batch = query.next(ctx).await?;
+    let few = batch.is_none();
+    ctx.inserts_unchecked = ctx.txn.autocommit
         && !few
         && !plan.table.is_implicitly_partitioned()
         && matches!(plan.conflict, Conflict::Fail)
-        && !drawn_key(plan)
+        && !has_generated_key(plan)
         && has_exact_keys(&plan.table);
-    let alone = ctx.txn.alone && few || ctx.unseen;
-    let mut outcome = insert_input(ctx, plan, first, alone, &mut seen).await?;
-    while let Some(input) = piece {
+    let autocommit = ctx.txn.autocommit && few || ctx.inserts_unchecked;
+    let mut outcome = insert_input(ctx, plan, first, autocommit, &mut seen).await?;
+    while let Some(input) = batch {
         let WriteOutcome { count, rows, .. } =
-            insert_input(ctx, plan, input, alone, &mut seen).await?;
+            insert_input(ctx, plan, input, autocommit, &mut seen).await?;
         outcome.count += count;
         outcome.rows.extend(rows);
         // The commit cannot report a checked or generated key as a duplicate, and any other key can
         // be decoded for the error.
-        outcome.unproven.clear();
-        piece = query.next(ctx).await?;
+        outcome.unchecked.clear();
+        batch = query.next(ctx).await?;
     }
     Ok(outcome)
 }
@@ -103,7 +110,7 @@ async fn new_rows(
     let mut rows = Vec::with_capacity(input.len());
     let in_place = plan.sources.iter().enumerate().all(|(at, from)| *from == Some(at));
     for mut source in input {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let row = if in_place {
             source
         } else {
@@ -130,61 +137,63 @@ async fn insert_input(
     ctx: &mut ExecCtx<'_>,
     plan: &InsertPlan,
     input: Vec<Row>,
-    alone: bool,
-    seen: &mut Seen,
+    autocommit: bool,
+    seen: &mut WrittenKeys,
 ) -> Result<WriteOutcome> {
     let table = &plan.table;
     let rows = new_rows(ctx, plan, input).await?;
-    let drawn = drawn_key(plan);
+    let generated = has_generated_key(plan);
     // The commit checks only the keys that are written, not those in other partitions.
-    let alone = alone && !table.is_implicitly_partitioned();
-    let look = !alone && !drawn;
+    let autocommit = autocommit && !table.is_implicitly_partitioned();
+    let check_absent = !autocommit && !generated;
     // The rows for which only the commit can detect a duplicate key.
-    let mut unproven = Vec::new();
+    let mut unchecked = Vec::new();
     let mut proven = Vec::new();
     match &plan.conflict {
-        Conflict::Fail => unproven = insert_new(ctx, table, rows, look).await?,
+        Conflict::Fail => unchecked = insert_new(ctx, table, rows, check_absent).await?,
         // If a generated key ever collides, the existing row must not be overwritten.
-        Conflict::Upsert { .. } if drawn => unproven = insert_new(ctx, table, rows, look).await?,
+        Conflict::Upsert { .. } if generated => {
+            unchecked = insert_new(ctx, table, rows, check_absent).await?
+        }
         Conflict::Upsert { .. } => proven = upsert(ctx, plan, rows, seen).await?,
         Conflict::DoNothing | Conflict::DoUpdate { .. } => {
-            let resolved = insert_or_update(ctx, plan, rows, alone, seen).await?;
-            (proven, unproven) = (resolved.rows, resolved.moved);
+            let resolved = insert_or_update(ctx, plan, rows, autocommit, seen).await?;
+            (proven, unchecked) = (resolved.rows, resolved.moved);
         }
     }
-    let written = if proven.is_empty() { &unproven } else { &proven };
+    let written = if proven.is_empty() { &unchecked } else { &proven };
     let count = written.len();
     let rows = returned(ctx, written, plan.returning.as_deref()).await?;
-    Ok(WriteOutcome { count, rows, unproven })
+    Ok(WriteOutcome { count, rows, unchecked })
 }
 
 /// Whether a key column gets a freshly generated unique value, so that the key cannot exist yet.
-fn drawn_key(plan: &InsertPlan) -> bool {
-    let drawn = |column: usize| {
+fn has_generated_key(plan: &InsertPlan) -> bool {
+    let generated = |column: usize| {
         let default = plan.table.columns.get(column).and_then(|c| c.default.as_deref());
         matches!(default, Some("unique_rowid()" | "gen_random_uuid()"))
             && plan.sources.get(column).is_none_or(Option::is_none)
     };
-    plan.table.declared_key().iter().any(|k| drawn(k.column))
+    plan.table.declared_key().iter().any(|k| generated(k.column))
 }
 
 async fn insert_new(
     ctx: &mut ExecCtx<'_>,
     table: &TableDesc,
     rows: Vec<(Key, Row)>,
-    look: bool,
+    check_absent: bool,
 ) -> Result<Vec<Row>> {
     if rows.len() > 1 {
         let mut seen: HashSet<Key> = HashSet::with_capacity(rows.len());
         for (key, row) in &rows {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             if !seen.insert(identity(table, key, row)) {
                 return Err(duplicate(ctx, table, row));
             }
         }
     }
     let (keys, rows): (Vec<Key>, Vec<Row>) = rows.into_iter().unzip();
-    insert_rows(ctx, table, keys, &rows, look).await?;
+    insert_rows(ctx, table, keys, &rows, check_absent).await?;
     Ok(rows)
 }
 
@@ -210,7 +219,7 @@ async fn existing(
     }
 }
 
-fn twice(command: &str) -> SqlError {
+fn affected_twice(command: &str) -> SqlError {
     SqlError::new(
         SqlState::CARDINALITY,
         format!("{command} command cannot affect row a second time"),
@@ -222,13 +231,13 @@ async fn upsert(
     ctx: &mut ExecCtx<'_>,
     plan: &InsertPlan,
     rows: Vec<(Key, Row)>,
-    seen: &mut Seen,
+    seen: &mut WrittenKeys,
 ) -> Result<Vec<Row>> {
     let table = &plan.table;
     for (key, row) in &rows {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         if !seen.first_time(ctx, &identity(table, key, row))? {
-            return Err(twice("UPSERT"));
+            return Err(affected_twice("UPSERT"));
         }
     }
     // Columns that are not named keep the value of the row that exists.
@@ -245,7 +254,7 @@ async fn upsert(
             false => existing(ctx, table, rows.as_slice()).await?,
         };
         for (mut key, mut row) in rows.by_ref().take(count) {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             if let Some((old_key, old)) = found.remove(&identity(table, &key, &row)) {
                 for ((slot, old), source) in row.iter_mut().zip(old).zip(&plan.sources) {
                     if source.is_none() && !whole {
@@ -277,8 +286,8 @@ async fn insert_or_update(
     ctx: &mut ExecCtx<'_>,
     plan: &InsertPlan,
     rows: Vec<(Key, Row)>,
-    alone: bool,
-    seen: &mut Seen,
+    autocommit: bool,
+    seen: &mut WrittenKeys,
 ) -> Result<Resolved> {
     let table = &plan.table;
     let mut out = Resolved::default();
@@ -286,12 +295,12 @@ async fn insert_or_update(
     while rows.len() > 0 {
         let (count, mut found) = existing(ctx, table, rows.as_slice()).await?;
         for (key, row) in rows.by_ref().take(count) {
-            ctx.pace.row().await?;
+            ctx.yield_budget.spend().await?;
             let identity = identity(table, &key, &row);
             let again = !seen.first_time(ctx, &identity)?;
             match (&plan.conflict, found.remove(&identity)) {
                 (Conflict::DoUpdate { .. }, _) if again => {
-                    return Err(twice("ON CONFLICT DO UPDATE"));
+                    return Err(affected_twice("ON CONFLICT DO UPDATE"));
                 }
                 (_, _) if again => {}
                 (_, None) => {
@@ -307,7 +316,7 @@ async fn insert_or_update(
                         continue;
                     }
                     let new = assigned(ctx, table, sets, &old, &pair)?;
-                    change(ctx, table, key, new, alone, seen, &mut out).await?;
+                    change(ctx, table, key, new, autocommit, seen, &mut out).await?;
                 }
                 _ => {}
             }
@@ -322,8 +331,8 @@ async fn change(
     table: &TableDesc,
     key: Key,
     new: Row,
-    alone: bool,
-    seen: &mut Seen,
+    autocommit: bool,
+    seen: &mut WrittenKeys,
     out: &mut Resolved,
 ) -> Result<()> {
     let new_key = ctx.row_key(table, &new)?;
@@ -332,7 +341,7 @@ async fn change(
     } else {
         RowWriter(table).delete(ctx, key).await?;
         seen.first_time(ctx, &identity(table, &new_key, &new))?;
-        insert_rows(ctx, table, vec![new_key], std::slice::from_ref(&new), !alone).await?;
+        insert_rows(ctx, table, vec![new_key], std::slice::from_ref(&new), !autocommit).await?;
         out.moved.push(new.clone());
     }
     out.rows.push(new);

@@ -28,8 +28,8 @@ use crdb_value::{Datum, Result, Retry, Row, SqlError, SqlState};
 pub(crate) use insert::run_insert;
 
 use self::writer::RowWriter;
-use super::txn::{Looked, NewKeys};
-use super::{ExecCtx, Lookups};
+use super::txn::{LookupResult, NewKeys};
+use super::{ExecCtx, LookupSizer};
 use crate::catalog::TableDesc;
 use crate::encoding::{
     checked_row_key, decode_row_key, encode_row_key, shown_implicit_key, shown_key,
@@ -46,18 +46,18 @@ pub(crate) struct WriteOutcome {
     /// Rows of RETURNING.
     pub(crate) rows: Vec<Row>,
     /// Inserted rows whose keys were not checked, kept for the duplicate key error.
-    pub(crate) unproven: Vec<Row>,
+    pub(crate) unchecked: Vec<Row>,
 }
 
 /// Commits the transaction of an autocommit statement. `unchecked` are the rows of `table` for
 /// which the commit may report a duplicate key.
-pub(crate) async fn commit_alone(
+pub(crate) async fn commit_statement(
     ctx: &mut ExecCtx<'_>,
     table: Option<&TableDesc>,
-    unproven: &[Row],
+    unchecked: &[Row],
 ) -> Result<()> {
     match (ctx.txn.commit(ctx.write_flag, ctx.cancel).await?, table) {
-        (NewKeys::Exists(key), Some(table)) => Err(exists(ctx, table, unproven, &key)),
+        (NewKeys::Exists(key), Some(table)) => Err(exists(ctx, table, unchecked, &key)),
         _ => Ok(()),
     }
 }
@@ -68,7 +68,7 @@ fn exists(ctx: &ExecCtx<'_>, table: &TableDesc, rows: &[Row], key: &Key) -> SqlE
         return duplicate(ctx, table, row);
     }
     match decode_row_key(table, key) {
-        Ok(row) if ctx.unseen => duplicate(ctx, table, &row),
+        Ok(row) if ctx.inserts_unchecked => duplicate(ctx, table, &row),
         // The key was absent when it was locked, so this is a conflict with another transaction.
         _ => SqlError::retry(Retry::Conflict, crdb_kv::RetryCause::Serializable.to_string()),
     }
@@ -80,19 +80,19 @@ async fn insert_rows(
     table: &TableDesc,
     keys: Vec<Key>,
     rows: &[Row],
-    look: bool,
+    check_absent: bool,
 ) -> Result<()> {
     // A large transaction flushes instead of reading, because its commit would have to revalidate
     // the reads among its own intents.
-    let sends = look
-        && rows.len() >= ctx.limits.sent_unread_rows
+    let sends = check_absent
+        && rows.len() >= ctx.limits.unchecked_insert_rows
         && !table.is_implicitly_partitioned()
         && ctx.txn.has_intents()?;
-    if look && !sends {
+    if check_absent && !sends {
         unique::check_absent(ctx, table, &keys, rows).await?;
     }
     for (row, key) in rows.iter().zip(keys) {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         if let NewKeys::Exists(key) = RowWriter(table).insert(ctx, key, row).await? {
             return Err(exists(ctx, table, rows, &key));
         }
@@ -115,10 +115,10 @@ async fn lock_keys(
     for key in keys {
         batch.get_locked(key.clone(), LockStrength::LockExclusive, true);
     }
-    let budget = Lookups::budget(&ctx.limits);
+    let budget = LookupSizer::budget(&ctx.limits);
     let mut reply = match ctx.txn.look_up(batch, Some(RowLock::WRITE), table, budget).await? {
-        Looked::Found(reply) => reply,
-        Looked::OverBudget(largest) => {
+        LookupResult::Found(reply) => reply,
+        LookupResult::OverBudget(largest) => {
             ctx.lookups.found(largest);
             return Ok(None);
         }
@@ -160,9 +160,9 @@ impl ExecCtx<'_> {
 
 /// The keys that a statement has already written, to detect a row that is affected twice.
 #[derive(Default)]
-struct Seen(HashSet<Key>);
+struct WrittenKeys(HashSet<Key>);
 
-impl Seen {
+impl WrittenKeys {
     /// Adds a key and returns whether it is new. Its memory stays reserved until the statement
     /// ends.
     fn first_time(&mut self, ctx: &mut ExecCtx<'_>, key: &Key) -> Result<bool> {
@@ -222,7 +222,7 @@ async fn returned(
     let Some(exprs) = returning else { return Ok(Vec::new()) };
     let mut out = Vec::with_capacity(rows.len());
     for row in rows {
-        ctx.pace.row().await?;
+        ctx.yield_budget.spend().await?;
         let eval = ctx.eval();
         let row: Row = exprs.iter().map(|e| e.eval(&eval, row)).collect::<Result<_>>()?;
         ctx.hold_row(&row)?;

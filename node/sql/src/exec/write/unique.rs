@@ -27,7 +27,7 @@ use crdb_value::{Datum, Result, Row};
 use super::{duplicate, lock_keys};
 use crate::catalog::TableDesc;
 use crate::encoding::encode_declared_key;
-use crate::exec::{ExecCtx, Lookups};
+use crate::exec::{ExecCtx, LookupSizer};
 
 /// Returns bytes that are equal for two rows exactly if their declared keys are. `key` is the row's
 /// stored key.
@@ -54,7 +54,7 @@ pub(super) async fn lock_rows(
     let per_batch = (ctx.limits.lookup_keys / identities.len().max(1)).max(1);
     let mut bytes = 0;
     for prefixes in table.declared_key_prefixes().chunks(per_batch) {
-        if found.len() > 1 && bytes > Lookups::budget(&ctx.limits) {
+        if found.len() > 1 && bytes > LookupSizer::budget(&ctx.limits) {
             return Ok(None);
         }
         let mut keys: Vec<Key> = Vec::with_capacity(prefixes.len() * identities.len());

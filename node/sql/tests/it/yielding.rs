@@ -96,7 +96,7 @@ fn turns(
 }
 
 #[test]
-fn others_get_their_turn_while_a_statement_runs() {
+fn a_long_statement_yields_regularly() {
     for (sql, rows) in STATEMENTS {
         let cluster = cluster();
         let mut session = session_with_rows(&cluster);
@@ -107,7 +107,7 @@ fn others_get_their_turn_while_a_statement_runs() {
 }
 
 #[test]
-fn a_statement_stops_at_the_turn_at_which_it_is_cancelled() {
+fn a_cancelled_statement_stops_at_its_next_yield() {
     for (sql, rows) in STATEMENTS {
         let cluster = cluster();
         let mut session = session_with_rows(&cluster);
@@ -122,7 +122,7 @@ fn a_statement_stops_at_the_turn_at_which_it_is_cancelled() {
 }
 
 #[test]
-fn a_statement_stops_when_its_time_is_over() {
+fn a_long_statement_obeys_its_timeout() {
     for (sql, _) in STATEMENTS {
         let cluster = cluster();
         let mut session = session_with_rows(&cluster);
@@ -134,7 +134,7 @@ fn a_statement_stops_when_its_time_is_over() {
 }
 
 #[test]
-fn lines_of_a_copy_are_taken_in_slices() {
+fn a_copy_yields_while_it_parses_lines() {
     let cluster = cluster();
     let mut session = session_with_rows(&cluster);
     let mut parsed = crdb_sqlfront::parse("COPY t FROM STDIN").unwrap();

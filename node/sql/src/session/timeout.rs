@@ -9,22 +9,26 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either, select};
 
 use super::Session;
-use crate::activity::{Busy, CancelFlag, WriteFlag};
+use crate::activity::{CancelFlag, StatementGuard, WriteFlag};
 use crate::node::SqlNode;
 
 impl Session {
     /// Starts the clock of a statement whose client waits for rows.
-    pub(super) fn waiting(&self, listed: Busy, limit: Option<(Duration, &'static str)>) -> Waiting {
-        let until = limit.map(|(limit, why)| {
+    pub(super) fn start_clock(
+        &self,
+        listed: StatementGuard,
+        limit: Option<(Duration, &'static str)>,
+    ) -> StatementClock {
+        let until = limit.map(|(limit, message)| {
             let micros = i64::try_from(limit.as_micros()).unwrap_or(i64::MAX);
-            (self.now_micros().saturating_add(micros), why)
+            (self.now_micros().saturating_add(micros), message)
         });
-        Waiting { _listed: listed, until, node: Arc::clone(&self.info.node) }
+        StatementClock { _listed: listed, until, node: Arc::clone(&self.info.node) }
     }
 
-    pub(super) fn start(&self, (limit, why): (Duration, &'static str)) -> Limit {
+    pub(super) fn start(&self, (limit, message): (Duration, &'static str)) -> StatementTimeout {
         let over = (!limit.is_zero()).then(|| self.info.node.timer.sleep(limit));
-        Limit { over, why, flag: self.write_flag.clone() }
+        StatementTimeout { over, message, flag: self.write_flag.clone() }
     }
 
     /// Returns the time that the statement may take, and the error message for exceeding it.
@@ -44,7 +48,7 @@ impl Session {
 
     /// Returns the lock timeout for a write, or zero for none. A write in flight cannot be dropped,
     /// so this is capped by the statement's timeout.
-    pub(super) fn write_patience(&self) -> Duration {
+    pub(super) fn write_lock_timeout(&self) -> Duration {
         // Timers round to milliseconds, and the statement's timer must fire first.
         let limit = self.time_limit().map(|(limit, _)| limit + Duration::from_millis(2));
         let lock = Some(self.lock_timeout).filter(|timeout| !timeout.is_zero());
@@ -53,24 +57,24 @@ impl Session {
 }
 
 /// The running timeout of a statement.
-pub(super) struct Limit {
+pub(super) struct StatementTimeout {
     /// The timer, or `None` if no time is left.
     over: Option<BoxFuture<'static, ()>>,
     /// The error message for the timeout.
-    why: &'static str,
+    message: &'static str,
     flag: WriteFlag,
 }
 
-impl Limit {
+impl StatementTimeout {
     /// Runs `work` and drops it when the timeout fires. A write in flight is awaited instead, and
     /// nothing new starts after it.
-    pub(super) async fn bound<T>(
+    pub(super) async fn enforce<T>(
         self,
         cancel: &CancelFlag,
         work: BoxFuture<'_, Result<T>>,
     ) -> Result<T> {
-        let Limit { over, why, flag } = self;
-        let timed_out = || SqlError::new(SqlState::QUERY_CANCELED, why);
+        let StatementTimeout { over, message, flag } = self;
+        let timed_out = || SqlError::new(SqlState::QUERY_CANCELED, message);
         let Some(over) = over else { return Err(timed_out()) };
         match select(work, over).await {
             // A write's lock timeout ends together with this timeout, and may be seen first.
@@ -79,9 +83,9 @@ impl Limit {
             }
             Either::Left((result, _)) => result,
             Either::Right(((), work)) if flag.in_flight() => {
-                cancel.set_overdue(true);
+                cancel.set_timed_out(true);
                 let result = work.await;
-                cancel.set_overdue(false);
+                cancel.set_timed_out(false);
                 result.map_err(|error| {
                     // The write timed out on a lock, or stopped before starting something new.
                     let waited = error.code == SqlState::LOCK_NOT_AVAILABLE;
@@ -95,36 +99,36 @@ impl Limit {
 }
 
 /// The clock of a statement whose client waits for rows. It also keeps the statement listed.
-pub(super) struct Waiting {
-    _listed: Busy,
+pub(super) struct StatementClock {
+    _listed: StatementGuard,
     /// The deadline in microseconds since the Unix epoch, and the error message for exceeding it.
     until: Option<(i64, &'static str)>,
     node: Arc<SqlNode>,
 }
 
-impl fmt::Debug for Waiting {
+impl fmt::Debug for StatementClock {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Waiting").field(&self.until).finish()
+        f.debug_tuple("StatementClock").field(&self.until).finish()
     }
 }
 
-impl Waiting {
+impl StatementClock {
     /// Returns the time until the deadline and its error message, if there is a deadline.
     pub(super) fn left(&self) -> Option<(Duration, &'static str)> {
         let now = i64::try_from(self.node.clock.wall_nanos() / 1000).unwrap_or(i64::MAX);
-        self.until.map(|(until, why)| {
+        self.until.map(|(until, message)| {
             let left = u64::try_from(until.saturating_sub(now)).unwrap_or(0);
-            (Duration::from_micros(left), why)
+            (Duration::from_micros(left), message)
         })
     }
 
     /// Returns a future that completes with the timeout error at the deadline.
     pub(super) fn over(&self) -> BoxFuture<'static, SqlError> {
-        let Some((left, why)) = self.left() else { return Box::pin(std::future::pending()) };
+        let Some((left, message)) = self.left() else { return Box::pin(std::future::pending()) };
         let over = self.node.timer.sleep(left);
         Box::pin(async move {
             over.await;
-            SqlError::new(SqlState::QUERY_CANCELED, why)
+            SqlError::new(SqlState::QUERY_CANCELED, message)
         })
     }
 }

@@ -41,14 +41,14 @@ impl<'a> Pace<'a> {
     /// Charges one row or a similar unit of work, and yields if the time slice has ended. Fails if
     /// the statement was cancelled.
     #[inline]
-    pub(crate) async fn row(&mut self) -> Result<()> {
-        if self.slice.spend() { self.look().await } else { Ok(()) }
+    pub(crate) async fn spend(&mut self) -> Result<()> {
+        if self.slice.spend() { self.check().await } else { Ok(()) }
     }
 
     #[cold]
-    async fn look(&mut self) -> Result<()> {
+    async fn check(&mut self) -> Result<()> {
         self.cancel.check()?;
-        if self.slice.look(self.node.clock.wall_nanos(), &self.node.limits) {
+        if self.slice.check(self.node.clock.wall_nanos(), &self.node.limits) {
             self.node.timer.yield_now().await;
             self.cancel.check()?;
             self.slice = Slice::begin(self.node.clock.wall_nanos(), self.slice.step);
@@ -63,39 +63,39 @@ struct Slice {
     /// The number of rows charged in this slice.
     spent: usize,
     /// The value of `spent` at which the clock is checked next.
-    look_at: usize,
+    check_at: usize,
     /// The number of rows between clock checks.
     step: usize,
     /// The start of the slice, in nanoseconds.
     began: u64,
     /// The time of the last clock check, in nanoseconds.
-    looked: u64,
+    checked: u64,
 }
 
 impl Slice {
     fn begin(now: u64, step: usize) -> Self {
-        Self { spent: 0, look_at: step, step, began: now, looked: now }
+        Self { spent: 0, check_at: step, step, began: now, checked: now }
     }
 
     /// Counts a row, and returns whether the clock should be checked.
     #[inline]
     fn spend(&mut self) -> bool {
         self.spent += 1;
-        self.spent >= self.look_at
+        self.spent >= self.check_at
     }
 
     /// Adapts the check interval to the elapsed time, and returns whether the slice has ended.
-    fn look(&mut self, now: u64, limits: &Limits) -> bool {
-        let slice = crdb_keys::nanos(limits.slice);
+    fn check(&mut self, now: u64, limits: &Limits) -> bool {
+        let slice = crdb_keys::nanos(limits.time_slice);
         // If the clock went backwards, end the slice.
         let since = |then| now.checked_sub(then).unwrap_or(u64::MAX);
-        self.step = if since(self.looked) < slice / 4 {
+        self.step = if since(self.checked) < slice / 4 {
             (2 * self.step).min(STEP_MAX).min(limits.slice_rows)
         } else {
             (self.step / 4).max(1)
         };
-        self.looked = now;
-        self.look_at = (self.spent + self.step).min(limits.slice_rows);
+        self.checked = now;
+        self.check_at = (self.spent + self.step).min(limits.slice_rows);
         self.spent >= limits.slice_rows || since(self.began) >= slice
     }
 }
@@ -108,19 +108,19 @@ mod tests {
     /// checks.
     fn longest(costs: impl IntoIterator<Item = u64>) -> (u64, usize) {
         let limits = Limits::default();
-        let (mut now, mut longest, mut looks) = (1_000, 0, 0);
+        let (mut now, mut longest, mut checks) = (1_000, 0, 0);
         let mut slice = Slice::begin(now, 1);
         for cost in costs {
             if slice.spend() {
-                looks += 1;
-                if slice.look(now, &limits) {
+                checks += 1;
+                if slice.check(now, &limits) {
                     longest = longest.max(now - slice.began);
                     slice = Slice::begin(now, slice.step);
                 }
             }
             now += cost;
         }
-        (longest.max(now - slice.began), looks)
+        (longest.max(now - slice.began), checks)
     }
 
     #[test]
@@ -146,17 +146,17 @@ mod tests {
 
     #[test]
     fn the_clock_is_looked_at_seldom_where_rows_are_cheap() {
-        let (_, looks) = longest(std::iter::repeat_n(100, 64_000));
-        assert!(looks <= 1_100, "{looks} looks");
+        let (_, checks) = longest(std::iter::repeat_n(100, 64_000));
+        assert!(checks <= 1_100, "{checks} looks");
     }
 
     #[test]
     fn a_clock_that_stands_or_goes_back_ends_a_slice_too() {
         let limits = Limits::default();
         let mut slice = Slice::begin(1_000, 1);
-        assert!(slice.look(999, &limits), "it went back");
+        assert!(slice.check(999, &limits), "it went back");
         let mut slice = Slice::begin(1_000, 1);
-        let over = (0..limits.slice_rows).filter(|_| slice.spend() && slice.look(1_000, &limits));
+        let over = (0..limits.slice_rows).filter(|_| slice.spend() && slice.check(1_000, &limits));
         assert_eq!(over.count(), 1);
     }
 }

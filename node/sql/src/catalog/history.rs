@@ -25,32 +25,32 @@ use crdb_kv::AsOf;
 use crdb_value::{Result, SqlError, SqlState};
 use parking_lot::Mutex;
 
-use super::lease::Lease;
+use super::lease::CatalogLease;
 use super::{Catalog, CatalogData, DescState, Snapshot, TableDesc};
 use crate::kv::Batch;
 
 /// The bit that marks a historical version in which offline tables were made readable.
-const AS_READ_LATER: u64 = 1 << 63;
+const HISTORICAL_BIT: u64 = 1 << 63;
 
-struct Known {
+struct CachedVersion {
     snapshot: Arc<Snapshot>,
     from: Timestamp,
     until: Timestamp,
 }
 
 /// A node's LRU cache of historical catalog versions.
-pub(super) struct Past {
+pub(super) struct CatalogHistory {
     /// The cached versions, least recently used first.
-    known: Mutex<Vec<Known>>,
+    known: Mutex<Vec<CachedVersion>>,
     /// The maximum number of cached versions.
-    most: usize,
+    capacity: usize,
     /// A lease that never expires, shared by all historical snapshots.
-    lease: Arc<Lease>,
+    lease: Arc<CatalogLease>,
 }
 
-impl Past {
-    pub(super) fn new(most: usize) -> Self {
-        Self { known: Mutex::default(), most, lease: Arc::new(Lease::for_ever()) }
+impl CatalogHistory {
+    pub(super) fn new(capacity: usize) -> Self {
+        Self { known: Mutex::default(), capacity, lease: Arc::new(CatalogLease::unlimited()) }
     }
 
     /// Returns the version that was current at `at`, if it is cached.
@@ -78,10 +78,12 @@ impl Past {
             found.until = found.until.max(at);
             return Arc::clone(&found.snapshot);
         }
-        let snapshot =
-            Arc::new(Snapshot { data: as_read_later(data), lease: Arc::clone(&self.lease) });
-        let gone = (known.len() >= self.most).then(|| known.remove(0));
-        known.push(Known { snapshot: Arc::clone(&snapshot), from: at, until: at });
+        let snapshot = Arc::new(Snapshot {
+            data: with_offline_tables_public(data),
+            lease: Arc::clone(&self.lease),
+        });
+        let gone = (known.len() >= self.capacity).then(|| known.remove(0));
+        known.push(CachedVersion { snapshot: Arc::clone(&snapshot), from: at, until: at });
         drop(known);
         drop(gone);
         snapshot
@@ -89,12 +91,12 @@ impl Past {
 }
 
 /// Returns the version with its offline tables made public.
-fn as_read_later(data: &Arc<CatalogData>) -> Arc<CatalogData> {
+fn with_offline_tables_public(data: &Arc<CatalogData>) -> Arc<CatalogData> {
     if data.tables.values().all(|table| table.state != DescState::Offline) {
         return Arc::clone(data);
     }
     let mut record = data.record.clone();
-    record.version |= AS_READ_LATER;
+    record.version |= HISTORICAL_BIT;
     let tables = data.tables.iter().map(|(id, table)| {
         let table = match table.state {
             DescState::Offline => {
@@ -119,7 +121,7 @@ fn as_read_later(data: &Arc<CatalogData>) -> Arc<CatalogData> {
 impl Catalog {
     /// Returns the catalog as of a past timestamp.
     pub(crate) async fn at(&self, as_of: AsOf) -> Result<Arc<Snapshot>> {
-        if let Some(snapshot) = self.past.find(as_of.timestamp) {
+        if let Some(snapshot) = self.history.find(as_of.timestamp) {
             return Ok(snapshot);
         }
         let missing = || {
@@ -130,22 +132,22 @@ impl Catalog {
         };
         let mut batch = Batch::new();
         batch.get(layout::catalog_version_key());
-        let record = self.kv.read_past(batch, as_of).await?.value(0)?.ok_or_else(missing)?;
+        let record = self.kv.read_as_of(batch, as_of).await?.value(0)?.ok_or_else(missing)?;
         let present = self.state.lock().current.as_ref().map(|s| s.data());
         let present = present.filter(|data| data.record_bytes == record);
-        let data = match present.or_else(|| self.past.of_record(&record)) {
+        let data = match present.or_else(|| self.history.of_record(&record)) {
             Some(data) => data,
             None => {
-                let mut reply = self.kv.read_past(CatalogData::batch(), as_of).await?;
+                let mut reply = self.kv.read_as_of(CatalogData::batch(), as_of).await?;
                 CatalogData::decode(&mut reply)?.ok_or_else(missing)?
             }
         };
-        Ok(self.past.confirm(&data, as_of.timestamp))
+        Ok(self.history.confirm(&data, as_of.timestamp))
     }
 
     /// Returns the number of the version that was current at `at`, if it is cached.
     pub(crate) fn version_at(&self, at: Timestamp) -> Option<u64> {
-        self.past.find(at).map(|snapshot| snapshot.version())
+        self.history.find(at).map(|snapshot| snapshot.version())
     }
 }
 
@@ -195,45 +197,45 @@ mod tests {
         Timestamp::new(nanos, 0)
     }
 
-    fn found(past: &Past, nanos: u64) -> Option<u64> {
-        past.find(at(nanos)).map(|snapshot| snapshot.version())
+    fn found(history: &CatalogHistory, nanos: u64) -> Option<u64> {
+        history.find(at(nanos)).map(|snapshot| snapshot.version())
     }
 
     #[test]
-    fn only_what_lies_between_two_sightings_is_known() {
-        let past = Past::new(8);
+    fn a_version_covers_only_the_interval_between_its_observations() {
+        let history = CatalogHistory::new(8);
         let (first, second) = (version(1, &[]), version(2, &[]));
-        past.confirm(&first, at(10));
-        past.confirm(&second, at(30));
+        history.confirm(&first, at(10));
+        history.confirm(&second, at(30));
         assert_eq!(
-            [9, 10, 11, 29, 30, 31].map(|t| found(&past, t)),
+            [9, 10, 11, 29, 30, 31].map(|t| found(&history, t)),
             [None, Some(1), None, None, Some(2), None]
         );
-        past.confirm(&first, at(20));
-        past.confirm(&second, at(25));
+        history.confirm(&first, at(20));
+        history.confirm(&second, at(25));
         assert_eq!(
-            [15, 20, 21, 24, 25, 30].map(|t| found(&past, t)),
+            [15, 20, 21, 24, 25, 30].map(|t| found(&history, t)),
             [Some(1), Some(1), None, None, Some(2), Some(2)]
         );
     }
 
     #[test]
-    fn versions_kept_are_bounded_and_those_in_use_stay() {
-        let past = Past::new(8);
+    fn the_cache_evicts_the_least_recently_used_version() {
+        let history = CatalogHistory::new(8);
         for number in 1..=100 {
-            past.confirm(&version(number, &[]), at(10 * number));
-            assert_eq!(found(&past, 10), Some(1), "after {number}");
+            history.confirm(&version(number, &[]), at(10 * number));
+            assert_eq!(found(&history, 10), Some(1), "after {number}");
         }
-        assert_eq!(past.known.lock().len(), 8);
-        assert_eq!(found(&past, 500), None);
-        assert_eq!(found(&past, 1000), Some(100));
+        assert_eq!(history.known.lock().len(), 8);
+        assert_eq!(found(&history, 500), None);
+        assert_eq!(found(&history, 1000), Some(100));
     }
 
     #[test]
-    fn what_was_offline_is_readable_under_a_number_of_its_own() {
-        let past = Past::new(8);
+    fn offline_tables_are_readable_under_a_distinct_version() {
+        let history = CatalogHistory::new(8);
         let data = version(7, &[DescState::Public, DescState::Offline, DescState::Dropping]);
-        let snapshot = past.confirm(&data, at(10));
+        let snapshot = history.confirm(&data, at(10));
         let states = [1, 2, 3].map(|id| snapshot.table_by_id(id).map(|table| table.state));
         assert_eq!(
             states,
@@ -241,9 +243,9 @@ mod tests {
         );
         assert_ne!(snapshot.version(), data.version());
         // The stored record still identifies the version.
-        let again = past.of_record(&data.record_bytes).map(|found| found.version());
+        let again = history.of_record(&data.record_bytes).map(|found| found.version());
         assert_eq!(again, Some(snapshot.version()));
-        assert!(Arc::ptr_eq(&past.confirm(&data, at(20)), &snapshot));
-        assert_eq!(past.confirm(&version(8, &[DescState::Public]), at(30)).version(), 8);
+        assert!(Arc::ptr_eq(&history.confirm(&data, at(20)), &snapshot));
+        assert_eq!(history.confirm(&version(8, &[DescState::Public]), at(30)).version(), 8);
     }
 }

@@ -53,7 +53,7 @@ fn is_too_large(error: &SqlError, message: &str, detail: &str) {
 }
 
 #[test]
-fn a_row_beyond_the_bound_is_named_however_it_is_written() {
+fn every_kind_of_write_reports_an_oversized_row() {
     let (_cluster, mut session) = session(Limits { row_bytes: 1000, ..Limits::default() });
     rows(&mut session, "INSERT INTO m VALUES (1, 'a'), (2, 'b')");
     for sql in [
@@ -94,7 +94,7 @@ fn a_row_beyond_the_bound_is_named_however_it_is_written() {
 }
 
 #[test]
-fn a_key_beyond_the_bound_is_named_however_it_is_written() {
+fn every_kind_of_write_reports_an_oversized_key() {
     let (_cluster, mut session) = session(Limits::default());
     rows(&mut session, "INSERT INTO s VALUES ('a', 1)");
     rows(&mut session, "INSERT INTO s VALUES (repeat('y', 4000), 2)");
@@ -125,7 +125,7 @@ fn a_key_beyond_the_bound_is_named_however_it_is_written() {
 }
 
 #[test]
-fn rows_of_many_times_the_memory_are_written_changed_and_deleted() {
+fn writes_stream_more_rows_than_fit_in_memory() {
     let limits = Limits { memory_bytes: 1 << 20, ..Limits::default() };
     let (_cluster, mut session) = session(limits);
     let steps = [
@@ -171,7 +171,7 @@ fn rows_of_many_times_the_memory_are_written_changed_and_deleted() {
 }
 
 #[test]
-fn a_copy_of_many_times_the_memory_is_whole_or_not_at_all() {
+fn a_copy_larger_than_memory_is_atomic() {
     let limits = Limits { memory_bytes: 1 << 20, ..Limits::default() };
     let (_cluster, mut session) = session(limits);
     let mut data = Vec::new();
@@ -189,7 +189,7 @@ fn a_copy_of_many_times_the_memory_is_whole_or_not_at_all() {
 }
 
 #[test]
-fn a_list_that_turns_out_to_be_long_leaves_no_condition_out() {
+fn an_in_list_over_the_point_limit_keeps_all_conditions() {
     let limits = Limits { points: 10, ..Limits::default() };
     let (_cluster, mut session) = session(limits);
     rows(&mut session, "CREATE TABLE p (a INT, b INT, c INT, PRIMARY KEY (a, b, c))");
@@ -233,9 +233,9 @@ fn a_range_is_split_at_any_key_that_a_row_may_have() {
 }
 
 #[test]
-fn all_locks_are_listed_however_few_one_request_asks_for() {
-    for locks_asked in [1, 2, 3, 1000] {
-        let (cluster, mut session) = session(Limits { locks_asked, ..Limits::default() });
+fn all_locks_are_listed_at_any_page_size() {
+    for locks_per_request in [1, 2, 3, 1000] {
+        let (cluster, mut session) = session(Limits { locks_per_request, ..Limits::default() });
         rows(&mut session, "INSERT INTO m VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd')");
         let mut holders: Vec<Session> = (0..3).map(|_| cluster.session(0)).collect();
         for holder in &mut holders {
@@ -246,12 +246,12 @@ fn all_locks_are_listed_however_few_one_request_asks_for() {
         rows(&mut session, "SELECT * FROM m WHERE k = 4 FOR UPDATE");
         let mut other = cluster.session(0);
         let listed = number(&mut other, "SELECT count(*) FROM crdb_internal.cluster_locks");
-        assert_eq!(listed, 7, "{locks_asked} asked for at a time");
+        assert_eq!(listed, 7, "{locks_per_request} asked for at a time");
     }
 }
 
 #[test]
-fn a_transaction_runs_again_by_itself_while_its_statements_are_kept() {
+fn a_transaction_is_retried_only_within_the_replay_log_limits() {
     let production = Limits::default();
     for (limits, again) in [
         (production, true),
@@ -280,7 +280,7 @@ fn a_transaction_runs_again_by_itself_while_its_statements_are_kept() {
 }
 
 #[test]
-fn an_existing_key_fails_its_own_statement_and_a_savepoint_takes_the_rest_back() {
+fn a_duplicate_key_fails_its_statement_and_a_savepoint_recovers() {
     let cluster = Cluster::new(1);
     let mut session = cluster.session(0);
     let mut sql = |text: &str| block_on(run(&mut session, text));
