@@ -116,7 +116,9 @@ impl SqlNode {
                 name: ledger.name.clone(),
                 applied_at_nanos: ledger.applied_at,
                 residency: Some(ledger.residency()),
-                ..zone.map(|(_, it)| it.report(&seen, &configs, check.named)).unwrap_or_default()
+                ..zone
+                    .map(|(_, it)| it.report(&seen, &configs, check.range_ids_max))
+                    .unwrap_or_default()
             };
             (zone.and_then(|(name, _)| name.clone()), report)
         });
