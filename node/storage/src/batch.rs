@@ -1,17 +1,16 @@
-//! A set of writes that takes effect as a whole.
+//! An atomic batch of writes, and its encoding.
 //!
-//! What it is: the engine's own form of a write batch, independent of the engine, so that a raft
-//! command can carry one to every replica. What it is not: it is not ordered against other
-//! batches; that is the raft log's work.
+//! The format is independent of the engine, so that a raft command can carry a batch to every
+//! replica. The raft log orders batches; a batch knows nothing of others.
 //!
-//! Encoded form, version 1: the version byte, then for each operation one byte (operation in the
-//! high, family in the low nibble) and its one or two byte strings, each behind its length as a
-//! LEB128 number. The encoding ends with the bytes; a raft entry carries a checksum of its own.
+//! Encoding, version 1: the version byte, then for each operation a tag byte (operation in the high
+//! nibble, family in the low nibble) and one or two byte strings, each prefixed with its LEB128
+//! length. There is no terminator and no checksum; the raft entry has its own checksum.
 //!
 //! Invariants:
 //! 1. `decode(encode(batch)) == batch`.
-//! 2. `decode` of any bytes answers a batch or [`Error::Corrupt`], and allocates no more than the
-//!    bytes can hold.
+//! 2. `decode` of arbitrary bytes returns a batch or [`Error::Corrupt`], and allocates no more than
+//!    the input can hold.
 
 use bytes::{BufMut, Bytes, BytesMut};
 
@@ -29,7 +28,7 @@ pub enum Op {
         family: Family,
         /// The key.
         key: Bytes,
-        /// Its new value.
+        /// The new value.
         value: Bytes,
     },
     /// Removes a key, if it is there.
@@ -50,7 +49,7 @@ pub enum Op {
     },
 }
 
-/// Writes that take effect in order and as a whole.
+/// A list of writes that are applied atomically and in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WriteBatch {
     ops: Vec<Op>,
@@ -58,7 +57,7 @@ pub struct WriteBatch {
 }
 
 impl WriteBatch {
-    /// A batch without writes.
+    /// Creates an empty batch.
     #[must_use]
     pub fn new() -> Self {
         Self::default()
@@ -79,7 +78,7 @@ impl WriteBatch {
         self.push(Op::DeleteRange { family, start: start.into(), end: end.into() });
     }
 
-    /// Adds the writes of `other` behind those of this batch.
+    /// Appends the writes of `other` to this batch.
     pub fn append(&mut self, other: Self) {
         self.bytes += other.bytes;
         self.ops.extend(other.ops);
@@ -91,7 +90,7 @@ impl WriteBatch {
         &self.ops
     }
 
-    /// How many writes there are.
+    /// The number of writes.
     #[must_use]
     pub fn len(&self) -> usize {
         self.ops.len()
@@ -103,8 +102,7 @@ impl WriteBatch {
         self.ops.is_empty()
     }
 
-    /// Bytes of all keys and values, and a little for each write: the size of the encoded form,
-    /// give or take a few bytes.
+    /// The approximate size of the encoded batch: all keys and values, plus 4 bytes for each write.
     #[must_use]
     pub fn byte_size(&self) -> usize {
         self.bytes
@@ -116,7 +114,7 @@ impl WriteBatch {
         self.bytes = 0;
     }
 
-    /// The batch as bytes.
+    /// Encodes the batch.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let mut out = BytesMut::with_capacity(self.bytes + self.ops.len() * 8 + 1);
@@ -124,7 +122,7 @@ impl WriteBatch {
         out.freeze()
     }
 
-    /// Appends the batch as bytes to `out`.
+    /// Appends the encoded batch to `out`.
     pub fn encode_into(&self, out: &mut BytesMut) {
         out.put_u8(VERSION);
         for op in &self.ops {
@@ -137,7 +135,7 @@ impl WriteBatch {
         }
     }
 
-    /// Reads back what [`Self::encode`] wrote. Keys and values share the memory of `input`.
+    /// Decodes the output of [`Self::encode`]. Keys and values share the memory of `input`.
     pub fn decode(mut input: Bytes) -> Result<Self, Error> {
         if input.is_empty() || input.split_to(1) != [VERSION].as_slice() {
             return Err(Error::corrupt(WHAT, format!("version is not {VERSION}")));
@@ -232,7 +230,7 @@ mod tests {
             let encoded = batch.encode();
             prop_assert_eq!(WriteBatch::decode(encoded.clone()).unwrap(), batch.clone());
             prop_assert!(encoded.len() <= batch.byte_size() + 8 * batch.len() + 1);
-            // Each cut is either an error or a batch that lost its last writes.
+            // A truncated encoding is either an error or a prefix of the batch.
             for cut in 0..encoded.len() {
                 if let Ok(shorter) = WriteBatch::decode(encoded.slice(..cut)) {
                     prop_assert!(batch.ops().starts_with(shorter.ops()));

@@ -1,12 +1,13 @@
-//! The contract between the replicas and the disk.
+//! The traits of a storage engine.
 //!
-//! Two engines keep it: RocksDB in a node, and one in memory for tests and the simulator, which
-//! can lose what was not synced. The same scripts run against both.
+//! There are two implementations: RocksDB (`crdb-rocks`) for a node, and an in-memory engine for
+//! tests and the simulator, which can drop unsynced writes. The same golden scripts run against
+//! both.
 //!
-//! Durability: a write is atomic. A write with [`Durability::Synced`] returns when it and every
-//! write before it survives a crash of the machine; without, a crash keeps some prefix of the
-//! writes since the last sync. A write or sync that fails poisons the engine for good, because what
-//! reached the disk is then unknown: it is never repeated.
+//! Durability: a write is atomic. A write with [`Durability::Synced`] returns once it and all
+//! earlier writes would survive a machine crash. Otherwise a crash keeps some prefix of the writes
+//! since the last sync. A failed write or sync poisons the engine permanently and is never retried,
+//! because the state of the disk is then unknown.
 
 use std::fmt;
 use std::ops::ControlFlow;
@@ -15,16 +16,16 @@ use bytes::Bytes;
 
 use crate::{Error, SpanFiles, WriteBatch};
 
-/// A separate key space of the store, tuned for what it holds.
+/// A column family: a separate key space of the store, tuned for its contents.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Family {
     /// Raft log entries, hard states and truncation marks.
     Raft,
-    /// Versions of the users' keys, see [`crate::mvcc`].
+    /// MVCC versions of user keys, see [`crate::mvcc`].
     State,
-    /// Locks of transactions.
+    /// Intents and transaction records, see [`crate::lock`].
     Lock,
-    /// Applied states, descriptors, tombstones, the store's own values.
+    /// Applied states, range descriptors, replica tombstones and store-wide metadata.
     Local,
 }
 
@@ -43,7 +44,7 @@ impl Family {
         }
     }
 
-    /// The family's number in encoded batches and snapshots; never changed.
+    /// The family's number in encoded batches and snapshots. It must never change.
     #[must_use]
     pub fn code(self) -> u8 {
         match self {
@@ -67,7 +68,7 @@ impl fmt::Display for Family {
     }
 }
 
-/// Whether a write waits until it survives a crash.
+/// Whether a write waits until it is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Durability {
     /// The write returns once the log is synced.
@@ -76,26 +77,27 @@ pub enum Durability {
     Buffered,
 }
 
-/// Called with each key and value of a scan; `Break` ends it, an error ends it and is returned.
+/// The callback of a scan, called with each key and value. `Break` or an error ends the scan.
 pub type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, Error> + 'a;
 
-/// Where a scan that may seek goes from an entry.
+/// The next move of a seeking scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// To the next entry.
+    /// Advance to the next entry.
     Next,
-    /// To the first entry at or behind the key that the visitor wrote; it lies behind this entry.
+    /// Seek to the first entry at or after the key that the visitor wrote to its buffer. That key
+    /// must be greater than the current one.
     Seek,
-    /// Nowhere.
+    /// End the scan.
     Stop,
 }
 
-/// Called with each key and value of a scan that may seek, and a buffer for the key to seek.
+/// The callback of a seeking scan, called with each key and value and a buffer for the seek target.
 pub type SeekingVisitor<'a> = dyn FnMut(&[u8], &[u8], &mut Vec<u8>) -> Result<Step, Error> + 'a;
 
-/// Reads of one consistent state.
+/// Read access to an engine or to a snapshot of it.
 pub trait Reader {
-    /// The value of `key`.
+    /// Returns the value of `key`.
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error>;
 
     /// Visits the keys from `start` up to, not including, `end`, smallest first.
@@ -107,7 +109,7 @@ pub trait Reader {
         visit: &mut Visitor<'_>,
     ) -> Result<(), Error>;
 
-    /// The same for a visitor that may pass over keys.
+    /// Like [`Self::scan`], but the visitor may seek past keys.
     fn scan_seeking(
         &self,
         family: Family,
@@ -142,50 +144,51 @@ pub trait Reader {
         visit: &mut Visitor<'_>,
     ) -> Result<(), Error>;
 
-    /// The newest version at or behind `start` of the one user key that `start` and `end` both
-    /// belong to: the first entry of [`Family::State`] from `start` up to, not including, `end`.
-    /// All but their last 12 bytes must be equal; engines use it to ask a filter first.
+    /// Returns the first entry of [`Family::State`] from `start` up to, not including, `end`. Both
+    /// must be version keys of the same user key, so that they differ only in their last 12 bytes.
+    /// This lets an engine consult a bloom filter first.
     fn first_version(&self, start: &[u8], end: &[u8]) -> Result<Option<(Bytes, Bytes)>, Error>;
 }
 
-/// A store of keys in families. Clones share one store.
+/// An ordered key-value store with column families. Clones share one store.
 pub trait Engine: Reader + Clone + Send + Sync + 'static {
-    /// A state frozen when it was taken; keeps its own hold of the store.
+    /// A consistent read-only view of the store. It keeps the store open.
     type Snapshot: Reader + Send + Sync + 'static;
-    /// Files beside the store, whose entries can replace spans of it.
+    /// A set of external files that is being written for [`Self::ingest`].
     type Files: SpanFiles;
 
-    /// Freezes the present state for reading.
+    /// Takes a snapshot of the current state.
     fn snapshot(&self) -> Self::Snapshot;
 
-    /// The same for a caller that drops it soon, such as the evaluation of one batch. It has all
-    /// writes that have returned. It is cheaper, but keeps old write buffers and files alive.
+    /// Takes a snapshot that the caller drops soon, for example after evaluating one batch. It
+    /// contains all writes that have returned. It is cheaper than [`Self::snapshot`], but pins old
+    /// memtables and files.
     fn short_lived_snapshot(&self) -> Self::Snapshot {
         self.snapshot()
     }
 
-    /// Applies `batch` as a whole. Any error is [`Error::Poisoned`], and so is that of every later
-    /// write: the caller stops.
+    /// Applies `batch` atomically. Any error is [`Error::Poisoned`], and every later write fails
+    /// too, so the caller must stop.
     fn write(&self, batch: &WriteBatch, sync: Durability) -> Result<(), Error>;
 
-    /// About how many bytes the keys from `start` to `end` take on disk and in memory.
+    /// Estimates the size of the keys from `start` to `end`, on disk and in memory.
     fn approximate_size(&self, family: Family, start: &[u8], end: &[u8]) -> Result<u64, Error>;
 
-    /// Moves what is in memory into sorted files.
+    /// Flushes the memtables to sorted files.
     fn flush(&self) -> Result<(), Error>;
 
-    /// Begins the files `id`; others with the id go. Use [`crate::SpanWriter`].
+    /// Starts the file set `id`, replacing any existing one. Prefer [`crate::SpanWriter`].
     fn create_files(&self, id: u64) -> Result<Self::Files, Error>;
 
-    /// The ids of all files, finished or not, smallest first.
+    /// Returns the ids of all file sets, finished or not, in ascending order.
     fn files(&self) -> Result<Vec<u64>, Error>;
 
-    /// Removes the files `id`, if they are there.
+    /// Removes the file set `id`, if it exists.
     fn remove_files(&self, id: u64) -> Result<(), Error>;
 
-    /// Replaces all that the store holds in the spans of `family` in the finished files `id` by the
-    /// entries of the files: at once, and it survives a crash. The files stay. Can be repeated as
-    /// long as nothing else was written there. After an error the caller stops, as after that of a
-    /// write. May take a while; others can write meanwhile.
+    /// Atomically and durably replaces the spans of `family` in the finished file set `id` with the
+    /// entries of its files. The files are kept, and the call can be repeated as long as nothing
+    /// else was written to those spans. An error is fatal, like that of a write. The call may be
+    /// slow, but does not block other writers.
     fn ingest(&self, id: u64, family: Family) -> Result<(), Error>;
 }

@@ -1,8 +1,8 @@
-//! What can go wrong below the replicas.
+//! The errors of the storage layer.
 
 use std::path::PathBuf;
 
-/// Why the storage engine did not do what it was asked.
+/// A failure of the storage engine, or corruption of the stored data.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The store could not be opened.
@@ -10,7 +10,7 @@ pub enum Error {
     Open {
         /// Directory of the store.
         path: PathBuf,
-        /// What the engine said.
+        /// The engine's error message.
         message: String,
     },
     /// Another process has the store open.
@@ -22,40 +22,39 @@ pub enum Error {
         /// Directory of the store.
         path: PathBuf,
     },
-    /// A write or sync failed, now or earlier. What reached the disk is unknown, so the store
-    /// takes no more writes and the process must end; a restart recovers from the log.
+    /// A write or sync failed, now or earlier. The state of the disk is unknown, so the store
+    /// refuses all writes and the process must exit. A restart recovers from the write-ahead log.
     #[error("the store takes no more writes after a failed write or sync: {message}")]
     Poisoned {
-        /// What the engine said about the write that failed first.
+        /// The engine's error message for the first write that failed.
         message: String,
     },
     /// A read failed.
     #[error("cannot read from the store: {message}")]
     Read {
-        /// What the engine said.
+        /// The engine's error message.
         message: String,
     },
-    /// Files beside the store, which it is to take in, could not be written or read. The store
-    /// itself is as it was.
+    /// External files for an ingestion could not be written or read. The store itself is unchanged.
     #[error("cannot use the files at {}: {message}", .path.display())]
     Files {
         /// The file, or its directory.
         path: PathBuf,
-        /// What went wrong.
+        /// The underlying error.
         message: String,
     },
-    /// Bytes read back are not what was ever written.
+    /// Stored bytes failed a checksum or could not be decoded.
     #[error("the store holds corrupt data: {what}: {detail}")]
     Corrupt {
-        /// What was being read.
+        /// The kind of data that was being read.
         what: &'static str,
-        /// In which way it is wrong.
+        /// The defect that was found.
         detail: String,
     },
 }
 
 impl Error {
-    /// Corrupt bytes where `what` was expected.
+    /// Creates the error for corrupt bytes where `what` was expected.
     pub fn corrupt(what: &'static str, detail: impl Into<String>) -> Self {
         Self::Corrupt { what, detail: detail.into() }
     }

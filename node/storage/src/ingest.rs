@@ -1,17 +1,17 @@
-//! Spans of the store that are replaced as a whole, by entries written into files beside it first.
+//! Bulk ingestion: replaces whole spans with the entries of external files.
 //!
-//! What it is: how much data comes in without passing the write-ahead log, the memory of the
-//! engine, or the thread that writes the log. What it is not: atomic over several families; the
-//! caller that needs that keeps a record of its own and repeats [`Engine::ingest`] after a crash.
+//! Ingested data bypasses the write-ahead log, the memtables and the thread that writes the log. An
+//! ingestion is atomic for one family only. A caller that needs more keeps its own record and
+//! repeats [`Engine::ingest`] after a crash.
 //!
 //! ```text
 //! SpanWriter: put, put, ... ─▶ files `id` ─ finish: synced ─▶ ingest(id, family) ─▶ remove_files(id)
 //! ```
 //!
 //! Invariants:
-//! 1. Files hold nothing outside of their spans, and no key twice.
-//! 2. Finished files survive a crash until they are removed. Others are found by [`Engine::files`],
-//!    and go with the writer unless the process dies.
+//! 1. Files hold no key outside their spans, and no key twice.
+//! 2. Finished files survive a crash until they are removed. Unfinished files are removed when
+//!    their writer is dropped; after a crash, [`Engine::files`] lists them.
 
 use bytes::Bytes;
 
@@ -24,7 +24,7 @@ pub struct FamilySpan {
     pub family: Family,
     /// First key.
     pub start: Bytes,
-    /// First key that is not of the span.
+    /// The exclusive end.
     pub end: Bytes,
 }
 
@@ -34,26 +34,26 @@ impl FamilySpan {
     }
 }
 
-/// Files that an engine writes; [`SpanWriter`] sees to the order of what comes in. Those that are
-/// dropped unfinished are removed.
+/// An engine's writer of external files. [`SpanWriter`] enforces the order of the entries. Dropping
+/// an unfinished writer removes its files.
 pub trait SpanFiles: Send + 'static {
     /// Begins a span.
     fn begin(&mut self, span: &FamilySpan) -> Result<(), Error>;
 
-    /// Adds an entry, behind those before it.
+    /// Adds an entry, whose key must be greater than the previous one.
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error>;
 
     /// Ends a span.
     fn end(&mut self, span: &FamilySpan) -> Result<(), Error>;
 
-    /// Returns once all files survive a crash.
+    /// Makes all files durable.
     fn finish(self) -> Result<(), Error>;
 }
 
-/// Writes what is to replace some spans, one entry after another.
+/// Writes the replacement of some spans to external files, one entry at a time.
 pub struct SpanWriter<F: SpanFiles> {
     files: F,
-    /// The span being written, then those behind it; from the last to the first.
+    /// The remaining spans in reverse order, so that the current one is last.
     spans: Vec<FamilySpan>,
     last: Option<Bytes>,
 }
@@ -65,8 +65,8 @@ impl<F: SpanFiles> std::fmt::Debug for SpanWriter<F> {
 }
 
 impl<F: SpanFiles> SpanWriter<F> {
-    /// Begins the files `id` for what is to replace `spans`, each of a family of its own. Files
-    /// that have the id already go.
+    /// Starts the file set `id` for `spans`, which must be in different families. Replaces any
+    /// existing file set with that id.
     pub fn create<E: Engine<Files = F>>(
         engine: &E,
         id: u64,
@@ -80,8 +80,8 @@ impl<F: SpanFiles> SpanWriter<F> {
         Ok(Self { files, spans, last: None })
     }
 
-    /// Adds an entry. Entries come in the order of the spans and, within each, of their keys; any
-    /// other is refused as corrupt, and the files are then good for nothing.
+    /// Adds an entry. Entries must arrive in span order, and in key order within a span. Any other
+    /// entry is rejected as corrupt, and the files are then unusable.
     pub fn put(&mut self, family: Family, key: &Bytes, value: &[u8]) -> Result<(), Error> {
         while self.spans.last().is_some_and(|span| span.family != family) {
             self.next_span()?;
@@ -94,7 +94,7 @@ impl<F: SpanFiles> SpanWriter<F> {
             return corrupt("it does not follow the one before");
         }
         self.files.put(key, value)?;
-        // Not a slice of a larger message, which it would keep.
+        // Copy the key, because a slice would keep a larger message alive.
         self.last = Some(Bytes::copy_from_slice(key));
         Ok(())
     }
@@ -107,7 +107,7 @@ impl<F: SpanFiles> SpanWriter<F> {
         self.spans.last().map_or(Ok(()), |next| self.files.begin(next))
     }
 
-    /// Returns once the files survive a crash.
+    /// Finishes the remaining spans and makes the files durable.
     pub fn finish(mut self) -> Result<(), Error> {
         while !self.spans.is_empty() {
             self.next_span()?;

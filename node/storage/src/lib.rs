@@ -1,20 +1,22 @@
-//! What a store keeps, and how requests read and change it.
+//! The storage layer: the engine interface, MVCC, and the evaluation of requests.
 //!
-//! What it is: the contract of an engine ([`Engine`], [`Reader`], [`WriteBatch`]) with RocksDB and
-//! in-memory implementations; versions of keys at timestamps ([`mvcc`]); intents and records of
-//! transactions ([`lock`]); and the evaluation of a batch of requests against a state
-//! ([`evaluate`]). What it is not: it knows no replication, no
-//! lease and no clock; which timestamps a batch gets is the caller's business.
+//! * [`Engine`], [`Reader`] and [`WriteBatch`] are the engine interface. [`MemoryEngine`]
+//!   implements it here; the RocksDB engine is in `crdb-rocks`.
+//! * [`mvcc`] stores versions of keys at timestamps.
+//! * [`lock`] stores intents and transaction records.
+//! * [`evaluate`] executes a batch of requests against a snapshot.
 //!
-//! A write, bottom up: [`evaluate`] turns a request into a [`WriteBatch`], the raft log carries
-//! its bytes to every replica, and each applies it to its [`Engine`] together with the replica's
-//! own state.
+//! The crate knows nothing of replication, leases or clocks; the caller chooses all timestamps.
+//!
+//! The path of a write: [`evaluate`] turns a request into a [`WriteBatch`], the raft log carries
+//! its encoding to every replica, and each replica applies it to its [`Engine`] together with its
+//! own replica state.
 //!
 //! Invariants:
-//! 1. A batch takes effect as a whole or not at all, and a synced one survives a crash.
-//! 2. After a failed write or sync nothing more is written by this process.
-//! 3. Evaluation has no effect but its result: the same request on the same state at the same
-//!    timestamps gives the same batch.
+//! 1. A batch is atomic, and a synced batch survives a crash.
+//! 2. After a failed write or sync, the process writes nothing more.
+//! 3. Evaluation is deterministic and has no side effects: the same request on the same state at
+//!    the same timestamps gives the same batch.
 
 mod batch;
 mod engine;

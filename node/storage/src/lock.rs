@@ -1,18 +1,17 @@
-//! Intents and transaction records: what a transaction leaves behind until it has ended.
+//! The storage of intents and transaction records in [`Family::Lock`].
 //!
-//! What it is: the layout of [`Family::Lock`] and its reads and writes. What it is not: it does
-//! not know what a transaction may do; [`crate::evaluate`] does. Locks that are not replicated
-//! never come here.
+//! This module only encodes, reads and writes them; [`crate::evaluate`] enforces the transaction
+//! protocol. Unreplicated locks are never stored.
 //!
-//! An engine key is the escaped user key, one byte for what is kept there, and what belongs to it:
+//! An engine key is the escaped user key, a kind byte, and for a record the transaction id:
 //!
 //! ```text
 //! escape(key)    01            the intent at key             kv::Intent
 //! escape(anchor) 02 <txn id>   a record anchored at the key  kv::TxnRecord
 //! ```
 //!
-//! So the locks of a range lie within [`mvcc::engine_span`] of its keys,
-//! as the versions do, and split with it.
+//! The locks of a range therefore lie within the [`mvcc::engine_span`] of its keys, as its versions
+//! do, and follow the range through splits.
 //!
 //! Invariants:
 //! 1. A key has at most one intent.
@@ -34,7 +33,7 @@ const INTENT: u8 = 0x01;
 const RECORD: u8 = 0x02;
 const WHAT: &str = "a lock of a transaction";
 
-/// What an engine key of [`Family::Lock`] stands for.
+/// A decoded engine key of [`Family::Lock`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LockKey {
     /// The intent at a user key.
@@ -43,7 +42,7 @@ pub enum LockKey {
     Record {
         /// The transaction's anchor.
         anchor: Key,
-        /// Its id.
+        /// The transaction's id.
         txn_id: Bytes,
     },
 }
@@ -67,7 +66,7 @@ pub fn record_key(anchor: &[u8], txn_id: &[u8]) -> Bytes {
     out.into()
 }
 
-/// Takes an engine key apart.
+/// Decodes an engine key of [`Family::Lock`].
 pub fn decode_key(engine_key: &[u8]) -> Result<LockKey, Error> {
     let mut rest = engine_key;
     let key =
@@ -81,7 +80,8 @@ pub fn decode_key(engine_key: &[u8]) -> Result<LockKey, Error> {
     }
 }
 
-/// The timestamp of an intent: that of the version it becomes unless it is committed later.
+/// Returns the timestamp of an intent. Its version gets this timestamp unless the transaction
+/// commits at a later one.
 #[must_use]
 pub fn timestamp(intent: &Intent) -> Timestamp {
     let txn = intent.txn.as_ref();
@@ -127,16 +127,16 @@ pub(crate) fn decode_record(anchor: &[u8], bytes: impl bytes::Buf) -> Result<Txn
     Ok(record)
 }
 
-/// One entry of the family.
+/// A decoded entry of [`Family::Lock`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum Lock {
     /// An intent.
     Intent(Key, Intent),
-    /// A record.
+    /// A transaction record.
     Record {
         /// The transaction's anchor.
         anchor: Key,
-        /// Its id.
+        /// The transaction's id.
         txn_id: Bytes,
         /// The record.
         record: TxnRecord,
@@ -172,7 +172,7 @@ pub fn scan(
     }
 }
 
-/// Visits the intents at the keys of `span`, in order. A single key is looked up.
+/// Visits the intents in `span`, in order. A single key uses a point lookup.
 pub fn scan_intents(
     reader: &impl Reader,
     span: &Span,

@@ -1,8 +1,8 @@
-//! An engine in memory, for tests and the simulator.
+//! An in-memory engine for tests and the simulator.
 //!
-//! It keeps two states: the current one and the one that would be found after a crash, with the
-//! batches between them. [`MemoryEngine::crash`] drops those batches, or keeps a prefix, as a log
-//! with checksummed records does.
+//! It keeps the current state, the durable state, and the unsynced batches between the two.
+//! [`MemoryEngine::crash`] drops those batches or keeps a prefix of them, as recovery from a
+//! write-ahead log does.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::{Bound, ControlFlow};
@@ -18,7 +18,7 @@ use crate::{Durability, Engine, Error, Family, Reader, WriteBatch};
 
 type Map = BTreeMap<Bytes, Bytes>;
 
-/// One map a family; a snapshot shares it until the next write copies it.
+/// One copy-on-write map for each family, shared with snapshots.
 #[derive(Clone, Debug, Default)]
 struct Maps([Arc<Map>; Family::ALL.len()]);
 
@@ -32,17 +32,17 @@ pub struct MemoryEngine {
 struct State {
     current: Maps,
     durable: Maps,
-    /// Applied to `current`, not yet to `durable`, and whether a crash loses it: not what was
-    /// ingested, which takes its place among the writes all the same.
+    /// The batches applied to `current` but not yet to `durable`, each with whether a crash loses
+    /// it. An ingestion is never lost, but keeps its position among the writes.
     unsynced: VecDeque<(WriteBatch, bool)>,
-    /// Entries of each family that are to replace spans; `None` while they are being written.
+    /// The file sets for ingestion, by id; `None` while one is being written.
     files: BTreeMap<u64, Option<Vec<(Family, WriteBatch)>>>,
     crashes: u64,
     poisoned: Option<String>,
     fail_next_write: Option<String>,
 }
 
-/// A frozen state of a [`MemoryEngine`].
+/// A snapshot of a [`MemoryEngine`].
 #[derive(Clone, Debug)]
 pub struct MemorySnapshot(Maps);
 
@@ -53,14 +53,14 @@ impl MemoryEngine {
         Self::default()
     }
 
-    /// How many batches a crash may lose.
+    /// The number of batches written since the last sync.
     #[must_use]
     pub fn unsynced(&self) -> usize {
         self.state.lock().unsynced.len()
     }
 
-    /// Loses the writes since the last sync, but for the first `keep` batches, as a crash of the
-    /// machine does. A failed disk works again.
+    /// Simulates a machine crash: drops the unsynced batches except for the first `keep`, and
+    /// clears any write failure.
     pub fn crash(&self, keep: usize) {
         let state = &mut *self.state.lock();
         let mut at = 0;
@@ -89,12 +89,12 @@ impl State {
     }
 }
 
-/// Files of a [`MemoryEngine`] under way.
+/// A file set of a [`MemoryEngine`] that is being written.
 #[derive(Debug)]
 pub struct MemoryFiles {
     engine: MemoryEngine,
     id: u64,
-    /// Of the process that writes them: a later one does not know them.
+    /// The engine's crash count at creation. After another crash, this writer has no effect.
     crashes: u64,
     families: Vec<(Family, WriteBatch)>,
 }
@@ -130,7 +130,7 @@ impl SpanFiles for MemoryFiles {
 impl Drop for MemoryFiles {
     fn drop(&mut self) {
         let state = &mut *self.engine.state.lock();
-        // A process that died removes nothing.
+        // A crashed process cannot clean up its files.
         if state.crashes == self.crashes && state.files.get(&self.id) == Some(&None) {
             state.files.remove(&self.id);
         }

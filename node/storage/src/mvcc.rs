@@ -1,18 +1,18 @@
-//! Versions of keys at timestamps.
+//! Multi-version storage: the versions of keys in [`Family::State`].
 //!
-//! What it is: reading and writing [`Family::State`], where each key has one entry for each time
-//! it was written. What it is not: it knows no locks (they live in [`Family::Lock`]) and no
-//! transactions, and it never changes or removes a version (collection, in
-//! [`evaluate`](crate::evaluate), does).
+//! Each write of a key adds one entry. This module knows nothing of locks (see [`Family::Lock`]) or
+//! transactions, and never changes or removes a version; garbage collection is in
+//! [`evaluate`](crate::evaluate).
 //!
-//! A version's key is the escaped user key, then the inverted wall time (8 bytes) and the inverted
-//! logical counter (4 bytes): versions of a key lie together, the newest first, and one seek finds
-//! the newest at or below a timestamp. The escape keeps user keys in order whatever follows them.
-//! A version's value is one byte, 1 for a value and 0 for a tombstone, and the value.
+//! A version's key is the escaped user key, the inverted wall time (8 bytes) and the inverted
+//! logical counter (4 bytes). The versions of a key are thus adjacent, newest first, and one seek
+//! finds the newest at or below a timestamp. Escaping keeps user keys in order whatever follows
+//! them. A version's value is a tag byte, 1 for a value and 0 for a tombstone, followed by the
+//! value.
 //!
 //! Invariants:
-//! 1. A read at `ts` sees, of each key, the newest version at or below `ts`, and nothing of a key
-//!    whose such version is a tombstone.
+//! 1. A read at `ts` sees the newest version of each key at or below `ts`. If that version is a
+//!    tombstone, the key does not exist for the read.
 //! 2. Corrupt bytes are an error that names the key; they are never skipped.
 
 use std::ops::ControlFlow;
@@ -23,7 +23,7 @@ use crdb_keys::{Key, Span, Timestamp, encoding};
 
 use crate::{Error, Family, Reader, Step, WriteBatch};
 
-/// Bytes of a version behind the escaped user key.
+/// The length of the timestamp suffix after the escaped user key.
 pub const VERSION_LEN: usize = 12;
 
 /// Versions of one key that a scan steps over before it seeks past them instead.
@@ -32,9 +32,9 @@ const STEPS_BEFORE_SEEK: usize = 16;
 /// Bytes of a value that cost about as much to read as one more step.
 const BYTES_PER_STEP: usize = 1 << 10;
 
-/// Keys behind one with so many versions whose older versions a forward scan seeks past at once:
-/// hot rows are often neighbours. The key after them is stepped over again, to see if they still
-/// are.
+/// After a key with a long history, a forward scan seeks past the older versions of this many
+/// further keys without stepping, because hot rows are often adjacent. It then steps through a key
+/// again to check whether histories are still long.
 const EAGER_SEEKS: usize = 15;
 
 const TOMBSTONE: u8 = 0;
@@ -44,7 +44,7 @@ const WHAT: &str = "a version of a key";
 /// A version of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    /// When it was written.
+    /// The commit timestamp.
     pub timestamp: Timestamp,
     /// The value; `None` for a tombstone.
     pub value: Option<Bytes>,
@@ -59,7 +59,7 @@ pub fn version_key(key: &[u8], timestamp: Timestamp) -> Bytes {
     out.into()
 }
 
-/// User key and timestamp of an engine key.
+/// Decodes an engine key into its user key and timestamp.
 pub fn decode_version_key(engine_key: &[u8]) -> Result<(Key, Timestamp), Error> {
     let (mut escaped, timestamp) = split_version(engine_key)?;
     let key = encoding::unescape(&mut escaped)
@@ -70,8 +70,7 @@ pub fn decode_version_key(engine_key: &[u8]) -> Result<(Key, Timestamp), Error> 
     Ok((key.into(), timestamp))
 }
 
-/// The engine keys, in [`Family::State`] and [`Family::Lock`], of all keys from `start` up to, not
-/// including, `end`, with an empty `end` for the one key `start`.
+/// Returns the bounds of the engine keys of `span` in [`Family::State`] and [`Family::Lock`].
 #[must_use]
 pub fn engine_span(span: &Span) -> (Bytes, Bytes) {
     let bound = |key: &[u8]| {
@@ -112,7 +111,7 @@ pub fn get_version(
     encoding::escape(&mut start, key);
     let mut end = start.clone();
     push_version(&mut start, timestamp);
-    // No version has timestamp zero, so its key ends the key's versions.
+    // No version has timestamp zero, so this key sorts after all versions of the user key.
     push_version(&mut end, Timestamp::ZERO);
     let Some((engine_key, value)) = reader.first_version(&start, &end)? else { return Ok(None) };
     let (_, timestamp) = split_version(&engine_key)?;
@@ -159,7 +158,7 @@ pub fn scan(
     }
 }
 
-/// Called with each version of each key: the key, when it was written, and its value.
+/// Called with the key, timestamp and value of every version.
 pub type AllVersionsVisitor<'a> =
     dyn FnMut(&[u8], Timestamp, Option<&[u8]>) -> ControlFlow<()> + 'a;
 
@@ -172,8 +171,8 @@ pub fn scan_versions(
     scan_old_versions(reader, span, Timestamp::MAX, visit)
 }
 
-/// Like [`scan_versions`], but seeks past the versions above `threshold`: of those it visits the
-/// newest of each key, and at most a few more.
+/// Like [`scan_versions`], but seeks past the versions above `threshold`. Of those it visits only
+/// the newest of each key and at most a few more.
 pub(crate) fn scan_old_versions(
     reader: &impl Reader,
     span: &Span,
@@ -181,7 +180,7 @@ pub(crate) fn scan_old_versions(
     visit: &mut AllVersionsVisitor<'_>,
 ) -> Result<(), Error> {
     let (start, end) = engine_span(span);
-    // The escaped key of the last version, and what it stands for.
+    // The user key of the previous version, escaped and unescaped.
     let (mut current, mut key) = (Vec::new(), Vec::new());
     let mut steps = 0;
     reader.scan_seeking(Family::State, &start, &end, &mut |engine_key, stored, target| {
@@ -203,7 +202,7 @@ pub(crate) fn scan_old_versions(
     })
 }
 
-/// Where a reverse scan goes on after the engine's iterator was given up.
+/// The continuation of a reverse scan after its engine iterator is dropped.
 enum Next {
     Done,
     SeekTo(Vec<u8>),
@@ -241,11 +240,12 @@ fn scan_forward(
         if visited {
             eager_seeks = eager_seeks.checked_sub(1).unwrap_or(EAGER_SEEKS);
         }
-        // A corrupt version of timestamp zero is then stepped over, not sought again for ever.
+        // Reset the count, so that a corrupt version at timestamp zero is stepped over instead of
+        // being sought forever.
         steps = 0;
         target.clear();
         target.extend_from_slice(escaped);
-        // Past the key's last version, or to the first that may be seen.
+        // Seek past the key's last version, or to its first visible one.
         push_version(target, if visited { Timestamp::ZERO } else { timestamp });
         Ok(Step::Seek)
     })
@@ -260,7 +260,8 @@ fn scan_reverse(
 ) -> Result<(), Error> {
     loop {
         let mut next = Next::Done;
-        // Versions come oldest first: the newest visible one so far waits until its key ends.
+        // Versions arrive oldest first, so the newest visible one is buffered until the key
+        // changes.
         let mut current: Vec<u8> = Vec::new();
         let mut seen: Option<(Timestamp, Vec<u8>)> = None;
         let mut key = Vec::new();
@@ -287,7 +288,7 @@ fn scan_reverse(
             if steps < STEPS_BEFORE_SEEK {
                 return Ok(ControlFlow::Continue(()));
             }
-            // The key has many versions: find the visible one from the front.
+            // The key has many versions, so find the visible one with a forward seek.
             seen = None;
             next = Next::SeekTo(escaped.to_vec());
             Ok(ControlFlow::Break(()))
@@ -295,7 +296,7 @@ fn scan_reverse(
         match next {
             Next::Done => {
                 if let Some((version, value)) = seen {
-                    // The last key: whether the visitor wants another one is all the same.
+                    // This is the last key, so the visitor's control flow does not matter.
                     visit_one(&mut key, &current, version, &value, visit).map(drop)?;
                 }
                 return Ok(());
@@ -317,7 +318,7 @@ fn scan_reverse(
     }
 }
 
-/// Visits a version; `room` is for its user key.
+/// Visits one version. `room` is a scratch buffer for the unescaped user key.
 #[inline]
 fn visit_one(
     room: &mut Vec<u8>,

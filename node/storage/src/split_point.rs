@@ -1,11 +1,11 @@
-//! Finds where a range is cut into two of about the same size.
+//! Finds the key at which to split a range by size.
 //!
-//! What it is: a walk over the versions and intents of a span, page by page, that adds up bytes
-//! until it comes to the start of a row near the place asked for. It cuts nothing itself.
+//! The search walks the versions and intents of a span, page by page, and adds up their sizes until
+//! it reaches the row boundary nearest to the target size.
 //!
 //! Invariants:
-//! 1. The key found starts a row, so no row, and no key with its versions, is on both sides.
-//! 2. There is something on both sides.
+//! 1. The split key starts a row, so neither a row nor the versions of a key are divided.
+//! 2. Both sides hold data.
 
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
@@ -16,18 +16,18 @@ use crdb_keys::{Key, Span, layout};
 use crate::lock::{self, LockKey};
 use crate::{Error, Family, MvccStats, Reader, mvcc};
 
-/// A search for the start of a row with so many bytes before it.
+/// An incremental search for the row boundary that has a given number of bytes before it.
 #[derive(Debug)]
 pub struct SplitPoint {
     start: Key,
     wanted: u64,
     versions: KeySizes,
     intents: KeySizes,
-    /// Bytes passed.
+    /// The bytes counted so far.
     passed: u64,
     /// The row whose bytes are being added up.
     row: Option<Key>,
-    /// The start of a row that was met last, and the bytes before it.
+    /// The most recent row boundary, and the bytes before it.
     before: Option<(Key, u64)>,
 }
 
@@ -37,7 +37,7 @@ struct KeySizes {
     family: Family,
     /// The engine keys still to be read, if any.
     unread: Option<(Bytes, Bytes)>,
-    /// Keys read and not taken yet. A key whose versions span two pages is in both.
+    /// Keys that were read but not yet consumed. A key whose versions span two pages is in both.
     page: VecDeque<(Key, u64)>,
     /// The key of the last version read, escaped and plain.
     last: (Vec<u8>, Key),
@@ -95,7 +95,7 @@ impl KeySizes {
 }
 
 impl SplitPoint {
-    /// Begins to look for the row that has `wanted` bytes of `span` before it.
+    /// Starts a search for the row that has `wanted` bytes of `span` before it.
     #[must_use]
     pub fn new(span: &Span, wanted: u64) -> Self {
         Self {
@@ -109,9 +109,9 @@ impl SplitPoint {
         }
     }
 
-    /// Reads up to `entries` more versions, and as many intents. Ends with the start of the row
-    /// that is nearest, or with `None` if the span holds one row only. The state must be the same
-    /// each time.
+    /// Reads up to `entries` more versions and as many intents. Breaks with the start of the
+    /// nearest row, or with `None` if the span holds only one row. Every call must read the same
+    /// snapshot.
     pub fn advance(
         &mut self,
         reader: &impl Reader,
@@ -154,7 +154,7 @@ impl SplitPoint {
         None
     }
 
-    /// The start of `row`, or that of the row before if it is nearer to what was asked for.
+    /// Returns the start of `row` or of the previous row, whichever is nearer to the target.
     fn nearest(&mut self, row: Key) -> Key {
         let beyond = self.passed - self.wanted;
         match self.before.take() {
@@ -178,8 +178,8 @@ mod tests {
         key
     }
 
-    /// Where a table is cut whose rows have so many versions of a hundred bytes each.
-    /// The rows in `intents` also have an intent of a thousand bytes, and a record.
+    /// Returns the split row of a table whose rows have the given numbers of 100-byte versions. The
+    /// rows in `intents` also have a 1000-byte intent and a transaction record.
     fn cut(versions: &[u64], intents: &[i64], wanted: u64, entries: u64) -> Option<usize> {
         let engine = MemoryEngine::new();
         let mut batch = WriteBatch::new();
@@ -191,7 +191,7 @@ mod tests {
         }
         for (id, versions) in (0..).zip(versions) {
             for version in 1..=*versions {
-                // Two column families, of which there will be several one day.
+                // Each row has two keys, as it would with two SQL column families.
                 for family in [0, 1] {
                     let key = [&row(id)[..], &[family]].concat();
                     mvcc::put(&mut batch, &key, Timestamp::new(version, 0), Some(&[7; 50]));
@@ -215,7 +215,7 @@ mod tests {
             assert_eq!(cut(&[1; 10], 5 * 137), Some(5));
             assert_eq!(cut(&[1; 10], 0), Some(1));
             assert_eq!(cut(&[1; 10], 1 << 20), Some(9));
-            // One large row: before it, or behind it, or not at all.
+            // A large row is never divided.
             assert_eq!(cut(&[1, 50, 1], 3_000), Some(1));
             assert_eq!(cut(&[1, 50, 1], 5_000), Some(2));
             assert_eq!(cut(&[1, 50], 3_000), Some(1));
@@ -228,7 +228,7 @@ mod tests {
     fn intents_count_like_versions() {
         for entries in [1, 3, u64::MAX] {
             assert_eq!(cut(&[], &[0, 1, 2, 3, 4, 5], 3_000, entries), Some(3));
-            // A load after the last committed row, and one before the first.
+            // A bulk insert after the last committed row, and one before the first.
             assert_eq!(cut(&[1, 1], &[2, 3, 4, 5], 2_200, entries), Some(4));
             assert_eq!(cut(&[0, 0, 0, 0, 1, 1], &[0, 1, 2, 3], 2_200, entries), Some(2));
             // An intent stays with the versions of its row.

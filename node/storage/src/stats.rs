@@ -1,22 +1,23 @@
-//! What a span of keys holds, in counts and bytes.
+//! MVCC statistics: the counts and sizes of the data in a span.
 //!
-//! What it is: sums that an evaluation changes along with the state, so that nobody has to read a
-//! range to know its size, and the count they must agree with. What it is not: bytes on disk, which
-//! are fewer, or more, as the engine compresses and compacts.
+//! Evaluation maintains them incrementally, so a range's size is known without reading it.
+//! [`count`] recomputes them by a scan. The sizes are logical: bytes on disk differ because of
+//! compression and pending compactions.
 //!
-//! | sum | of |
+//! | prefix | counts |
 //! |---|---|
 //! | key | keys that have a version, each once |
-//! | val | versions, with their timestamps; a tombstone has no value |
-//! | live | keys and values that a read at the present sees |
-//! | intent | intents; their values are those of no version yet |
+//! | val | versions with their timestamps; a tombstone has no value |
+//! | live | keys and values that a read at the current time sees |
+//! | intent | intents, whose values do not count as versions yet |
 //!
-//! Records of transactions do not count.
+//! Transaction records are not counted.
 //!
 //! Invariants:
-//! 1. What [`Evaluated::stats`](crate::evaluate::Evaluated::stats) says of a batch is the
-//!    difference of the counts after and before it, whatever versions others add or collect at the
-//!    same time: a latch is held on each key whose first version comes or whose last one goes.
+//! 1. The [`Evaluated::stats`](crate::evaluate::Evaluated::stats) of a batch equal the count after
+//!    it minus the count before it, even if other batches add or collect versions concurrently.
+//!    This holds because adding a key's first version or removing its last one takes the key's
+//!    latch.
 
 use std::ops::{Add, AddAssign, ControlFlow, Sub};
 
@@ -29,31 +30,31 @@ use crate::lock::{self, LockKey};
 use crate::mvcc::{self, VERSION_LEN, Version};
 use crate::{Error, Family, Reader};
 
-/// Counts and bytes of a span, or what something changes of them.
+/// The MVCC statistics of a span, or a change to them.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct MvccStats {
-    /// Keys.
+    /// The number of keys.
     #[prost(sint64, tag = "1")]
     pub key_count: i64,
-    /// Their bytes.
+    /// The total size of the keys.
     #[prost(sint64, tag = "2")]
     pub key_bytes: i64,
-    /// Versions.
+    /// The number of versions.
     #[prost(sint64, tag = "3")]
     pub val_count: i64,
-    /// Bytes of their values and timestamps.
+    /// The total size of the versions' values and timestamps.
     #[prost(sint64, tag = "4")]
     pub val_bytes: i64,
-    /// Keys whose newest version is no tombstone.
+    /// The number of keys whose newest version is not a tombstone.
     #[prost(sint64, tag = "5")]
     pub live_count: i64,
-    /// Bytes of these keys and of their newest values.
+    /// The total size of the live keys and their newest values.
     #[prost(sint64, tag = "6")]
     pub live_bytes: i64,
-    /// Intents.
+    /// The number of intents.
     #[prost(sint64, tag = "7")]
     pub intent_count: i64,
-    /// Bytes of their keys and values.
+    /// The total size of the intents' keys and values.
     #[prost(sint64, tag = "8")]
     pub intent_bytes: i64,
 }
@@ -61,12 +62,12 @@ pub struct MvccStats {
 /// The newest version of a key that is about to get another one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Newest {
-    /// There is none.
+    /// The key has no version.
     #[default]
     Absent,
     /// A deletion.
     Tombstone,
-    /// A value of so many bytes.
+    /// A value of this many bytes.
     Value(usize),
 }
 
@@ -80,13 +81,14 @@ impl Newest {
     }
 }
 
-/// A length as the sums take it.
+/// Converts a length to the signed type of the statistics.
 fn signed(len: usize) -> i64 {
     i64::try_from(len).unwrap_or(i64::MAX)
 }
 
 impl MvccStats {
-    /// What another version of a key of `key` bytes changes; `None` is a tombstone.
+    /// Returns the change caused by a new version of a key of `key` bytes. A `value` of `None` is a
+    /// tombstone.
     pub(crate) fn of_version(key: usize, below: Newest, value: Option<usize>) -> Self {
         let mut stats = Self::of_versions(1, value.unwrap_or(0));
         if below == Newest::Absent {
@@ -102,24 +104,24 @@ impl MvccStats {
         stats
     }
 
-    /// `count` versions, beside what they mean to their keys, whose values take `bytes`.
+    /// Returns the statistics of `count` versions whose values total `bytes`, excluding their keys.
     pub(crate) fn of_versions(count: usize, bytes: usize) -> Self {
         let val_bytes = signed(count * VERSION_LEN + bytes);
         Self { val_count: signed(count), val_bytes, ..Self::default() }
     }
 
-    /// A key of `key` bytes, beside its versions.
+    /// Returns the statistics of a key of `key` bytes, excluding its versions.
     pub(crate) fn of_key(key: usize) -> Self {
         Self { key_count: 1, key_bytes: signed(key), ..Self::default() }
     }
 
-    /// The intent `intent` at a key of `key` bytes.
+    /// Returns the statistics of an intent at a key of `key` bytes.
     pub(crate) fn of_intent(key: usize, intent: &kv::Intent) -> Self {
         let value = intent.value.as_ref().map_or(0, Bytes::len);
         Self { intent_count: 1, intent_bytes: signed(key + value), ..Self::default() }
     }
 
-    /// Bytes of all there is.
+    /// The total size of keys, versions and intents.
     #[must_use]
     pub fn total_bytes(&self) -> u64 {
         let bytes = self.key_bytes + self.val_bytes + self.intent_bytes;
@@ -139,7 +141,7 @@ impl MvccStats {
         u64::try_from(self.key_bytes + self.val_bytes - seen).unwrap_or(0)
     }
 
-    /// A part of it, as large as `part` is of `whole`, about.
+    /// Scales the statistics by `part / whole`, as an estimate for a part of the span.
     #[must_use]
     pub fn share(&self, part: u64, whole: u64) -> Self {
         let scaled = |sum: i64| {
@@ -158,7 +160,7 @@ impl MvccStats {
         }
     }
 
-    /// The form in which a leaseholder answers them.
+    /// Converts the statistics to the form in which a leaseholder reports them.
     #[must_use]
     pub fn to_wire(&self, estimated: bool) -> kv::RangeStats {
         let sum = |sum: i64| u64::try_from(sum).unwrap_or(0);
@@ -215,11 +217,11 @@ impl Sub for MvccStats {
     }
 }
 
-/// A count by reading, page by page.
+/// An incremental recount of a span's statistics, one page at a time.
 #[derive(Debug)]
 pub struct SpanCount {
     stats: MvccStats,
-    /// What is still to be read: families with engine keys.
+    /// The engine key spans that remain to be read, with their families.
     rest: Vec<(Family, Bytes, Bytes)>,
     /// The key whose versions are being counted, escaped and plain.
     key: Option<(Vec<u8>, Vec<u8>)>,
@@ -234,8 +236,8 @@ impl SpanCount {
         Self { stats: MvccStats::default(), rest, key: None }
     }
 
-    /// Counts up to `entries` more; returns the sums once nothing is left. The state must be the
-    /// same each time.
+    /// Counts up to `entries` more entries, and returns the totals once the span is done. Every
+    /// call must read the same snapshot.
     pub fn advance(
         &mut self,
         reader: &impl Reader,
@@ -311,7 +313,7 @@ mod tests {
         let engine = MemoryEngine::new();
         let mut batch = WriteBatch::new();
         let at = |wall| Timestamp::new(wall, 0);
-        // With a byte that is escaped.
+        // One key contains a byte that needs escaping.
         for (key, wall, value) in [
             (&b"a"[..], 1, Some(&b"123"[..])),
             (b"a", 2, Some(b"4")),
@@ -340,7 +342,7 @@ mod tests {
             intent_bytes: 6,
         };
         assert_eq!(whole, expected);
-        // All but the newest versions of `a` and `c`.
+        // Everything except the newest versions of `a` and `c` is garbage.
         assert_eq!(whole.garbage_bytes(), 4 + 66 - 3 - 24);
         for entries in 1..9 {
             let mut pages = SpanCount::new(&span);

@@ -1,24 +1,24 @@
-//! The rows of one answer, copied into few pieces of memory.
+//! An arena that copies the rows of a scan response into a few large allocations.
 
 use bytes::Bytes;
 use crdb_proto::kv::KeyValue;
 
-/// Bytes of the first piece; each further one is twice as large, up to `PIECE_MAX`. A row that
-/// outlives the others keeps its whole piece.
+/// The size of the first chunk. Each further chunk doubles, up to `CHUNK_MAX`. A row that outlives
+/// the others keeps its whole chunk alive.
 const PIECE_MIN: usize = 256;
 const PIECE_MAX: usize = 64 << 10;
 
-/// Where the rows of one answer are copied to.
+/// The memory for the rows of one response.
 ///
-/// A piece is cut into rows only when it is full. Each cut counts a reference, and right after a
-/// copy that would have to wait until the copy has reached memory.
+/// A chunk is sliced into rows only when it is full. Each slice is an atomic reference count
+/// update, which would stall on the preceding copy if it were done row by row.
 #[derive(Debug, Default)]
 pub(super) struct Arena {
     rows: Vec<KeyValue>,
     piece: Vec<u8>,
-    /// Of the key and the value of each row in `piece`.
+    /// The key length and value length of each row in `chunk`.
     lengths: Vec<(usize, usize)>,
-    /// Bytes of the latest piece.
+    /// The size of the latest chunk.
     size: usize,
 }
 
@@ -29,7 +29,7 @@ impl Arena {
         let bytes = key.len() + value.len();
         if bytes > self.piece.capacity() - self.piece.len() {
             self.cut();
-            // What is large has memory of its own.
+            // A large row gets its own allocation.
             if bytes > PIECE_MAX / 8 {
                 let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
                 self.rows.push(KeyValue { key, value });
@@ -43,15 +43,14 @@ impl Arena {
         self.lengths.push((key.len(), value.len()));
     }
 
-    /// The rows, in the order in which they came.
+    /// Returns the rows in insertion order.
     pub(super) fn into_rows(mut self) -> Vec<KeyValue> {
         self.cut();
         self.rows
     }
 
     fn cut(&mut self) {
-        // A piece that a large row ends early gives back what it does not use, and the next one is
-        // small again.
+        // If a large row ends a chunk early, release its unused capacity and start small again.
         if self.piece.len() < self.piece.capacity() / 2 {
             self.piece.shrink_to_fit();
             self.size = self.piece.len();

@@ -1,17 +1,17 @@
-//! Keys that are covered by spans, in whatever pieces.
+//! A set of keys built from possibly overlapping spans.
 
 use bytes::Bytes;
 use crdb_keys::encoding;
 use crdb_proto::kv;
 
-/// Spans as the fewest that hold the same keys, in order.
+/// The union of some spans, merged and sorted.
 pub(super) struct Covered {
-    /// Start and exclusive end; neither overlaps nor touches the next.
+    /// The start and exclusive end of each span. No span overlaps or touches the next.
     spans: Vec<(Bytes, Bytes)>,
 }
 
 impl Covered {
-    /// What `spans` cover together; an empty end is the single key.
+    /// Builds the union of `spans`. A span with an empty end is a single key.
     pub(super) fn new(spans: &[kv::Span]) -> Self {
         let mut sorted: Vec<(Bytes, Bytes)> = spans.iter().map(borders).collect();
         sorted.retain(|(start, end)| start < end);
@@ -26,7 +26,7 @@ impl Covered {
         Self { spans: joined }
     }
 
-    /// Whether every key of `span` is covered.
+    /// Whether the set contains every key of `span`.
     pub(super) fn cover(&self, span: &kv::Span) -> bool {
         let (start, end) = borders(span);
         let at = self.spans.partition_point(|(from, _)| *from <= start);
@@ -35,7 +35,7 @@ impl Covered {
     }
 }
 
-/// Start and exclusive end.
+/// Returns the start and exclusive end of `span`.
 fn borders(span: &kv::Span) -> (Bytes, Bytes) {
     let end = match span.end.is_empty() {
         true => encoding::next_key(&span.start).into(),

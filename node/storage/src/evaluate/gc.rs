@@ -1,24 +1,25 @@
-//! MVCC garbage collection: removal of what no read can see any more.
+//! MVCC garbage collection: removes the versions that no read can see any more.
 //!
-//! Of each key the newest version at or below the threshold stays, since reads at the threshold
-//! see it, and all above it. What is older goes. If the version that would stay is a tombstone it
-//! hides nothing once the older ones are gone, and goes with the last of them, never before.
+//! For each key, GC keeps the newest version at or below the threshold, which reads at the
+//! threshold see, and all newer versions. It removes older ones. If the version to keep is a
+//! tombstone, it is removed together with the last version that it shadows, never earlier.
 //!
-//! A key whose newest version is such a tombstone is *dead*. Removing it as a whole needs its
-//! latch, because a concurrent write counts it as a key that exists. So a scan only reports dead
-//! keys, and a later request, which holds their latches, checks them again and removes them:
+//! A key whose newest version is such a tombstone is *dead*. Removing a dead key needs its latch,
+//! because a concurrent write would count it as an existing key in the statistics. So a scan only
+//! reports dead keys, and a later request, which holds their latches, checks them again and removes
+//! them:
 //!
 //! | dead keys | reported in | removed by | with |
 //! |---|---|---|---|
 //! | a few | `bare` | the next scan | a point deletion each |
-//! | a run of neighbours | `dead` | a request with `clear` | one range deletion |
+//! | a run of adjacent keys | `dead` | a request with `clear` | one range deletion |
 //!
-//! Intents are not touched; see [`records`] for the records of transactions.
+//! GC does not touch intents. See [`records`] for transaction records.
 //!
 //! Invariants:
 //! 1. A command reads and writes a bounded amount, however many versions a key has above or below
 //!    the threshold, and however many intents the span holds.
-//! 2. A command that stops early has removed something or passed at least one key.
+//! 2. A command that stops early has removed something or advanced by at least one key.
 
 mod records;
 mod versions;
@@ -89,7 +90,7 @@ impl<R: Reader> Evaluation<'_, R> {
         self.out.batch.append(found.batch);
         self.out.stats = self.out.stats - found.removed;
         let bare: BTreeSet<&Key> = gc.bare.iter().filter(|key| !key.is_empty()).collect();
-        // What this very command removes is still in the state.
+        // The snapshot still contains the keys that this command removes.
         found.bare.retain(|key| !bare.contains(key));
         for key in bare {
             self.gc_key(key, threshold)?;
@@ -107,7 +108,7 @@ impl<R: Reader> Evaluation<'_, R> {
         })
     }
 
-    /// Removes a key if a tombstone is all that is left of it.
+    /// Removes a key whose only remaining version is a tombstone at or below `threshold`.
     fn gc_key(&mut self, key: &Key, threshold: Timestamp) -> Result<(), EvalError> {
         let (mut versions, mut tombstone) = (0, None);
         let span = Span::point(key.clone());
@@ -127,7 +128,7 @@ impl<R: Reader> Evaluation<'_, R> {
     /// Removes the dead keys at the start of each span in `gc.clear`. A key that was written since
     /// the scan ends its span, and the next sweep finds the keys after it.
     fn gc_clear(&mut self, gc: &kv::GcRequest, threshold: Timestamp) -> Result<(), EvalError> {
-        // Either would count a key as removed twice.
+        // Overlapping spans or bare keys would count a key as removed twice.
         if !gc.bare.is_empty() || !gc.clear.is_sorted_by(|a, b| a.end <= b.start) {
             return Err(invalid("a collection clears disjoint spans in order, and no bare keys"));
         }

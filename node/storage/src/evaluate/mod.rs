@@ -1,37 +1,41 @@
-//! Turns a batch of requests into responses and writes.
+//! Batch evaluation: turns a batch of requests into responses and a write batch.
 //!
-//! What it is: a pure function of a state, a request and what the leaseholder knows beside the
-//! state. What it is not: it picks no timestamp, takes no latch, holds no lock, waits for nobody,
-//! checks no lease and replicates nothing; the replica does, around it.
+//! Evaluation is a pure function of a snapshot, the batch, and the leaseholder's in-memory state
+//! ([`EvalArgs`]). The replica does everything around it: choosing timestamps, latching, locking,
+//! waiting, checking the lease, and replicating.
 //!
 //! ```text
-//!              state        EvalArgs: timestamps, clock, floor of writes, locks to skip
-//!                │             │
-//!   batch ───▶ request by request ───▶ Evaluated: responses, write batch, timestamps reached,
-//!                │                       spans read, locks taken, intents that are gone
-//!                └──────────────────▶ EvalError: an answer, intents to wait for, a timestamp
-//!                                        to move the clock past
+//!           snapshot     EvalArgs: timestamps, clock, write floor, locks to skip
+//!               │             │
+//!  batch ───▶ request by request ───▶ Evaluated: responses, write batch, final timestamps,
+//!               │                       spans read, locks taken, intents resolved
+//!               └──────────────────▶ EvalError: an error for the client, intents to wait for,
+//!                                       or a timestamp to advance the clock past
 //! ```
 //!
-//! Reads of a batch see the state at the read timestamp, under the intents of their own
-//! transaction, under the writes that stand before them in the same batch. Conditions,
-//! increments and deletions look at the newest version of a key, whatever the read timestamp:
-//! they decide what a write does.
+//! A read sees the versions at the read timestamp, overlaid with the intents of its own transaction
+//! and then with the earlier writes of the same batch. Conditional puts, increments and deletions
+//! use the newest version of a key regardless of the read timestamp, because that version
+//! determines the effect of the write.
 //!
-//! Writes become intents if the batch belongs to a transaction and is not its one phase; versions
-//! otherwise. Either conflicts with intents of others: all that a batch meets, up to a bound, are
-//! reported at once, and nothing else is said of the batch until they are gone.
+//! Writes become intents if the batch belongs to a transaction and is not a one-phase commit.
+//! Otherwise they become versions. Both conflict with the intents of other transactions. A batch
+//! reports all such intents at once, up to a limit, and returns no responses until they are
+//! resolved.
 //!
 //! Invariants:
-//! 1. A version is written only above every version of its key and above its floor; otherwise
-//!    the caller hears [`EvalError::WriteTooOld`] or, where the timestamp is fixed, the client
-//!    hears `TxnRetry`. An intent is raised instead.
-//! 2. A key has at most one intent; a request that meets one of another transaction writes nothing.
+//! 1. A version is written only above every existing version of its key and above the key's floor.
+//!    Otherwise the caller gets [`EvalError::WriteTooOld`] or, if the timestamp is fixed, the
+//!    client gets `TxnRetry`. An intent is written at a higher timestamp instead.
+//! 2. A key has at most one intent. A request that finds another transaction's intent writes
+//!    nothing.
 //! 3. An error means that the batch has no effect.
-//! 4. Neither the command nor the responses grow past their bounds. What a bound stops says what
-//!    is left, and a batch that reads answers at least one request, or one key of it.
-//! 5. The state of a record only goes on: to STAGING, to COMMITTED or ABORTED, and then stays.
-//! 6. Intents whose batch comes again, with its sequence number, are not changed by it.
+//! 4. Neither the command nor the responses exceed their limits. A request that a limit stops
+//!    returns a resume span, and a read-only batch completes at least one request, or one key of
+//!    it.
+//! 5. The status of a transaction record only advances: to STAGING, then to COMMITTED or ABORTED,
+//!    which are final.
+//! 6. Replaying a batch with the same sequence number does not change its intents.
 
 mod arena;
 mod covered;
@@ -61,7 +65,7 @@ use crate::{Error, Limits, MvccStats, Reader, WriteBatch};
 
 const TXN_ID_LEN: usize = 16;
 
-/// When a batch reads and writes.
+/// The read and write timestamps of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BatchTimestamps {
     /// Timestamp of the reads.
@@ -70,35 +74,37 @@ pub struct BatchTimestamps {
     pub write: Timestamp,
 }
 
-/// What the evaluation of a batch must know beside the state.
+/// The inputs of an evaluation other than the snapshot and the batch.
 #[derive(Clone, Copy)]
 pub struct EvalArgs<'a> {
-    /// When the batch reads and writes. `write` is for batches that write versions: those outside
-    /// of a transaction and those with `one_phase`. One with `exact_timestamp` takes
-    /// `txn.write_timestamp` instead, and so do intents, which are raised as `floor` says.
+    /// The timestamps of the batch. `write` applies to batches that write versions:
+    /// non-transactional ones and those with `one_phase`. A batch with `exact_timestamp` uses
+    /// `txn.write_timestamp` instead. So do intents, which are then raised above `floor`.
     pub at: BatchTimestamps,
-    /// The leaseholder's clock, by which records expire.
+    /// The leaseholder's clock reading, used to expire transaction records.
     pub now: Timestamp,
-    /// Reads below see an error: what they would read may be gone.
+    /// The GC threshold. Reads below it fail, because their versions may have been removed.
     pub gc_threshold: Timestamp,
-    /// What a write to a key must be above, versions aside: reads by others, the closed
-    /// timestamp, the start of the lease. Asked once for each key written.
+    /// Returns the timestamp that a write to a key must exceed, apart from its versions: the
+    /// maximum of other transactions' reads, the closed timestamp and the lease start. Called once
+    /// for each key written.
     pub floor: &'a dyn Fn(&[u8]) -> Timestamp,
-    /// No version above can be of before the reader's begin, whatever its uncertainty limit. The
-    /// intents up to the limit are in the way nevertheless.
+    /// The observed timestamp: versions above it were written after the reader began, so they are
+    /// not uncertain. Intents up to the uncertainty limit still conflict.
     pub certain_above: Timestamp,
-    /// Whether somebody else has an unreplicated lock on a key that conflicts with one of this
-    /// strength. Asked for the rows of locking reads that leave out locked rows.
+    /// Whether another transaction holds an unreplicated lock on a key that conflicts with the
+    /// given strength. Called for the rows of SKIP LOCKED reads.
     pub skip: &'a dyn Fn(&[u8], kv::LockStrength) -> bool,
-    /// When a transaction has committed, if that is known. Its intents are versions of that
-    /// timestamp to reads that do not lock, which then need not wait until they are resolved.
+    /// Returns a transaction's commit timestamp, if it is known to have committed. Non-locking
+    /// reads treat its intents as versions at that timestamp and need not wait for their
+    /// resolution.
     pub committed: &'a dyn Fn(&[u8]) -> Option<Timestamp>,
-    /// Where it stops.
+    /// The limits at which the evaluation stops early.
     pub limits: Limits,
 }
 
 impl EvalArgs<'_> {
-    /// Arguments for the caller that has the state alone: no reads by others, no locks.
+    /// Creates arguments without leaseholder state: no timestamp cache and no lock table.
     #[must_use]
     pub fn standalone(at: BatchTimestamps, now: Timestamp) -> Self {
         Self {
@@ -128,73 +134,76 @@ impl fmt::Debug for EvalArgs<'_> {
 /// `timestamp` any more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServedRead {
-    /// What was read, cut where a bound stopped the read.
+    /// The span that was read, truncated where a limit stopped the read.
     pub span: Span,
-    /// As of when. Not always the read timestamp: what a one-phase batch validates is read at
-    /// its write timestamp.
+    /// The timestamp of the read. A one-phase batch validates at its write timestamp, so this is
+    /// not always the read timestamp of the batch.
     pub timestamp: Timestamp,
-    /// The transaction of the batch read it, so that its own writes are not held up. Otherwise
-    /// nobody may write below, the transaction of the batch included.
+    /// Whether the read is attributed to the batch's transaction, whose own writes it then does not
+    /// push. If false, it pushes the writes of every transaction.
     pub by_txn: bool,
 }
 
-/// What a batch does.
+/// The result of a successful evaluation.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Evaluated {
-    /// One response a request; fewer if a batch that only reads was stopped by its bound of bytes:
-    /// nothing is said of the other requests.
+    /// One response for each request. There are fewer if a read-only batch reached its byte limit;
+    /// the remaining requests were then not evaluated.
     pub responses: Vec<kv::Response>,
     /// The writes; empty for a batch that changes nothing.
     pub batch: WriteBatch,
-    /// Timestamp the reads were served at. Above that of the arguments if the batch allows it and
-    /// met newer versions; the caller moves its clock past it and looks again whether its lease
-    /// covers it.
+    /// The timestamp at which the reads were served. It exceeds the one in the arguments if the
+    /// batch allowed that and found newer versions. The caller must then advance its clock and
+    /// check again that its lease covers the timestamp.
     pub read_timestamp: Timestamp,
-    /// The highest timestamp of what was written: versions, intents, the end of a transaction.
-    /// `None` if nothing was. May be above that of the arguments, so that the caller looks again
-    /// whether its lease covers it.
+    /// The highest timestamp of any version, intent or transaction end that was written, or `None`
+    /// if there was none. If it exceeds the one in the arguments, the caller must check again that
+    /// its lease covers it.
     pub write_timestamp: Option<Timestamp>,
-    /// What the writes change in the statistics of the range.
+    /// The change in the range's MVCC statistics.
     pub stats: MvccStats,
-    /// What was read. To be entered in the timestamp cache before the latches go.
+    /// The spans that were read. They must be added to the timestamp cache before the latches are
+    /// released.
     pub reads: Vec<ServedRead>,
-    /// Unreplicated locks that the transaction of the batch now has, to be entered in the lock
-    /// table before the latches go.
+    /// The unreplicated locks that the batch's transaction acquired. They must be added to the lock
+    /// table before the latches are released.
     pub locks: Vec<(Key, kv::LockStrength)>,
-    /// The highest timestamp of a version that was an intent below it.
+    /// The highest commit timestamp of a resolved intent that had been written at a lower
+    /// timestamp.
     pub moved: Option<Timestamp>,
-    /// Transactions and spans where they have no intents any more once the batch is applied.
+    /// Transaction ids, each with a span in which the transaction has no intents once the batch is
+    /// applied.
     pub resolved: Vec<(Bytes, Span)>,
-    /// The transaction that has committed in this range once the batch is applied, and needs its
-    /// locks in it no longer.
+    /// The id of the transaction that this batch commits in one phase. Its locks in this range can
+    /// be released once the batch is applied.
     pub released: Option<Bytes>,
 }
 
-/// Why a batch was not evaluated.
+/// The reason why an evaluation produced no result.
 #[derive(Clone, Debug, PartialEq, thiserror::Error)]
 pub enum EvalError {
-    /// The answer to the client is this error.
+    /// An error to return to the client.
     #[error("{}", .0.message)]
     Kv(Box<kv::Error>),
-    /// A key has a version, or was read, at or above the timestamp of a version to be written.
-    /// Move the clock past `newest` and evaluate again.
+    /// A key was written or read at or above the timestamp of a new version. The caller advances
+    /// its clock past `newest` and evaluates again.
     #[error("the key {} was written or read at {newest}, not below the write", Pretty(.key))]
     WriteTooOld {
         /// The key.
         key: Key,
-        /// Its newest version or read.
+        /// The timestamp of the key's newest version or read.
         newest: Timestamp,
     },
-    /// Intents of others are in the way, in the order of their keys: wait for these transactions,
-    /// or end them, and evaluate again. Not always all there are.
+    /// Conflicting intents of other transactions, in key order and possibly incomplete. The caller
+    /// waits for these transactions or pushes them, and evaluates again.
     #[error("intents of {} other transactions are in the way", .0.len())]
     Intents(Vec<(Key, kv::TxnMeta)>),
-    /// The state could not be read.
+    /// The snapshot could not be read.
     #[error(transparent)]
     Storage(#[from] Error),
 }
 
-/// A kv error of `kind` that reads `message`.
+/// Creates a KV error with the given kind and message.
 #[must_use]
 pub fn kv_error(kind: error::Kind, message: impl Into<String>) -> kv::Error {
     kv::Error { message: message.into(), kind: Some(kind) }
@@ -208,7 +217,7 @@ fn failed(kind: error::Kind, message: impl Into<String>) -> EvalError {
     EvalError::Kv(Box::new(kv_error(kind, message)))
 }
 
-/// Evaluates `batch` on the state of `reader`.
+/// Evaluates `batch` against `reader`.
 pub fn evaluate(
     reader: &impl Reader,
     batch: &BatchRequest,
@@ -220,7 +229,8 @@ pub fn evaluate(
     loop {
         let outcome = Evaluation::new(reader, header, args, read, batch)?.run(batch);
         match (outcome, header.can_forward_read_timestamp) {
-            // Nothing was read before this batch: all of it is read again, above what it met.
+            // The transaction has read nothing before this batch, so the batch can restart at the
+            // timestamp of the newer version.
             (Err(EvalError::Kv(error)), true) => match newer_version(&error) {
                 Some(existing) if existing > read => read = existing,
                 _ => return Err(EvalError::Kv(error)),
@@ -230,7 +240,7 @@ pub fn evaluate(
     }
 }
 
-/// The version that a read at a higher timestamp would see.
+/// Returns the timestamp of the newer version that made a read fail, if `error` is of that kind.
 fn newer_version(error: &kv::Error) -> Option<Timestamp> {
     match &error.kind {
         Some(error::Kind::ReadUncertain(met)) => met.existing.map(Into::into),
@@ -239,20 +249,20 @@ fn newer_version(error: &kv::Error) -> Option<Timestamp> {
     }
 }
 
-/// What the writes of a batch become.
+/// The form in which a batch stores its writes.
 #[derive(Clone, Copy)]
 enum Writes<'a> {
-    /// Versions, at once.
+    /// Committed versions.
     Versions {
         at: Timestamp,
-        /// The caller chose the timestamp and nobody may move it.
+        /// Whether the caller fixed the timestamp, so that it must not be raised.
         exact: bool,
     },
-    /// Intents of the transaction.
+    /// Intents of this transaction.
     Intents(&'a kv::TxnMeta),
 }
 
-/// A version above the read timestamp that forbids a read.
+/// A version above the read timestamp that makes the read fail.
 struct Newer {
     key: Key,
     existing: Timestamp,
@@ -268,21 +278,21 @@ struct Evaluation<'a, R> {
     read: Timestamp,
     /// Whether a request of the batch may write.
     writing: bool,
-    /// What this batch has written to keys so far.
+    /// The writes of this batch so far, by key.
     written: BTreeMap<Key, Written>,
-    /// Bytes of `written`.
+    /// The approximate encoded size of `written`.
     bytes: usize,
     /// Bytes of keys and values in the responses.
     answered: u64,
-    /// The records this batch has written, by anchor and transaction; `None` is removed.
+    /// The transaction records that this batch has written, by anchor and id. `None` is a deletion.
     records: BTreeMap<(Key, Bytes), Option<kv::TxnRecord>>,
-    /// What this batch changes in the statistics by intents that it resolves or takes back.
+    /// The changes in MVCC statistics from the intents that this batch resolves or reverts.
     tidied: BTreeMap<Key, MvccStats>,
-    /// Intents of others that were met.
+    /// The conflicting intents of other transactions found so far.
     blocking: BTreeMap<Key, kv::TxnMeta>,
-    /// The highest version met that forbids a read.
+    /// The highest version found that makes a read fail.
     newer: Option<Newer>,
-    /// The key whose newest version or read is highest, of those not below the write.
+    /// The key with the highest version or read at or above the write timestamp, if any.
     too_old: Option<(Key, Timestamp)>,
     /// Highest timestamp of an intent or record of the batch.
     highest: Option<Timestamp>,
@@ -344,8 +354,8 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             if self.blocking.len() >= self.args.limits.conflicting_intents {
                 break;
             }
-            // A request that has to wait anyway hears of newer versions afterwards, when there may
-            // be more.
+            // A request that must wait for an intent anyway reports newer versions after the wait,
+            // when there may be more.
             if self.blocking.is_empty() {
                 self.check_newer()?;
             }
@@ -382,7 +392,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             }
             Request::RevertIntent(revert) => Response::RevertIntent(self.revert_intent(revert)?),
             Request::Gc(gc) => Response::Gc(self.gc(gc)?),
-            // About the range or what its leaseholder has in memory, not about its state.
+            // These requests concern the range or the leaseholder's memory, not the stored data.
             Request::ReleaseLocks(_)
             | Request::Split(_)
             | Request::Unsplit(_)
@@ -435,7 +445,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
         Err(failed(kind, message))
     }
 
-    /// A deadline is for reads, writes and commits; what tidies up behind a transaction has none.
+    /// Checks the deadline of reads, writes and commits. Transaction cleanup has no deadline.
     fn check_deadline(&self, batch: &BatchRequest) -> Result<(), EvalError> {
         let Some(deadline) = self.header.deadline else { return Ok(()) };
         let mut kinds = batch.requests.iter().filter_map(|request| request.kind.as_ref());
@@ -455,7 +465,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
         Err(failed(error::Kind::DeadlineExceeded(kind), message))
     }
 
-    /// Whether the intent is one of the batch's transaction.
+    /// Whether the intent belongs to the batch's transaction.
     fn is_own(&self, intent: &kv::Intent) -> bool {
         match (self.txn, &intent.txn) {
             (Some(own), Some(holder)) => own.id == holder.id,
@@ -463,7 +473,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
         }
     }
 
-    /// Remembers that an intent of another transaction is in the way.
+    /// Records a conflict with another transaction's intent.
     fn block(&mut self, key: &Key, holder: kv::TxnMeta) {
         self.blocking.insert(key.clone(), holder);
     }
@@ -473,7 +483,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
         self.out.reads.push(ServedRead { span, timestamp, by_txn });
     }
 
-    /// Remembers the timestamp of an intent or record.
+    /// Records that an intent or a transaction record is written at `timestamp`.
     fn reaches(&mut self, timestamp: Timestamp) {
         self.highest = self.highest.max(Some(timestamp));
     }
@@ -491,8 +501,8 @@ impl<'a, R: Reader> Evaluation<'a, R> {
     }
 }
 
-/// Refuses what would not see its own effects: intents are resolved or taken back in the batch
-/// itself, which reads and writes look for in the state.
+/// Rejects batches that would not see their own effects. Reads and writes look up intents in the
+/// snapshot, so they would miss the resolutions and reverts of the same batch.
 fn check_mixture(batch: &BatchRequest, header: &kv::BatchHeader) -> Result<(), EvalError> {
     use request::Kind;
     let has = |is: fn(&Kind) -> bool| {
@@ -536,7 +546,7 @@ fn check_span(start: &Key, end: &Key) -> Result<Span, EvalError> {
     Ok(Span::new(start.clone(), end.clone()))
 }
 
-/// The span of a request whose empty end stands for the single key `start`.
+/// Validates the span of a request in which an empty end means the single key `start`.
 fn check_span_or_point(start: &Key, end: &Key) -> Result<Span, EvalError> {
     if !end.is_empty() {
         return check_span(start, end);

@@ -1,28 +1,24 @@
-//! Reads: single keys and scans.
+//! Evaluation of gets and scans.
 //!
-//! A scan merges three sources: the versions, the intents of its span, and what the batch itself
-//! has written. Most spans hold no intents: so the versions are read first, up to where a bound
-//! stops the scan, and then only so far is looked for intents, which costs as much as was removed
-//! there in the last while. Where there are some that matter, that part is read again, merged with
-//! them, page by page of intents.
+//! A scan merges three sources: versions, intents, and the earlier writes of the batch. Most spans
+//! have no intents, and an intent scan pays for every recently resolved intent. So a scan first
+//! reads the versions until a limit stops it, and then checks only that part for intents. If it
+//! finds relevant ones, it reads the part again, merged with one page of intents at a time.
 //!
-//! What a read does about a version or intent at `t` that it did not write:
+//! The effect of another transaction's version or intent at timestamp `t`:
 //!
 //! | | `t` ≤ read | read < `t` ≤ uncertainty limit | above |
 //! |---|---|---|---|
-//! | version, plain read | visible | `ReadUncertain` | passed over |
+//! | version, plain read | visible | `ReadUncertain` | ignored |
 //! | version, locking read | visible | `WriteTooOld` | `WriteTooOld` |
-//! | intent, plain read | in the way | in the way | passed over |
-//! | intent, locking read | in the way | in the way | in the way |
+//! | intent, plain read | conflict | conflict | ignored |
+//! | intent, locking read | conflict | conflict | conflict |
 //!
-//! To a plain read, the intent of a transaction that is known to have committed is a version of the
-//! commit's timestamp.
+//! A plain read treats the intent of a transaction that is known to have committed as a version at
+//! the commit timestamp. It ignores versions above the observed timestamp, which were written after
+//! the reader began, as if they were above the uncertainty limit.
 //!
-//! A plain read passes over versions of which the caller knows that they are of after the reader's
-//! begin, as if they were above the limit.
-//!
-//! A locking read that leaves out locked rows leaves out those with such an intent, and does not
-//! look at their versions.
+//! A SKIP LOCKED read omits rows with a conflicting intent and does not read their versions.
 
 use std::collections::BTreeMap;
 use std::iter::Peekable;
@@ -38,17 +34,17 @@ use super::{EvalError, Evaluation, Newer, check_key, check_span, invalid};
 use crate::mvcc::{self, Direction};
 use crate::{Reader, lock};
 
-/// What a merged scan finds at a key.
+/// The entry that a merged scan yields for a key.
 pub(super) enum Seen<'a> {
-    /// A version of the state, or a tombstone.
+    /// A committed version, or a tombstone.
     Version(Timestamp, Option<&'a [u8]>),
-    /// What the transaction, or this batch, has written there.
+    /// A write of the batch or of its transaction.
     Own(Option<&'a [u8]>),
     /// An intent of another transaction.
     Foreign(&'a kv::TxnMeta),
 }
 
-/// What lies above the versions at a key.
+/// An intent or an earlier write of the batch, which shadows the versions of its key.
 pub(super) enum Above {
     Own(Option<Bytes>),
     Foreign(kv::TxnMeta),
@@ -56,12 +52,12 @@ pub(super) enum Above {
     Version(Timestamp, Option<Bytes>),
 }
 
-/// The first part of a span.
+/// The leading part of a span, holding at most one page of intents.
 struct Part {
     span: Span,
-    /// What lies above the versions in it.
+    /// The intents and batch writes within `span`.
     above: BTreeMap<Key, Above>,
-    /// What is left of the span.
+    /// The remainder of the original span.
     left: Option<Span>,
 }
 
@@ -87,8 +83,8 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(kv::GetResponse { value: value.filter(|_| !get.lock_only), own_intent })
     }
 
-    /// The value of a key as the batch sees it, and whether it is that of an own intent; the outer
-    /// `None` if it may not see it.
+    /// Returns the value of a key as the batch sees it, and whether it comes from an intent of the
+    /// batch's transaction. The outer `None` means that the key is skipped or in conflict.
     fn visible(
         &mut self,
         key: &Key,
@@ -148,11 +144,11 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(response)
     }
 
-    /// What a scan finds, up to where it stops.
+    /// Collects the rows of a scan until the span ends or a limit is reached.
     ///
-    /// Versions are read first, and merged with intents only where some matter: the traces of
-    /// resolved ones may be many, and lie beyond what is returned. A page of versions that own
-    /// deletions hide is no row of the answer, so it goes on with a page four times as large.
+    /// Versions are read first and merged with intents only where there are relevant ones, because
+    /// tombstones of resolved intents can be numerous beyond the returned rows. If the
+    /// transaction's own deletions hide a page of versions, the next page is four times as large.
     fn rows<'s>(
         &self,
         scan: &'s kv::ScanRequest,
@@ -200,8 +196,8 @@ impl<R: Reader> Evaluation<'_, R> {
         }
     }
 
-    /// Visits the keys of `span`: the versions at `timestamp`, under the intents of the batch's
-    /// transaction and what `foreign` makes of those of others, under the writes of this batch.
+    /// Visits the keys of `span`. The versions at `timestamp` are overlaid with intents and then
+    /// with the writes of this batch. `foreign` classifies the intents of other transactions.
     pub(super) fn merged(
         &self,
         span: &Span,
@@ -230,7 +226,7 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(())
     }
 
-    /// The first part of `span`, with a page of intents.
+    /// Reads the leading part of `span`, up to one page of intents.
     fn above(
         &self,
         span: Span,
@@ -271,7 +267,7 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(Part { span: part, above, left })
     }
 
-    /// The strength of the lock a read asks for, if any.
+    /// Returns the lock strength that a read requests, or `None` for a plain read.
     fn lock_strength(&self, strength: i32) -> Result<Option<LockStrength>, EvalError> {
         let strength = LockStrength::try_from(strength)
             .map_err(|_| invalid("a read asks for a lock of a strength this node does not know"))?;
@@ -284,7 +280,8 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(Some(strength))
     }
 
-    /// Whether what a scan sees at a key as its own is, or is above, an intent in the state.
+    /// Whether a scan's own write at `key` corresponds to a stored intent, and not only to a write
+    /// of this batch.
     fn has_own_intent(&self, key: &[u8]) -> bool {
         self.written.get(key).is_none_or(Written::has_intent)
     }
@@ -293,12 +290,13 @@ impl<R: Reader> Evaluation<'_, R> {
         self.header.wait_policy == kv::WaitPolicy::WaitSkip as i32
     }
 
-    /// Whether a row is left out because somebody else has an unreplicated lock on it.
+    /// Whether a SKIP LOCKED read omits the key because another transaction holds an unreplicated
+    /// lock on it.
     fn skips_locked(&self, key: &[u8], strength: LockStrength) -> bool {
         self.leaves_out_locked() && (self.args.skip)(key, strength)
     }
 
-    /// Up to which timestamp a read has to look.
+    /// Returns the highest timestamp at which an intent can affect a read.
     fn ceiling(&self, lock: Option<LockStrength>) -> Timestamp {
         match lock {
             Some(_) => Timestamp::MAX,
@@ -309,7 +307,7 @@ impl<R: Reader> Evaluation<'_, R> {
         }
     }
 
-    /// Up to which timestamp a read has to look at versions.
+    /// Returns the highest timestamp at which a version can affect a read.
     fn version_ceiling(&self, lock: Option<LockStrength>) -> Timestamp {
         match lock {
             Some(_) => Timestamp::MAX,
@@ -317,14 +315,14 @@ impl<R: Reader> Evaluation<'_, R> {
         }
     }
 
-    /// When the transaction of an intent committed, if that is known. An intent above that is none
-    /// of what committed: it came late, and is cleaned away.
+    /// Returns the commit timestamp of an intent's transaction, if known. An intent above the
+    /// commit timestamp arrived late, is not part of the commit, and will be removed.
     pub(super) fn committed_at(&self, holder: &kv::TxnMeta) -> Option<Timestamp> {
         let written = holder.write_timestamp.map(Timestamp::from).unwrap_or_default();
         (self.args.committed)(&holder.id).filter(|at| written <= *at)
     }
 
-    /// What an intent of another transaction is to a read: in its way, or a version, or nothing.
+    /// Classifies another transaction's intent as a conflict, a visible version, or irrelevant.
     fn foreign(&self, intent: kv::Intent, lock: Option<LockStrength>) -> Option<Above> {
         let kv::Intent { txn, value, .. } = intent;
         let holder = txn.unwrap_or_default();
@@ -333,8 +331,8 @@ impl<R: Reader> Evaluation<'_, R> {
             if holder.write_timestamp.is_some_and(|at| Timestamp::from(at) > ceiling) {
                 return None;
             }
-            // What is certain of versions is not of intents: no clock here may have reached the
-            // time of the commit, which is noted only as the intents go.
+            // The observed timestamp does not apply to intents: this node's clock learns the commit
+            // timestamp only when they are resolved.
             if let Some(at) = self.committed_at(&holder) {
                 return (at <= ceiling).then_some(Above::Version(at, value));
             }
@@ -349,7 +347,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 }
 
-/// The rows of a scan so far.
+/// The state of a scan in progress.
 struct Rows<'a> {
     scan: &'a kv::ScanRequest,
     lock: Option<LockStrength>,
@@ -357,16 +355,16 @@ struct Rows<'a> {
     leaves_out_locked: bool,
     max_rows: u64,
     max_bytes: u64,
-    /// Keys it may still look at.
+    /// The number of keys that the scan may still visit.
     looks: u64,
     conflicting_intents: usize,
     response: kv::ScanResponse,
-    /// The rows of the response, which gets them at the end.
+    /// The rows, which are moved into the response at the end.
     arena: Arena,
     bytes: u64,
     /// Keys of the rows, if they are to be locked.
     locked: Vec<Key>,
-    /// The key with the highest version that forbids the read.
+    /// The key with the highest version that makes the read fail.
     newer: Option<(Key, Timestamp)>,
     foreign: BTreeMap<Key, kv::TxnMeta>,
 }
@@ -379,7 +377,8 @@ impl<'a> Rows<'a> {
     ) -> Self {
         let unless_zero = |limit: u64| if limit == 0 { u64::MAX } else { limit };
         let limits = evaluation.args.limits;
-        // What is left of a batch that writes could not be read by another one.
+        // A batch with writes cannot be resumed by a second batch, so the range's limits do not
+        // apply.
         let (room, looks) = match evaluation.writing {
             true => (u64::MAX, u64::MAX),
             false => {
@@ -431,7 +430,7 @@ impl<'a> Rows<'a> {
             self.response.resume = Some(self.rest(key));
             return ControlFlow::Break(());
         }
-        // Also what forbids the read: with a bound there is no need to wait for what is behind it.
+        // Conflicts count as rows too, so a limited scan does not wait for locks beyond its limit.
         self.response.count += 1;
         self.response.own_intents += own;
         let value = match seen {
@@ -455,7 +454,7 @@ impl<'a> Rows<'a> {
             return ControlFlow::Continue(());
         }
         if self.lock.is_some() {
-            // Locks last longer than the answer.
+            // Copy the key, because the lock outlives the response.
             self.locked.push(Bytes::copy_from_slice(key));
         }
         if !self.scan.count_only {
@@ -465,13 +464,13 @@ impl<'a> Rows<'a> {
         ControlFlow::Continue(())
     }
 
-    /// Whether it takes no more, or has met enough intents to wait for.
+    /// Whether the scan has reached a limit on rows, bytes, visited keys or conflicting intents.
     fn is_full(&self) -> bool {
         let enough = self.response.count >= self.max_rows || self.bytes >= self.max_bytes;
         enough || self.looks == 0 || self.foreign.len() >= self.conflicting_intents
     }
 
-    /// What of the span of the scan is in its answer.
+    /// Returns the part of `span` that the response covers.
     fn served(&self, span: &Span, direction: Direction) -> Span {
         match (&self.response.resume, direction) {
             (None, _) => span.clone(),
@@ -480,7 +479,7 @@ impl<'a> Rows<'a> {
         }
     }
 
-    /// What is left of the scan when it stops before `key`.
+    /// Returns the resume span for a scan that stops before `key`.
     fn rest(&self, key: &[u8]) -> kv::Span {
         if self.scan.reverse {
             kv::Span { start: self.scan.start.clone(), end: encoding::next_key(key).into() }

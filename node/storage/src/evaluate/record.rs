@@ -1,24 +1,24 @@
-//! The record of a transaction: from its first heartbeat to its end.
+//! Evaluation of requests on transaction records: heartbeat, push, end, recovery and removal.
 //!
 //! ```text
-//!                  heartbeat            stage                 commit
-//!        (none) ──────────────▶ PENDING ──────▶ STAGING ───────────────▶ COMMITTED ──▶ (removed)
-//!           │  stage, commit       │              │  recovered: all there     ▲
-//!           ├──────────────────────┼──────────────┴───────────────────────────┘
-//!           │  push, abort         │ push, abort  │ recovered: one missing, abort
-//!           └──────────────────────┴──────────────┴────────────────────▶ ABORTED ────▶ (removed)
+//!            heartbeat            stage                 commit
+//!  (none) ──────────────▶ PENDING ──────▶ STAGING ───────────────▶ COMMITTED ──▶ (removed)
+//!     │  stage, commit       │              │  recovered: all found     ▲
+//!     ├──────────────────────┼──────────────┴───────────────────────────┘
+//!     │  push, abort         │ push, abort  │ recovered: one missing, abort
+//!     └──────────────────────┴──────────────┴────────────────────▶ ABORTED ────▶ (removed)
 //! ```
 //!
-//! A record that is missing is made only within [`RECORD_WINDOW`] after its transaction began.
-//! Until then a request that finds none and wants the transaction out of the way writes an ABORTED
-//! one, and nobody removes that; afterwards the transaction cannot end well any more, record or
-//! not. So an abort is never forgotten while it matters.
+//! A record can be created only within [`RECORD_WINDOW`] after its transaction began. During that
+//! window, a successful push that finds no record writes an ABORTED one, which GC leaves alone.
+//! After the window, a transaction without a record cannot commit. So an abort is never forgotten
+//! while it matters.
 //!
-//! Nor is a commit. A reader that meets an intent and no record takes the transaction for one that
-//! has not committed, and in the end removes the intent; there is nothing else to go by. So a
-//! COMMITTED record lists where intents may be, and stays until whoever wants it removed shows that
-//! none is left in any of those spans: what the ranges said is done, not what was asked of them. A
-//! request to remove it that does not cover the list hears what is left, and removes nothing.
+//! A commit is not forgotten either. A reader that finds an intent without a record must assume
+//! that the transaction did not commit, and eventually removes the intent. So a COMMITTED record
+//! lists the spans that may hold intents, and is removed only when the caller shows that the ranges
+//! have confirmed all those spans as resolved. A removal request that does not cover the list
+//! removes nothing and returns the remaining spans.
 
 use std::time::Duration;
 
@@ -31,10 +31,10 @@ use super::covered::Covered;
 use super::{EvalError, Evaluation, TXN_ID_LEN, failed, invalid, retry, write_timestamp};
 use crate::{Reader, lock};
 
-/// A request may abort a transaction that holds it up and was silent for this long.
+/// The time without a heartbeat after which a blocked request may abort a transaction.
 pub const EXPIRES_AFTER: Duration = Duration::from_secs(5);
 
-/// How long after its begin a transaction may make its record.
+/// The time after its start within which a transaction may create its record.
 pub const RECORD_WINDOW: Duration = Duration::from_secs(3600);
 
 impl<R: Reader> Evaluation<'_, R> {
@@ -58,7 +58,7 @@ impl<R: Reader> Evaluation<'_, R> {
             (_, Some(TxnStatus::Committed)) if self.writes_anew() => {
                 return Err(invalid("the transaction has committed, it cannot write any more"));
             }
-            // Repeated, or somebody else found out first.
+            // A replayed request, or a recovery finalized the record first.
             (_, Some(TxnStatus::Committed))
             | (EndTxnAction::EndAbort, Some(TxnStatus::Aborted)) => {
                 return Ok(kv::EndTxnResponse {
@@ -89,7 +89,7 @@ impl<R: Reader> Evaluation<'_, R> {
             )));
         }
         let record = if action == EndTxnAction::EndCommit {
-            // The transaction that commits is alive: its record is not taken for an abandoned one
+            // A commit counts as a heartbeat, so that GC does not treat the record as abandoned
             // right away.
             let last_heartbeat = heard_of(record.as_ref(), self.args.now);
             let committed = ended(meta, TxnStatus::Committed, end.intents.clone(), record);
@@ -149,7 +149,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 }
                 let meta = record.meta.clone().unwrap_or_else(|| pushee.clone());
                 let aborted = ended(meta, TxnStatus::Aborted, Vec::new(), Some(record));
-                // Without a record and too old to make one it is aborted as it is.
+                // A transaction that has no record and is too old to create one is already aborted.
                 if there.is_some() || self.may_create(pushee) {
                     self.put_record(pushee, aborted.clone());
                 }
@@ -173,10 +173,11 @@ impl<R: Reader> Evaluation<'_, R> {
         let txn = check_txn(recover.txn.as_ref())?;
         let queried = write_timestamp(txn)?;
         let Some(record) = self.record(txn)? else {
-            // It has ended and nothing is left of it.
+            // The transaction has ended and was fully cleaned up.
             return Ok(kv::RecoverTxnResponse { record: None });
         };
-        // What was found out is true of one staging only; any other state wins.
+        // The recovery's finding applies only to the staging that it examined. Any other state
+        // wins.
         if !is_staging(&record) || record_timestamp(&record) != queried {
             return Ok(kv::RecoverTxnResponse { record: Some(record) });
         }
@@ -208,7 +209,7 @@ impl<R: Reader> Evaluation<'_, R> {
                     return Ok(kv::RemoveTxnRecordResponse { left });
                 }
             }
-            // Without it they are aborted as well.
+            // Intents without a record count as aborted too.
             TxnStatus::Aborted => {}
             TxnStatus::Pending | TxnStatus::Staging => {
                 return Err(invalid("the record of a transaction that has not ended stays"));
@@ -218,7 +219,7 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(kv::RemoveTxnRecordResponse::default())
     }
 
-    /// Moves the records of the batch into its write batch.
+    /// Moves the pending transaction records into the write batch.
     pub(super) fn flush_records(&mut self) {
         for ((anchor, txn_id), record) in std::mem::take(&mut self.records) {
             match record {
@@ -231,7 +232,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     fn record(&self, txn: &TxnMeta) -> Result<Option<TxnRecord>, EvalError> {
-        // The common batch has no record yet, and nothing to look up.
+        // Most batches have written no record, so skip the lookup.
         if !self.records.is_empty()
             && let Some(record) = self.records.get(&name(txn))
         {
@@ -252,7 +253,7 @@ impl<R: Reader> Evaluation<'_, R> {
         if self.may_create(txn) { Ok(()) } else { Err(aborted(TOO_OLD)) }
     }
 
-    /// Whether nothing was heard of the transaction for too long.
+    /// Whether the transaction has gone without a heartbeat for longer than [`EXPIRES_AFTER`].
     fn is_expired(&self, txn: &TxnMeta, record: &TxnRecord) -> bool {
         let known = known_since(txn).max(record.meta.as_ref().map_or(Timestamp::ZERO, known_since));
         let heard = record.last_heartbeat.map_or(known, |heard| known.max(heard.into()));
@@ -276,7 +277,7 @@ fn began(txn: &TxnMeta) -> Timestamp {
     txn.min_timestamp.map_or(Timestamp::ZERO, Into::into)
 }
 
-/// When the transaction began to send heartbeats.
+/// Returns the time at which the transaction began to send heartbeats.
 fn known_since(txn: &TxnMeta) -> Timestamp {
     txn.known_since.map_or(Timestamp::ZERO, Into::into).max(began(txn))
 }
@@ -294,13 +295,14 @@ fn record_timestamp(record: &TxnRecord) -> Timestamp {
     meta.and_then(|meta| meta.write_timestamp).map_or(Timestamp::ZERO, Into::into)
 }
 
-/// The newest sign of life of a transaction that gives one at `now`.
+/// Returns the `last_heartbeat` of a record after a heartbeat at `now`. It never decreases.
 fn heard_of(record: Option<&TxnRecord>, now: Timestamp) -> Option<kv::Timestamp> {
     let before = record.and_then(|record| record.last_heartbeat);
     Some(before.map_or(now, |before| now.max(before.into())).into())
 }
 
-/// The record of a transaction that has ended, with the intents its record knew before.
+/// Builds the record of a finalized transaction. If `intents` is empty, the previous record
+/// supplies the intent spans.
 fn ended(
     meta: TxnMeta,
     status: TxnStatus,
@@ -311,7 +313,7 @@ fn ended(
         .map_or((None, Vec::new(), Vec::new()), |record| {
             (record.last_heartbeat, record.intents, record.in_flight)
         });
-    // The caller's list is complete; that of a recovery or a push is empty.
+    // The coordinator's list is complete. A recovery or a push passes an empty one.
     if intents.is_empty() {
         intents = known;
         intents.extend(

@@ -1,8 +1,8 @@
-//! Intents after their write: looked for, taken back, turned into versions or removed.
+//! Evaluation of requests on existing intents: query, revert to a savepoint, and resolve.
 //!
-//! A resolution says of which part of its span it is true that no intent of the transaction is left
-//! once its command is applied. That is what the record of a committed transaction goes by: it is
-//! removed only for the caller that shows that all it lists is done, see [`super::record`].
+//! A resolution reports the part of its span that holds no intent of the transaction once its
+//! command is applied. The record of a committed transaction is removed only when such reports
+//! cover every span that it lists, see [`super::record`].
 
 use std::ops::ControlFlow;
 
@@ -23,7 +23,7 @@ use crate::{MvccStats, Reader, lock};
 
 type Intents = Vec<(Key, kv::Intent)>;
 
-/// What becomes of the intents of a transaction.
+/// The outcome of resolving an intent: a version at the commit timestamp, or removal.
 #[derive(Clone, Copy)]
 enum Fate {
     Version(Timestamp),
@@ -48,7 +48,8 @@ impl<R: Reader> Evaluation<'_, R> {
                 && lock::timestamp(&intent) <= by
         });
         if !found && query.prevent {
-            // A write that comes later is raised above, whoever makes it.
+            // Bump the timestamp cache, so that a late write is pushed above, even one of the same
+            // transaction.
             let span = Span::point(query.key.clone());
             self.out.reads.push(ServedRead { span, timestamp: by, by_txn: false });
         }
@@ -80,7 +81,7 @@ impl<R: Reader> Evaluation<'_, R> {
             let mut stats = MvccStats::default() - MvccStats::of_intent(key.len(), &intent);
             if let Fate::Version(at) = fate {
                 let written = lock::timestamp(&intent);
-                // Reads below the intent have passed it by, so its version must not appear there.
+                // Reads below the intent have ignored it, so its version must not appear below it.
                 if written > at {
                     return Err(invalid(format!(
                         "the intent at {} is at {written} and cannot be committed at {at}",
@@ -117,7 +118,7 @@ impl<R: Reader> Evaluation<'_, R> {
             self.intents_of(&span, &txn.id, u64::MAX, |intent| sequence(intent) > to)?;
         for (key, mut intent) in intents {
             let mut stats = MvccStats::default() - MvccStats::of_intent(key.len(), &intent);
-            // Oldest first: what is behind the last write to keep goes.
+            // The history is ordered oldest first. Drop the writes after the savepoint.
             while intent.history.last().is_some_and(|write| write.sequence > to) {
                 intent.history.pop();
             }
@@ -133,14 +134,14 @@ impl<R: Reader> Evaluation<'_, R> {
                     self.out.resolved.push((txn.id.clone(), Span::point(key.clone())));
                 }
             }
-            // Of several that are about the same intent the last one counts, here as in the batch.
+            // If several requests revert the same intent, the last one wins, as in the write batch.
             self.tidied.insert(key, stats);
         }
         Ok(kv::RevertIntentResponse { resume })
     }
 
-    /// The intents of a transaction in a span that are `wanted`, up to a bound, and what is left of
-    /// the span. The first one of a batch is always taken, however large it is.
+    /// Returns a transaction's intents in `span` that satisfy `wanted`, up to the limits, and the
+    /// resume span. The first intent of a batch is always returned, however large it is.
     fn intents_of(
         &self,
         span: &Span,
@@ -158,7 +159,8 @@ impl<R: Reader> Evaluation<'_, R> {
                 return ControlFlow::Continue(());
             }
             if intents.len() as u64 >= limit || bytes >= limits.resolve_bytes {
-                // All before it are done, also those of others.
+                // Resume right after the last intent returned, so that everything before it counts
+                // as done.
                 let start = intents.last().map_or(key, |(last, _)| encoding::next_key(last).into());
                 resume = Some(kv::Span { start, end: span.end.clone() });
                 return ControlFlow::Break(());
@@ -171,7 +173,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 }
 
-/// What of a span is done when `rest` is left of it; `None` if nothing is.
+/// Returns the part of `span` before the resume span `rest`, or `None` if that part is empty.
 fn done(span: Span, rest: Option<&kv::Span>) -> Option<Span> {
     match rest {
         None => Some(span),

@@ -1,4 +1,4 @@
-//! What a batch touches, as far as its requests tell.
+//! The key spans that the requests of a batch declare, for latching and for range bounds checks.
 
 use crdb_keys::pretty::Pretty;
 use crdb_keys::{Access, Key, Span};
@@ -6,7 +6,7 @@ use crdb_proto::kv::{self, BatchRequest, error, request};
 
 use super::kv_error;
 
-/// The spans a batch touches and how, in the order of its requests.
+/// Returns the spans that a batch must latch, with their access modes, in request order.
 #[must_use]
 pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
     let mut spans = Vec::with_capacity(batch.requests.len());
@@ -65,8 +65,8 @@ pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
             Kind::QueryLocks(query) => {
                 spans.push((Span::new(query.start.clone(), query.end.clone()), Access::Read));
             }
-            // Removes nothing that a read which is allowed may see: it need not wait for anybody,
-            // but for the requests that write the keys that it removes as a whole.
+            // GC removes nothing that a permitted read can see, so it only has to exclude writers
+            // of the keys that it removes entirely.
             Kind::Gc(gc) => {
                 spans.push((Span::point(gc.start.clone()), Access::Read));
                 spans.extend(gc.bare.iter().map(|key| (Span::point(key.clone()), Access::Write)));
@@ -88,18 +88,19 @@ pub fn latch_spans(batch: &BatchRequest) -> Vec<(Span, Access)> {
     spans
 }
 
-/// How a read uses its keys: one that takes exclusive locks shuts out others that would take them,
-/// too, from the look at the lock table until it has them.
+/// Returns the latch mode of a read. A read that takes exclusive locks needs a write latch, to keep
+/// out other lockers between its lock table check and its acquisition.
 fn locking(strength: i32) -> Access {
     if strength == kv::LockStrength::LockExclusive as i32 { Access::Write } else { Access::Read }
 }
 
-/// Where the record of a transaction is; empty, and so outside of every range, if it has none.
+/// Returns the anchor key of a transaction's record. Without one the key is empty, and thus outside
+/// every range.
 fn anchor(txn: Option<&kv::TxnMeta>) -> Key {
     txn.map(|txn| txn.anchor.clone()).unwrap_or_default()
 }
 
-/// The error for a batch that touches keys outside of the range `descriptor`.
+/// Returns a `RangeMismatch` error if the batch touches keys outside the range `descriptor`.
 #[must_use]
 pub fn out_of_bounds(batch: &BatchRequest, descriptor: &kv::RangeDescriptor) -> Option<kv::Error> {
     let outside = |span: &Span| {
@@ -110,7 +111,7 @@ pub fn out_of_bounds(batch: &BatchRequest, descriptor: &kv::RangeDescriptor) -> 
                 span.end > descriptor.end_key
             }
     };
-    // The latch of a collection is but its first key; what it removes must be of this range, too.
+    // A GC request latches only its first key, but its whole span must lie in this range.
     let collected = batch.requests.iter().filter_map(|request| match &request.kind {
         Some(request::Kind::Gc(gc)) => Some(Span::or_point(&gc.start, &gc.end)),
         _ => None,

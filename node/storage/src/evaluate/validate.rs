@@ -1,7 +1,7 @@
-//! The proof that earlier reads still hold: nobody wrote to their spans since.
+//! Read validation (refresh): checks that no other transaction wrote to a span since it was read.
 //!
-//! A span may hold a whole range. A validation that may stop looks at as many keys and bytes as a
-//! scan does, and answers the rest, so that it takes turns with other requests.
+//! A span may cover a whole range. A validation with `may_stop` visits as many keys and bytes as a
+//! scan does and returns the remaining spans, so that other requests get a turn.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -15,7 +15,7 @@ use super::{EvalError, Evaluation, Writes, check_span_or_point, failed, invalid}
 use crate::mvcc::{self, Direction};
 use crate::{Reader, lock};
 
-/// What a validation may still look at.
+/// The keys and bytes that a validation may still visit.
 #[derive(Clone, Copy)]
 struct Budget {
     keys: u64,
@@ -29,7 +29,7 @@ impl Budget {
         self.keys == 0 || self.bytes == 0
     }
 
-    /// Pays for one key with `bytes` bytes, unless nothing is left.
+    /// Charges one key of `bytes` bytes. Returns `false` if the budget was already spent.
     fn pay(&mut self, bytes: usize) -> bool {
         let can = !self.is_spent();
         self.keys = self.keys.saturating_sub(1);
@@ -43,8 +43,8 @@ impl Budget {
 }
 
 impl<R: Reader> Evaluation<'_, R> {
-    /// Proves that nobody wrote to spans between an earlier read and the present one, or, in a
-    /// batch that commits at once, the commit.
+    /// Checks that the spans were not written between an earlier read and the batch's read
+    /// timestamp or, for a one-phase commit, its commit timestamp.
     pub(super) fn validate(
         &mut self,
         validate: &kv::ValidateRequest,
@@ -53,7 +53,7 @@ impl<R: Reader> Evaluation<'_, R> {
             .since
             .map(Timestamp::from)
             .ok_or_else(|| invalid("a validation needs the timestamp of the reads"))?;
-        // A deletion since then may be gone without a trace.
+        // GC may have removed a later deletion without a trace.
         self.check_threshold(since)?;
         let (until, waits) = match self.writes {
             Writes::Versions { at, .. } if self.writing => (at, true),
@@ -71,7 +71,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 rest.push(wire.clone());
                 continue;
             }
-            // Each of the two gets the whole budget, and so gets past its first key.
+            // Each pass gets the whole budget, so that both advance by at least one key.
             let (mut for_versions, mut for_intents) = (budget, budget);
             let page = self.validate_versions(&span, (since, until), &mut for_versions)?;
             let page = self.validate_intents(page, (since, until), waits, &mut for_intents)?;
@@ -82,14 +82,14 @@ impl<R: Reader> Evaluation<'_, R> {
             self.served(page, until);
         }
         if stops {
-            // The requests behind this one share the bytes with it.
+            // Later requests of the batch share the byte limit.
             self.answered += room - budget.bytes;
         }
         Ok(kv::ValidateResponse { rest })
     }
 
-    /// Looks for a version above `since`, at or below `until`; returns the part of the span that
-    /// the budget was enough for.
+    /// Fails if there is a version in `(since, until]`. Returns the part of the span that was
+    /// checked within the budget.
     fn validate_versions(
         &self,
         span: &Span,
@@ -118,8 +118,8 @@ impl<R: Reader> Evaluation<'_, R> {
         found.map_or(Ok(page), |(key, newer)| Err(conflict(key, newer)))
     }
 
-    /// Looks for intents of others that may become versions between the two times; returns the
-    /// part of the span that the budget was enough for.
+    /// Checks for intents of other transactions that may become versions in `(since, until]`.
+    /// Returns the part of the span that was checked within the budget.
     fn validate_intents(
         &mut self,
         span: Span,
@@ -133,7 +133,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let mut earliest = None;
         let mut committed = None;
         let mut visit = |key: Key, intent: kv::Intent| {
-            // Own intents count as well: a large transaction has millions of them.
+            // The transaction's own intents are charged too, because a large one has millions.
             if !budget.pay(key.len() + intent.value.as_ref().map_or(0, Bytes::len)) {
                 end = key;
                 return ControlFlow::Break(());

@@ -1,10 +1,9 @@
-//! Writes of keys: as versions at once, or as intents of a transaction.
+//! Evaluation of writes, which become committed versions or transactional intents.
 //!
-//! An intent keeps earlier writes of its transaction to the key, each with its sequence number, for
-//! savepoints and for batches that come twice: one with a number that is there is answered as the
-//! first time and changes nothing. What no savepoint goes back to is let go, but for the write
-//! before the latest: the batch of the latest, if it comes again, has to find what it found.
-//! A batch that is older than that and comes again is refused.
+//! An intent keeps a history of its transaction's earlier writes to the key, each with its sequence
+//! number, for savepoints and for replayed batches. A replayed write gets its original response and
+//! changes nothing. Writes that no savepoint needs are pruned, except the one before the latest,
+//! which a replay of the latest batch has to see. A replay of an older batch is rejected.
 
 use std::ops::ControlFlow;
 
@@ -22,18 +21,18 @@ use crate::mvcc::{self, Direction, Version};
 use crate::stats::Newest;
 use crate::{MvccStats, Reader, lock};
 
-/// What a batch has written to a key.
+/// A write of the current batch that has not been moved to the write batch yet.
 pub(super) struct Written {
     /// `None` is a deletion.
     pub(super) value: Option<Bytes>,
-    /// What it goes on top of, if it becomes a version.
+    /// The newest existing version, for the statistics of a new version.
     below: Newest,
-    /// If it becomes an intent: the one that is there, and the timestamp.
+    /// Set if the write becomes an intent.
     intent: Option<Box<Provisional>>,
 }
 
 impl Written {
-    /// Whether it goes above an intent that is there.
+    /// Whether the write replaces a stored intent of the same transaction.
     pub(super) fn has_intent(&self) -> bool {
         self.intent.as_ref().is_some_and(|intent| intent.own.is_some())
     }
@@ -44,21 +43,21 @@ struct Provisional {
     timestamp: Timestamp,
 }
 
-/// What stands at a key that is about to be written.
+/// The current state of a key that is about to be written.
 struct Base {
-    /// The value that conditions look at.
+    /// The value that conditional writes compare against.
     value: Option<Bytes>,
-    /// Timestamp of the newest version; zero if it was looked at before, or need not be.
+    /// The timestamp of the newest version, or zero if it was already checked or need not be.
     newest: Timestamp,
-    /// What that version is.
+    /// The kind and size of the newest version.
     below: Newest,
     /// The intent of the batch's own transaction.
     own: Option<kv::Intent>,
 }
 
 impl Base {
-    /// A key that is written as if it had no version: it has none, or the write is not the first of
-    /// its transaction or batch.
+    /// Creates a base without a version to check: the key has none, or the transaction or batch has
+    /// already written it.
     fn of(value: Option<Bytes>, own: Option<kv::Intent>) -> Self {
         Self { value, newest: Timestamp::ZERO, below: Newest::Absent, own }
     }
@@ -97,7 +96,8 @@ impl<R: Reader> Evaluation<'_, R> {
         };
         let existed = base.value.is_some();
         match self.writes {
-            // Nothing to delete: it is enough that nothing is written below from now on.
+            // There is nothing to delete, so recording a read is enough to keep later writes above
+            // it.
             Writes::Versions { at, .. } if !existed => {
                 self.check_above(&delete.key, base.newest, at);
                 self.served(crdb_keys::Span::point(delete.key.clone()), at);
@@ -143,7 +143,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let mut resume = None;
         let mut bytes = 0;
         let limits = self.args.limits;
-        // A request that sets no bound wants all of it at once, or nothing.
+        // A request without a limit is all or nothing.
         let (limit, limit_bytes) = match delete.max_keys {
             0 => (u64::MAX, usize::MAX),
             keys => (keys, limits.delete_range_bytes),
@@ -152,7 +152,7 @@ impl<R: Reader> Evaluation<'_, R> {
             let (newest, below) = match seen {
                 Seen::Version(_, None) | Seen::Own(None) => return ControlFlow::Continue(()),
                 Seen::Version(newest, Some(value)) => (newest, Newest::Value(value.len())),
-                // What this batch has written before knows what it goes on top of.
+                // An earlier write of this batch has already recorded the version below it.
                 Seen::Own(Some(_)) | Seen::Foreign(_) => (Timestamp::ZERO, Newest::Absent),
             };
             if doomed.len() as u64 >= limit || bytes >= limit_bytes {
@@ -168,7 +168,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 bytes += key.len();
                 doomed.push((key, newest, below));
             }
-            // More than fits is found out by the writes below.
+            // The writes below report a command that is too large.
             if bytes > limits.command_bytes || foreign.len() >= limits.conflicting_intents {
                 ControlFlow::Break(())
             } else {
@@ -193,8 +193,8 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(kv::DeleteRangeResponse { deleted, resume })
     }
 
-    /// What stands at a key that is about to be written; `None` if another transaction's intent
-    /// does, which is remembered.
+    /// Reads the current state of a key that is about to be written. If another transaction has an
+    /// intent there, records the conflict and returns `None`.
     fn base(&mut self, key: &Key) -> Result<Option<Base>, EvalError> {
         check_key(key)?;
         if let Some(written) = self.written.get(key) {
@@ -225,7 +225,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     fn write(&mut self, key: &Key, value: Option<Bytes>, base: Base) -> Result<(), EvalError> {
-        // As many bytes as the entry of the batch will have, about.
+        // Estimate the size of the entry in the write batch.
         self.bytes += key.len() + value.as_ref().map_or(0, Bytes::len) + mvcc::VERSION_LEN + 8;
         self.bytes += base.own.as_ref().map_or(0, kv::Intent::encoded_len);
         if self.bytes > self.args.limits.command_bytes {
@@ -248,7 +248,8 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(())
     }
 
-    /// The timestamp of an intent: that of the transaction, raised as far as it must be.
+    /// Chooses the timestamp of an intent: the transaction's, raised above the key's versions and
+    /// floor.
     fn provisional(
         &mut self,
         key: &Key,
@@ -260,8 +261,8 @@ impl<R: Reader> Evaluation<'_, R> {
         }
         let asked = write_timestamp(txn)?;
         let timestamp = match &base.own {
-            // A batch that came before: it stays where it is. Had it been raised, a commit that
-            // counts on it where it is would lose it.
+            // A replayed write keeps its timestamp. Raising it could invalidate a parallel commit
+            // that relies on it.
             Some(own) if sequence(own) >= txn.sequence => lock::timestamp(own),
             own => {
                 let floor = (self.args.floor)(key).max(self.args.gc_threshold);
@@ -273,14 +274,15 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(Provisional { own: base.own, timestamp })
     }
 
-    /// Remembers a version or read at `highest` if a version at `at` is not above it.
+    /// Records a write-too-old conflict unless `at` is above `highest`, the key's newest version or
+    /// read.
     fn check_above(&mut self, key: &Key, highest: Timestamp, at: Timestamp) {
         if highest >= at && self.too_old.as_ref().is_none_or(|(_, newest)| *newest < highest) {
             self.too_old = Some((key.clone(), highest));
         }
     }
 
-    /// Moves what the batch has written to keys into its write batch.
+    /// Moves the pending writes into the write batch.
     pub(super) fn flush_written(&mut self) -> Result<(), EvalError> {
         let written = std::mem::take(&mut self.written);
         if let (false, Writes::Versions { at, .. }) = (written.is_empty(), self.writes) {
@@ -312,12 +314,12 @@ impl<R: Reader> Evaluation<'_, R> {
         Ok(())
     }
 
-    /// The sequences that the transaction may go back to, if it says so.
+    /// Returns the sequence numbers of the transaction's savepoints, if the header lists them.
     fn savepoints(&self) -> Option<&[u32]> {
         self.header.savepoints.as_ref().map(|savepoints| savepoints.sequences.as_slice())
     }
 
-    /// Whether this batch changes a key, other than by a write that was there before.
+    /// Whether the batch contains a write that is not a replay.
     pub(super) fn writes_anew(&self) -> bool {
         self.written.values().any(|written| match (&written.intent, self.writes) {
             (Some(provisional), Writes::Intents(txn)) => {
@@ -328,7 +330,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 }
 
-/// The batch writes more than one command carries; `key` is the one that is too much.
+/// The error for a batch that exceeds the maximum command size at `key`.
 pub(super) fn too_large(key: &Key, bytes: usize, limit: usize) -> EvalError {
     let kind = kv::TooLarge { key: key.clone(), bytes: bytes as u64, limit: limit as u64 };
     failed(
@@ -341,13 +343,13 @@ pub(super) fn too_large(key: &Key, bytes: usize, limit: usize) -> EvalError {
     )
 }
 
-/// Number of the latest write of an intent.
+/// Returns the sequence number of an intent's latest write.
 pub(super) fn sequence(intent: &kv::Intent) -> u32 {
     intent.txn.as_ref().map_or(0, |txn| txn.sequence)
 }
 
-/// The value an intent had before its transaction's write `below`; the outer `None` if that was
-/// the first one.
+/// Returns an intent's value before the write with sequence number `below`. The outer `None` means
+/// that there was no earlier write.
 fn value_below(intent: &kv::Intent, below: u32) -> Option<&Option<Bytes>> {
     if sequence(intent) < below {
         return Some(&intent.value);
@@ -356,7 +358,7 @@ fn value_below(intent: &kv::Intent, below: u32) -> Option<&Option<Bytes>> {
     Some(&earlier.value)
 }
 
-/// The intent after a write; `None` if the write was there before.
+/// Returns the intent after a write, or `None` if the write is a replay.
 fn next_intent(
     key: &Key,
     txn: &kv::TxnMeta,
@@ -393,7 +395,7 @@ fn next_intent(
     Ok(Some(kv::Intent { txn: Some(txn), value, history }))
 }
 
-/// Removes the writes, of those before `latest`, that are the newest for no savepoint.
+/// Removes the writes before `latest` that no savepoint can roll back to.
 fn let_go(history: &mut Vec<kv::SequencedValue>, latest: u32, savepoints: &[u32]) {
     let ends: Vec<u32> = history.iter().skip(1).map(|w| w.sequence).chain([latest]).collect();
     let mut ends = ends.into_iter();

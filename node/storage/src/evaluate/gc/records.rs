@@ -1,9 +1,9 @@
 //! Garbage collection of transaction records.
 //!
-//! A collection holds no latch on a record, so it removes only those that cannot change and whose
-//! absence means the same: ABORTED ones that list no intents and are too old to be created again.
-//! It reports other old records to the caller, which ends the transaction, resolves the intents
-//! that the record lists, and then removes it.
+//! GC holds no latch on a record, so it removes only those that cannot change and whose absence
+//! means the same: ABORTED records that list no intents and are too old to be recreated. It reports
+//! other old records to the caller, which finalizes the transaction, resolves the intents that the
+//! record lists, and then removes the record.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -17,10 +17,10 @@ use crate::evaluate::record::{EXPIRES_AFTER, RECORD_WINDOW, after};
 use crate::lock::{self, LockKey};
 use crate::{Error, Family, Reader, mvcc};
 
-/// Silence after which nobody will clean up after a transaction. A record is made within
-/// [`RECORD_WINDOW`] after the begin, and says when its coordinator was heard of last, with the
-/// commit at the latest; so another window has passed since then, in which a coordinator that got
-/// no answer asked the record, or gave up asking.
+/// The time without a heartbeat after which a STAGING or COMMITTED record counts as abandoned. A
+/// record is created within [`RECORD_WINDOW`] after its transaction began, and the commit counts as
+/// a heartbeat. After this long, a coordinator that lost the response to its commit has had a whole
+/// further window to query the record, and has stopped trying.
 pub const ABANDONED_AFTER: Duration = Duration::from_secs(2 * RECORD_WINDOW.as_secs());
 
 /// The result of a scan for records.
@@ -28,7 +28,7 @@ pub const ABANDONED_AFTER: Duration = Duration::from_secs(2 * RECORD_WINDOW.as_s
 pub(super) struct Records {
     /// Records for the caller to clean up.
     pub(super) abandoned: Vec<kv::TxnRecord>,
-    /// Whether any record stays, the abandoned ones included.
+    /// Whether any record remains, including the abandoned ones.
     pub(super) left: bool,
     /// The key at which a limit stopped the scan.
     pub(super) resume: Option<Key>,

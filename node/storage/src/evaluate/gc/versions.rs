@@ -13,7 +13,7 @@ use crate::{Error, Family, Limits, MvccStats, Reader, WriteBatch, mvcc};
 pub(super) struct Collected {
     /// The deletions of versions.
     pub(super) batch: WriteBatch,
-    /// The statistics of those versions.
+    /// The statistics of the deleted versions.
     pub(super) removed: MvccStats,
     /// Dead keys of which the batch leaves only the tombstone.
     pub(super) bare: Vec<Key>,
@@ -27,34 +27,35 @@ pub(super) struct Collected {
 #[derive(Default)]
 struct KeyVersions {
     key: Key,
-    /// Whether it has a version above the threshold.
+    /// Whether the key has a version above the threshold.
     newer: bool,
-    /// Whether the version that reads at the threshold see was found.
+    /// Whether the scan has reached the version that reads at the threshold see.
     covered: bool,
-    /// That version, if it is a tombstone.
+    /// The timestamp of the version visible at the threshold, if it is a tombstone.
     tombstone: Option<Timestamp>,
-    /// The timestamps of the versions to remove, newest first. Of so many that they go as a range,
-    /// those in the middle are left out.
+    /// The timestamps of the versions to remove, newest first. Once there are enough for a range
+    /// deletion, the middle ones are omitted.
     doomed: Vec<Timestamp>,
     /// The number of versions to remove, and the bytes of their values.
     count: usize,
     value_bytes: usize,
 }
 
-/// Dead keys side by side.
+/// A run of adjacent dead keys.
 #[derive(Default)]
 struct DeadRun {
-    /// The keys, newest last. Of a run that goes as a range, those in the middle are left out.
+    /// The keys in scan order. Once there are enough for a range deletion, the middle ones are
+    /// omitted.
     keys: Vec<KeyVersions>,
-    /// The versions of all its keys, tombstones included.
+    /// The number of versions of all keys in the run, including tombstones.
     versions: usize,
 }
 
 /// A bounded scan over the versions of a span.
 pub(super) struct VersionScan {
     threshold: Timestamp,
-    /// The request's limit on versions. Without it only writes are limited, of which one may remove
-    /// many versions.
+    /// The request's limit on removed versions. If unset, only the number of deletions is limited,
+    /// and one range deletion may remove many versions.
     max_versions: Option<u64>,
     limits: Limits,
     budget: ReadBudget,
@@ -167,7 +168,7 @@ impl VersionScan {
     fn delete_versions(&mut self, key: &KeyVersions) {
         let version = |at: &Timestamp| mvcc::version_key(&key.key, *at);
         match key.doomed.first().zip(key.doomed.last()) {
-            // Nothing that stays lies between them.
+            // No version that must be kept lies between these two.
             Some((newest, oldest)) if self.is_range(key.count) => {
                 let end = encoding::next_key(&version(oldest));
                 self.out.batch.delete_range(Family::State, version(newest), end);
@@ -177,8 +178,8 @@ impl VersionScan {
         self.out.removed += MvccStats::of_versions(key.count, key.value_bytes);
     }
 
-    /// Whether so many neighbouring versions go by one range deletion. Readers would have to step
-    /// over a point deletion of each until the engine compacts them.
+    /// Whether this many adjacent versions are removed by one range deletion. With point deletions,
+    /// readers would step over each one until the engine compacts them.
     fn is_range(&self, versions: usize) -> bool {
         versions >= self.limits.gc_range_versions
     }

@@ -1,5 +1,5 @@
-//! I13: a collection never removes a version that a read at or above its threshold sees; once it
-//! is through, nothing is left that no such read sees.
+//! Tests that GC never removes a version visible at or above its threshold, and that a completed GC
+//! leaves no invisible version behind.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ fn any_versions() -> impl Strategy<Value = Versions> {
     })
 }
 
-/// What a read sees of all versions there ever were.
+/// Returns the value that a read sees if no version was ever collected.
 fn visible(versions: &Versions, index: usize, read: u64) -> Option<String> {
     let (_, value) = versions.range((index, 0)..=(index, read)).next_back()?;
     value.clone()
@@ -43,8 +43,7 @@ fn check_reads(engine: &MemoryEngine, versions: &Versions, from: u64) -> Result<
     Ok(())
 }
 
-/// Every version that is left is seen by some read at or above the threshold, or hidden by none
-/// but is above it.
+/// Checks that each key has at most one version at or below the threshold, and no tombstone there.
 fn check_nothing_to_do(engine: &MemoryEngine, threshold: u64) -> Result<(), TestCaseError> {
     let (start, end) = all_keys();
     let mut below: BTreeMap<Vec<u8>, Vec<Option<Vec<u8>>>> = BTreeMap::new();
@@ -81,7 +80,7 @@ fn whole(threshold: u64) -> kv::GcRequest {
     kv::GcRequest { start, end, threshold: Some(ts(threshold).into()), ..kv::GcRequest::default() }
 }
 
-/// Writes versions: the index of the key, the time, the value.
+/// Writes versions, each given as key index, timestamp and value.
 fn write<'a>(
     engine: &MemoryEngine,
     versions: impl IntoIterator<Item = (usize, u64, Option<&'a str>)>,
@@ -120,7 +119,8 @@ proptest! {
                 prop_assert!(commands < 100, "the collection comes to no end");
                 let (gc, _) = collect(&engine, next.clone(), limits);
                 check_reads(&engine, &versions, threshold)?;
-                // A tombstone goes with the last version it hides, above the bound.
+                // A tombstone is removed with the last version that it shadows, even beyond the
+                // limit.
                 let named = next.bare.len() as u64;
                 prop_assert!(max_versions == 0 || gc.removed <= max_versions + 1 + named);
                 if !gc.dead.is_empty() {
@@ -169,7 +169,7 @@ impl Reader for Counting<'_> {
     }
 }
 
-/// The entries that one collection reads.
+/// Returns the number of entries that one GC request reads.
 fn entries_read(engine: &MemoryEngine, threshold: u64, limits: Limits) -> u64 {
     let reader = Counting(engine, Cell::new(0));
     let requests = vec![request(request::Kind::Gc(whole(threshold)))];

@@ -1,4 +1,4 @@
-//! A key that was written often costs its readers no more than another: they seek past its history.
+//! Tests that reads seek past the history of a frequently written key instead of scanning it.
 
 use std::cell::Cell;
 use std::ops::ControlFlow;
@@ -8,7 +8,7 @@ use crate::{Family, Visitor, mvcc};
 
 const VERSIONS: u64 = 100_000;
 
-/// Counts the entries that a read looks at.
+/// A reader that counts the entries that it visits.
 struct Counted<'a>(&'a MemoryEngine, Cell<u64>);
 
 impl Counted<'_> {
@@ -80,7 +80,7 @@ fn readers_and_writers_seek_past_a_history() {
         request(request::Kind::Validate(validate)),
     ];
     for request in requests {
-        // At the present, and half-way back.
+        // Read at the latest timestamp and in the middle of the history.
         for read in [VERSIONS + 1, VERSIONS / 2] {
             if read < VERSIONS && matches!(request.kind, Some(request::Kind::Validate(_))) {
                 continue;

@@ -1,5 +1,5 @@
-//! Properties: collection against a map of all versions, and random histories of transactions
-//! against a model that keeps everything in plain lists; parallel commits in every order.
+//! Tests of evaluation, and their helpers. The submodules check GC and random transaction histories
+//! against models, and explore every interleaving of a parallel commit.
 
 mod gc;
 mod history;
@@ -62,7 +62,7 @@ fn at(read: u64, write: u64) -> EvalArgs<'static> {
     EvalArgs::standalone(BatchTimestamps { read: ts(read), write: ts(write) }, ts(read.max(write)))
 }
 
-/// Intents of transaction 1 on `many` keys.
+/// Creates an engine in which transaction 1 has intents on `many` keys.
 fn many_intents(many: usize) -> MemoryEngine {
     let engine = MemoryEngine::new();
     let header = kv::BatchHeader { txn: Some(txn(1, 10, 1)), ..kv::BatchHeader::default() };
@@ -143,7 +143,7 @@ fn a_command_is_bounded() {
     let both = vec![put(1, half.clone()), put(2, half.clone())];
     let error = run(&engine, header(), both, &at(10, 0)).unwrap_err();
     assert!(error.to_string().starts_with("what is written together up to the key"), "{error}");
-    // What a transaction wrote before goes along with what it writes to the key now.
+    // The intent's earlier value is rewritten with the new one, so both count.
     run(&engine, header(), vec![put(1, half.clone())], &at(10, 0)).unwrap();
     let again = kv::BatchHeader { txn: Some(txn(1, 10, 2)), ..kv::BatchHeader::default() };
     let error = run(&engine, again, vec![put(1, half)], &at(10, 0)).unwrap_err();

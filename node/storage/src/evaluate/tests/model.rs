@@ -1,7 +1,7 @@
-//! Random histories against a model: committed versions and intents in plain lists.
+//! Checks random histories against a model that keeps versions and intents in plain lists.
 //!
-//! The model knows what each request must answer, who must wait for whom and at which timestamp
-//! an intent stands; after each step the whole state is compared.
+//! The model predicts each response, each conflict and the timestamp of each intent. The whole
+//! state is compared after every step.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -20,7 +20,7 @@ type Value = Option<Bytes>;
 #[derive(Clone, Debug)]
 enum Write {
     Put(usize, u8),
-    /// Expects the present value as the model knows it, or another one.
+    /// The flag says whether the expected value matches the model's current value.
     ConditionalPut(usize, u8, bool),
     Delete(usize),
     Increment(usize),
@@ -39,7 +39,7 @@ impl Write {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// A scan, or gets of all keys, at a time before the present, up to an uncertainty limit.
+    /// A scan of all keys at a past timestamp, with an uncertainty limit.
     Read {
         txn: Option<u8>,
         back: u64,
@@ -52,7 +52,7 @@ enum Step {
         back: u64,
         writes: Vec<Write>,
     },
-    /// The last batch of the transaction once more.
+    /// Replays the last batch of the transaction.
     Repeat {
         txn: u8,
     },
@@ -111,7 +111,7 @@ struct KeyState {
     /// Oldest first.
     versions: Vec<(Timestamp, Value)>,
     intent: Option<ModelIntent>,
-    /// Reads, by whom.
+    /// The timestamp and transaction of each read.
     reads: Vec<(Timestamp, Option<u8>)>,
 }
 
@@ -125,7 +125,7 @@ impl KeyState {
         others.map(|(at, _)| *at).max().unwrap_or_default()
     }
 
-    /// What the writer's condition looks at.
+    /// Returns the value that a conditional write of `writer` sees.
     fn present(&self, writer: Option<u8>) -> Value {
         match &self.intent {
             Some(intent) if Some(intent.txn) == writer => intent.writes.last().unwrap().1.clone(),
@@ -138,7 +138,7 @@ impl KeyState {
     }
 }
 
-/// The last batch of a transaction: what it said of itself, its requests, and what came of them.
+/// The last batch of a transaction: its metadata, its requests and their result.
 type Last = (kv::TxnMeta, Vec<kv::Request>, Evaluated);
 
 #[derive(Default)]
@@ -269,7 +269,7 @@ impl Model {
         }
     }
 
-    /// The requests, and what the model says of them: answers and values, or a failure.
+    /// Builds the requests, and predicts the values that they write or that a condition fails.
     fn plan(
         &self,
         writes: &[Write],
@@ -312,7 +312,7 @@ impl Model {
         (requests, if failed { Err(()) } else { Ok(values) })
     }
 
-    /// Checks who has to wait; `true` if nobody.
+    /// Checks the reported conflicts against the model. Returns `true` if there are none.
     fn nobody_waits(
         &self,
         writes: &[Write],
@@ -331,11 +331,11 @@ impl Model {
         match outcome {
             Err(EvalError::Intents(intents)) => {
                 let found: BTreeSet<Key> = intents.iter().map(|(key, _)| key.clone()).collect();
-                // A validation waits for others, too.
+                // A validation can conflict with further intents.
                 assert!(found.is_superset(&waits), "{found:?} without {waits:?}");
                 assert!(by.is_none() || found == waits, "{found:?} instead of {waits:?}");
             }
-            // A condition may fail, or a validation, before all is seen.
+            // A condition or a validation may fail before all conflicts are found.
             Err(EvalError::Kv(_)) => {}
             other => panic!("{other:?} although {waits:?} are in the way"),
         }
@@ -369,7 +369,7 @@ impl Model {
                 at: Timestamp::ZERO,
                 writes: Vec::new(),
             });
-            // A version cannot have come above an intent that is there.
+            // No version can have been written above an existing intent.
             there.at = there.at.max(ts(asked)).max(above);
             there.writes.push((sequence, value));
             highest = highest.max(there.at);
@@ -430,8 +430,8 @@ impl Model {
                 assert!(!changed && !foreign);
                 for (index, value) in values {
                     let existed = self.keys[index].present(None).is_some();
-                    // The first deletion of what does not exist leaves nothing; one behind a
-                    // write of the same batch does.
+                    // Deleting a missing key writes nothing, unless the same batch wrote the key
+                    // before.
                     let first = writes.iter().find(|write| write.index() == index);
                     let only_deleted = writes
                         .iter()
@@ -450,7 +450,7 @@ impl Model {
     }
 
     fn revert(&mut self, by: u8, to: u32) {
-        // Older batches must not come again.
+        // Batches from before the revert must not be replayed.
         self.last.remove(&by);
         let (start, end) = all_keys();
         let revert = kv::RevertIntentRequest { start, end, to_sequence: to };
@@ -468,7 +468,7 @@ impl Model {
         }
     }
 
-    /// What plain reads at several times are answered while `committed` is known.
+    /// Returns the results of plain reads at several timestamps, given the known commits.
     fn plain_reads(
         &self,
         committed: &dyn Fn(&[u8]) -> Option<Timestamp>,
@@ -526,7 +526,7 @@ impl Model {
             start = resume.start.clone();
         }
         if let Some(before) = before {
-            // Reads need not wait for the resolution: it changes nothing for them.
+            // Resolving committed intents must not change what reads return.
             assert_eq!(before, self.plain_reads(&|_| None));
         }
         for state in &mut self.keys {

@@ -1,11 +1,9 @@
-//! I6 and I7: a parallel commit and the transactions that come across it, in every order of their
-//! steps.
+//! Explores every interleaving of a parallel commit with a pusher and a reader.
 //!
-//! A coordinator sends two writes and the staging of its record side by side, and goes on by what
-//! comes back; it may stop for good at any step. A pusher meets the transaction, finds out whether
-//! it is committed, and ends it. A reader reads each key once, which raises writes that come
-//! later. Every state that can come about is gone on from in every way; each end
-//! is looked at.
+//! The coordinator sends two writes and the STAGING record concurrently, continues according to the
+//! responses, and may crash at any step. The pusher recovers the transaction and finalizes it. The
+//! reader reads each key once, which pushes later writes. The test visits every reachable state and
+//! checks each final one.
 
 use std::collections::BTreeMap;
 use std::ops::{ControlFlow, Deref, DerefMut};
@@ -13,7 +11,7 @@ use std::ops::{ControlFlow, Deref, DerefMut};
 use super::*;
 use crate::{Family, mvcc};
 
-/// Timestamp of the transaction, and of the reads above it.
+/// The timestamps of the transaction, of the reader, and of the clock.
 const BEGAN: u64 = 10;
 const READ: u64 = 15;
 const NOW: u64 = 20;
@@ -26,12 +24,12 @@ enum Outcome {
     Aborted,
 }
 
-/// What an actor may do next.
+/// A step that one of the actors can take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Act {
     Write(usize),
     Stage,
-    /// The next step after all three are answered.
+    /// The coordinator's next step after all three responses have arrived.
     GoOn,
     Crash,
     Push,
@@ -58,14 +56,14 @@ enum Coordinator {
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Actors {
-    /// Reads of others, by key.
+    /// The timestamp cache, by key.
     floors: [Timestamp; 2],
     absent_at_read: [bool; 2],
     read: [bool; 2],
     writes: [Option<Result<Timestamp, ()>>; 2],
     staged: Option<Result<Timestamp, ()>>,
     coordinator: Coordinator,
-    /// What the coordinator told its client.
+    /// The outcome that the coordinator reported to its client.
     told: Option<Outcome>,
     pusher: Pusher,
 }
@@ -104,7 +102,7 @@ impl World {
         Self { engine: MemoryEngine::new(), actors }
     }
 
-    /// All that the engine holds.
+    /// Returns the whole contents of the engine.
     fn entries(&self) -> WriteBatch {
         let mut entries = WriteBatch::new();
         for family in [Family::State, Family::Lock] {
@@ -127,7 +125,7 @@ impl World {
         (self.actors.clone(), self.entries().encode())
     }
 
-    /// Runs one request and enters what it read in the floors.
+    /// Runs one request and adds its reads to `floors`.
     fn run(&mut self, txn: Option<kv::TxnMeta>, kind: request::Kind) -> Answers {
         let floors = self.floors;
         let floor = |at: &[u8]| if *at == *key(0) { floors[0] } else { floors[1] };
@@ -237,7 +235,7 @@ impl World {
                         Coordinator::Resolving { key: 0, outcome: Outcome::Aborted }
                     }
                     (Ok(staged), highest) if highest <= staged => {
-                        // Committed as it is, whatever becomes of the record.
+                        // Implicitly committed, whatever happens to the record.
                         self.tell(Outcome::Committed(staged));
                         Coordinator::Committing(staged)
                     }
@@ -337,7 +335,8 @@ impl World {
         }
     }
 
-    /// Ends what is left and looks at what came of it.
+    /// Lets the pusher finish, then checks that the outcome is atomic and matches what the client
+    /// saw.
     fn check(mut self, log: &[Act]) {
         if self.coordinator != Coordinator::Done {
             self.coordinator = Coordinator::Done;
@@ -378,7 +377,7 @@ fn a_parallel_commit_has_one_outcome_in_every_order() {
     let mut ends: BTreeMap<&str, u64> = BTreeMap::new();
     let mut left = vec![(World::new(), Vec::new())];
     while let Some((world, log)) = left.pop() {
-        // What comes of a state does not depend on the way there.
+        // The successors of a state do not depend on the path to it.
         if !seen.insert(world.fingerprint()) {
             continue;
         }
@@ -400,7 +399,7 @@ fn a_parallel_commit_has_one_outcome_in_every_order() {
             world.check(&log);
         }
     }
-    // All of it was reached, or the test tests less than it says.
+    // Guard against an exploration that misses a whole class of outcomes.
     for told in ["committed at once", "committed later", "aborted", "nothing"] {
         assert!(ends.contains_key(told), "{told} never happened: {ends:?}");
     }
