@@ -1,13 +1,13 @@
-//! How much the gets of one batch have found, against what their caller allows.
+//! Enforces the caller's byte budget on the gets of one batch.
 //!
-//! A range bounds each of its answers, but the gateway asks again until every get is answered, and
-//! 512 keys may hold 8 GiB. The caller cannot know that beforehand, so it names a budget.
+//! A range limits each of its responses, but the gateway keeps sending until every get is answered,
+//! and 512 keys may hold 8 GiB. The caller cannot know the size in advance, so it sets a budget.
 
 use crdb_proto::kv::{BatchHeader, Response, response};
 
 use crate::SendError;
 
-/// The values that were found so far.
+/// The number and size of the values that the gets have returned so far.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     values: usize,
@@ -17,7 +17,7 @@ pub(crate) struct Found {
 }
 
 impl Found {
-    /// Takes in the answer of a range.
+    /// Counts the values in the responses of one range.
     pub(crate) fn add(&mut self, responses: &[Response]) {
         for response in responses {
             if let Some(response::Kind::Get(get)) = &response.kind
@@ -30,8 +30,8 @@ impl Found {
         }
     }
 
-    /// Fails if nothing more may be asked for. A single value is never too much, since no smaller
-    /// batch would help.
+    /// Fails if the budget is exceeded. A single value never exceeds it, since no smaller batch
+    /// would help.
     pub(crate) fn check(&self, header: &BatchHeader) -> Result<(), SendError> {
         if header.budget_bytes != 0 && self.bytes > header.budget_bytes && self.values > 1 {
             return Err(SendError::OverBudget { largest: self.largest });

@@ -1,17 +1,18 @@
-//! Routes a batch to the leaseholder of its range.
+//! Routes a batch to the leaseholder of its range, with retries.
 //!
-//! Flow: look the range up (cache, else the meta range) → believed leaseholder, else the own node,
-//! else the other replicas in turn → follow `NotLeaseholder` and `RangeMismatch` → answer.
+//! The sender looks the range up in the cache or in the meta range. It tries the cached
+//! leaseholder, then the local node, then the other replicas in turn, and follows `NotLeaseholder`
+//! and `RangeMismatch` errors.
 //!
 //! Invariants:
-//! 1. At most one copy of a batch with writes is under way, and it is sent again only after an
-//!    answer or a transport error that proves it was not proposed.
-//! 2. A read may be under way at several replicas; the first that serves it wins.
-//! 3. A call ends once nothing was heard of it for the timeout, or earlier when the fate of a write
-//!    cannot be learned any more. It goes on as long as its node says that it works on it, or other
-//!    replicas take the range over.
+//! 1. At most one copy of a batch with writes is in flight. It is resent only after a response or a
+//!    transport error proves that it was not proposed.
+//! 2. A read may be in flight to several replicas; the first one to serve it wins.
+//! 3. A call fails after the timeout passes without progress, or earlier if the outcome of a write
+//!    can no longer be learned. Keepalives from its node and changes of leaseholder count as
+//!    progress.
 //!
-//! A batch over several ranges goes to each in parts, see the modules `spread` and `split`.
+//! For a batch that spans several ranges, see `multi_range` and `batch_splitter`.
 
 use std::cmp::Reverse;
 use std::future::poll_fn;
@@ -36,28 +37,28 @@ use crate::span::BatchSpan;
 use crate::split::{forget_rest, is_whole};
 use crate::{LastKeepalive, Limits, SendError, Sender, Transport, TransportError};
 
-/// Time limits of a [`DistSender`].
+/// The timeouts and limits of a [`DistSender`].
 #[derive(Debug, Clone, Copy)]
 pub struct DistSenderConfig {
-    /// A call gives up after so long without a sign of it.
+    /// The time without a response or a keepalive after which a call fails.
     pub timeout: Duration,
-    /// A call of which there was a sign is not silent for this long.
+    /// The time after a keepalive for which a call counts as alive.
     pub keepalive_timeout: Duration,
-    /// Silence after which other replicas are asked.
+    /// The time without a response after which other replicas are tried or probed.
     pub probe_after: Duration,
-    /// Once another node serves the range, the one that has intents of a transaction to lay is
-    /// given so long to say that it did not: then they are laid there, and the transaction goes on.
-    /// Other writes are given `probe_after`: their clients rather hear soon that nobody knows.
+    /// The time to wait for a silent node to reject a batch of intents, once another node serves
+    /// the range. After a rejection the batch is resent and the transaction continues. Other writes
+    /// wait only `probe_after`, because their clients prefer a prompt ambiguous result.
     pub outcome_wait: Duration,
-    /// First pause after all replicas refused; doubles up to `backoff_max`.
+    /// The first backoff after all replicas have rejected a batch. It doubles up to `backoff_max`.
     pub backoff_min: Duration,
-    /// Longest pause.
+    /// The longest backoff.
     pub backoff_max: Duration,
-    /// Largest difference between the clocks of two nodes.
+    /// The maximum clock offset between two nodes.
     pub max_offset: Duration,
-    /// Bounds.
+    /// The gateway's limits.
     pub limits: Limits,
-    /// A bug planted on purpose, to prove that checks find it.
+    /// The planted bug to enable, if any.
     #[cfg(feature = "planted-bugs")]
     pub planted: Option<PlantedTxnBug>,
 }
@@ -86,17 +87,17 @@ pub struct DistSender {
     pub(crate) config: DistSenderConfig,
 }
 
-/// How often a call is given more time because another node is said to serve its range.
+/// The number of leaseholder changes that may each extend the timeout of a call.
 const CHANGES_MAX: u32 = 10;
 
 type Answer = Result<BatchResponse, TransportError>;
 type InFlight<'a> = FuturesUnordered<BoxFuture<'a, (NodeId, Answer)>>;
 
-/// What to do after an answer.
+/// The sender's next action after a response.
 enum Verdict {
     Done(Box<BatchResponse>),
     Fail(SendError),
-    /// Not proposed there: try elsewhere.
+    /// The batch was not proposed, so another replica can be tried.
     Next {
         reason: String,
         hint: Option<NodeId>,
@@ -104,23 +105,23 @@ enum Verdict {
     },
 }
 
-/// What became of a batch that was sent to one range.
+/// The result of sending a batch to a single range.
 pub(crate) enum Routed {
-    /// The range answered, perhaps a part.
+    /// The range responded, possibly with a partial response.
     Answered(Arc<CachedRange>, Box<BatchResponse>),
-    /// No range holds all of it; no part of it was proposed.
+    /// The batch spans several ranges. No part of it was proposed.
     Apart,
 }
 
-/// How long a batch waits for locks of others. That may be for ever, while a call that is silent
-/// for long must be given up: so the range is asked to wait for a part of it, time and again.
+/// The lock timeout of a batch, divided into slices. A caller may wait for a lock forever, but a
+/// call that stays silent too long fails. So the range is asked to wait one slice at a time.
 struct LockPatience {
-    /// Milliseconds the caller allows for the lock of each key; 0: for ever.
+    /// The caller's timeout for each key's lock in milliseconds, or 0 for none.
     allowed: u64,
-    /// Milliseconds waited for the lock of `key`.
+    /// Milliseconds already waited for the lock on `key`.
     waited: u64,
     key: Vec<u8>,
-    /// Milliseconds of one call, at most, and of the last one.
+    /// The longest slice in milliseconds. `asked` is the length of the latest slice.
     part: u64,
     asked: u64,
 }
@@ -132,7 +133,7 @@ impl LockPatience {
         Self { allowed, waited: 0, key: Vec::new(), part, asked: part }
     }
 
-    /// Tells the range how long to wait.
+    /// Sets the batch's lock timeout to the next slice.
     fn apply(&mut self, batch: &mut BatchRequest) {
         self.asked = match self.allowed {
             0 => self.part,
@@ -141,14 +142,15 @@ impl LockPatience {
         batch.header.get_or_insert_default().lock_timeout_ms = self.asked;
     }
 
-    /// Tells what the caller said: the batch goes on in pieces, each of which waits by itself.
+    /// Restores the caller's timeout, for sub-batches that each track their own wait.
     fn give_back(&self, batch: &mut BatchRequest) {
         if let Some(header) = &mut batch.header {
             header.lock_timeout_ms = self.allowed;
         }
     }
 
-    /// Whether the caller allows another part, after one for the lock of `key`.
+    /// Records a slice spent waiting for the lock on `key`, and returns whether the caller allows
+    /// another.
     fn wait_on(&mut self, key: &[u8]) -> bool {
         if *self.key != *key {
             self.key = key.to_vec();
@@ -159,32 +161,32 @@ impl LockPatience {
     }
 }
 
-/// What a write under way waits for.
+/// An event that a write in flight waits for.
 enum Event {
     Answer(NodeId, Answer),
     Probe(NodeId, Answer),
     Silence,
 }
 
-/// Which replicas a call has asked since its last pause.
+/// The retry state of one call. `tried` lists the replicas tried since the last backoff.
 #[derive(Default)]
 struct Round {
     tried: Vec<NodeId>,
     hint: Option<NodeId>,
-    /// A node said that the range is not there, and nobody where it is.
+    /// Whether a node reported a range mismatch without a newer descriptor.
     moved: bool,
     /// Any replica may serve the batch.
     nearest: bool,
     backoff: Duration,
-    /// When the call is given up, unless there is a sign of it.
+    /// The time at which the call fails, unless progress extends it.
     give_up: Duration,
-    /// The latest node that was said to serve the range, and how often that was another one.
+    /// The latest reported leaseholder. `changes` counts how often it has changed.
     serves: Option<NodeId>,
     changes: u32,
 }
 
 impl DistSender {
-    /// A sender over `transport` that starts from what `cache` knows.
+    /// Creates a sender over `transport` that uses `cache` for range lookups.
     pub fn new(
         transport: Arc<dyn Transport>,
         cache: Arc<RangeCache>,
@@ -198,7 +200,7 @@ impl DistSender {
         &self.cache
     }
 
-    /// Sends a batch until all of it is answered.
+    /// Sends a batch and follows up on partial responses until it is complete.
     pub(crate) async fn route(&self, mut batch: BatchRequest) -> Result<BatchResponse, SendError> {
         let (range, mut response) = match self.route_once(&mut batch).await? {
             Routed::Answered(range, response) => (range, response),
@@ -211,7 +213,7 @@ impl DistSender {
         Box::pin(self.go_on(batch, &range, *response)).await
     }
 
-    /// Whether it is planted that what is left of `batch` is forgotten.
+    /// Whether a planted bug drops the resume spans of `batch`.
     #[cfg(feature = "planted-bugs")]
     fn forgets_rest(&self, batch: &BatchRequest) -> bool {
         batch.requests.iter().any(|request| match &request.kind {
@@ -227,14 +229,14 @@ impl DistSender {
         self.config.planted == Some(bug)
     }
 
-    /// Never, unless built for tests.
+    /// Always false in a build without planted bugs.
     #[cfg(not(feature = "planted-bugs"))]
     #[expect(clippy::unused_self, reason = "same signature as with planted bugs")]
     fn forgets_rest(&self, _: &BatchRequest) -> bool {
         false
     }
 
-    /// Sends a batch to the range that holds it, which may answer a part.
+    /// Sends a batch to the range that holds it. The response may be partial.
     pub(crate) async fn route_once(&self, batch: &mut BatchRequest) -> Result<Routed, SendError> {
         let writes = batch.has_writes();
         let mut locks = LockPatience::new(batch, self.config.timeout / 2);
@@ -245,7 +247,7 @@ impl DistSender {
         let mut reason = String::from("no replica of the range is known");
         loop {
             let Some(range) = self.find_range(batch).await? else {
-                // Also after a split was heard of: no part of it was proposed so far.
+                // This can also follow a range mismatch. No part of the batch has been proposed.
                 locks.give_back(batch);
                 return Ok(Routed::Apart);
             };
@@ -261,7 +263,7 @@ impl DistSender {
                     locks.give_back(batch);
                     return Ok(Routed::Answered(range, response));
                 }
-                // The range serves; it is somebody's lock that takes its time.
+                // The range is available, and only a slice of the lock timeout has passed.
                 Some(Verdict::Fail(SendError::LockConflict { timed_out: true, key }))
                     if locks.wait_on(&key) =>
                 {
@@ -278,8 +280,9 @@ impl DistSender {
                     }
                 }
                 None => {
-                    // Every replica refused or is out of reach: an election, most likely. If one
-                    // has no replica any more, the others may not have one either.
+                    // Every replica rejected the batch or is unreachable, most likely because of an
+                    // election. If one node no longer has a replica, the cached descriptor may be
+                    // stale.
                     if std::mem::take(&mut round.moved) {
                         self.forget(&range.descriptor);
                     }
@@ -298,8 +301,8 @@ impl DistSender {
         }
     }
 
-    /// Another node is said to serve the range now: the range moves on, and a busy machine may take
-    /// some attempts. Not for ever, in case two of them name each other.
+    /// Extends the timeout when a new leaseholder is reported, because a busy cluster may need
+    /// several attempts. The number of extensions is limited, in case two nodes name each other.
     fn note_change(&self, round: &mut Round, serves: Option<NodeId>) {
         if serves.is_some() && serves != round.serves {
             round.serves = serves;
@@ -310,17 +313,15 @@ impl DistSender {
         }
     }
 
-    /// Whether a call is not silent: its node said lately that it works on it. Then it is not given
-    /// up for a while.
+    /// Whether the call had a keepalive recently. Any keepalive also extends the timeout.
     fn is_alive(&self, keepalive: &LastKeepalive, round: &mut Round) -> bool {
         let Some(last) = keepalive.last() else { return false };
         round.give_up = round.give_up.max(last + self.config.timeout);
         self.transport.elapsed() < last + self.config.keepalive_timeout
     }
 
-    /// Next replica to ask: the hint, the believed leaseholder, the own node, then the others. If
-    /// any replica may serve: the nearest one, of several any but the leaseholder, which comes
-    /// next.
+    /// Chooses the next replica: the hint, the cached leaseholder, the local node, then the others.
+    /// A follower read first tries the nearest replica, preferring a follower in a tie.
     fn candidate(&self, range: &CachedRange, round: &Round, pending: &[NodeId]) -> Option<NodeId> {
         let free = |node: &NodeId| {
             !round.tried.contains(node)
@@ -339,7 +340,8 @@ impl DistSender {
         round.hint.into_iter().chain(range.leaseholder).chain([local]).chain(others).find(free)
     }
 
-    /// One copy to one replica. While it is silent, others are asked which node serves the range.
+    /// Sends a write to one replica. While that replica is silent, probes the others to see whether
+    /// the lease has moved.
     async fn attempt_write(
         &self,
         batch: &BatchRequest,
@@ -353,7 +355,7 @@ impl DistSender {
         let mut probes: InFlight<'_> = FuturesUnordered::new();
         let mut timer = None;
         let mut moved_to = None;
-        // Until when it may say what became of the batch, once another one serves.
+        // The deadline for the silent node's response, once another node serves the range.
         let mut learn_until = Duration::ZERO;
         loop {
             match self.next_event(&mut flight, &mut probes, &mut timer).await {
@@ -404,7 +406,7 @@ impl DistSender {
         }
     }
 
-    /// What happens first: the answer to a write, the answer to a probe, or silence.
+    /// Waits for the response to the write, a response to a probe, or the probe timer.
     async fn next_event(
         &self,
         flight: &mut InFlight<'_>,
@@ -418,7 +420,7 @@ impl DistSender {
             if let Poll::Ready(Some((node, answer))) = Pin::new(&mut *probes).poll_next(cx) {
                 return Poll::Ready(Event::Probe(node, answer));
             }
-            // The timer is made only once the answer was not there at once.
+            // Create the timer lazily, because the response is often ready at once.
             let patience = self.config.probe_after;
             let timer = timer.get_or_insert_with(|| self.transport.sleep(patience));
             timer.as_mut().poll(cx).map(|()| Event::Silence)
@@ -426,7 +428,7 @@ impl DistSender {
         .await
     }
 
-    /// Asks one replica after another, each `probe_after` apart while they are silent.
+    /// Sends a read to one replica after another, `probe_after` apart, while they stay silent.
     async fn attempt_read(
         &self,
         batch: &BatchRequest,
@@ -435,7 +437,7 @@ impl DistSender {
     ) -> Option<Verdict> {
         let mut flight: InFlight<'_> = FuturesUnordered::new();
         let mut pending: Vec<NodeId> = Vec::new();
-        // Of whichever copy it is: they are the same.
+        // All copies of the read share one keepalive.
         let keepalive = LastKeepalive::default();
         loop {
             match self.candidate(range, round, &pending) {
@@ -450,8 +452,7 @@ impl DistSender {
                 Some((node, answer)) => {
                     pending.retain(|n| *n != node);
                     match self.judge(node, answer, range, round, false) {
-                        // While another copy is under way, the refusal of one replica decides
-                        // nothing.
+                        // One replica's rejection is not final while another copy is in flight.
                         Verdict::Next { hint, rerouted: false, .. } if !flight.is_empty() => {
                             round.hint = hint;
                         }
@@ -464,7 +465,8 @@ impl DistSender {
                     return Some(Verdict::Next { reason, hint: None, rerouted: false });
                 }
                 None if self.candidate(range, round, &pending).is_none() => {
-                    // Those that refused may serve by now; the silent ones stay pending.
+                    // The replicas that rejected the read may serve it by now. The silent ones stay
+                    // pending.
                     round.tried.clear();
                 }
                 None => {}
@@ -527,7 +529,7 @@ impl DistSender {
                 round.moved |= !rerouted;
                 next(format!("{node}: {}", error.message), None, rerouted)
             }
-            // Of a kind that a later version invented: it does not say that nothing was written.
+            // An error kind from a later version does not prove that nothing was written.
             None if writes => Verdict::Fail(SendError::Ambiguous { message: error.message }),
             Some(Kind::Unavailable(_)) | None => {
                 next(format!("{node}: {}", error.message), None, false)
@@ -564,7 +566,7 @@ impl DistSender {
         Box::pin(async move { (node, answer.await) })
     }
 
-    /// The next answer of `flight`, or `None` after `patience` or when nothing is under way.
+    /// Returns the next response in `flight`, or `None` after `timeout` or if nothing is in flight.
     async fn next_answer(
         &self,
         flight: &mut InFlight<'_>,
@@ -596,8 +598,8 @@ impl Sender for DistSender {
     }
 }
 
-/// Whether a batch lays intents or locks of a transaction that goes on afterwards. What says that
-/// the transaction is alive does not wait: its record would expire meanwhile.
+/// Whether a batch writes intents of a transaction that continues afterwards. Heartbeats and
+/// `EndTxn` are excluded, because the record would expire during a long wait for their outcome.
 fn lays_intents(batch: &BatchRequest) -> bool {
     use request::Kind::{EndTxn, HeartbeatTxn};
     let goes_on = |header: &BatchHeader| header.txn.is_some() && !header.one_phase;
@@ -617,7 +619,7 @@ fn address(batch: &mut BatchRequest, range: &RangeDescriptor, gateway: NodeId) {
     header.gateway_node_id = gateway.get();
 }
 
-/// A harmless read of the first key of `batch`.
+/// Builds a probe: a read of the first key of `batch`, which only the leaseholder serves.
 fn probe(batch: &BatchRequest, range: &CachedRange) -> BatchRequest {
     let key = BatchSpan::of(batch).map_or_else(
         |_| range.descriptor.start_key.clone(),

@@ -1,13 +1,13 @@
-//! Why a batch had no effect, or that its effect is unknown, by what the caller does about it.
+//! The errors of a [`Sender`](crate::Sender), classified by how the caller should react.
 
 use crdb_keys::Timestamp;
 use crdb_proto::kv;
 
-/// Outcome of a batch that did not succeed.
+/// The error for a batch that did not succeed.
 ///
-/// Every variant but [`SendError::Ambiguous`] promises that the batch wrote nothing and never will;
-/// of a batch that went to several ranges in parts, that this is so of at least one part, and that
-/// the fate of no part is unknown.
+/// Every variant except [`SendError::Ambiguous`] guarantees that the batch wrote nothing and never
+/// will. For a batch that was split across ranges, this holds for at least one sub-batch, and no
+/// sub-batch has an unknown outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SendError {
     /// A validated span changed after the read: run the statement again from its first read.
@@ -15,7 +15,7 @@ pub enum SendError {
     ReadConflict {
         /// Key with the newer version.
         key: Vec<u8>,
-        /// Timestamp of that version.
+        /// The timestamp of the newer version.
         newer: Timestamp,
     },
     /// A conditional put found another value: report a duplicate, or read again.
@@ -33,55 +33,55 @@ pub enum SendError {
     DeadlineExceeded {
         /// Deadline of the batch.
         deadline: Timestamp,
-        /// Timestamp it would have had.
+        /// The timestamp that the batch would have needed.
         would_be: Timestamp,
     },
     /// The batch may or may not have been applied (SQLSTATE 40003): report, never retry.
     #[error("result is ambiguous: {message}")]
     Ambiguous {
-        /// What happened.
+        /// The cause of the ambiguity.
         message: String,
     },
     /// No replica could serve the batch in time; nothing was written. Trying later is safe.
     #[error("{message}")]
     Unavailable {
-        /// Which range, and why.
+        /// The range and the reason.
         message: String,
     },
     /// The keys lie in more than one range, which one batch cannot write (SQLSTATE 0A000).
     #[error("{message}")]
     CrossRange {
-        /// Which ranges.
+        /// The error text.
         message: String,
     },
-    /// A version may have been acknowledged before the reader began: read at or above it.
+    /// A version lies in the uncertainty interval of a read: retry at or above its timestamp.
     #[error("a value at {existing} is within the uncertainty interval of the read")]
     ReadUncertain {
         /// Key of the version.
         key: Vec<u8>,
-        /// Its timestamp.
+        /// The version's timestamp.
         existing: Timestamp,
     },
-    /// A locking read met a version above its read timestamp: read at or above it.
+    /// A locking read found a version above its read timestamp: retry at or above that version.
     #[error("a key that was to be locked was written at {existing}, above the read")]
     WriteTooOld {
         /// Key of the version.
         key: Vec<u8>,
-        /// Its timestamp.
+        /// The version's timestamp.
         existing: Timestamp,
     },
-    /// Somebody else's lock was not waited for.
+    /// Another transaction holds a lock, and the request did not wait or timed out.
     #[error("could not obtain a lock on a key")]
     LockConflict {
         /// The key.
         key: Vec<u8>,
-        /// Whether the lock was waited for as long as was allowed.
+        /// Whether the lock timeout expired, as opposed to a NOWAIT request.
         timed_out: bool,
     },
     /// The transaction cannot commit at its timestamp.
     #[error("the transaction would have to commit at {needed}")]
     TxnRetry {
-        /// Where it could commit, once its reads are refreshed.
+        /// The timestamp at which it can commit after refreshing its reads.
         needed: Timestamp,
     },
     /// The transaction was aborted by another one.
@@ -90,40 +90,40 @@ pub enum SendError {
         /// Such as `ABORT_REASON_PUSHER_ABORTED`.
         reason: String,
     },
-    /// The read timestamp is below what the range keeps.
+    /// The read timestamp is below the range's GC threshold.
     #[error("the timestamp of the read is below {threshold}, which is all that is kept")]
     ReadBelowThreshold {
-        /// Reads at or above it are served.
+        /// The GC threshold. Reads at or above it are served.
         threshold: Timestamp,
     },
-    /// What has to be written together does not fit one command (SQLSTATE 54000).
+    /// Writes that must be atomic exceed the maximum command size (SQLSTATE 54000).
     #[error("what is written together takes {bytes} bytes, more than the {limit} of one command")]
     TooLarge {
-        /// The key at which the bound was passed.
+        /// The key at which the limit was exceeded.
         key: Vec<u8>,
-        /// Bytes up to there.
+        /// The size of the writes up to and including `key`.
         bytes: u64,
-        /// The bound.
+        /// The maximum command size.
         limit: u64,
     },
-    /// The gets found more than the `budget_bytes` of their batch: ask for fewer keys. Locks that
-    /// they took stay.
+    /// The gets returned more than the batch's `budget_bytes`: retry with fewer keys. Locks that
+    /// they acquired are kept.
     #[error("the keys of one batch hold more than its budget, in values of up to {largest} bytes")]
     OverBudget {
         /// Bytes of the largest value that was found.
         largest: usize,
     },
-    /// The batch itself is wrong; repeating it does not help.
+    /// The batch is malformed, so retrying does not help.
     #[error("{message}")]
     Invalid {
-        /// What is wrong with it.
+        /// The defect of the batch.
         message: String,
     },
 }
 
 impl SendError {
-    /// Maps an error a range answered to what the caller does, unless the sender handles it itself
-    /// (`NotLeaseholder`, `RangeMismatch`): those come back as `Unavailable`.
+    /// Converts an error from a range. `NotLeaseholder` and `RangeMismatch`, which the sender
+    /// normally handles itself, become `Unavailable`.
     pub fn from_range(error: kv::Error) -> Self {
         use kv::error::Kind;
         let message = error.message;

@@ -1,16 +1,16 @@
-//! The client side of the key-value layer: how a gateway reaches the leaseholder of a range.
+//! The client side of the key-value layer: transactions, and the routing of batches to
+//! leaseholders.
 //!
-//! [`Txn`] is what the SQL layer programs against: a transaction over a [`Sender`]. [`DistSender`]
-//! implements that over a range cache and a [`Transport`]; `local` implements it over one store
-//! for tests.
-//!
-//! It is not: a socket (the server supplies the transport) or a clock.
+//! The SQL layer programs against [`Txn`], a transaction over a [`Sender`]. [`DistSender`]
+//! implements `Sender` with a range cache and a [`Transport`]; [`local`] implements it over one
+//! in-memory store for tests. The caller supplies the network and the clock.
 //!
 //! Invariants:
-//! * a batch that may have been proposed is never sent again: its fate is [`SendError::Ambiguous`];
-//! * what a range cache says is a hint, corrected by the range itself (`RangeMismatch`);
-//! * a returned response carries no error: every error of a range is a [`SendError`];
-//! * a request is answered whole, unless its caller set a bound: then the answer says what is left.
+//! * A batch that may have been proposed is never resent; it fails with [`SendError::Ambiguous`].
+//! * The range cache is only a hint, which the range corrects with `RangeMismatch`.
+//! * A returned response carries no error: every error from a range becomes a [`SendError`].
+//! * A response is complete unless the caller set a limit, in which case it may carry a resume
+//!   span.
 
 mod budget;
 pub mod contention;
@@ -53,14 +53,14 @@ pub use txn::{
 
 /// Executes batches on whichever range holds their keys.
 pub trait Sender: Send + Sync + 'static {
-    /// Sends one batch and waits for its outcome. A batch that has to be atomic (it writes outside
-    /// of a transaction, or commits one in one phase) must lie in one range; any other may take
-    /// effect in parts.
+    /// Sends one batch and waits for its outcome. A batch that must be atomic (a non-transactional
+    /// write or a one-phase commit) must lie in one range; any other batch may take effect in
+    /// parts.
     ///
-    /// The response has one entry per request, `error` unset, and each says something of all of its
-    /// request; but what has a bound of its caller (rows, bytes, keys) may end anywhere behind its
-    /// first key, below the bound too, and says in `resume` what is left. Dropping the future
-    /// leaves the fate of a batch with writes unknown.
+    /// The response has one entry for each request and no `error`. A request with a limit on rows,
+    /// bytes or keys may stop anywhere after its first key, even below the limit, and then sets
+    /// `resume`. All other requests are executed completely. Dropping the future leaves the outcome
+    /// of a batch with writes unknown.
     fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>>;
 
     /// Whether another node is believed to serve `key`. A hint: it may be wrong either way.

@@ -1,70 +1,74 @@
-//! Bounds of a gateway: what its transactions hold, send at once, and try again.
+//! The limits of a gateway: transaction memory, batch sizes and retry counts.
 
 crdb_settings::limits! {
-    /// Where a gateway flushes, cuts, merges, waits or gives up.
+    /// The thresholds at which a gateway flushes, splits a batch, merges spans, waits or fails.
     ///
-    /// The bytes that a transaction buffers are a cluster setting
-    /// (`kv.transaction.max_buffered_writes`), and `buffer_bytes` what that begins with.
+    /// `buffer_bytes` is only the initial value of the cluster setting
+    /// `kv.transaction.max_buffered_writes`.
     pub struct Limits {
-        /// Bytes of writes in a buffer at which it has to be flushed.
+        /// The size at which a write buffer must be flushed.
         pub buffer_bytes: usize = 4 << 20, min 1;
-        /// Keys in a buffer at which it has to be flushed.
+        /// The number of keys at which a write buffer must be flushed.
         pub buffer_keys: usize = 100_000, min 1;
-        /// Bytes of writes in one batch of intents, give or take one row. More than a buffer has
-        /// when it is full: else each flush would end in a batch of one row.
+        /// The size of one batch of intents, give or take one row. It exceeds a full buffer;
+        /// otherwise each flush would end with a batch of one row.
         pub flush_bytes: usize = 8 << 20, min 1;
         /// Writes in one batch of intents.
         pub flush_keys: usize = 20_000, min 1;
-        /// Bytes of writes that are committed in one phase; more are laid as intents before. Beyond
-        /// what a full buffer and the largest row come to it is the range that refuses. Also
-        /// bytes of the rows scanned, and 200 for each: one phase would validate them all at once.
+        /// The maximum size of a one-phase commit; a larger transaction writes intents first.
+        /// Beyond a full buffer plus the largest row, the range rejects the batch. The limit also
+        /// applies to the rows scanned, at 200 bytes extra each, which a one-phase commit would
+        /// validate at once.
         pub one_phase_bytes: usize = 21 << 20, min 1;
-        /// Keys that a STAGING record lists; of a commit with more, intents are laid before.
+        /// In-flight writes that a STAGING record may list. A larger commit writes its intents
+        /// first.
         pub in_flight_keys: usize = 1024, min 1;
         /// Bytes of the keys that a STAGING record lists.
         pub in_flight_bytes: usize = 256 << 10, min 1;
-        /// Bytes of all writes of a transaction beyond which its intents are laid before its
+        /// The total size of a transaction's writes above which it writes its intents before its
         /// record.
         pub parallel_commit_bytes: usize = 1 << 20, min 1 << 10;
-        /// Spans in which a record says where intents are; neighbours are merged beyond.
+        /// Intent spans that a transaction record may list. Beyond this, adjacent spans are merged.
         pub recorded_spans: usize = 1000, min 1;
-        /// Bytes of those spans.
+        /// Bytes of the intent spans that a transaction record may list.
         pub recorded_bytes: usize = 256 << 10, min 1;
-        /// Bytes of the keys that a transaction has laid intents at and knows one by one; beyond,
-        /// neighbours are merged into spans.
+        /// Bytes of intent keys that a transaction tracks individually. Beyond this, adjacent keys
+        /// are merged into spans.
         pub footprint_bytes: usize = 8 << 20, min 1;
-        /// Spans of locks beyond which neighbours are merged.
+        /// Lock spans that a transaction tracks. Beyond this, adjacent spans are merged.
         pub locked_spans: usize = 512, min 1;
-        /// Spans of reads beyond which neighbours are merged.
+        /// Read spans that a transaction tracks for refreshes. Beyond this, adjacent spans are
+        /// merged.
         pub refresh_spans: usize = 1024, min 1;
-        /// How often one read moves to a later timestamp before its caller hears.
+        /// Attempts of one read, each after a refresh, before it fails with a retry error.
         pub read_moves: usize = 8, min 1;
-        /// How often a commit moves to a later timestamp before its caller is to start over.
+        /// Timestamp pushes that a commit accepts before it fails with a retry error.
         pub commit_moves: usize = 8, min 1;
-        /// Keys up to which a commit that is in somebody's way gives its caller the wait.
+        /// The maximum number of written keys for which a blocked commit returns to its caller
+        /// instead of waiting.
         pub locked_writes: usize = 512, min 1;
-        /// Times the record is asked what became of a commit.
+        /// Attempts to query the transaction record for the outcome of an ambiguous commit.
         pub questions: usize = 3, min 3;
-        /// Requests of one batch that cleans up, or takes back.
+        /// Requests in one batch that resolves intents, reverts them or releases locks.
         pub cleanup_requests: usize = 500, min 1;
-        /// Bytes of the keys of one such batch, give or take one request.
+        /// Bytes of keys in one cleanup batch, give or take one request.
         pub cleanup_bytes: usize = 1 << 20, min 1;
-        /// Writes in flight that a recovery asks for in one batch.
+        /// In-flight writes that a transaction recovery queries in one batch.
         pub recovery_writes: usize = 200, min 1;
-        /// Intents in the way of one request that are resolved at a time.
+        /// Intents that a blocked request resolves at a time.
         pub resolved_in_the_way: u64 = 1000, min 1;
-        /// Holders that have ended which a request that does not wait clears away.
+        /// Finalized lock holders that one NOWAIT request cleans up before it fails.
         pub ended_holders: usize = 100, min 1;
-        /// Clean-ups that wait; a transaction that finds no room does its own.
+        /// Queued cleanup jobs. If the queue is full, a transaction cleans up after itself.
         pub jobs_waiting: usize = 4096, min 1;
-        /// Clean-ups under way. Most take a millisecond; those that wait for a range out of reach
-        /// take seconds, and must not keep the others from being begun.
+        /// Concurrent cleanup jobs. Most take a millisecond, but those that wait for an unreachable
+        /// range take seconds and must not starve the others.
         pub jobs_running: usize = 1024, min 1;
-        /// Parts of one batch under way at a time.
+        /// Sub-batches of one batch that are in flight at a time.
         pub parts: usize = 16, min 1;
-        /// How often a read outside of a transaction moves up.
+        /// Attempts of a non-transactional read across ranges that keeps finding uncertain values.
         pub raises: usize = 16, min 16;
-        /// Bytes of the rows of one scan without a bound; one with more fails.
+        /// Bytes of rows that a scan without a limit may return before it fails.
         pub answer_bytes: u64 = 128 << 20, min 128 << 20;
     }
 }

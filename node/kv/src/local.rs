@@ -1,15 +1,14 @@
-//! A [`Sender`] over one store in memory, for the tests of the layers above.
+//! A [`Sender`] over one in-memory store, for the tests of the layers above.
 //!
-//! What it is: the code that a node of a cluster runs, from the routing of a batch over its
-//! evaluation to the log and back, on one store with one replica of each range that is stepped by
-//! the caller that needs it. What it is not: it is never part of a node; nothing survives it.
+//! It runs the production code for routing, evaluation and the raft log on a single store with one
+//! replica of each range. The calling thread steps the store. A real node never uses it.
 //!
 //! ```text
 //! send ─▶ DistSender ─▶ drive: Evaluation ─ Propose ─▶ Store::step, in the same call
 //! ```
 //!
-//! Time: timestamps come from the clock it is given. The store's monotonic time passes only while
-//! somebody sleeps and when a lease is to be renewed, so that none lapses because a test is slow.
+//! Timestamps come from the given clock. The store's monotonic time advances only during sleeps and
+//! lease renewals, so a slow test cannot make a lease expire.
 //!
 //! Invariants:
 //! 1. A request that waits for another holds nothing that the other needs.
@@ -33,11 +32,11 @@ use crate::{
     TransportError, update_meta,
 };
 
-/// The only node there is.
+/// The id of the only node.
 const NODE: NodeId = NodeId(1);
-/// Steps in which a lease must come about.
+/// The maximum number of ticks to wait for a lease.
 const LEASE_STEPS: usize = 100;
-/// Time in which a lease is renewed.
+/// The monotonic time that passes with each tick of a lease renewal.
 const TICK: Duration = Duration::from_millis(100);
 
 /// Serves batches from memory. Test double of a node's [`DistSender`].
@@ -53,10 +52,10 @@ impl std::fmt::Debug for LocalSender {
     }
 }
 
-/// The store and its time.
+/// The store and its clocks.
 struct Local {
     me: Weak<Self>,
-    /// The way of requests about transactions.
+    /// The sender for pushes and other requests to transaction records.
     dist: Mutex<Weak<DistSender>>,
     cache: Arc<RangeCache>,
     /// Ranges whose meta entry is to be written.
@@ -72,17 +71,17 @@ struct Local {
 }
 
 impl LocalSender {
-    /// A sender over an empty cluster that takes its timestamps from `clock`.
+    /// Creates a sender over an empty cluster that takes its timestamps from `clock`.
     ///
     /// # Panics
     ///
-    /// If the store in memory cannot be made, which is a bug.
+    /// If the in-memory store cannot be created, which is a bug.
     #[must_use]
     pub fn new(clock: Clock) -> Self {
         Self::with_limits(clock, crdb_storage::Limits::default(), Limits::default())
     }
 
-    /// The same with bounds of its own.
+    /// Like [`LocalSender::new`], with custom limits.
     ///
     /// # Panics
     ///
@@ -108,13 +107,13 @@ impl LocalSender {
         Self { dist, local }
     }
 
-    /// The state, for tests that look below the sender.
+    /// The engine, for tests that inspect the stored data.
     #[must_use]
     pub fn engine(&self) -> &MemoryEngine {
         &self.local.engine
     }
 
-    /// What waits for locks cost.
+    /// Returns the metrics of lock waits and pushes.
     #[must_use]
     pub fn contention(&self) -> ContentionCounts {
         self.local.contention.snapshot()
@@ -172,8 +171,7 @@ impl Local {
         }))
     }
 
-    /// Steps the store until it has nothing to do. A failed store serves no more, which the
-    /// requests say.
+    /// Steps the store until it is idle. If the store fails, later requests report the error.
     fn step(&self, mut inputs: Vec<Input>) {
         let mut store = self.store.lock();
         let now = EvalHost::mono(self);
@@ -189,7 +187,7 @@ impl Local {
         }
     }
 
-    /// Lets the store's time pass up to a moment, and takes in what that brings.
+    /// Advances the store's monotonic time to `until` and steps the store.
     fn pass(&self, until: Mono) {
         self.mono.fetch_max(until.0, Ordering::Relaxed);
         self.step(Vec::new());
@@ -271,7 +269,7 @@ impl Transport for Local {
     }
 }
 
-/// A thread that sleeps, for the caller that has no runtime. It ends with the time it was given.
+/// Sleeps on a temporary thread, because the caller may have no async runtime.
 fn sleep(duration: Duration) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let (alive, ended) = futures::channel::oneshot::channel::<()>();

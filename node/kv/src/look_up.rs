@@ -1,6 +1,6 @@
-//! Finds the range of a key: in the cache, or else in the meta range.
+//! Range lookup: finds the range of a key in the cache, or else in the meta range.
 //!
-//! What is found is a hint: the range itself says so if it does not hold the key any more.
+//! The result is a hint. A range that no longer holds the key responds with `RangeMismatch`.
 
 use std::sync::Arc;
 
@@ -34,8 +34,8 @@ impl DistSender {
         }
     }
 
-    /// Has the next look-up ask the meta range where a range is. The location of the meta range
-    /// itself is all there is to find the others by, so it stays until somebody tells a later one.
+    /// Evicts a range, so that the next lookup reads the meta range. The meta range itself is never
+    /// evicted, because it is needed to find all others; only a newer descriptor replaces it.
     pub(crate) fn forget(&self, range: &RangeDescriptor) {
         if !layout::meta_span().contains_key(&range.start_key) {
             self.cache.evict(&range.start_key);
@@ -67,8 +67,8 @@ impl DistSender {
         self.find_in_meta(span, |cache| cache.lookup_before(end)).await
     }
 
-    /// Reads the first entry of a span of the meta range until the cache answers. Right behind a
-    /// split the entry of one side may be written and that of the other not yet.
+    /// Reads the first entry of a meta span until `cached` finds the range. Right after a split,
+    /// the entry of only one side may have been written.
     async fn find_in_meta(
         &self,
         span: Span,

@@ -1,4 +1,4 @@
-//! Keeps the meta entry of a range behind the range's own state, and finds the range by it.
+//! Updates a range's entry in the meta range, and fetches a descriptor from its leaseholder.
 
 use bytes::Bytes;
 use crdb_keys::{Key, layout};
@@ -10,11 +10,10 @@ use prost::Message as _;
 
 use crate::{SendError, Sender};
 
-/// Writes the meta entry of a range, unless one of the same or a later generation is there.
+/// Writes the meta entry of a range, unless the entry already has the same or a later generation.
 ///
-/// The caller tries again after an error: a meta entry is a hint, and writing it twice does no
-/// harm. Both sides of a split have a generation above that of the range before, so the order in
-/// which they are written is all the same.
+/// The write is idempotent, so the caller retries after an error. Both sides of a split have a
+/// higher generation than the original range, so their order does not matter.
 pub async fn update_meta(
     sender: &dyn Sender,
     descriptor: &RangeDescriptor,
@@ -36,8 +35,8 @@ pub async fn update_meta(
     sender.send(batch(request::Kind::ConditionalPut(put))).await.map(|_| ())
 }
 
-/// The descriptor of the range that holds `key`, by the word of its leaseholder, whom the meta
-/// entry leads to.
+/// Fetches the descriptor of the range that holds `key` from its leaseholder. Unlike the meta
+/// entry, it is authoritative.
 pub async fn fetch_descriptor(
     sender: &dyn Sender,
     key: &Key,

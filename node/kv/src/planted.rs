@@ -1,33 +1,34 @@
-//! Bugs that can be planted in the gateway's part of transactions, to prove that checks find them.
+//! Bugs that tests can plant in the gateway's transaction code, to prove that the checkers find
+//! them.
 //!
-//! Nothing is planted unless the crate is built with the feature `planted-bugs` and its caller asks
-//! for it.
+//! A bug is active only if the crate is built with the feature `planted-bugs` and the caller
+//! selects it.
 
 use std::fmt;
 
-/// A bug of the gateway.
+/// A deliberate bug in the gateway.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PlantedTxnBug {
-    /// Reads take no version for uncertain.
+    /// Reads ignore their uncertainty interval.
     SkipUncertaintyRestart,
-    /// A transaction moves to a later timestamp without looking at what it read.
+    /// A transaction moves to a later timestamp without validating its reads.
     SkipRefresh,
-    /// A commit whose fate is unknown is sent again.
+    /// A commit with an ambiguous outcome is resent.
     RetryAmbiguous,
-    /// A request that waits for a STAGING transaction takes it for an aborted one.
+    /// A request that waits for a STAGING transaction treats it as aborted.
     StagingIsAborted,
-    /// A transaction goes on after a flush that was given up.
+    /// A transaction continues after a cancelled flush.
     ForgetGivenUp,
-    /// What a range left unresolved is taken for done, and the record is removed.
+    /// The resume span of an intent resolution is dropped, and the record is removed anyway.
     ForgetIntents,
-    /// Rows that a range left out of an answer are taken for absent.
+    /// The resume span of a scan is dropped, so the remaining rows appear not to exist.
     ForgetRows,
-    /// What a range left of a rollback to a savepoint is taken for done.
+    /// The resume span of a rollback to a savepoint is dropped.
     ForgetReverts,
 }
 
 impl PlantedTxnBug {
-    /// All of them.
+    /// All planted bugs.
     pub const ALL: [Self; 8] = [
         Self::SkipUncertaintyRestart,
         Self::SkipRefresh,

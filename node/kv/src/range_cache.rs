@@ -1,8 +1,10 @@
-//! Where ranges are believed to be.
+//! The gateway's cache of range descriptors and leaseholders.
 //!
-//! Every entry is a hint: a range's own replicated state is the truth, and a wrong entry costs one
-//! round trip. Invariants: entries never overlap; a descriptor never replaces a newer generation
-//! of the same range.
+//! Every entry is a hint. The range's own replicated state is authoritative, and a stale entry
+//! costs one round trip.
+//!
+//! Invariants: entries never overlap, and a descriptor never replaces a newer generation of the
+//! same range.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};
@@ -13,19 +15,19 @@ use crdb_keys::NodeId;
 use crdb_proto::kv::RangeDescriptor;
 use parking_lot::RwLock;
 
-/// What is believed about one range.
+/// The cached location of one range.
 #[derive(Debug, Clone, PartialEq)]
 pub struct CachedRange {
     /// Span and replicas.
     pub descriptor: RangeDescriptor,
-    /// Node that answered for the range last, if any.
+    /// The node that last served the range, if known.
     pub leaseholder: Option<NodeId>,
 }
 
 /// Descriptors and leaseholders by start key.
 #[derive(Debug, Default)]
 pub struct RangeCache {
-    /// Shared with the caller that looked it up; a range is replaced as a whole.
+    /// Entries are shared with callers, so they are replaced and never changed in place.
     ranges: RwLock<BTreeMap<Bytes, Arc<CachedRange>>>,
 }
 
@@ -44,12 +46,12 @@ impl RangeCache {
         (*end <= *range.descriptor.end_key).then(|| Arc::clone(range))
     }
 
-    /// Learns a descriptor; returns whether the cache changed.
+    /// Caches a descriptor unless a newer one overlaps it. Returns whether the cache changed.
     pub fn insert(&self, descriptor: RangeDescriptor) -> bool {
         if descriptor.range_id == 0 || descriptor.start_key >= descriptor.end_key {
             return false;
         }
-        // Most descriptors are known already: look before taking the lock that excludes readers.
+        // Most descriptors are already cached, so check before taking the write lock.
         if self.ranges.read().get(&descriptor.start_key).is_some_and(|known| {
             known.descriptor.range_id == descriptor.range_id
                 && known.descriptor.generation >= descriptor.generation
@@ -87,7 +89,7 @@ impl RangeCache {
 
     /// Remembers which node serves a range, or that this is unknown.
     pub fn set_leaseholder(&self, range_id: u64, start_key: &[u8], leaseholder: Option<NodeId>) {
-        // Most calls confirm what is known: look before taking the lock that excludes readers.
+        // Most calls confirm the cached value, so check before taking the write lock.
         let known = self.ranges.read().get(start_key).map(|r| r.leaseholder);
         if known.is_none_or(|known| known == leaseholder) {
             return;

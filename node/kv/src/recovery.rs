@@ -1,20 +1,21 @@
-//! Finds out what became of a transaction whose coordinator is silent or does not know.
+//! Transaction recovery: determines the outcome of a transaction whose coordinator has died or lost
+//! the response to its commit.
 //!
 //! ```text
-//! STAGING ─▶ is each write in flight there? ─┬ all ──▶ RecoverTxn(committed) ─▶ COMMITTED
-//!            (and can it come any more: no)   └ one is missing, for ever ─────▶ ABORTED
+//! STAGING ─▶ query each in-flight write ─┬ all found ─▶ RecoverTxn(committed) ─▶ COMMITTED
+//!            (preventing missing ones)   └ one is missing ─────────────────────▶ ABORTED
 //! ```
 //!
-//! An abandoned record is cleaned up in the same order as by a coordinator: the transaction is
-//! ended, then all intents that the record lists are resolved, then the record goes. Intents that
-//! no record lists are found by a scan of their range, see [`resolve_abandoned`].
+//! An abandoned record is cleaned up in the same order as by a coordinator: finalize the
+//! transaction, resolve all intents that the record lists, then remove the record. Intents that no
+//! record lists are found by a scan of their range, see [`resolve_abandoned`].
 //!
 //! Invariants:
-//! 1. A query that finds a write missing prevents it for good, so that two recoveries and a
-//!    coordinator that is late cannot come to different ends.
-//! 2. The record decides: if it moved meanwhile, that is the answer.
-//! 3. A record is removed only once none of the intents that it lists is left, wherever they are:
-//!    without it, they would be those of an aborted transaction.
+//! 1. A query that finds a write missing prevents that write permanently, so concurrent recoveries
+//!    and a slow coordinator all reach the same outcome.
+//! 2. The record is authoritative: if it changed in the meantime, its new state is the result.
+//! 3. A record is removed only after all intents that it lists are resolved, in every range.
+//!    Without the record they would count as aborted.
 
 use crdb_keys::Timestamp;
 use crdb_proto::kv::{
@@ -26,8 +27,9 @@ use crdb_proto::kv::{
 use crate::resolution::{Ended, Resolved, pieces, send};
 use crate::{Limits, SendError, Sender};
 
-/// Ends the transaction of a STAGING record by what of it is there. The record that comes back has
-/// ended, or was staged anew meanwhile; `None` if all of it is gone.
+/// Finalizes a STAGING transaction according to whether all its in-flight writes exist. Returns the
+/// record, which is finalized or was staged again in the meantime, or `None` if it has been
+/// removed.
 pub(crate) async fn recover(
     sender: &dyn Sender,
     record: &TxnRecord,
@@ -62,7 +64,7 @@ pub(crate) async fn recover(
     }
 }
 
-/// Asks the record of a transaction to give way.
+/// Sends a push to a transaction's record.
 pub(crate) async fn push(
     sender: &dyn Sender,
     push: PushTxnRequest,
@@ -73,7 +75,7 @@ pub(crate) async fn push(
     }
 }
 
-/// Asks for the record of a transaction, if it has one, and for who waits for it.
+/// Fetches a transaction's record, if it has one, and the transactions that wait for it.
 pub(crate) async fn query(
     sender: &dyn Sender,
     txn: &TxnMeta,
@@ -85,8 +87,8 @@ pub(crate) async fn query(
     }
 }
 
-/// What became of a transaction that its coordinator will do nothing more for: the timestamp of
-/// its commit, or `None` once it can never commit.
+/// Forces a decision on a transaction whose coordinator has stopped working on it. Returns the
+/// commit timestamp, or `None` if it can never commit.
 pub(crate) async fn outcome(
     sender: &dyn Sender,
     txn: &TxnMeta,
@@ -111,9 +113,9 @@ pub(crate) async fn outcome(
     }
 }
 
-/// Cleans up after the transaction of a record that nobody cares for any more, see
-/// [`crdb_storage::evaluate::ABANDONED_AFTER`]. Returns whether the record is gone; it stays if the
-/// transaction moved on.
+/// Finalizes and cleans up the transaction of an abandoned record, see
+/// [`crdb_storage::evaluate::ABANDONED_AFTER`]. Returns whether the record was removed; it is kept
+/// if the transaction has made progress since.
 pub async fn clean_up_abandoned(
     sender: &dyn Sender,
     record: &TxnRecord,
@@ -122,7 +124,7 @@ pub async fn clean_up_abandoned(
     let recovered = match (record.status(), &record.meta) {
         (TxnStatus::Staging, _) => recover(sender, record, &limits).await?,
         (TxnStatus::Pending, Some(meta)) => match end_if_expired(sender, meta, &limits).await? {
-            // Its coordinator is back, and may still ask the record.
+            // The coordinator is active again and may still query the record.
             Some(record) if record.status() != TxnStatus::Aborted => return Ok(false),
             aborted => aborted,
         },
@@ -137,9 +139,9 @@ pub async fn clean_up_abandoned(
     Ok(true)
 }
 
-/// Resolves the intents of `txn` in `span` if it has sent no heartbeat since `silent_since`, and
-/// ends it first if need be. Returns whether it did. The record stays, since the transaction may
-/// have intents elsewhere.
+/// Resolves the intents of `txn` in `span` if it has sent no heartbeat since `silent_since`,
+/// finalizing it first if necessary. Returns whether it did. The record is kept, since the
+/// transaction may have intents elsewhere.
 pub async fn resolve_abandoned(
     sender: &dyn Sender,
     txn: &TxnMeta,
@@ -161,7 +163,7 @@ pub async fn resolve_abandoned(
 }
 
 /// Aborts or recovers a transaction whose heartbeats have expired, and leaves any other alone.
-/// Returns its record; `None` if all of it is gone.
+/// Returns its record, or `None` if that has been removed.
 async fn end_if_expired(
     sender: &dyn Sender,
     txn: &TxnMeta,
@@ -177,7 +179,8 @@ async fn end_if_expired(
     }
 }
 
-/// For a transaction that has ended: the timestamp of its commit, or `None` if it was aborted.
+/// Returns the commit timestamp of a committed record, `Some(None)` for an aborted one, and `None`
+/// if the record is not finalized.
 fn ending(record: &TxnRecord) -> Option<Option<Timestamp>> {
     match record.status() {
         TxnStatus::Committed => commit_timestamp(record).map(Some),

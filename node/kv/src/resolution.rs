@@ -1,20 +1,20 @@
-//! Resolves the intents of a transaction that has ended, and then removes its record.
+//! Resolves the intents of a finalized transaction, and then removes its record.
 //!
-//! What it is: the one place from which intents are resolved as a whole and from which records are
-//! removed. What it is not: it does not find out how a transaction ended, see `recovery`; and one
-//! a request that is held up by a few intents resolves these, see `contention`.
+//! This is the only code that resolves all of a transaction's intents or asks to remove a record.
+//! `recovery` determines the outcome of a transaction, and `contention` resolves the few intents
+//! that block a request.
 //!
 //! ```text
-//! spans ─▶ ResolveIntent ... ─▶ Resolved: what the ranges say is done ─▶ RemoveTxnRecord
+//! spans ─▶ ResolveIntent ... ─▶ Resolved: spans confirmed by the ranges ─▶ RemoveTxnRecord
 //!   ▲                                                                        │
-//!   └───────────────── what of the record's list is not shown to be done ◀───┘
+//!   └───────────────── spans that the record lists but are not confirmed ◀───┘
 //! ```
 //!
 //! Invariants:
-//! 1. The record of a transaction that has committed goes only for what ranges said is done of the
-//!    spans that the record itself lists. What was asked of them counts for nothing: without the
-//!    record, an intent that is left is one of an aborted transaction to a reader that meets it.
-//! 2. The range of the record compares the two. A mistake here leaves the record.
+//! 1. A committed record is removed only when the ranges have confirmed every span that it lists.
+//!    Having sent the requests is not enough: without the record, a reader would treat a remaining
+//!    intent as aborted.
+//! 2. The record's range makes that comparison, so a bug in this module leaves the record in place.
 
 use bytes::Bytes;
 use crdb_keys::Timestamp;
@@ -25,22 +25,22 @@ use crdb_proto::kv::{
 
 use crate::{Limits, SendError, Sender};
 
-/// How often a record is asked what it still lists. Its list grows no more.
+/// The number of attempts to remove a record. Its list of intent spans no longer grows.
 const PASSES: usize = 3;
 
-/// A transaction that has ended, and how.
+/// A committed or aborted transaction that needs cleanup.
 pub(crate) struct Ended<'a> {
     pub(crate) id: &'a Bytes,
-    /// Where its record is.
+    /// The key at which the transaction's record is anchored.
     pub(crate) anchor: &'a Bytes,
     /// Timestamp of the commit; `None` if it was rolled back.
     pub(crate) commit: Option<Timestamp>,
     pub(crate) limits: Limits,
-    /// It is planted that what was asked for counts as done.
+    /// Enables the planted bug that counts requested spans as confirmed.
     pub(crate) planted: bool,
 }
 
-/// Where no intent of a transaction is left, as the ranges said.
+/// The spans in which the ranges have confirmed that no intent of a transaction remains.
 #[must_use = "a record is removed by what it says"]
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Resolved {
@@ -51,7 +51,7 @@ impl Resolved {
     fn add(&mut self, done: Vec<Span>) {
         for span in done {
             match self.spans.last_mut() {
-                // A range goes on where it stopped.
+                // Join a span with its continuation.
                 Some(last) if !last.end.is_empty() && last.end == span.start => {
                     last.end = match span.end.is_empty() {
                         true => crdb_keys::encoding::next_key(&span.start).into(),
@@ -101,7 +101,7 @@ impl Ended<'_> {
         Ok(resolved)
     }
 
-    /// Removes the record; what it lists and `resolved` does not show to be done is resolved first.
+    /// Removes the record. Any span that it lists and `resolved` does not cover is resolved first.
     pub(crate) async fn remove_record(
         &self,
         sender: &dyn Sender,
@@ -127,7 +127,8 @@ impl Ended<'_> {
     }
 }
 
-/// Cuts a list into pieces of at most so many items and, of more than one, so many bytes.
+/// Splits a list into chunks of at most `items` items and `bytes` bytes. A chunk has at least one
+/// item, even if that exceeds `bytes`.
 pub(crate) fn pieces<'a, T>(
     mut list: &'a [T],
     items: usize,
@@ -147,7 +148,7 @@ pub(crate) fn pieces<'a, T>(
     })
 }
 
-/// Sends requests of no transaction; returns an answer for each.
+/// Sends a non-transactional batch and returns one response for each request.
 pub(crate) async fn send(
     sender: &dyn Sender,
     kinds: impl IntoIterator<Item = request::Kind>,
@@ -162,7 +163,7 @@ pub(crate) async fn send(
     Ok(response.responses.into_iter().map(|response| response.kind).collect())
 }
 
-/// A range gave an answer that does not belong to what it was asked.
+/// The error for a response that does not match its request.
 pub(crate) fn strange(what: &str) -> SendError {
     SendError::Unavailable { message: format!("the answer to a {what} cannot be made out") }
 }

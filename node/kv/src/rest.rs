@@ -1,23 +1,23 @@
-//! What a request with a bound leaves to be done.
+//! The unprocessed remainder of a request with a limit.
 
 use crdb_proto::kv::Span;
 
-/// What is left of the span of a request whose caller set a bound: to be taken care of, or to be
-/// left on purpose.
+/// The part of its span that a request with a limit did not process. The caller must continue with
+/// it or drop it deliberately.
 ///
-/// Requests without a bound are answered whole, see [`crate::Sender`]. Of one with a bound neither
-/// the number of rows nor that of bytes says whether something is left: this does.
+/// Requests without a limit are always completed, see [`crate::Sender`]. With a limit, the number
+/// of rows or bytes returned does not show whether more remain; only this value does.
 #[must_use = "what is left of a request is to be asked for, or left on purpose"]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ResumeSpan {
-    /// All of the span is done.
+    /// The whole span was processed.
     Nothing,
-    /// This is left of it.
+    /// This span remains to be processed.
     Of(Span),
 }
 
 impl ResumeSpan {
-    /// Moves it out of the `resume` of an answer.
+    /// Takes the `resume` field of a response.
     pub fn take(resume: &mut Option<Span>) -> Self {
         resume.take().map_or(Self::Nothing, Self::Of)
     }

@@ -1,4 +1,4 @@
-//! The keys a batch touches.
+//! The key bounds of a batch, for finding its range.
 
 use crdb_proto::Place;
 use crdb_proto::kv::{self, BatchRequest, RangeDescriptor};
@@ -79,7 +79,7 @@ impl<'a> BatchSpan<'a> {
     }
 }
 
-/// Where the record of a transaction is.
+/// Returns the anchor key of a transaction's record.
 fn anchor(txn: Option<&kv::TxnMeta>) -> Result<&[u8], SendError> {
     let anchor = txn.map(|txn| txn.anchor.as_ref()).unwrap_or_default();
     if anchor.is_empty() {

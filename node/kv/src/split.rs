@@ -1,24 +1,25 @@
-//! Cuts a batch at the borders of ranges and puts the answers together again.
+//! Splits a batch at range boundaries and merges the responses.
 //!
-//! What it is: the pure part of a batch over several ranges. What it is not: it knows no range but
-//! those it is told, and sends nothing.
+//! This is the pure half of a multi-range batch. The caller looks up the ranges and sends the
+//! sub-batches.
 //!
 //! ```text
-//! requests ─▶ Split ─ wants: spans ─▶ (look up borders) ─ cut ─▶ one batch a range ─┐
-//!               ▲                                                                   │
-//!               └──────────────── absorb: answers ◀───────── sent, in parallel ◀────┘
+//! requests ─▶ BatchSplitter ─ lookups ─▶ (range bounds) ─ split ─▶ one sub-batch for each range
+//!                  ▲                                                   │
+//!                  └────── absorb: responses ◀──── sent in parallel ◀──┘
 //! ```
 //!
-//! A request without a bound is cut at every border at once, and is answered whole: what a range
-//! leaves, since a bound of its own stopped it, is sent again. One whose caller set a bound (rows,
-//! bytes, keys) is sent to one range at a time, in its direction, with what is left of the bound,
-//! until that is used up, a range stops, or the span ends; what is left of it is in the answer.
+//! A request without a limit is split at every boundary at once and is always completed: if a range
+//! stops at one of its own limits, the remainder is sent again. A request with a caller's limit on
+//! rows, bytes or keys goes to one range at a time, in scan direction, with the unused part of the
+//! limit. It ends when the limit is used up, a range stops early, or the span ends, and its
+//! response carries the resume span.
 //!
 //! Invariants:
-//! 1. Every key of a request is answered by exactly one range, or is in the resume span answered.
-//! 2. Only the caller that set a bound gets a resume span.
-//! 3. Rows are in the order asked for, and no more than asked for.
-//! 4. A round that gets nothing done is the last one: [`Split::progress`] says so.
+//! 1. Every key of a request is served by exactly one range, or lies in the returned resume span.
+//! 2. Only a caller that set a limit gets a resume span.
+//! 3. Rows are returned in the requested order and do not exceed the limit.
+//! 4. A round without progress is the last one, see [`BatchSplitter::progress`].
 
 use bytes::Bytes;
 use crdb_proto::Place;
@@ -26,14 +27,14 @@ use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::response::Kind as Answer;
 use crdb_proto::kv::{self, BatchRequest, Request, Response, ScanResponse, Span, response};
 
-/// First key and end of a range.
+/// The start key and exclusive end key of a range.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Borders {
     pub(crate) start: Bytes,
     pub(crate) end: Bytes,
 }
 
-/// Which ranges a request wants to be cut at.
+/// A range lookup that the next round needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Want {
     /// The range that holds the key.
@@ -48,16 +49,16 @@ pub(crate) enum Want {
 #[derive(Debug)]
 pub(crate) struct Piece {
     pub(crate) borders: Borders,
-    /// Position in the whole batch of each request.
+    /// The index of each request in the original batch.
     pub(crate) positions: Vec<usize>,
     pub(crate) requests: Vec<Request>,
 }
 
-/// A batch under way to several ranges; see the page of the module.
+/// The state of a batch that is being sent to several ranges; see the module documentation.
 #[derive(Debug)]
 pub(crate) struct Split {
     works: Vec<Work>,
-    /// Answers that got something done.
+    /// The number of responses that made progress.
     progress: usize,
 }
 
@@ -65,18 +66,18 @@ pub(crate) struct Split {
 struct Work {
     kind: Kind,
     shape: Shape,
-    /// Answers so far, by the end of what was asked for at which the answer begins.
+    /// The responses so far, each with the key at which it starts in scan direction.
     answers: Vec<(Bytes, Answer)>,
 }
 
-/// What is left to be sent.
+/// The part of a request that remains to be sent.
 #[derive(Debug)]
 enum Shape {
     /// One key.
     Point(Bytes),
-    /// Spans, all at once.
+    /// Spans that are sent to all their ranges in parallel.
     Spans(Vec<Span>),
-    /// One range after the other.
+    /// A span that is sent to one range at a time.
     Stepwise {
         left: Span,
         reverse: bool,
@@ -84,7 +85,7 @@ enum Shape {
     Done,
 }
 
-/// Why a batch cannot go to several ranges.
+/// The error message for an atomic batch that spans several ranges.
 pub(crate) const ONE_RANGE: &str = "the batch has to be atomic and touches keys beyond one range";
 
 impl Split {
@@ -128,7 +129,7 @@ impl Split {
         })
     }
 
-    /// Takes the requests of a batch that [`Split::is_allowed`] allows.
+    /// Starts on a batch, which must satisfy [`BatchSplitter::is_allowed`].
     pub(crate) fn new(batch: BatchRequest) -> Self {
         let anchor = batch.header.and_then(|header| header.txn).map(|txn| txn.anchor);
         let anchor = anchor.unwrap_or_default();
@@ -140,7 +141,7 @@ impl Split {
         Self { works: works.collect(), progress: 0 }
     }
 
-    /// The ranges to look up for the next round; empty when all is answered.
+    /// Returns the range lookups for the next round, or none if the batch is complete.
     pub(crate) fn wants(&self) -> Vec<Want> {
         let mut wants = Vec::new();
         for work in &self.works {
@@ -165,7 +166,7 @@ impl Split {
         wants
     }
 
-    /// The parts of the next round, at the borders of `ranges`, in key order.
+    /// Builds the sub-batches of the next round for `ranges`, in key order.
     pub(crate) fn cut(&self, mut ranges: Vec<Borders>) -> Vec<Piece> {
         ranges.sort_by(|a, b| a.start.cmp(&b.start));
         ranges.dedup_by(|a, b| a.start == b.start);
@@ -186,8 +187,8 @@ impl Split {
         pieces
     }
 
-    /// Takes in the answers to a part; there may be fewer than requests, if a bound of the range
-    /// stopped it.
+    /// Records the responses to a sub-batch. There may be fewer responses than requests if the
+    /// range stopped at one of its limits.
     pub(crate) fn absorb(&mut self, piece: &Piece, responses: Vec<Response>) {
         let sent = piece.positions.iter().zip(&piece.requests);
         for ((position, request), response) in sent.zip(responses) {
@@ -200,21 +201,21 @@ impl Split {
         }
     }
 
-    /// How many answers got something done so far.
+    /// The number of responses that have made progress so far.
     pub(crate) fn progress(&self) -> usize {
         self.progress
     }
 
-    /// The answers to the whole batch, once [`Split::wants`] is empty. With more than `bytes` of
-    /// rows a scan that has no bound fails.
+    /// Merges the responses once [`BatchSplitter::lookups`] is empty. A scan without a limit fails
+    /// if its rows exceed `bytes`.
     pub(crate) fn finish(self, bytes: u64) -> Result<Vec<Response>, &'static str> {
         let answers = self.works.into_iter().map(|work| work.merge(bytes));
         answers.map(|answer| Ok(Response { kind: Some(answer?) })).collect()
     }
 }
 
-/// Whether the answer to a batch says something of all of each request, but for those whose caller
-/// set a bound.
+/// Whether there is a response for every request, and each is complete unless its caller set a
+/// limit.
 pub(crate) fn is_whole(batch: &BatchRequest, responses: &[Response]) -> bool {
     let left_over = |(request, response): (&Request, &Response)| {
         let (Some(kind), Some(answer)) = (&request.kind, &response.kind) else { return false };
@@ -224,8 +225,8 @@ pub(crate) fn is_whole(batch: &BatchRequest, responses: &[Response]) -> bool {
     responses.len() == batch.requests.len() && !batch.requests.iter().zip(responses).any(left_over)
 }
 
-/// Takes what is left out of an answer, as if it were whole; returns whether it looks so then. For
-/// a bug that is planted on purpose.
+/// Implements a planted bug: drops the resume spans, and returns whether the responses then look
+/// complete.
 pub(crate) fn forget_rest(batch: &BatchRequest, responses: &mut [Response]) -> bool {
     for answer in responses.iter_mut().filter_map(|response| response.kind.as_mut()) {
         drop(take_resume(answer));
@@ -233,14 +234,14 @@ pub(crate) fn forget_rest(batch: &BatchRequest, responses: &mut [Response]) -> b
     responses.len() == batch.requests.len()
 }
 
-/// Whether the caller of a request set a bound, and goes on by itself.
+/// Whether the caller set a limit on the request, and therefore handles its resume span.
 fn is_bounded(kind: &Kind) -> bool {
     match kind {
         Kind::Scan(r) => r.max_rows != 0 || r.max_bytes != 0,
         Kind::DeleteRange(r) => r.max_keys != 0,
         Kind::ResolveIntent(r) => r.max_keys != 0,
         Kind::QueryLocks(r) => r.max_locks != 0,
-        // It has bounds of the range always.
+        // GC is always subject to the range's limits.
         Kind::Gc(_) => true,
         _ => false,
     }
@@ -265,7 +266,7 @@ fn shape(kind: &Kind, anchor: &Bytes) -> Shape {
     }
 }
 
-/// What of the span, or single key, lies in the range.
+/// Returns the part of a span or single key that lies inside the range.
 fn clip(span: &Span, borders: &Borders) -> Option<Span> {
     if span.end.is_empty() {
         let inside = borders.start <= span.start && span.start < borders.end;
@@ -276,7 +277,7 @@ fn clip(span: &Span, borders: &Borders) -> Option<Span> {
     (start < end).then_some(Span { start, end })
 }
 
-/// What of the span, or single key, lies outside of the range.
+/// Returns the parts of a span or single key that lie outside the range.
 fn beyond(span: &Span, borders: &Borders) -> Vec<Span> {
     if span.end.is_empty() {
         return Vec::from_iter(clip(span, borders).is_none().then(|| span.clone()));
@@ -307,8 +308,8 @@ impl Work {
         matches!(&self.kind, Kind::Scan(scan) if scan.reverse)
     }
 
-    /// Takes in the answer of a range to `sent`, the part of the request that went to it; returns
-    /// whether that got anything done.
+    /// Records a range's response to `sent`, its part of the request. Returns whether the response
+    /// made progress.
     fn absorb(&mut self, sent: &Kind, borders: &Borders, mut answer: Answer) -> bool {
         let at = match (span_of(sent), self.reverse()) {
             (Some((_, end)), true) => end.clone(),
@@ -330,14 +331,15 @@ impl Work {
             _ => true,
         };
         match &mut self.shape {
-            // What was sent, and not where it stood: other answers have moved that since.
+            // Subtract the span that was sent. Its position in the list may have changed with other
+            // responses.
             Shape::Spans(left) => {
                 if let Some((start, end)) = span_of(sent) {
                     let sent = Borders { start: start.clone(), end: end.clone() };
                     *left = left.iter().flat_map(|span| beyond(span, &sent)).chain(rest).collect();
                 }
             }
-            // The point itself is what is left of it.
+            // A point request with a resume span is sent again unchanged.
             Shape::Point(_) if rest.is_some() => {}
             shape => *shape = Shape::Done,
         }
@@ -347,7 +349,8 @@ impl Work {
         done
     }
 
-    /// The same for a validation, of which a range gets all spans at once and leaves `rest`.
+    /// Records the response to a validation. The range got all its spans at once and left `rest`
+    /// unchecked.
     fn absorb_validation(
         &mut self,
         sent: &kv::ValidateRequest,
@@ -363,7 +366,7 @@ impl Work {
         done
     }
 
-    /// The part of the request that goes to a range in this round.
+    /// Returns the part of the request that goes to a range in this round.
     fn part(&self, borders: &Borders) -> Option<Kind> {
         match &self.shape {
             Shape::Done => None,
@@ -372,7 +375,8 @@ impl Work {
                 clip(&point, borders).map(|_| self.kind.clone())
             }
             Shape::Spans(spans) => {
-                // What a range left of one of its spans is sent by itself.
+                // Only a validation carries several spans. Other requests send one span in each
+                // round.
                 let clipped: Vec<Span> =
                     spans.iter().filter_map(|span| clip(span, borders)).collect();
                 if let Kind::Validate(validate) = &self.kind {
@@ -382,8 +386,8 @@ impl Work {
                 clipped.into_iter().next().map(|span| self.with_span(span))
             }
             Shape::Stepwise { left, reverse } => {
-                // Only the range at the end where the work goes on, although others may be cut
-                // for the sake of other requests.
+                // Only the next range in scan direction qualifies, even if other requests involve
+                // more ranges in this round.
                 let here = if *reverse {
                     borders.start < left.end && left.end <= borders.end
                 } else {
@@ -394,7 +398,7 @@ impl Work {
         }
     }
 
-    /// The request for a part of its span, with what is left of its bounds.
+    /// Returns the request restricted to `span`, with the unused part of its limits.
     fn with_span(&self, span: Span) -> Kind {
         let mut kind = self.kind.clone();
         let (start, end) = (span.start, span.end);
@@ -429,7 +433,8 @@ impl Work {
         kind
     }
 
-    /// Rows, keys, versions or locks, and bytes, that the answers have so far.
+    /// Returns the number of items (rows, keys, versions or locks) and of bytes in the responses so
+    /// far.
     fn used(&self) -> (u64, u64) {
         let mut units = 0;
         let mut bytes = 0;
@@ -449,7 +454,7 @@ impl Work {
         (units, bytes)
     }
 
-    /// Whether a bound of the request is used up.
+    /// Whether a limit of the request is used up.
     fn is_full(&self) -> bool {
         let (units, bytes) = self.used();
         let full = |bound: u64, used: u64| bound != 0 && used >= bound;
@@ -463,7 +468,7 @@ impl Work {
         }
     }
 
-    /// Goes on with what has a bound behind the range that answered last.
+    /// Advances a request with a limit past the range that responded last.
     fn step(&mut self, sent_to: &Borders) {
         let Shape::Stepwise { left, reverse } = &self.shape else {
             self.shape = Shape::Done;
@@ -478,7 +483,7 @@ impl Work {
         let ended = left.start >= left.end;
         let stopped = self.answers.last().is_some_and(|(_, answer)| resume(answer).is_some());
         if !stopped && !ended && self.is_full() {
-            // The bound ended with the range: the answer says so itself.
+            // The limit ran out exactly at the range boundary, so the range set no resume span.
             if let Some((_, answer)) = self.answers.last_mut() {
                 set_resume(answer, left);
             }
@@ -490,12 +495,12 @@ impl Work {
         }
     }
 
-    /// One answer out of those of the ranges.
+    /// Merges the responses of the ranges into one.
     fn merge(self, max_bytes: u64) -> Result<Answer, &'static str> {
         let reverse = self.reverse();
         let Self { kind, mut answers, .. } = self;
         answers.sort_by(|(a, _), (b, _)| if reverse { b.cmp(a) } else { a.cmp(b) });
-        // What is left, in terms of the whole: a range knows its part only.
+        // A range's resume span ends at its boundary. Extend it to the end of the whole request.
         let whole = |left: Span| match &kind {
             Kind::Scan(r) if r.reverse => Span { start: r.start.clone(), end: left.end },
             Kind::Scan(r) => Span { start: left.start, end: r.end.clone() },
@@ -506,7 +511,7 @@ impl Work {
         };
         let mut answers = answers.into_iter().map(|(_, answer)| answer);
         let Some(mut merged) = answers.next() else {
-            // A validation that did not fail has nothing to tell.
+            // A successful validation has an empty response.
             return match kind {
                 Kind::Validate(_) => Ok(Answer::Validate(kv::ValidateResponse::default())),
                 _ => Err("a part of the batch was not answered"),
@@ -515,7 +520,7 @@ impl Work {
         let mut bytes = if let Answer::Scan(scan) = &merged { row_bytes(scan) } else { 0 };
         for answer in answers {
             match (&mut merged, answer) {
-                // What lies beyond a stop is read when the scan goes on.
+                // Rows after a resume span are read again when the scan continues.
                 (Answer::Scan(all), Answer::Scan(_)) if all.resume.is_some() => break,
                 (Answer::Scan(all), Answer::Scan(more)) => {
                     bytes += row_bytes(&more);

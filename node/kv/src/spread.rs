@@ -1,19 +1,20 @@
-//! A batch over several ranges: looks the ranges up, sends the parts, combines the answers.
+//! Sends a batch that spans several ranges: looks up the ranges, sends the sub-batches in parallel,
+//! and merges the responses.
 //!
 //! ```text
-//! spread ─┬ may not take effect in parts ─▶ CrossRange, nothing was sent
-//!         └ rounds of: look up ─ cut ─ send in parallel ─ absorb   (see `split`)
+//! send_multi_range ─┬ must be atomic ─▶ CrossRange, nothing was sent
+//!                   └ rounds of: look up ─ split ─ send ─ absorb   (see `batch_splitter`)
 //! ```
 //!
-//! All reads are served at one timestamp. If none is named, the range of the first part picks it
-//! and the others get it, with the interval in which a version may have been acknowledged before
-//! the batch was sent; outside of a transaction such a version moves the whole batch up to it.
+//! All reads are served at one timestamp. If the batch has none, the first range picks it, and the
+//! other ranges get it together with an uncertainty interval. Outside a transaction, an uncertain
+//! version restarts the whole batch at that version's timestamp.
 //!
 //! Invariants:
-//! 1. A batch that has to be atomic is never sent in parts.
-//! 2. The answer of a batch with writes waits for all its parts; if the fate of one is unknown, so
-//!    is that of the batch.
-//! 3. Of a batch that only reads, no further part is sent once its gets are over their budget.
+//! 1. A batch that must be atomic is never split.
+//! 2. A batch with writes waits for all its sub-batches. If the outcome of one is unknown, so is
+//!    the outcome of the batch.
+//! 3. A read-only batch sends no further sub-batch once its gets exceed their budget.
 
 use crdb_keys::Timestamp;
 use crdb_proto::kv::{BatchHeader, BatchRequest, BatchResponse, Response, request};
@@ -26,10 +27,10 @@ use crate::dist_sender::{DistSender, Routed};
 use crate::split::{Borders, ONE_RANGE, Piece, Split, Want};
 use crate::{CachedRange, SendError, Sender as _};
 
-/// Of the ranges found so far, how many are looked at for the next key: keys come in order mostly.
+/// The number of recently found ranges to check before a new lookup. Keys mostly arrive in order.
 const LOOK_BACK: usize = 16;
 
-/// What the answers to the parts add up to, beside the responses.
+/// The highest timestamps and the value sizes across the responses to all sub-batches.
 #[derive(Default)]
 struct Sum {
     now: Timestamp,
@@ -96,8 +97,7 @@ impl DistSender {
         self.whole(split, sum)
     }
 
-    /// Goes on where a range stopped before the end of a batch that it holds alone: `response` is
-    /// its answer.
+    /// Completes a single-range batch after its range returned the partial `response`.
     pub(crate) async fn go_on(
         &self,
         batch: BatchRequest,
@@ -115,16 +115,17 @@ impl DistSender {
         header.can_forward_read_timestamp = false;
         let mut sum = Sum::default();
         sum.add(&response);
-        // Where the leaseholder picked the timestamp, nothing above it is uncertain: what the range
-        // acknowledged before the batch came to it is below, whoever leads the range next.
+        // If the leaseholder picked the timestamp, no uncertainty interval is needed: every write
+        // that the range acknowledged before the batch arrived is below it, even after a lease
+        // change.
         header.read_timestamp = response.read_timestamp.or(header.read_timestamp);
         split.absorb(piece, response.responses);
         self.rounds(&mut split, &mut header, (false, writes), &mut sum).await?;
         self.whole(split, sum)
     }
 
-    /// Sends what is left of a batch until that is nothing. `reads`: the first part picks the
-    /// timestamp of all, unless there is one.
+    /// Sends rounds of sub-batches until the batch is complete. If it `reads` and has no timestamp
+    /// yet, the first sub-batch picks one for all.
     async fn rounds(
         &self,
         split: &mut Split,
@@ -162,7 +163,7 @@ impl DistSender {
         Ok(sum.into_response(responses))
     }
 
-    /// Sends the part that picks the timestamp of all.
+    /// Sends the first sub-batch alone, and adopts the read timestamp that its range picked.
     async fn send_first(
         &self,
         pieces: &[Piece],
@@ -175,8 +176,8 @@ impl DistSender {
         sum.add(&response);
         header.read_timestamp = response.read_timestamp;
         if header.uncertainty_limit.is_none() {
-            // The leaseholder's clock was read after the batch was sent, and no clock is further
-            // ahead of it than this.
+            // The leaseholder's clock was read after the batch was sent, and no other clock is more
+            // than the maximum offset ahead of it.
             let offset = crdb_keys::nanos(self.config.max_offset);
             let picked = sum.read;
             let wall = picked.wall_nanos.saturating_add(offset);
@@ -238,7 +239,7 @@ impl DistSender {
         })
     }
 
-    /// The ranges that the requests want to be cut at.
+    /// Performs the range lookups and returns the bounds of the ranges.
     async fn borders(&self, wants: Vec<Want>) -> Result<Vec<Borders>, SendError> {
         let mut borders: Vec<Borders> = Vec::with_capacity(wants.len());
         for want in wants {
@@ -269,7 +270,7 @@ fn borders_of(range: &CachedRange) -> Borders {
     Borders { start: range.start_key.clone(), end: range.end_key.clone() }
 }
 
-/// A range said less of a batch than it may.
+/// The error for a range that returned an incomplete response.
 fn partial(writes: bool) -> SendError {
     let message = "a range answered a part of a batch and does not go on".to_owned();
     match writes {
@@ -278,8 +279,8 @@ fn partial(writes: bool) -> SendError {
     }
 }
 
-/// What is known of ranges may change between two look-ups: the later one is cut short, so that no
-/// key is sent twice. A part that a range does not hold any more is cut again when it says so.
+/// Trims overlapping bounds, so that no key is sent twice. They overlap if the cache changed
+/// between two lookups. A sub-batch that turns out to span ranges is split again.
 fn without_overlap(mut borders: Vec<Borders>) -> Vec<Borders> {
     borders.sort_by(|a, b| a.start.cmp(&b.start));
     let mut apart: Vec<Borders> = Vec::with_capacity(borders.len());
@@ -296,7 +297,7 @@ fn without_overlap(mut borders: Vec<Borders>) -> Vec<Borders> {
     apart
 }
 
-/// The error to report of two: an unknown fate before everything else.
+/// Chooses which of two errors to report. An ambiguous result takes precedence.
 fn worse(first: Option<SendError>, second: SendError) -> SendError {
     match first {
         Some(first) if !matches!(second, SendError::Ambiguous { .. }) => first,

@@ -22,36 +22,39 @@ use crate::{
     TransportError,
 };
 
-/// How a scripted node answers.
+/// The scripted behaviour of a node.
 #[derive(Clone)]
 enum Behaviour {
     Serves,
     NotLeaseholder(Option<u32>),
     Mismatch(Vec<RangeDescriptor>),
-    /// Serves the caller that knows of the split, tells others of it.
+    /// Serves batches addressed to a post-split generation, and returns the new descriptors to
+    /// others.
     Split(Vec<RangeDescriptor>),
-    /// Has the meta range, and not the range it is asked for, which is described so there.
+    /// Serves the meta range, which holds this descriptor, and rejects all other batches as a
+    /// mismatch.
     Moved(RangeDescriptor),
-    /// Has the meta range, whose first entry this is, and serves all else.
+    /// Serves all batches. The first entry of its meta range is this descriptor.
     Meta(RangeDescriptor),
     Unavailable,
-    /// An error of a later version.
+    /// Returns an error kind from a later version.
     Unknown,
     Refuses,
     Dies,
     Silent,
-    /// Is silent for so many seconds, until it hears that node 2 serves the range.
+    /// Stays silent for this many seconds, then names node 2 as the leaseholder.
     Learns(u64),
-    /// Says every second that it works on it, so many times; then it serves, or is silent.
+    /// Sends this many keepalives, one each second. Then serves the batch if the flag is set, or
+    /// else stays silent.
     Works(u32, bool),
-    /// Waits for a lock, as long as it is told to.
+    /// Waits for the lock on this key until the batch's lock timeout.
     Locked(&'static [u8]),
 }
 
 struct Script {
     nodes: Mutex<HashMap<u32, Behaviour>>,
     sent: Mutex<Vec<(u32, bool)>>,
-    /// Those in the same region.
+    /// The nodes in the gateway's region.
     near: Mutex<Vec<u32>>,
     start: Instant,
 }
@@ -224,7 +227,7 @@ async fn who_is_at_work_is_neither_given_up_nor_copied() {
     script.sent.lock().clear();
     sender.send(get("b")).await.unwrap();
     assert_eq!(script.start.elapsed().as_secs(), 120);
-    // The others are asked in the second before the first sign alone.
+    // The other replicas are tried only in the second before the first keepalive.
     assert!(script.sent.lock().len() <= 10, "{:?}", script.sent.lock());
 }
 
@@ -288,7 +291,7 @@ async fn a_silent_replica_costs_a_read_300_ms() {
     let (script, sender) = cluster([Behaviour::Silent, Behaviour::Serves, Behaviour::Refuses]);
     sender.send(get("b")).await.unwrap();
     assert_eq!(script.elapsed().as_millis(), 300);
-    // And the next read nothing.
+    // The next read goes straight to the new leaseholder.
     sender.send(get("b")).await.unwrap();
     assert_eq!(script.elapsed().as_millis(), 300);
 }
@@ -324,12 +327,12 @@ async fn an_intent_is_laid_again_once_its_leaseholder_knows_that_it_is_none() {
     let (script, sender) = cluster([Behaviour::Learns(4), Behaviour::Serves, Behaviour::Refuses]);
     sender.send(intent.clone()).await.unwrap();
     assert_eq!(script.writes_sent_to(), [1, 2]);
-    // Not while nobody knows what became of it.
+    // The intent is not resent while its outcome is unknown.
     let (script, sender) = cluster([Behaviour::Silent, Behaviour::Serves, Behaviour::Refuses]);
     let error = sender.send(intent.clone()).await.unwrap_err();
     assert!(matches!(error, SendError::Ambiguous { .. }), "{error}");
     assert_eq!(script.writes_sent_to(), [1]);
-    // The client of a commit does not wait for that.
+    // A one-phase commit does not wait that long for the outcome.
     intent.header.as_mut().unwrap().one_phase = true;
     let (script, sender) = cluster([Behaviour::Learns(4), Behaviour::Serves, Behaviour::Refuses]);
     let error = sender.send(intent).await.unwrap_err();
@@ -455,7 +458,7 @@ async fn a_split_that_is_heard_of_on_the_way_cuts_the_batch() {
     let halves = vec![range(4, "a", "m", 2), range(9, "m", "z", 2)];
     let split = || [1, 2, 3].map(|_| Behaviour::Split(halves.clone()));
     let (script, sender) = cluster(split());
-    // A transaction's intents go on, one part to each half.
+    // A transaction's intents are resent as one sub-batch for each half.
     let txn = TxnMeta { id: Bytes::from_static(&[7; 16]), ..TxnMeta::default() };
     let header = BatchHeader { txn: Some(txn), ..BatchHeader::default() };
     let mut intents = put("b");
@@ -463,7 +466,7 @@ async fn a_split_that_is_heard_of_on_the_way_cuts_the_batch() {
     intents.header = Some(header.clone());
     assert_eq!(sender.send(intents.clone()).await.unwrap().responses.len(), 2);
     assert_eq!(script.writes_sent_to().len(), 3);
-    // What has to be atomic was refused before, and is refused now, in one place.
+    // An atomic batch fails without being sent again.
     let (script, sender) = cluster(split());
     let one_phase = BatchHeader { one_phase: true, ..header };
     let error = sender.send(BatchRequest { header: Some(one_phase), ..intents }).await.unwrap_err();
@@ -515,7 +518,7 @@ async fn a_wait_for_a_lock_is_not_silence() {
     };
     let (outcome, ()) = tokio::join!(sender.send(put("b")), release);
     outcome.unwrap();
-    // Unless the caller has had enough.
+    // The caller's lock timeout still applies.
     script.set(1, Behaviour::Locked(b"b"));
     let mut short = put("b");
     short.header = Some(BatchHeader { lock_timeout_ms: 7_000, ..BatchHeader::default() });
@@ -537,7 +540,7 @@ async fn the_lock_of_another_key_is_waited_for_as_long_as_the_first() {
     };
     let (outcome, ()) = tokio::join!(sender.send(short), other);
     assert!(matches!(outcome, Err(SendError::LockConflict { key, .. }) if *key == *b"c"));
-    // Of the second call, what was left of the first key's time was waited for the other.
+    // The second call spent the rest of the first key's timeout waiting for the other key.
     assert_eq!(script.elapsed().as_secs(), 5 + 7);
 }
 
@@ -555,7 +558,7 @@ async fn the_nearest_replica_is_asked_first_and_the_leaseholder_next() {
     script.set(1, Behaviour::Serves);
     sender.send(read).await.unwrap();
     assert_eq!(sent(), [1, 3, 1]);
-    // A replica that may serve reads is not taken for the leaseholder.
+    // A follower that served a read is not cached as the leaseholder.
     sender.send(put("b")).await.unwrap();
     assert_eq!(script.writes_sent_to(), [3]);
 }
@@ -572,7 +575,8 @@ async fn of_the_replicas_elsewhere_one_in_the_own_region_is_nearest() {
     let nearest = Routing::Nearest.into();
     read.header = Some(BatchHeader { routing: nearest, ..BatchHeader::default() });
     let mut asked = Vec::new();
-    // Nobody near: the leaseholder has enough to do. Two near; then the leaseholder alone.
+    // With no replica nearby, a follower is preferred; likewise with two nearby. If only the
+    // leaseholder is nearby, it is chosen.
     for near in [&[][..], &[3, 4], &[3]] {
         *script.near.lock() = near.to_vec();
         sender.send(read.clone()).await.unwrap();

@@ -1,4 +1,4 @@
-//! What a [`crate::DistSender`] needs from the outside: a way to a node, and time.
+//! The network and clock interface of a [`crate::DistSender`].
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,34 +8,34 @@ use crdb_keys::NodeId;
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use futures::future::BoxFuture;
 
-/// Why a batch did not come back from a node.
+/// The reason why a node returned no response to a batch.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransportError {
     /// The batch certainly never reached a store.
     #[error("{0}")]
     NotSent(String),
-    /// The batch may have been received, and its answer never came.
+    /// The batch may have been received, but no response arrived.
     #[error("{0}")]
     Lost(String),
 }
 
-/// When a call was last known to be worked on: its node has the batch and serves the range.
+/// The time of the last keepalive for a batch in flight.
 ///
-/// A batch may take long on a busy machine, behind latches, or in a queue. Its node says every
-/// second or so that it is still there, so that the caller that waits need not take silence for a
-/// failure, nor bother other replicas. It does not say so without the lease of the range: cut off
-/// from its quorum it would never come to an end.
+/// A batch can be slow because of a busy machine, latches or a queue. Its node sends a keepalive
+/// about once a second, so that the sender does not time out or probe other replicas. The node
+/// sends keepalives only while it holds the range's lease, because without a quorum the batch would
+/// never finish.
 #[derive(Clone, Debug, Default)]
 pub struct LastKeepalive(Arc<AtomicU64>);
 
 impl LastKeepalive {
-    /// The call was worked on at `elapsed` of [`Transport::elapsed`].
+    /// Records a keepalive at the time `elapsed`, as measured by [`Transport::elapsed`].
     pub fn record(&self, elapsed: Duration) {
         let nanos = crdb_keys::nanos(elapsed);
         self.0.fetch_max(nanos.max(1), Ordering::Relaxed);
     }
 
-    /// When it last was; `None` if that was never heard.
+    /// Returns the time of the last keepalive, or `None` if there was none.
     pub(crate) fn last(&self) -> Option<Duration> {
         match self.0.load(Ordering::Relaxed) {
             0 => None,
@@ -44,17 +44,17 @@ impl LastKeepalive {
     }
 }
 
-/// Carries batches to the stores of the cluster, the own one included.
+/// Carries batches to the stores of the cluster, including the local one.
 pub trait Transport: Send + Sync + 'static {
     /// The node this transport belongs to.
     fn local_node(&self) -> NodeId;
 
-    /// How many tiers of its locality, from the widest on, a node shares with this one.
+    /// Returns the number of leading locality tiers that `node` shares with the local node.
     fn shared_tiers(&self, node: NodeId) -> usize;
 
-    /// Sends `batch` to the store of `node` and waits for its answer, which may carry an error of
-    /// the range; tells `keepalive` meanwhile when it is known to be worked on. Has no time limit of its
-    /// own; dropping the future gives up waiting.
+    /// Sends `batch` to the store of `node` and waits for the response, which may carry an error
+    /// from the range. Records keepalives in `keepalive`. There is no timeout; dropping the future
+    /// stops waiting.
     fn send(
         &self,
         node: NodeId,

@@ -1,4 +1,4 @@
-//! What waits for locks cost, and what came of the pushes that were to end them.
+//! Metrics of lock waits and of transaction pushes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -11,7 +11,7 @@ use super::EvalHost;
 pub const WAIT_BUCKETS_MS: [u64; 10] = [1, 5, 10, 50, 100, 500, 1_000, 5_000, 10_000, 60_000];
 const BUCKETS: usize = WAIT_BUCKETS_MS.len() + 1;
 
-/// Counters of one node, as leaseholder; see [`ContentionCounts`].
+/// The live contention counters of one node's leaseholders; see [`ContentionCounts`].
 #[derive(Debug, Default)]
 pub struct ContentionMetrics {
     waiting: AtomicU64,
@@ -21,18 +21,18 @@ pub struct ContentionMetrics {
     pushes: [AtomicU64; PushOutcome::COUNT],
 }
 
-/// What came of a push.
+/// The result of pushing a lock holder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PushOutcome {
-    /// The holder goes on.
+    /// The holder is still running.
     Alive,
     /// The holder has committed.
     Committed,
     /// The holder was aborted, by this push or before.
     Aborted,
-    /// The holder's coordinator died while it committed; what became of it was found out.
+    /// The holder's coordinator died during a parallel commit, and the push recovered the outcome.
     Recovered,
-    /// The record could not be asked.
+    /// The holder's record could not be reached.
     Failed,
 }
 
@@ -50,29 +50,29 @@ impl PushOutcome {
     }
 }
 
-/// Waits for locks at the ranges whose lease a node has, and pushes for them.
+/// A snapshot of the lock waits and pushes on the ranges whose lease a node holds.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ContentionCounts {
-    /// Requests that wait now.
+    /// The number of requests that are currently waiting.
     pub waiting: u64,
-    /// Time of all waits that ended, in nanoseconds.
+    /// The total duration of all finished waits, in nanoseconds.
     pub wait_nanos: u64,
-    /// Waits that ended, by how long they took: see [`WAIT_BUCKETS_MS`].
+    /// The histogram of finished waits by duration, see [`WAIT_BUCKETS_MS`].
     pub waits: [u64; BUCKETS],
-    /// Transactions aborted because they and others waited for each other.
+    /// The number of transactions aborted to break a deadlock.
     pub deadlocks: u64,
-    /// Pushes, by what came of them: see [`Self::pushes`].
+    /// The number of pushes by outcome, see [`Self::pushes`].
     pub pushes: [u64; PushOutcome::COUNT],
 }
 
 impl ContentionCounts {
-    /// Waits that ended.
+    /// Returns the number of finished waits.
     #[must_use]
     pub fn waits_ended(&self) -> u64 {
         self.waits.iter().sum()
     }
 
-    /// Pushes with an outcome.
+    /// Returns the number of pushes with the given outcome.
     #[must_use]
     pub fn pushes(&self, outcome: PushOutcome) -> u64 {
         self.pushes.get(outcome.index()).copied().unwrap_or_default()
@@ -80,7 +80,7 @@ impl ContentionCounts {
 }
 
 impl ContentionMetrics {
-    /// The counts now, each by itself.
+    /// Reads the counters. They are not read atomically as a set.
     #[must_use]
     pub fn snapshot(&self) -> ContentionCounts {
         let load = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
@@ -114,7 +114,7 @@ impl ContentionMetrics {
     }
 }
 
-/// A request that waits for a lock, until this is dropped.
+/// A guard that counts a request as waiting for a lock, and records the duration when dropped.
 pub(super) struct Waiting<'a> {
     host: &'a dyn EvalHost,
     since: Mono,

@@ -1,38 +1,36 @@
-//! Brings a request at its leaseholder to an end.
+//! Drives the evaluation of a batch on its leaseholder, and handles lock contention.
 //!
-//! What it is: the driver of an [`Evaluation`], on the node of the leaseholder: it hands proposals
-//! over, waits for what the evaluation waits for, and finds out about transactions whose locks are
-//! in the way. What it is not: it decides nothing about latches, leases or the order of a queue,
-//! and has no clock or network of its own; a [`EvalHost`] lends them.
+//! The driver polls an [`Evaluation`], submits its proposals, waits when it is blocked, and pushes
+//! the transactions whose locks block it. Latches, leases and queue order are decided by the
+//! evaluation. The clock and the network come from an [`EvalHost`].
 //!
 //! ```text
-//! drive ─▶ poll ─┬ Yield ─────────▶ poll again, after a pause if the site wants one
-//!                ├ Propose ───────▶ handed to the store
+//! drive ─▶ poll ─┬ Yield ─────────▶ poll again, after a pause if the host wants one
+//!                ├ Propose ───────▶ submitted to the store
 //!                ├ WaitLock ──────▶ until woken; meanwhile, after 50 ms and then every 100 ms:
-//!                │                    am I aborted? ──── yes ─▶ TxnAborted
-//!                │                    push the holder ─┬ ended ────▶ resolve its intents, or
-//!                │                                     │             release its locks
-//!                │                                     ├ stale STAGING ─▶ recover, then so
-//!                │                                     └ alive ────▶ wait on
+//!                │                    is the waiter aborted? ─ yes ─▶ TxnAborted
+//!                │                    push the holder ─┬ finalized ─▶ resolve its intents, or
+//!                │                                     │              release its locks
+//!                │                                     ├ stale STAGING ─▶ recover, then as above
+//!                │                                     └ alive ─────▶ keep waiting
 //!                ├ other waits ───▶ until woken
-//!                └ Done ──────────▶ the response, unless it is that of a read that does not wait
-//!                                   (NOWAIT): the holder is pushed once, and if it has ended or
-//!                                   its coordinator is dead the request begins again
+//!                └ Done ──────────▶ the response. After a NOWAIT read's lock conflict the holder
+//!                                   is pushed once, and if it is finalized or its coordinator is
+//!                                   dead, the request restarts
 //! ```
 //!
-//! Deadlocks. Each push says who waits for the pusher, directly or not, as the pusher's record
-//! knows it. If the pushee is among them, both wait for each other, and the one with the higher
-//! priority, or else the larger id, has the other aborted. In every cycle somebody is larger than
-//! whom it waits for.
+//! Deadlock detection: each push carries the pusher's dependents, the transactions that wait for it
+//! directly or indirectly according to its record. If the pushee is among them, there is a
+//! deadlock, and the transaction with the higher priority, or else the larger id, aborts the other.
+//! Every cycle contains a waiter that outranks the transaction it waits for.
 //!
 //! Invariants:
-//! 1. An evaluation is polled with a reading of the clock taken after its last return.
-//! 2. A request that waits for a lease, or with a deadline for a lock, looks again in time, woken
-//!    or not.
-//! 3. An intent is resolved only as the record of its transaction says once that has ended.
-//! 4. A push is under way only while the evaluation waits for a lock, or has ended. It may hold or
-//!    await latches itself: one that nobody polls would stand in the way of the very request it was
-//!    made for.
+//! 1. An evaluation is polled with a clock reading taken after its previous poll returned.
+//! 2. A request that waits for a lease, or for a lock with a deadline, is polled again in time even
+//!    if it is not woken.
+//! 3. An intent is resolved only according to the finalized record of its transaction.
+//! 4. A push runs only while the evaluation waits for a lock or has finished. A push may hold or
+//!    await latches itself, so one that is no longer polled would block the very request it serves.
 
 mod metrics;
 mod push;
@@ -54,61 +52,61 @@ use self::metrics::Waiting;
 pub use self::metrics::{ContentionCounts, ContentionMetrics, PushOutcome, WAIT_BUCKETS_MS};
 use crate::{Limits, Sender};
 
-/// A request that waits for a lease looks again after this long, woken or not.
+/// The interval at which a request that waits for a lease is polled again, even if not woken.
 const LEASE_RECHECK: Duration = Duration::from_millis(100);
 
-/// Where an evaluation is driven: the store's node, as far as the driver needs it.
+/// The services that the driver needs from the node that hosts the store.
 pub trait EvalHost: Send + Sync {
-    /// The monotonic clock.
+    /// Reads the monotonic clock.
     fn mono(&self) -> Mono;
 
-    /// Hands a proposal to the store.
+    /// Submits a proposal to the store.
     fn propose(&self, proposal: Proposal);
 
     /// Completes after `duration`.
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
 
-    /// The way to the records of transactions. Without one, a wait for a lock ends only by itself.
+    /// The sender for requests to transaction records. Without one, lock holders are never pushed.
     fn sender(&self) -> Option<Arc<dyn Sender>>;
 
-    /// Called at each point where others may run; `range` is that of the request, once found. The
-    /// driver waits for what is returned: the simulator lets others run there.
+    /// Called at each yield point of an evaluation; `range` is the request's range, once known. The
+    /// driver awaits the returned future, which lets the simulator interleave other work.
     fn at(&self, _point: YieldPoint, _range: Option<RangeId>) -> Option<BoxFuture<'static, ()>> {
         None
     }
 
-    /// Its bounds.
+    /// The limits for pushes and intent resolution.
     fn limits(&self) -> Limits {
         Limits::default()
     }
 
-    /// Where waits and pushes are counted, if anywhere.
+    /// The counters for lock waits and pushes, if the host keeps any.
     fn metrics(&self) -> Option<&ContentionMetrics> {
         None
     }
 
-    /// Whether this site takes a STAGING transaction for an aborted one: a bug planted on purpose,
-    /// to prove that the checks find it.
+    /// Whether to treat a STAGING transaction as aborted. This is a planted bug that the checkers
+    /// must find.
     #[cfg(feature = "planted-bugs")]
     fn staging_is_aborted(&self) -> bool {
         false
     }
 }
 
-/// What the driver has to know of a waiter.
+/// The properties of a batch that the driver needs in order to push lock holders on its behalf.
 #[derive(Debug, Clone, Default)]
 pub struct Waiter {
     txn: Option<TxnMeta>,
-    /// End of the largest span of the batch: as far as intents of one transaction may be in its
-    /// way. Empty if it has single keys alone.
+    /// The largest end key of the batch's spans, up to which a holder's intents may block it. Empty
+    /// if the batch has only point requests.
     end: Bytes,
-    /// It writes: while it is silent its sender cannot tell what becomes of it, so a refusal is not
-    /// put off by a push, which may take long.
+    /// Whether the batch writes. Its sender cannot know the outcome of a write until it gets a
+    /// response, so a lock conflict is then returned at once, without a possibly slow push.
     writes: bool,
 }
 
 impl Waiter {
-    /// The sender of `batch`.
+    /// Describes `batch` as a waiter.
     #[must_use]
     pub fn of(batch: &BatchRequest) -> Self {
         let end = |request: &kv::Request| match &request.kind {
@@ -124,31 +122,31 @@ impl Waiter {
     }
 }
 
-/// What [`drive`] does after a poll.
+/// The next action of [`drive`] after a poll.
 enum Next {
     Done(Box<BatchResponse>),
     Pause(BoxFuture<'static, ()>),
     GiveUp(Box<kv::Error>),
 }
 
-/// What goes on beside an evaluation that waits.
+/// The timers and the push that run concurrently with a blocked evaluation.
 struct Beside<'a> {
     waiter: &'a Waiter,
     host: &'a dyn EvalHost,
     recheck: Option<BoxFuture<'static, ()>>,
-    /// The latest wait for a lock, and how often its holder was in the way before.
+    /// The latest lock wait. `repeats` counts the preceding waits for the same holder.
     wait: Option<LockWait>,
     met: usize,
-    /// What goes on to end that wait.
+    /// The running push of the holder.
     push: Option<BoxFuture<'a, kv::Error>>,
     deadline: Option<BoxFuture<'static, ()>>,
     waiting: Option<Waiting<'a>>,
-    /// Holders that had ended, of those that were not waited for.
+    /// The number of finalized holders that a NOWAIT request has cleaned up.
     ended: usize,
 }
 
-/// Evaluates `batch` at `store` to its end. Dropping the future before leaves the fate of what was
-/// proposed unknown.
+/// Evaluates `batch` on `store` to completion. Dropping the future leaves the outcome of any
+/// proposal unknown.
 pub async fn serve<E: Engine>(
     store: &StoreHandle<E>,
     batch: BatchRequest,
@@ -159,7 +157,7 @@ pub async fn serve<E: Engine>(
     drive(&mut evaluation, &waiter, host).await
 }
 
-/// Drives `evaluation`, which is that of the batch that `waiter` was made of, to its end.
+/// Drives `evaluation` to completion. `waiter` must describe the same batch.
 pub async fn drive<E: Engine>(
     evaluation: &mut Evaluation<E>,
     waiter: &Waiter,
@@ -170,7 +168,7 @@ pub async fn drive<E: Engine>(
         let next = poll_fn(|cx| {
             loop {
                 let progress = evaluation.poll(host.mono(), cx.waker());
-                // A push is only worth its traffic while the request still waits for that lock.
+                // Cancel the push once the request no longer waits for a lock.
                 if !matches!(progress, Progress::WaitLock(_)) {
                     beside.push = None;
                     beside.waiting = None;
@@ -230,8 +228,8 @@ impl<'a> Beside<'a> {
         }
     }
 
-    /// Whether `response` is to a request that does not wait for a lock, and its holder is gone by
-    /// now.
+    /// Whether `response` is a NOWAIT lock conflict whose holder turns out to be finalized. If so,
+    /// its lock has been removed.
     async fn has_ended(&mut self, response: &BatchResponse) -> bool {
         let Some(error) = &response.error else { return false };
         let Some(kv::error::Kind::LockConflict(conflict)) = &error.kind else { return false };
@@ -246,14 +244,14 @@ impl<'a> Beside<'a> {
         ended
     }
 
-    /// Fires when the evaluation wants to be polled because its wait has been long enough.
+    /// Returns the timer for the evaluation's lock timeout, if it has one.
     fn deadline(&mut self, at: Option<Mono>) -> Option<&mut BoxFuture<'static, ()>> {
         let at = at?;
         let host = self.host;
         Some(self.deadline.get_or_insert_with(|| host.sleep(at.since(host.mono()))))
     }
 
-    /// The attempt to end a wait; the one under way if it is for the same.
+    /// Returns the push for `wait`, reusing the running one if the key and holder are unchanged.
     fn push(&mut self, wait: LockWait) -> &mut BoxFuture<'a, kv::Error> {
         let same_holder = self.wait.as_ref().is_some_and(|w| w.holder.id == wait.holder.id);
         let same_key = self.wait.as_ref().is_some_and(|w| w.key == wait.key);

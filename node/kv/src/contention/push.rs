@@ -1,4 +1,5 @@
-//! Gets the holder of a lock out of the way of a request that waits for it, if it is to be.
+//! Pushes the holder of a lock on behalf of a waiting request, and removes the lock once the holder
+//! is finalized.
 
 use std::cmp::Ordering;
 use std::future::pending;
@@ -15,13 +16,13 @@ use crdb_raftstore::LockWait;
 use super::{ContentionMetrics, EvalHost, PushOutcome, Waiter};
 use crate::{SendError, Sender, recovery};
 
-/// Most holders are gone before.
+/// The delay before the first push. Most holders release their lock sooner.
 const FIRST_AFTER: Duration = Duration::from_millis(50);
-/// Time between two looks at the holder.
+/// The interval between two pushes.
 const EVERY: Duration = Duration::from_millis(100);
 
-/// Pushes the holder until the wait is over, which the caller hears from the lock table. Returns
-/// only if the waiter must not wait any longer: its own transaction was aborted.
+/// Pushes the holder repeatedly. The caller drops this future when the lock table ends the wait. It
+/// returns only if the waiter's own transaction was aborted.
 pub(super) async fn until_gone(
     host: &dyn EvalHost,
     waiter: &Waiter,
@@ -29,12 +30,12 @@ pub(super) async fn until_gone(
     met: usize,
 ) -> kv::Error {
     let Some(sender) = host.sender().filter(|_| !wait.holder.anchor.is_empty()) else {
-        // It ends by itself.
+        // A holder without a record cannot be pushed and finishes by itself.
         return pending().await;
     };
     let own = waiter.txn.as_ref();
     let urgent = own.map_or(1, rank) > rank(&wait.holder);
-    // One that was found dead a moment ago has left more than one intent.
+    // Skip the delay for a holder that was just found dead and has left more intents.
     if !urgent && met == 0 {
         host.sleep(FIRST_AFTER).await;
     }
@@ -48,7 +49,8 @@ pub(super) async fn until_gone(
     }
 }
 
-/// One look at both transactions; the error if the own one was aborted.
+/// Queries the waiter's record and pushes the holder once. Returns an error for the client if the
+/// waiter was aborted.
 async fn attempt(
     host: &dyn EvalHost,
     sender: &dyn Sender,
@@ -77,9 +79,8 @@ async fn attempt(
     Ok(None)
 }
 
-/// Whether the holder in a conflict that is not waited for has ended, if need be because nothing
-/// was heard of its coordinator for too long; then its lock is cleared away. Nobody who is alive is
-/// aborted for it, whatever the priorities.
+/// Checks whether the holder in a NOWAIT conflict is finalized or has expired, and if so removes
+/// its lock. Never aborts a live transaction, whatever the priorities.
 pub(super) async fn has_ended(
     host: &dyn EvalHost,
     waiter: &Waiter,
@@ -97,7 +98,7 @@ pub(super) async fn has_ended(
         force: false,
         dependents: Vec::new(),
     };
-    // Resolving an intent gives up an unreplicated lock, too.
+    // Resolving an intent also releases an unreplicated lock.
     let strength = kv::LockStrength::LockExclusive;
     let wait = LockWait { key: conflict.key.clone(), holder, replicated: true, strength };
     match push_once(host, &*sender, waiter, &wait, push, met).await {
@@ -109,7 +110,7 @@ pub(super) async fn has_ended(
     }
 }
 
-/// Pushes a holder and clears its lock away if it has ended, which is returned.
+/// Pushes a holder once. If it is finalized, removes its lock and returns `true`.
 async fn push_once(
     host: &dyn EvalHost,
     sender: &dyn Sender,
@@ -149,8 +150,8 @@ async fn push_once(
     clear(sender, waiter, wait, &record, (met > 0).then_some(most)).await
 }
 
-/// Clears away what a transaction left in the way, if it has ended; returns whether it has. With
-/// `many`, up to so many intents that the waiter would meet next, too.
+/// Removes the blocking lock if `record` is finalized, and returns whether it is. With `many`, also
+/// resolves up to that many further intents that would block the waiter next.
 async fn clear(
     sender: &dyn Sender,
     waiter: &Waiter,
@@ -169,8 +170,8 @@ async fn clear(
         let release = ReleaseLocksRequest { start, end: Bytes::new(), txn_id, ended: false };
         return send(sender, request::Kind::ReleaseLocks(release)).await.map(|_| true);
     }
-    // One key after the other would cost a scan a round of consensus each. What the bound leaves
-    // is met again by a request that comes to it.
+    // Resolving key by key would cost a scan one round of consensus for each intent. Intents beyond
+    // the limit are resolved when a request finds them.
     let many = many.filter(|_| waiter.end > wait.key);
     let resolve = ResolveIntentRequest {
         start: wait.key.clone(),
@@ -192,7 +193,7 @@ async fn send(
     Ok(response.responses.into_iter().next().and_then(|answer| answer.kind))
 }
 
-/// Whether `a` has `b` aborted when both wait for each other.
+/// Whether `a` aborts `b` when the two are deadlocked.
 fn wins(a: &TxnMeta, b: &TxnMeta) -> bool {
     (rank(a), &a.id).cmp(&(rank(b), &b.id)) == Ordering::Greater
 }

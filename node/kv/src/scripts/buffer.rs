@@ -1,6 +1,8 @@
-//! `put KEY=VALUE`, `insert KEY=VALUE`, `delete KEY`, `savepoint`, `rollback N`, `get KEY`,
-//! `scan SPAN [rows=N] [bytes=N] [reverse] [count] [read=KEY=VALUE,...] [resume=SPAN]`, `send`,
-//! `flush [bytes=N] [keys=N]`, `release N`, `sent N`.
+//! Golden scripts for the write buffer.
+//!
+//! Commands: `put KEY=VALUE`, `insert KEY=VALUE`, `delete KEY`, `savepoint`, `rollback N`, `get
+//! KEY`, `scan SPAN [rows=N] [bytes=N] [reverse] [count] [read=KEY=VALUE,...] [resume=SPAN]`,
+//! `send`, `flush [bytes=N] [keys=N]`, `release N`, `sent N`.
 
 use std::error::Error as StdError;
 use std::fmt::Write as _;

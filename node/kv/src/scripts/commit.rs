@@ -1,7 +1,10 @@
-//! `start [intents] [held=T] write=T [present=T] [deadline=T]`, `present T [deadline=T]`, then
-//! events: `committed T`, `staged T highest=T`, `refreshed yes|no|failed`, `failed
+//! Golden scripts for the commit state machine.
+//!
+//! Setup: `start [intents] [held=T] write=T [present=T] [deadline=T]`, `present T [deadline=T]`.
+//! Events, each of which prints the next step: `committed T`, `staged T highest=T`, `refreshed
+//! yes|no|failed`, `failed
 //! cross-range|retry=T|late=T|ambiguous|unavailable|aborted|conflict|duplicate`, `learned
-//! committed=T|aborted|nothing`. Each prints the next step.
+//! committed=T|aborted|nothing`.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The pure parts of this crate by scripts that print what they do.
+//! Golden script tests for the pure state machines of this crate.
 
 mod buffer;
 mod commit;

@@ -1,4 +1,6 @@
-//! `new serializable|read-committed`, `read SPAN... at=T [lock]`, `statement`, `held`,
+//! Golden scripts for read refreshes.
+//!
+//! Commands: `new serializable|read-committed`, `read SPAN... at=T [lock]`, `statement`, `held`,
 //! `refresh T`, `refreshed T`, `many N at=T`, `known SPAN`.
 
 use std::fmt::Write as _;

@@ -1,6 +1,8 @@
-//! `ranges BORDER...`, `keys KEY...`, then `send REQUEST...` prints each round of parts, answered
-//! from the keys, and the answers put together. `bounds [keys=N] [answers=N]` has each range stop a
-//! request after so many keys, and a batch after so many answers.
+//! Golden scripts for the batch splitter.
+//!
+//! `ranges BORDER...` and `keys KEY...` define the data. `send REQUEST...` prints each round of
+//! sub-batches and the merged responses. `bounds [keys=N] [answers=N]` makes each range stop a
+//! request after N keys, and a batch after N responses.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -30,7 +32,7 @@ fn run_script(path: &Path) {
 struct Script {
     ranges: Vec<Borders>,
     keys: BTreeSet<Bytes>,
-    /// Bounds of the ranges; 0 is none.
+    /// The limits of each range on keys and responses, or 0 for none.
     own_keys: usize,
     own_answers: usize,
 }
@@ -275,8 +277,7 @@ fn show_answer(answer: &Answer) -> String {
     }
 }
 
-/// A resolution whose borders are known less finely in the second round, of which one answer comes
-/// before those to the spans that stand first.
+/// The second round uses coarser range bounds, and responses arrive out of key order.
 #[test]
 fn an_answer_belongs_to_the_span_that_was_sent() {
     let borders = |start: &str, end: &str| Borders { start: bytes(start), end: bytes(end) };

@@ -1,20 +1,20 @@
-//! The next read of a long scan, sent before it is asked for.
+//! Prefetching: sends the next read of a long scan before the statement needs it.
 //!
-//! What it is: a way to let another node read a page while this one works on the page before.
-//! What it is not: a read of the transaction. It becomes one, and is noted for validation, only
-//! when [`Txn::read`] asks for the same; else it is dropped. Reads of the own node are not sent
-//! ahead: they would take the processors that the statement itself needs.
+//! Another node reads the next page while this node processes the current one. A prefetch becomes a
+//! read of the transaction, and is recorded for validation, only when [`Txn::read`] makes the same
+//! request; otherwise it is dropped. Local reads are not prefetched, because they would compete
+//! with the statement for CPU.
 //!
 //! ```text
-//! read_ahead ─▶ job of the background ─▶ leaseholder ─▶ answer waits ─▶ read of the same takes it
+//! read_ahead ─▶ background job ─▶ leaseholder ─▶ buffered response ─▶ taken by the same read
 //! ```
 //!
 //! Invariants:
-//! 1. An answer is taken only at the timestamp at which it was read.
-//! 2. A transaction that has left anything at a leaseholder has no read ahead. So no answer lacks
-//!    one of its intents, and no read that nobody needs makes it part of a deadlock.
-//! 3. A job drives the read, never its caller, which may wait for a client for as long as it likes.
-//! 4. A read ahead waits for no clean-up, and takes no place that one needs.
+//! 1. A prefetched response is used only at the timestamp at which it was read.
+//! 2. A transaction with locks or intents does not prefetch. So no response misses one of its
+//!    intents, and no unneeded read draws it into a deadlock.
+//! 3. A background job drives the read, because the caller may wait indefinitely for its client.
+//! 4. A prefetch neither waits for cleanup jobs nor takes a slot that they need.
 
 use std::sync::Arc;
 
@@ -28,13 +28,13 @@ use super::coordinator::{State, Txn};
 use super::types::ReadOptions;
 use crate::SendError;
 
-/// Reads of a transaction that are ahead at a time: the one that it is about to wait for, and the
-/// next, so that the leaseholder has work while an answer travels.
+/// The maximum number of prefetches of a transaction: the read that it needs next and the one
+/// after, so that the leaseholder has work while a response is in transit.
 const AHEAD_MAX: usize = 2;
 
 type Outcome = Result<BatchResponse, SendError>;
 
-/// A read that was sent ahead. To drop it is to give it up.
+/// A prefetched read. Dropping it cancels the read.
 #[derive(Debug)]
 pub(super) struct Ahead {
     requests: Vec<Request>,
@@ -44,8 +44,8 @@ pub(super) struct Ahead {
 }
 
 impl Txn {
-    /// Says that these gets and scans will most likely be read next. Returns whether they were sent
-    /// now, which those that lock never are. What is read does not change by that.
+    /// Hints that these gets and scans will probably be read next. Returns whether they were sent;
+    /// locking reads never are. The hint does not change the result of any read.
     pub fn read_ahead(&mut self, requests: Vec<Request>, options: ReadOptions) -> bool {
         let Some(timestamp) = self.read_timestamp.filter(|_| self.may_read_ahead(&requests)) else {
             return false;
@@ -57,7 +57,7 @@ impl Txn {
         let job = async move {
             let read = sender.send(batch);
             if let Either::Right((outcome, _)) = select(tell.cancellation(), read).await {
-                // The transaction may have given it up just now.
+                // The transaction may have just dropped the prefetch.
                 drop(tell.send(outcome));
             }
         };
@@ -86,7 +86,7 @@ impl Txn {
         is_free && only_reads && !self.unread && is_remote && requests.iter().all(is_plain)
     }
 
-    /// What came of `requests`, if they were sent ahead and that still holds.
+    /// Takes the result of a prefetch of `requests`, if there is one and it is still valid.
     pub(super) async fn sent_ahead(
         &mut self,
         requests: &[Request],
@@ -98,7 +98,7 @@ impl Txn {
             return None;
         }
         match ahead.outcome.try_recv().ok()? {
-            // A failure that nobody has waited for may be long over.
+            // Discard an error that arrived earlier, because its cause may have passed.
             Some(outcome) => outcome.ok().map(Ok),
             None => ahead.outcome.await.ok(),
         }

@@ -1,13 +1,15 @@
-//! What is done for transactions after their client was answered, and beside them.
+//! Background work of a node's transactions: the job queue for cleanup and prefetches, and the
+//! registry for heartbeats.
 //!
 //! ```text
-//! commit, rollback ─▶ jobs (bounded) ─▶ TxnClient::work, on a task of its owner
-//! reads ahead ──────┘                     └─ heartbeats of the transactions that are registered
+//! commit, rollback ─┬▶ jobs (bounded) ─▶ TxnClient::run_cleanup
+//! prefetches ───────┘
+//! first lock or intent ─▶ registry ────▶ TxnClient::run_heartbeats
 //! ```
 //!
 //! Invariants:
-//! 1. Jobs wait in a bounded queue; a transaction that finds it full, or nobody at work, does its
-//!    job itself.
+//! 1. The queue is bounded. A transaction that finds it full, or finds no worker, runs its cleanup
+//!    itself.
 //! 2. `work` returns after [`Background::close`], once every job is done.
 
 use std::collections::{BTreeMap, VecDeque};
@@ -28,12 +30,12 @@ use crate::Limits;
 
 pub(crate) type Job = BoxFuture<'static, ()>;
 
-/// The jobs of one node's transactions, and the transactions that are alive.
+/// The job queue of one node's transactions, and the transactions that need heartbeats.
 pub(crate) struct Background {
     max_waiting: usize,
     max_running: usize,
     jobs: Mutex<VecDeque<Job>>,
-    /// Jobs that wait or run.
+    /// The number of queued and running jobs.
     unfinished: AtomicUsize,
     arrived: AtomicWaker,
     workers: AtomicUsize,
@@ -41,17 +43,17 @@ pub(crate) struct Background {
     alive: Mutex<BTreeMap<u64, Arc<Alive>>>,
 }
 
-/// A transaction that has to say that it is alive.
+/// The heartbeat state of a transaction that holds locks or intents.
 #[derive(Debug)]
 pub(crate) struct Alive {
     pub(crate) meta: TxnMeta,
-    /// A heartbeat was sent: there may be a record.
+    /// Whether a heartbeat was ever sent, so that a record may exist.
     pub(crate) beaten: AtomicBool,
-    /// A heartbeat is under way.
+    /// Whether a heartbeat is in flight.
     pub(crate) beating: AtomicBool,
-    /// Wall time of the last sign of life.
+    /// The time of the last successful heartbeat, or of the registration.
     pub(crate) last: Mutex<Timestamp>,
-    /// Why it was aborted, as its record says.
+    /// The abort reason, if a heartbeat or a read found the transaction aborted.
     pub(crate) aborted: Mutex<Option<String>>,
 }
 
@@ -69,7 +71,7 @@ impl Background {
         }
     }
 
-    /// Queues a job; gives it back if there is no room or nobody who would do it.
+    /// Queues a job, or returns it if the queue is full, closed or has no worker.
     pub(crate) fn push(&self, job: Job) -> Result<(), Job> {
         if self.workers.load(Ordering::Acquire) == 0 || self.closed.load(Ordering::Acquire) {
             return Err(job);
@@ -85,13 +87,13 @@ impl Background {
         Ok(())
     }
 
-    /// Whether a job that is not needed may be queued: it would begin at once, and leave half of
-    /// the places to those that are.
+    /// Whether an optional job may be queued: it would start at once and leave half of the slots to
+    /// cleanup jobs.
     pub(crate) fn has_room_to_spare(&self) -> bool {
         self.unfinished.load(Ordering::Relaxed) < self.max_running / 2
     }
 
-    /// Has the work end once all is done.
+    /// Makes the worker return once all jobs are done.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
         self.arrived.wake();
@@ -109,16 +111,16 @@ impl Background {
         self.alive.lock().remove(&number);
     }
 
-    /// The transactions whose last sign of life was before `before`.
+    /// Returns the transactions whose last heartbeat was earlier than `before`.
     pub(crate) fn silent_since(&self, before: Timestamp) -> Vec<Arc<Alive>> {
         let alive = self.alive.lock();
         alive.values().filter(|txn| *txn.last.lock() < before).map(Arc::clone).collect()
     }
 
-    /// Does the jobs until closed. One caller at a time.
+    /// Runs jobs until the queue is closed and empty. A second concurrent caller returns at once.
     pub(crate) async fn work(&self) {
         if self.workers.fetch_add(1, Ordering::AcqRel) > 0 {
-            // A second one would take the wakeups of the first.
+            // A second worker would steal the wakeups of the first.
             self.workers.fetch_sub(1, Ordering::AcqRel);
             return;
         }

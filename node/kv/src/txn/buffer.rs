@@ -1,28 +1,28 @@
-//! The writes of a transaction that have not been sent yet.
+//! The write buffer: the writes of a transaction that have not been sent yet.
 //!
-//! What it is: an ordered map from key to what the transaction wrote there, laid over what it
-//! reads. What it is not: it sends nothing, and knows nothing of other transactions.
+//! The buffer is an ordered map from each key to the transaction's writes, and is overlaid on the
+//! results of its reads. It does no I/O.
 //!
 //! ```text
-//! put, insert, delete ─▶ key: [(sequence, value), ...] ─▶ take: requests in key order
-//!                               │         ▲
-//!                     get, scan: newest   └ rollback_to drops what is above a sequence
+//! put, insert, delete ─▶ key: [(sequence, value), ...] ─▶ requests in key order
+//!                           │         ▲
+//!         get, scan: newest ┘         └ rollback_to drops the writes above a sequence
 //! ```
 //!
-//! Rules of a key with several writes:
+//! Several writes to one key combine as follows:
 //!
-//! | before | then | sent |
+//! | first | second | sent |
 //! |---|---|---|
 //! | nothing | insert | put if absent |
-//! | insert | put | put if absent, of the later value |
-//! | insert | delete | put if absent, delete: the key must have been absent all the same |
-//! | put | insert | refused: the key exists |
+//! | insert | put | put if absent, with the later value |
+//! | insert | delete | put if absent, then delete: the key must still have been absent |
+//! | put | insert | rejected: the key exists |
 //! | delete | insert | put |
 //!
 //! Invariants:
 //! 1. A read of the transaction sees its own newest write to each key.
-//! 2. Going back to a savepoint leaves exactly the writes made before it.
-//! 3. Whether a key must be absent is decided by the first write to it and by nothing later.
+//! 2. A rollback to a savepoint leaves exactly the writes made before it.
+//! 3. Only the first write to a key decides whether the key must be absent.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -35,17 +35,17 @@ use crdb_proto::kv::{
 
 use crate::Limits;
 
-/// Bytes each write counts beside its key and value.
+/// The bytes charged for each write in addition to its key and value.
 const OVERHEAD: usize = 32;
 
-/// Writes by key; see the page of the module.
+/// The buffered writes by key; see the module documentation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct WriteBuffer {
     entries: BTreeMap<Bytes, Entry>,
     /// Bytes of keys and values held.
     bytes: usize,
-    /// Sequences of the savepoints, ascending, and how many are there: what is not above one is
-    /// kept for it.
+    /// The sequence number and reference count of each savepoint, ascending. Writes at or below a
+    /// savepoint are kept for it.
     kept: Vec<(u32, u32)>,
 }
 
@@ -63,8 +63,8 @@ impl Entry {
     }
 }
 
-/// A copy of a key to be kept. The key itself may be a slice of an answer with a thousand rows,
-/// which would stay in memory with it.
+/// Copies a key for long-term storage. The original may be a slice that keeps a response with a
+/// thousand rows alive.
 pub(super) fn own(key: &Bytes) -> Bytes {
     Bytes::copy_from_slice(key)
 }
@@ -79,7 +79,7 @@ impl WriteBuffer {
         self.entries.is_empty()
     }
 
-    /// Bytes held, about.
+    /// The approximate size of the buffer in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -99,8 +99,8 @@ impl WriteBuffer {
         self.push(key, value, sequence, false);
     }
 
-    /// Writes a value to a key that must not exist; returns the value that the transaction itself
-    /// wrote there, if so.
+    /// Writes a value to a key that must not exist. Fails with the existing value if the buffer has
+    /// one.
     pub(crate) fn insert(&mut self, key: Bytes, value: Bytes, sequence: u32) -> Result<(), Bytes> {
         if let Some(exists) = self.entries.get(&key).and_then(Entry::newest) {
             return Err(exists.clone());
@@ -116,7 +116,7 @@ impl WriteBuffer {
             self.entries.insert(own(&key), entry);
             return;
         };
-        // No savepoint goes back to what was written since the latest one.
+        // No savepoint needs the writes made since the latest savepoint.
         let kept = self.kept.last().map_or(0, |(latest, _)| *latest);
         while let Some((_, old)) = entry.writes.pop_if(|(at, _)| *at > kept) {
             self.bytes -= size(&key, old.as_ref());
@@ -124,7 +124,8 @@ impl WriteBuffer {
         entry.writes.push((sequence, value));
     }
 
-    /// Keeps what was written so far for one more savepoint at `sequence`, the latest so far.
+    /// Registers a savepoint at `sequence`, the latest sequence number, so that earlier writes are
+    /// kept.
     pub(crate) fn keep(&mut self, sequence: u32) {
         match self.kept.last_mut() {
             Some((latest, count)) if *latest >= sequence => *count += 1,
@@ -132,7 +133,8 @@ impl WriteBuffer {
         }
     }
 
-    /// One savepoint at `sequence` less: what is kept for none is let go as its key is written.
+    /// Releases one savepoint at `sequence`. Writes that no savepoint needs are dropped when their
+    /// key is written again.
     pub(crate) fn release(&mut self, sequence: u32) {
         let Ok(at) = self.kept.binary_search_by_key(&sequence, |(kept, _)| *kept) else { return };
         if let Some((_, count)) = self.kept.get_mut(at) {
@@ -148,7 +150,7 @@ impl WriteBuffer {
         self.kept.iter().map(|(kept, _)| *kept).collect()
     }
 
-    /// Takes back what was written above `sequence`, where a savepoint is and stays.
+    /// Drops the writes above the savepoint at `sequence`, which stays registered.
     pub(crate) fn rollback_to(&mut self, sequence: u32) {
         let mut bytes = 0;
         self.entries.retain(|key, entry| {
@@ -163,7 +165,7 @@ impl WriteBuffer {
         }
     }
 
-    /// What the transaction wrote to `key`: `None` if nothing, `Some(None)` if it deleted it.
+    /// Returns the buffered write to `key`: `None` if there is none, `Some(None)` for a deletion.
     pub(crate) fn get(&self, key: &[u8]) -> Option<Option<&Bytes>> {
         self.entries.get(key).map(Entry::newest)
     }
@@ -181,11 +183,11 @@ impl WriteBuffer {
         self.entries.range::<[u8], _>((Bound::Included(start), Bound::Excluded(end)))
     }
 
-    /// Lays the buffer over the answer to `scan`, which was sent with `count_only` unset. The
-    /// result respects the bounds of `scan`; it may have fewer rows than `max_rows` and a resume
-    /// span all the same.
+    /// Overlays the buffer on the response to `scan`, which was sent without `count_only`. The
+    /// result respects the limits of `scan`. It may have a resume span even with fewer than
+    /// `max_rows` rows.
     pub(crate) fn overlay(&self, scan: &ScanRequest, read: ScanResponse) -> ScanResponse {
-        // What the answer covers: up to where the read goes on.
+        // The response covers the scan's span up to its resume span.
         let (mut start, mut end) = (scan.start.clone(), scan.end.clone());
         match &read.resume {
             Some(resume) if scan.reverse => start = resume.end.clone(),
@@ -220,7 +222,7 @@ impl WriteBuffer {
         self.entries.keys()
     }
 
-    /// What is written in the end, in key order.
+    /// Returns the requests for the final value of each key, in key order.
     pub(crate) fn requests(&self) -> Vec<Request> {
         let mut requests = Vec::with_capacity(self.entries.len());
         for (key, entry) in &self.entries {
@@ -229,7 +231,8 @@ impl WriteBuffer {
         requests
     }
 
-    /// What is written in the end, all with one number, in batches of bounded size.
+    /// Returns the final value of each key in batches of limited size, all with one sequence
+    /// number.
     pub(crate) fn final_batches(&self, sequence: u32, limits: &Limits) -> Vec<Batch> {
         let mut pieces = Pieces::default();
         for (key, entry) in &self.entries {
@@ -240,8 +243,8 @@ impl WriteBuffer {
         pieces.into_batches(sequence).collect()
     }
 
-    /// All that a savepoint can go back to, oldest first, in batches of bounded size: what was
-    /// written between two savepoints has one sequence, that of its latest write.
+    /// Returns all writes that a savepoint may need, oldest first, in batches of limited size. The
+    /// writes between two savepoints share the sequence number of the latest one.
     pub(crate) fn batches(&self, limits: &Limits) -> Vec<Batch> {
         let mut levels: BTreeMap<usize, (u32, Pieces)> = BTreeMap::new();
         for (key, entry) in &self.entries {
@@ -261,7 +264,7 @@ impl WriteBuffer {
         levels.into_values().flat_map(|(sequence, pieces)| pieces.into_batches(sequence)).collect()
     }
 
-    /// Forgets what was written up to `sequence`: it is sent, and needs no second time.
+    /// Drops the writes up to `sequence`, which have been sent.
     pub(crate) fn sent(&mut self, sequence: u32) {
         let mut bytes = 0;
         self.entries.retain(|key, entry| {
@@ -283,20 +286,20 @@ impl WriteBuffer {
 /// Writes that are sent together.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Batch {
-    /// Their number.
+    /// The sequence number of all writes in the batch.
     pub(crate) sequence: u32,
-    /// No other batch has the same number.
+    /// Whether this is the last batch with this sequence number.
     pub(crate) last: bool,
-    /// In key order.
+    /// The requests, in key order.
     pub(crate) requests: Vec<Request>,
 }
 
-/// Batches of one level under construction.
+/// A builder for the batches of one sequence number.
 #[derive(Default)]
 struct Pieces {
     full: Vec<Vec<Request>>,
     last: Vec<Request>,
-    /// Bytes and keys of the last one.
+    /// The size of the last batch. `keys` is its number of keys.
     bytes: usize,
     keys: usize,
 }
@@ -308,8 +311,8 @@ impl Pieces {
         full.chain([Batch { sequence, last: true, requests: self.last }])
     }
 
-    /// The batch that takes the next key, with writes of `bytes`. What is written to a key is never
-    /// cut: the same number twice would be the same write.
+    /// Returns the batch for the next key, whose writes take `bytes`. The writes to one key stay in
+    /// one batch, because a second batch with the same sequence number would count as a replay.
     fn room(&mut self, bytes: usize, limits: &Limits) -> &mut Vec<Request> {
         let full = self.bytes + bytes > limits.flush_bytes || self.keys >= limits.flush_keys;
         if full && !self.last.is_empty() {
@@ -322,7 +325,7 @@ impl Pieces {
     }
 }
 
-/// The request or two that write to a key.
+/// Appends the one or two requests that write a key.
 fn add_write(requests: &mut Vec<Request>, key: &Bytes, value: Option<&Bytes>, absent: bool) {
     let key = key.clone();
     let mut add = |kind| requests.push(Request { kind: Some(kind) });
@@ -333,7 +336,7 @@ fn add_write(requests: &mut Vec<Request>, key: &Bytes, value: Option<&Bytes>, ab
         (Some(value), false) => add(request::Kind::Put(PutRequest { key, value })),
         (None, absent) => {
             if absent {
-                // Inserted and deleted again: it must have been absent all the same.
+                // The key was inserted and deleted again, but must still have been absent.
                 add(request::Kind::ConditionalPut(ConditionalPutRequest {
                     key: key.clone(),
                     value: Bytes::new(),
@@ -345,12 +348,12 @@ fn add_write(requests: &mut Vec<Request>, key: &Bytes, value: Option<&Bytes>, ab
     }
 }
 
-/// A scan's rows under construction.
+/// A scan response that is being merged with the buffer.
 struct Merged<'a> {
     scan: &'a ScanRequest,
     out: ScanResponse,
     bytes: u64,
-    /// First key beyond the bounds.
+    /// The first key beyond the scan's limits.
     cut: Option<Bytes>,
 }
 
@@ -390,7 +393,7 @@ impl Merged<'_> {
         }
     }
 
-    /// Adds a row; returns false when there is no room for it.
+    /// Adds a row, or returns `false` if the scan's limits are reached.
     fn add(&mut self, key: Bytes, value: Bytes) -> bool {
         let full = |limit: u64, have: u64| limit != 0 && have >= limit;
         if full(self.scan.max_rows, self.out.count) || full(self.scan.max_bytes, self.bytes) {

@@ -1,4 +1,4 @@
-//! What the transactions of one node share.
+//! The state that all transactions of one node share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -17,20 +17,20 @@ use super::open_reads::{OpenRead, OpenReads};
 use super::types::TxnOptions;
 use crate::{Limits, SendError, Sender};
 
-/// Completes after a duration.
+/// A function that returns a future which completes after a duration.
 pub type Sleep = Arc<dyn Fn(Duration) -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// What a [`TxnClient`] is made of.
+/// The configuration of a [`TxnClient`].
 pub struct TxnClientConfig {
-    /// Where batches go.
+    /// The sender for all batches.
     pub sender: Arc<dyn Sender>,
     /// The node's clock.
     pub clock: Clock,
-    /// The node.
+    /// The id of the gateway node.
     pub node_id: NodeId,
-    /// Random bits of this start of the node; the ids of its transactions come from them.
+    /// Random bits, fresh for each process start, from which transaction ids are derived.
     pub seed: u128,
-    /// Bounds.
+    /// The gateway's limits.
     pub limits: Limits,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct Shared {
     background: Background,
     metrics: TxnMetrics,
     open_reads: OpenReads,
-    /// Bytes of a buffer at which it has to be flushed.
+    /// The size at which a write buffer must be flushed.
     buffer_bytes: AtomicUsize,
     #[cfg(feature = "planted-bugs")]
     planted: Option<crate::PlantedTxnBug>,
@@ -80,13 +80,13 @@ impl std::fmt::Debug for TxnClient {
 }
 
 impl TxnClient {
-    /// A client over `config`.
+    /// Creates a client.
     #[must_use]
     pub fn new(config: TxnClientConfig) -> Self {
         Self { shared: Arc::new(Shared::new(config)) }
     }
 
-    /// A client that errs on purpose.
+    /// Creates a client with a planted bug.
     #[cfg(feature = "planted-bugs")]
     #[must_use]
     pub fn with_bug(config: TxnClientConfig, bug: Option<crate::PlantedTxnBug>) -> Self {
@@ -106,9 +106,9 @@ impl TxnClient {
         false
     }
 
-    /// From now on transactions refuse writes with [`TxnError::BufferFull`](super::TxnError) once
-    /// they buffer this many bytes; the write that reaches the bound is taken. A bound below that
-    /// of production stays.
+    /// Sets the buffer size at which transactions reject writes with
+    /// [`TxnError::BufferFull`](super::TxnError). The write that reaches the size is accepted. If
+    /// `Limits::buffer_bytes` was lowered from its default, it caps the value.
     pub fn set_max_buffered_writes(&self, bytes: usize) {
         let limit = self.limits().buffer_bytes;
         let lowered = limit < Limits::default().buffer_bytes;
@@ -116,7 +116,7 @@ impl TxnClient {
         self.shared.buffer_bytes.store(bytes, Ordering::Relaxed);
     }
 
-    /// Its bounds.
+    /// The gateway's limits.
     #[must_use]
     pub fn limits(&self) -> &Limits {
         &self.shared.config.limits
@@ -133,13 +133,13 @@ impl TxnClient {
         Txn::new(self.clone(), options)
     }
 
-    /// Sends a batch outside of any transaction: a batch that writes commits by itself, in one
-    /// range.
+    /// Sends a non-transactional batch. If it writes, it must lie in one range and commits
+    /// atomically.
     pub async fn send_non_txn(&self, batch: BatchRequest) -> Result<BatchResponse, SendError> {
         self.shared.config.sender.send(batch).await
     }
 
-    /// Where batches go.
+    /// The sender for all batches.
     #[must_use]
     pub fn sender(&self) -> &Arc<dyn Sender> {
         &self.shared.config.sender
@@ -151,7 +151,7 @@ impl TxnClient {
         &self.shared.config.clock
     }
 
-    /// The node.
+    /// The id of the gateway node.
     #[must_use]
     pub fn node_id(&self) -> NodeId {
         self.shared.config.node_id
@@ -162,38 +162,40 @@ impl TxnClient {
         self.shared.config.clock.max_offset()
     }
 
-    /// Below this no open transaction reads. `now` is the clock's present, read before.
+    /// Returns the lowest timestamp at which an open transaction may read, at most `now`. The
+    /// caller must read `now` before the call.
     #[must_use]
     pub fn oldest_read(&self, now: Timestamp) -> Timestamp {
         self.shared.open_reads.oldest().map_or(now, |oldest| oldest.min(now))
     }
 
-    /// Counts a transaction that may read from `from` on.
+    /// Registers a transaction that may read at or above `from`.
     pub(super) fn open_read(&self, from: Timestamp) -> OpenRead {
         self.shared.open_reads.open(from)
     }
 
-    /// What its transactions did so far.
+    /// Returns the transaction counters of this node.
     #[must_use]
     pub fn counts(&self) -> TxnCounts {
         self.metrics().snapshot()
     }
 
-    /// Cleans up after transactions that have ended, until [`TxnClient::close`]. The owner of the
-    /// client runs it on a task of its own and joins it.
+    /// Runs the cleanup of finished transactions until [`TxnClient::close`]. The owner of the
+    /// client runs this on a dedicated task and joins it.
     ///
-    /// While nobody does, transactions clean up before they answer.
+    /// While it is not running, transactions clean up before they return.
     pub async fn run_cleanup(&self) {
         self.background().work().await;
     }
 
-    /// Says that the transactions that have not ended are alive, until [`TxnClient::close`]. Where
-    /// it runs, nothing should keep it for long: others take a transaction that is silent for dead.
+    /// Sends the heartbeats of open transactions until [`TxnClient::close`]. Run it on a thread
+    /// that nothing blocks for long, because a transaction without heartbeats can be aborted.
     pub async fn run_heartbeats(&self, sleep: Sleep) {
         super::heartbeat::run_heartbeats(self, sleep).await;
     }
 
-    /// Has [`TxnClient::run_cleanup`] return once what waits is done, and [`TxnClient::run_heartbeats`] soon.
+    /// Makes [`TxnClient::run_cleanup`] return once its queue is empty, and
+    /// [`TxnClient::run_heartbeats`] soon.
     pub fn close(&self) {
         self.background().close();
     }
@@ -206,9 +208,9 @@ impl TxnClient {
         &self.shared.metrics
     }
 
-    /// How many transactions began before, and 16 bytes that no other transaction has: 10 that are
-    /// random to this start of the node, and that number, counted down. So of two transactions of a
-    /// node the older has the larger id, which wins when a deadlock is broken.
+    /// Returns the next transaction's number on this node and its unique 16-byte id: 10 bytes that
+    /// are random for each process start, then the inverted number. Of two transactions of a node
+    /// the older thus has the larger id, and wins a deadlock.
     pub(super) fn next_id(&self) -> (u64, Bytes) {
         let begun = self.shared.begun.fetch_add(1, Ordering::Relaxed);
         let random = self.shared.config.seed << 48;

@@ -1,4 +1,4 @@
-//! Sends what a transaction wrote: before its commit, as intents, and with it.
+//! Sends a transaction's writes: flushes, rollbacks to savepoints, and the steps of a commit.
 
 use std::collections::VecDeque;
 
@@ -23,24 +23,23 @@ use crate::resolution::pieces;
 use crate::{PlantedTxnBug, SendError, recovery};
 
 impl Txn {
-    /// Sends what is buffered as intents, so that conditions are checked and the buffer is empty.
-    /// Others wait for the keys from now on. Given up halfway, nothing but a rollback is possible:
-    /// intents may come to be there later.
+    /// Sends the buffered writes as intents, which checks their conditions, empties the buffer and
+    /// locks the keys. If the future is dropped halfway, the transaction can only roll back,
+    /// because intents may still arrive.
     pub async fn flush(&mut self) -> Result<(), TxnError> {
         self.check_writable()?;
         self.lay(false).await
     }
 
-    /// The same of a transaction that commits and goes back to no savepoint any more: what it has
-    /// written in the end, with the number that the commit gives it, so that what an attempt to
-    /// commit has laid already is the same write.
+    /// Flushes the final value of each key for a commit, ignoring savepoints. It uses the commit's
+    /// sequence number, so intents from an earlier commit attempt count as replays.
     async fn lay_all(&mut self) -> Result<(), TxnError> {
         self.lay(true).await
     }
 
-    /// Sends what is buffered. Intents carry no deadline, because only the commit makes them count:
-    /// under a heavy load a batch waits for longer than a liveness record lasts, and so would each
-    /// repetition of it.
+    /// Sends the buffer as intents. They carry no deadline, because only the commit makes them
+    /// visible. Under heavy load a batch can wait longer than a liveness record lasts, and so would
+    /// each retry.
     async fn lay(&mut self, finally: bool) -> Result<(), TxnError> {
         let limits = *self.client.limits();
         self.laid_bytes = self.laid_bytes.saturating_add(self.buffer.bytes());
@@ -49,7 +48,7 @@ impl Txn {
             false => self.buffer.batches(&limits),
         };
         let outcome = self.lay_batches(batches).await;
-        // Whether a key exists is a read, which must not go by an outdated catalog.
+        // Checking whether a key exists is a read, which must not rely on an outdated catalog.
         let would_be = self.client.clock().now();
         if matches!(outcome, Ok(()) | Err(TxnError::Duplicate { .. }))
             && !self.may_act_at(would_be).await
@@ -88,11 +87,12 @@ impl Txn {
                     self.raise_write_timestamp(at);
                 }
                 Err(SendError::Ambiguous { message }) => {
-                    // Whether an intent is there cannot be known, so nothing can be committed.
+                    // The intent may or may not exist, so the transaction cannot commit.
                     let message = format!("a write of the transaction was lost: {message}");
                     return Err(self.fail(TxnError::Unavailable { message }));
                 }
-                // What it writes over takes room, too. What it has laid of it is the same write.
+                // Overwritten intents count towards the command size too. Retry in halves; intents
+                // that were already written count as replays.
                 Err(SendError::TooLarge { .. }) if keys_of(&requests) > 1 => {
                     let (first, second) = halves(requests);
                     batches.push_front(Batch { sequence, last, requests: second });
@@ -109,9 +109,9 @@ impl Txn {
         Ok(())
     }
 
-    /// The error, unless it may come of own writes that are gone: those of a transaction that was
-    /// aborted, which is the error then. One that has committed did not fail, whatever was
-    /// answered.
+    /// Checks whether a duplicate-key error is real. If the transaction was aborted, its own
+    /// deletions may be gone, so the abort is reported instead. If it has committed, the result is
+    /// ambiguous.
     async fn unless_aborted(&self, error: TxnError) -> TxnError {
         if !matches!(error, TxnError::Duplicate { .. }) || !self.footprint.has_intents() {
             return error;
@@ -129,7 +129,7 @@ impl Txn {
         }
     }
 
-    /// Notes where intents are about to be laid.
+    /// Adds the buffered keys to the footprint before their intents are sent.
     fn prepare_intents(&mut self, sequence: u32) {
         if let Some(first) = self.buffer.first_key().cloned() {
             self.be_known_at(first);
@@ -150,15 +150,14 @@ impl Txn {
         }
     }
 
-    /// Nothing but a rollback is possible any more.
+    /// Puts the transaction into the failed state, in which it can only roll back.
     pub(super) fn fail(&mut self, error: TxnError) -> TxnError {
         self.heard(&error);
         self.state = State::Failed(error.clone());
         error
     }
 
-    /// Takes back every write since `savepoint`, which stays. Locks are kept, and what was read
-    /// counts as read.
+    /// Undoes every write since `savepoint`, which stays valid. Locks and recorded reads are kept.
     pub async fn rollback_to(&mut self, savepoint: SavepointId) -> Result<(), TxnError> {
         self.check_active()?;
         self.buffer.rollback_to(savepoint.sequence);
@@ -166,7 +165,8 @@ impl Txn {
         if reverts.is_empty() {
             return Ok(());
         }
-        // Given up halfway, the transaction must not go on with what it was to take back.
+        // If this future is dropped halfway, the transaction must not continue with writes that
+        // were to be undone.
         self.state = State::Failed(TxnError::Cancelled { what: "a rollback to a savepoint" });
         let limits = *self.client.limits();
         let size = |request: &Request| request.encoded_len();
@@ -207,14 +207,14 @@ impl Txn {
                 return;
             }
         }
-        // A read that was given up may still come to its lock.
+        // A cancelled read may still acquire its lock.
         if !self.unanswered {
             self.footprint.released_since(savepoint.locks);
         }
     }
 
-    /// Commits, whatever it has to wait for. After an error the transaction has ended, too;
-    /// [`Txn::rollback`] gives up its locks at once.
+    /// Commits, waiting for locks if necessary. An error also ends the transaction; call
+    /// [`Txn::rollback`] to release its locks at once.
     pub async fn commit(&mut self) -> Result<CommitInfo, TxnError> {
         loop {
             match self.try_commit().await? {
@@ -224,10 +224,10 @@ impl Txn {
         }
     }
 
-    /// Commits as [`Txn::commit`] does, unless somebody has a lock on what is written: then it has
-    /// no effect, and the caller is to call [`Txn::lock_writes`], which may be given up at any
-    /// time, and then this again. What is written to several ranges, or to very many keys, is
-    /// waited for here.
+    /// Like [`Txn::commit`], but returns [`CommitOutcome::Blocked`] without effect if another
+    /// transaction holds a lock on a written key. The caller then calls [`Txn::lock_writes`], which
+    /// is safe to cancel, and tries again. A commit across ranges or with very many keys waits here
+    /// instead.
     pub async fn try_commit(&mut self) -> Result<CommitOutcome, TxnError> {
         self.check_active()?;
         self.committing = true;
@@ -265,11 +265,12 @@ impl Txn {
         if self.lays_first() {
             self.lay_all().await?;
         }
-        // A commit begins only while its node may commit.
+        // Wait for an expired deadline to be extended before starting.
         self.may_act_at(self.client.clock().now()).await;
         let held_at = self.refresher.held_at();
         if held_at.is_none() {
-            // Nothing holds it back: the present needs no raising by the leaseholders.
+            // No read pins the timestamp, so commit at the current time, which leaseholders need
+            // not push.
             self.raise_write_timestamp(self.client.clock().now());
         }
         let (mut committer, mut step) = Committer::start(
@@ -290,14 +291,15 @@ impl Txn {
             self.raise_write_timestamp(committer.write_timestamp());
             let event = match &step {
                 Step::OnePhase { exact } => match self.send_one_phase(*exact, policy).await {
-                    // It had no effect, so it may be sent again.
+                    // The batch had no effect, so it may be sent again.
                     Event::Failed(SendError::LockConflict { key, timed_out: false })
                         if policy == WaitPolicy::WaitError =>
                     {
                         if self.buffer.get(&key).is_some() {
                             return Ok(CommitOutcome::Blocked);
                         }
-                        // In the way of what was read, which is no reason to lock it.
+                        // The lock is on a key that was only read, so wait for it without locking
+                        // the key.
                         policy = WaitPolicy::WaitBlock;
                         continue;
                     }
@@ -312,8 +314,9 @@ impl Txn {
                     Ok(same) => Event::Refreshed(same),
                     Err(error) => Event::NotRefreshed(error),
                 },
-                // What was pushed twice would be pushed again: behind a refresh that takes longer
-                // than ranges wait before they close a timestamp. What is laid stays where it is.
+                // A commit that was pushed twice would be pushed again, because its refresh takes
+                // longer than the closed timestamp lag. Intents that are already written are not
+                // pushed.
                 Step::Stage
                     if !self.buffer.is_empty()
                         && (pushed >= 2 || self.is_too_large() || self.writes_over_laid()) =>
@@ -322,7 +325,7 @@ impl Txn {
                     Event::Flushed(self.write_timestamp())
                 }
                 Step::Stage => match self.send_stage().await {
-                    // The record alone, in one range: it had no effect.
+                    // The batch held only the record, in one range, so it had no effect.
                     Event::Failed(SendError::DeadlineExceeded { would_be, .. })
                         if self.buffer.is_empty() && self.may_act_at(would_be).await =>
                     {
@@ -348,23 +351,25 @@ impl Txn {
         }
     }
 
-    /// Whether the writes are laid as intents before the commit begins: they are too large for one
-    /// phase, or that would read much again at once, and keep a thread and its latches as long.
+    /// Whether to write intents before the commit starts. A one-phase commit would be too large, or
+    /// would validate so much that it holds a thread and its latches for too long.
     fn lays_first(&self) -> bool {
         let max = self.client.limits().one_phase_bytes;
         let read_much = self.refresher.bytes() > max as u64 && !self.footprint.has_intents();
         read_much || (self.buffer.bytes() > max && self.buffer.len() > 1)
     }
 
-    /// Waits until the transaction may act when its commit has to go on after `event`.
+    /// If the commit must continue at a later timestamp after `event`, waits for the deadline to
+    /// cover it.
     async fn wait_to_go_on(&self, event: &Event) {
         if let Some(at) = goes_on_at(event) {
             self.may_act_at(at).await;
         }
     }
 
-    /// Whether a STAGING record would have to list more than it may, or too much work is at stake:
-    /// a record that is sent with writes cannot be sent again when it was late for its deadline.
+    /// Whether the writes are too large to send with the STAGING record: it would list too many
+    /// keys, or too much work is at risk. A record that is sent with writes cannot be resent after
+    /// it misses its deadline.
     fn is_too_large(&self) -> bool {
         let limits = self.client.limits();
         self.buffer.len() > limits.in_flight_keys
@@ -372,9 +377,9 @@ impl Txn {
             || self.buffer.keys().map(Bytes::len).sum::<usize>() > limits.in_flight_bytes
     }
 
-    /// Whether several writes go over intents that were laid before. Those count for the size of a
-    /// command, and nothing here knows how large they are: so they are sent by themselves, where
-    /// what turns out to be too large can be cut.
+    /// Whether several buffered writes overwrite existing intents. Those count towards the command
+    /// size, and the gateway does not know their size. Such writes are flushed separately, so that
+    /// an oversized batch can be split.
     fn writes_over_laid(&self) -> bool {
         let over = |key: &&Bytes| {
             self.footprint.is_laid(key) || self.footprint.is_vague(key, &Bytes::new())
@@ -382,9 +387,9 @@ impl Txn {
         self.footprint.has_intents() && self.buffer.keys().filter(over).nth(1).is_some()
     }
 
-    /// Waits until nobody else has a lock on what is written, and locks it: all at once, so that
-    /// a transaction that waits here holds up nobody. Giving it up has no effect but that the locks
-    /// may be there, until the transaction ends.
+    /// Waits until the written keys are unlocked, and locks them all at once, so that the waiting
+    /// transaction blocks no other. Cancelling is safe, but any locks acquired are held until the
+    /// transaction ends.
     pub async fn lock_writes(&mut self) -> Result<(), TxnError> {
         self.check_writable()?;
         let keys: Vec<Bytes> = self.buffer.keys().cloned().collect();
@@ -400,13 +405,13 @@ impl Txn {
             let get = GetRequest { key, lock, lock_absent: true, lock_only: true };
             requests.push(Request { kind: Some(request::Kind::Get(get)) });
         }
-        // It tells nothing that may not be known late, and loses its place in no queue.
+        // No deadline: the request returns no data, and a retry would lose its place in the queue.
         let header = BatchHeader { deadline: None, ..self.write_header(self.sequence) };
         let batch = BatchRequest { header: Some(header), requests };
         let given_up = std::mem::replace(&mut self.unanswered, true);
         match self.client.sender().send(batch).await {
-            // Too old for a version that came meanwhile, it has that lock; the commit sees to the
-            // rest.
+            // `WriteTooOld` means that the key got a newer version during the wait. The commit
+            // handles that.
             Ok(_) | Err(SendError::WriteTooOld { .. }) => {
                 self.unanswered = given_up;
                 Ok(())
@@ -415,7 +420,7 @@ impl Txn {
         }
     }
 
-    /// Everything in one batch, which commits or has no effect.
+    /// Sends all writes in one batch that either commits or has no effect.
     async fn send_one_phase(&mut self, exact: bool, policy: WaitPolicy) -> Event {
         if self.meta.anchor.is_empty() {
             self.meta.anchor = self.buffer.first_key().cloned().unwrap_or_default();
@@ -435,7 +440,7 @@ impl Txn {
         match self.client.sender().send(batch).await {
             Ok(response) => {
                 self.exact = exact;
-                // What deletes keys that are not there writes nothing.
+                // Deleting only missing keys writes nothing, so there may be no write timestamp.
                 let at =
                     response.write_timestamp.map_or_else(|| self.write_timestamp(), Into::into);
                 Event::Committed(at)
@@ -444,11 +449,12 @@ impl Txn {
         }
     }
 
-    /// The writes as intents and the STAGING record at once.
+    /// Sends the writes as intents in parallel with the STAGING record.
     async fn send_stage(&mut self) -> Event {
-        // In several ranges it cannot be sent again where it was late.
+        // A batch across ranges cannot be resent after it misses its deadline, so wait for an
+        // extension first.
         self.may_act_at(self.client.clock().now()).await;
-        // Of the intents that are there already, none is in flight.
+        // Intents that were written earlier are not in flight.
         let proven = self.footprint.intent_spans(self.client.limits());
         self.prepare_intents(self.sequence);
         let mut requests = self.buffer.requests();
@@ -468,7 +474,7 @@ impl Txn {
         }
     }
 
-    /// The COMMITTED record, after the intents.
+    /// Writes the COMMITTED record, after all intents.
     async fn send_commit(&mut self) -> Event {
         let commit = EndTxnRequest {
             action: EndTxnAction::EndCommit.into(),
@@ -486,7 +492,7 @@ impl Txn {
         }
     }
 
-    /// Sends a batch whose last request ends the transaction; returns the answer to it and the
+    /// Sends a batch whose last request is an `EndTxn`. Returns that request's response and the
     /// highest timestamp written.
     async fn send_end(
         &mut self,
@@ -511,10 +517,10 @@ impl Txn {
         }
     }
 
-    /// Asks the record what became of the commit that began at `started`; `None` if it cannot be
-    /// asked. Later than [`RECORD_WINDOW`] after that, as when this process was stopped meanwhile,
-    /// that there is no record does not say any more that the transaction was aborted: somebody
-    /// else may have cleaned up after its commit.
+    /// Queries the record for the outcome of the commit that began at `started`. Returns `None` if
+    /// the outcome cannot be determined. That includes a missing record more than [`RECORD_WINDOW`]
+    /// later, for example after this process was paused, because GC may have removed a committed
+    /// one.
     pub(super) async fn learn(&self, started: Timestamp) -> Option<Option<Timestamp>> {
         for _ in 0..self.client.limits().questions {
             match recovery::outcome(&**self.client.sender(), &self.meta, self.client.limits()).await
@@ -540,12 +546,12 @@ fn written_key(request: &Request) -> Option<&Bytes> {
     }
 }
 
-/// How many keys are written, of which each has its requests together.
+/// Counts the distinct keys in `requests`, in which the requests for a key are adjacent.
 fn keys_of(requests: &[Request]) -> usize {
     requests.chunk_by(|a, b| written_key(a) == written_key(b)).count()
 }
 
-/// The writes to the first half of the keys, and to the others.
+/// Splits the requests into two halves by key.
 fn halves(mut requests: Vec<Request>) -> (Vec<Request>, Vec<Request>) {
     let first = keys_of(&requests) / 2;
     let by_key = requests.chunk_by(|a, b| written_key(a) == written_key(b));

@@ -1,41 +1,40 @@
-//! Decides how a transaction commits, one step after the other.
+//! The state machine of a commit.
 //!
-//! What it is: the pure part of a commit: told what became of the last step, it names the next.
-//! What it is not: it sends nothing and holds no keys.
+//! Given the result of the previous step, it returns the next one. It does no I/O and holds no
+//! keys.
 //!
 //! ```text
-//!            no intents                                        ┌─────▶ Done(OnePhase)
+//!         no intents                                        ┌─────▶ Done(OnePhase)
 //! start ─┬──────────────▶ OnePhase ─ several ranges ─┬─ spans ─▶ OnePhase(exact) ─┐
 //!        │                                           └─ none ──┐                  │ several ranges
 //!        │ intents                                             ▼                  ▼
 //!        └───────────────────────────────────────────────▶  Stage ◀──────────────┘
-//!                                                             │
-//!                  ┌─ all at or below the staged timestamp ───┤
-//!                  ▼                                          ▼ some above
-//!           Done(Parallel)                 Refresh ─▶ Commit ─▶ Done(Explicit)
+//!                                                              │
+//!                   ┌─ all at or below the staged timestamp ───┤
+//!                   ▼                                          ▼ some above
+//!             Done(Parallel)                 Refresh ─▶ Commit ─▶ Done(Explicit)
 //! ```
 //!
-//! A step in one range that was found to be late for its deadline had no effect. It is taken again
-//! as long as the deadline that holds by now allows it: a batch may wait on a busy machine for
-//! longer than the lease that the deadline comes from lasts, while that lease is renewed. A `Stage`
-//! of several ranges is not: the record may be there, and where one of them was late all that it
-//! lists.
+//! A single-range step that missed its deadline had no effect, and is retried if the deadline has
+//! been extended: on a busy machine a batch can outwait the lease behind the deadline while that
+//! lease is being renewed. A `Stage` across ranges is not retried, because the record may exist,
+//! and possibly all the writes that it lists.
 //!
-//! Before every step that fixes a timestamp, what was read is refreshed to it. When that has to be
-//! and the timestamp is well in the past, it is refreshed to the present: what asks for a timestamp
-//! in the past is what ranges have closed, and that moves on while the refresh is under way, so a
-//! commit that went no further than asked would be asked again each time. A step whose fate is
-//! unknown is followed by `Learn`, never by itself; a one-phase commit leaves nothing to learn
-//! from. So is whatever ends a commit behind a `Stage` that failed after another one did: the first
-//! may have laid the very intents that the second could not, while the record of the second is
-//! there. All of it is found then, and the transaction that finds it finishes the commit.
+//! Before each step that fixes a timestamp, the reads are refreshed to it. If that timestamp is
+//! well in the past, they are refreshed to the current time instead. Such a timestamp comes from
+//! the closed timestamp, which keeps advancing during the refresh and would push the commit again.
+//!
+//! A step with an ambiguous result is never repeated. It is followed by `QueryOutcome`, except for
+//! a one-phase commit, which leaves no record. `QueryOutcome` also precedes any failure after two
+//! failed `Stage` steps: the first may have written the intents and the second the record, in which
+//! case a recovery would commit the transaction.
 //!
 //! Invariants:
-//! 1. `Done` follows only a step that made the commit durable at a timestamp at which all reads
-//!    hold.
+//! 1. `Done` follows only a step that made the commit durable at a timestamp at which all reads are
+//!    valid.
 //! 2. No step that may have committed is repeated.
-//! 3. After `Fail` nothing the transaction sent can commit it, once its record says ABORTED if one
-//!    was written.
+//! 3. After `Fail`, nothing that the transaction sent can commit it, once its record (if one was
+//!    written) says ABORTED.
 
 use crdb_keys::Timestamp;
 
@@ -43,76 +42,78 @@ use super::coordinator::aborted;
 use super::types::{CommitKind, RetryCause, TxnError};
 use crate::SendError;
 
-/// How far behind the present a timestamp may lie that is refreshed to, in nanoseconds.
+/// The maximum age of a refresh target in nanoseconds. An older one is replaced by the current
+/// time.
 const LAG_MAX: u64 = 500_000_000;
 
-/// What to do next.
+/// The next action of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// Send all writes with `one_phase`, after the validations, or at exactly the write timestamp.
+    /// Send all writes as a one-phase commit: with the read validations, or, if `exact`, at exactly
+    /// the write timestamp.
     OnePhase { exact: bool },
-    /// Validate what was read up to the timestamp, which becomes the write timestamp.
+    /// Validate the reads up to this timestamp, which becomes the write timestamp.
     Refresh(Timestamp),
-    /// Send the writes as intents and the STAGING record at once.
+    /// Send the writes as intents in parallel with the STAGING record.
     Stage,
     /// Write the COMMITTED record at the write timestamp.
     Commit,
-    /// Find out from the record what became of the last step.
+    /// Query the transaction record for the outcome of the previous step.
     Learn,
-    /// It is committed.
+    /// The transaction is committed.
     Done(CommitKind, Timestamp),
-    /// It is not committed, or nobody knows.
+    /// The commit failed, or its outcome is unknown.
     Fail(TxnError),
 }
 
-/// What became of a step.
+/// The result of a [`Step`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Event {
-    /// One-phase commit or COMMITTED record, at this timestamp.
+    /// A one-phase commit or a COMMITTED record succeeded at this timestamp.
     Committed(Timestamp),
-    /// Instead of a `Stage`, which would have listed too much, all writes were laid as intents, the
-    /// highest at this timestamp.
+    /// All writes were flushed as intents in place of a `Stage`. The highest is at this timestamp.
     Flushed(Timestamp),
-    /// STAGING record at `staged`; the highest of the intents is at `highest`.
+    /// The STAGING record was written at `staged`, and the highest intent is at `highest`.
     Staged { staged: Timestamp, highest: Timestamp },
-    /// Whether what was read is the same at the later timestamp.
+    /// Whether the reads are still valid at the later timestamp.
     Refreshed(bool),
-    /// That could not be found out.
+    /// The refresh could not be completed.
     NotRefreshed(TxnError),
     /// The step failed.
     Failed(SendError),
-    /// What the record said: committed at a timestamp, or not; `None` if it could not be asked.
+    /// The record's commit timestamp, `Some(None)` if it is aborted, or `None` if it could not be
+    /// queried.
     Learned(Option<Option<Timestamp>>),
 }
 
-/// The commit of one transaction; see the page of the module.
+/// The commit state of one transaction; see the module documentation.
 #[derive(Debug, Clone)]
 pub(crate) struct Committer {
-    /// Something was read that has to hold at the commit.
+    /// Whether the transaction has reads that must be valid at the commit timestamp.
     has_spans: bool,
-    /// All of it holds at this timestamp.
+    /// The timestamp up to which all reads are known to be valid.
     held_at: Timestamp,
     write_timestamp: Timestamp,
     /// The gateway's clock at the last event.
     present: Timestamp,
     deadline: Option<Timestamp>,
     last: Step,
-    /// What follows a refresh.
+    /// The step to take after the running refresh.
     then: Option<Step>,
     moves: usize,
-    /// Times it moves to a later timestamp before its caller is asked to start over.
+    /// The number of timestamp pushes after which the commit fails with a retry error.
     max_moves: usize,
-    /// A `Stage` without a record may have laid intents.
+    /// Whether a `Stage` that wrote no record may have written intents.
     may_be_laid: bool,
-    /// Since then a `Stage` failed, and all that its record lists may be there.
+    /// Whether a later `Stage` failed too, so that the transaction may be implicitly committed.
     may_be_committed: bool,
-    /// Why the commit failed, unless the record says that it did not.
+    /// The error to report, unless the record shows that the transaction committed.
     failure: Option<TxnError>,
 }
 
 impl Committer {
-    /// The commit of a transaction that wrote at `write_timestamp` so far, and its first step.
-    /// `held_at` is where all it read is known to hold; unset if it read nothing.
+    /// Starts a commit at `write_timestamp` and returns its first step. `held_at` is the timestamp
+    /// up to which all reads are valid, or `None` if there are no reads.
     pub(crate) fn start(
         has_intents: bool,
         held_at: Option<Timestamp>,
@@ -144,18 +145,18 @@ impl Committer {
         (committer, first)
     }
 
-    /// Tells it the present, and the time after which it must not commit.
+    /// Updates the current time and the commit deadline.
     pub(crate) fn tell(&mut self, present: Timestamp, deadline: Option<Timestamp>) {
         self.present = present;
         self.deadline = deadline;
     }
 
-    /// The timestamp that the steps named so far write at.
+    /// The write timestamp for the current step.
     pub(crate) fn write_timestamp(&self) -> Timestamp {
         self.write_timestamp
     }
 
-    /// The next step, after what became of the last one.
+    /// Returns the next step, given the result of the previous one.
     pub(crate) fn next(&mut self, event: Event) -> Step {
         if self.last == Step::Stage {
             self.may_be_committed = matches!(event, Event::Failed(_)) && self.may_be_laid;
@@ -171,7 +172,7 @@ impl Committer {
         step
     }
 
-    /// `step`, once what was read holds at the write timestamp.
+    /// Returns `step`, or first a refresh if the reads are not yet valid at the write timestamp.
     fn at_timestamp(&mut self, step: Step) -> Step {
         let lags = self.write_timestamp.add_nanos(LAG_MAX) < self.present;
         let in_time = self.deadline.is_none_or(|deadline| self.present <= deadline);
@@ -191,7 +192,7 @@ impl Committer {
         Step::Refresh(self.write_timestamp)
     }
 
-    /// `step` again at a later timestamp.
+    /// Retries `step` at the timestamp `needed` or later.
     fn raise(&mut self, needed: Timestamp, step: Step) -> Step {
         self.moves += 1;
         if self.moves > self.max_moves {
@@ -203,7 +204,7 @@ impl Committer {
 
     fn decide(&mut self, event: Event) -> Step {
         match (self.last.clone(), event) {
-            // It waited for so long that its deadline passed, which has moved on since then.
+            // The batch waited past its deadline, which may have been extended since.
             (
                 step @ (Step::OnePhase { .. } | Step::Commit),
                 Event::Failed(SendError::DeadlineExceeded { would_be, .. }),

@@ -1,4 +1,5 @@
-//! One transaction, as its session drives it.
+//! The transaction coordinator: the state of one transaction, its deadlines and its buffered
+//! writes.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -28,17 +29,17 @@ use super::types::{ReadOptions, RetryCause, SavepointId, TxnError, TxnOptions};
 use crate::split::row_bytes;
 use crate::{PlantedTxnBug, SendError, recovery};
 
-/// A transaction that leaves something at a leaseholder sooner than this after it began need not
-/// say when that was: others give it longer to be heard of.
+/// A transaction that takes its first lock within this time after it began omits `known_since`.
+/// Pushers then measure its expiry from its start, which leaves enough time for a heartbeat.
 const TOLD_AFTER: Duration = Duration::from_secs(1);
 
-/// Where a transaction stands.
+/// The lifecycle state of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum State {
     Active,
     Committed,
     RolledBack,
-    /// Nothing but a rollback makes sense any more.
+    /// The transaction failed and can only roll back.
     Failed(TxnError),
 }
 
@@ -49,45 +50,46 @@ pub struct Txn {
     pub(super) client: TxnClient,
     pub(super) options: TxnOptions,
     pub(super) meta: TxnMeta,
-    /// Its number among those of the node.
+    /// The transaction's sequence number among those of this node.
     pub(super) number: u64,
-    /// What the reads are served at, once the first was.
+    /// The read timestamp, set by the first read.
     pub(super) read_timestamp: Option<Timestamp>,
     pub(super) uncertainty_limit: Option<Timestamp>,
-    /// The clock when the limit was set.
+    /// The gateway's clock reading when the uncertainty limit was set.
     observed: Timestamp,
     deadline: Option<Timestamp>,
-    /// How long writes wait for a lock; zero: as long as it takes.
+    /// The lock timeout for writes, or zero for none.
     lock_timeout: Duration,
-    /// Deadlines that the caller that gave them moves on while the transaction runs.
+    /// Deadlines that their owners may extend while the transaction runs.
     leases: TxnDeadlines,
-    /// Number of the latest write.
+    /// The sequence number of the latest write.
     pub(super) sequence: u32,
-    /// Nothing was read at `read_timestamp` yet.
+    /// Whether nothing has been read at `read_timestamp` yet.
     pub(super) unread: bool,
     pub(super) ahead: Vec<Ahead>,
     pub(super) buffer: WriteBuffer,
-    /// Bytes of the writes that have left the buffer.
+    /// The total size of the writes flushed so far.
     pub(super) laid_bytes: usize,
     pub(super) refresher: Refresher,
     pub(super) footprint: Footprint,
-    /// There may be locks on what is neither written nor validated.
+    /// Whether there may be locks on keys that the commit neither writes nor validates.
     pub(super) stray_locks: bool,
-    /// A request that locks or writes was sent, and was not answered in full; if it was given up,
-    /// it may come to its locks, or lay its intents, all the same.
+    /// Whether a locking or writing request got no complete response. Even if it was cancelled, it
+    /// may still acquire locks or write intents.
     pub(super) unanswered: bool,
-    /// Set once it has left something at a leaseholder.
+    /// The heartbeat state, set before the first lock or intent.
     pub(super) alive: Option<Arc<Alive>>,
-    /// There may be a record.
+    /// Whether a transaction record may exist.
     pub(super) recorded: bool,
-    /// A request that may make a record is on its way for all we know.
+    /// Whether a request that could create the record may still be in flight.
     pub(super) lost: bool,
     /// A commit has begun.
     pub(super) committing: bool,
-    /// It committed in one range, and locks may be in others.
+    /// Whether it committed in one range after validating reads elsewhere, where it may still hold
+    /// locks.
     pub(super) exact: bool,
     pub(super) state: State,
-    /// Keeps what it may read from being collected.
+    /// Protects the versions that the transaction may read from garbage collection.
     _open: OpenRead,
 }
 
@@ -107,7 +109,7 @@ impl Txn {
             isolation: options.isolation.into(),
             gateway_node_id: client.node_id().get(),
         };
-        // A read of the past asks for one timestamp, and owes nothing to later writes.
+        // A historical read has a fixed timestamp and therefore no uncertainty interval.
         let uncertainty_limit = match options.as_of {
             Some(_) => None,
             None => Some(after(now, client.max_offset())),
@@ -142,44 +144,44 @@ impl Txn {
         }
     }
 
-    /// How it was begun.
+    /// The options that the transaction began with.
     #[must_use]
     pub fn options(&self) -> &TxnOptions {
         &self.options
     }
 
-    /// What it says of itself with each request.
+    /// The metadata that the transaction sends with each request.
     #[must_use]
     pub fn meta(&self) -> &TxnMeta {
         &self.meta
     }
 
-    /// Timestamp of its snapshot (under READ COMMITTED: of the statement's), once it read.
+    /// The timestamp of the snapshot, or `None` before the first read. Under READ COMMITTED each
+    /// statement has its own.
     #[must_use]
     pub fn read_timestamp(&self) -> Option<Timestamp> {
         self.read_timestamp
     }
 
-    /// Whether it wrote anything that was not taken back.
+    /// Whether the transaction has buffered writes or may have intents.
     #[must_use]
     pub fn has_writes(&self) -> bool {
         !self.buffer.is_empty() || self.footprint.has_intents()
     }
 
-    /// Whether it has sent writes as intents, and so cannot commit in one phase any more.
+    /// Whether the transaction has sent intents, which rules out a one-phase commit.
     #[must_use]
     pub fn has_intents(&self) -> bool {
         self.footprint.has_intents()
     }
 
-    /// Nothing is read or committed later than `deadline` from now on.
+    /// Sets a fixed deadline, after which the transaction can neither read nor commit.
     pub fn set_deadline(&mut self, deadline: Timestamp) {
         self.deadline = Some(deadline);
     }
 
-    /// How long writes wait for a lock of somebody else once they are sent, which is when they are
-    /// flushed or committed; zero: as long as it takes. Then that fails with
-    /// [`TxnError::LockConflict`], and the transaction with it.
+    /// Sets the lock timeout for writes, which wait for locks when they are flushed or committed.
+    /// Zero means no timeout. On a timeout the transaction fails with [`TxnError::LockConflict`].
     pub fn set_lock_timeout(&mut self, patience: Duration) {
         self.lock_timeout = patience;
     }
@@ -188,24 +190,25 @@ impl Txn {
         millis(self.lock_timeout)
     }
 
-    /// Nothing is read or committed later than `lease` lasts, which is looked at anew for each
-    /// batch: a transaction may outlast it as long as it is renewed, and waits for that.
+    /// Adds an extensible deadline, which is read again for each batch. The transaction can run as
+    /// long as the deadline keeps being extended, and waits for an extension if necessary.
     pub fn bind_deadline(&mut self, lease: Arc<dyn TxnDeadline>) {
         self.leases.bind(lease);
     }
 
-    /// After which nothing may be read or committed, as of now.
+    /// Returns the earliest of the transaction's current deadlines.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
         self.leases.until().into_iter().chain(self.deadline).min()
     }
 
-    /// Whether it may read or commit at `at`; waits for leases that have lapsed to be renewed.
+    /// Whether the transaction may read or commit at `at`. Waits for expired deadlines to be
+    /// extended.
     pub(super) async fn may_act_at(&self, at: Timestamp) -> bool {
         self.deadline.is_none_or(|deadline| at <= deadline) && self.leases.last_until(at).await
     }
 
-    /// A statement begins. Under READ COMMITTED it reads what is committed by now, and what the
-    /// statements before it read, without locking it, is let go.
+    /// Starts a statement. Under READ COMMITTED it gets a new snapshot, and the unlocked reads of
+    /// earlier statements are no longer validated.
     pub fn begin_statement(&mut self) {
         self.ahead.clear();
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
@@ -220,7 +223,7 @@ impl Txn {
 
     pub(super) fn check_active(&self) -> Result<(), TxnError> {
         match &self.state {
-            // Without intents an abort took nothing but locks: the validation decides.
+            // Without intents, an abort cost only locks, and the validation at commit decides.
             State::Active if self.footprint.has_intents() => {
                 let aborted = self.alive.as_ref().and_then(|alive| alive.aborted.lock().clone());
                 aborted.map_or(Ok(()), |reason| {
@@ -243,9 +246,9 @@ impl Txn {
         Ok(())
     }
 
-    /// Gets and scans, under the transaction's own writes. All are served at one timestamp.
+    /// Executes gets and scans at one timestamp, overlaid with the transaction's own writes.
     ///
-    /// A scan with a bound may return fewer rows than the bound and a resume span all the same.
+    /// A scan with a limit may return a resume span even with fewer rows than the limit.
     pub async fn read(
         &mut self,
         requests: Vec<Request>,
@@ -258,7 +261,7 @@ impl Txn {
         outcome
     }
 
-    /// Takes in an error that goes to the caller.
+    /// Records an error that is about to be returned to the caller.
     pub(super) fn heard(&mut self, error: &TxnError) {
         self.client.metrics().failed(error);
         // The transaction that aborted it left a record that says so.
@@ -277,7 +280,8 @@ impl Txn {
         let mut answers = if sent.is_empty() {
             Vec::new().into_iter()
         } else {
-            // After an error, too, a range may go on that was not heard.
+            // An error leaves `unanswered` set, because other ranges may still be executing their
+            // part.
             let answer = self.send_read(sent, options).await?;
             self.unanswered = given_up;
             answer.responses.into_iter()
@@ -307,7 +311,7 @@ impl Txn {
         Ok(responses)
     }
 
-    /// What of `requests` is sent, and for each the answer if the buffer has it.
+    /// Returns the requests to send and, for each original request, its value if the buffer has it.
     #[expect(clippy::type_complexity, reason = "two lists that exist between two lines")]
     fn plan_read(
         &mut self,
@@ -327,7 +331,7 @@ impl Txn {
                 }
                 Some(request::Kind::Scan(scan)) => {
                     let mut scan_sent = scan.clone();
-                    // To count under own writes, the keys are needed.
+                    // Counting rows that overlap buffered writes needs their keys.
                     scan_sent.count_only &= !self.buffer.touches(&scan.start, &scan.end);
                     sent.push(Request { kind: Some(request::Kind::Scan(scan_sent)) });
                     (&scan.start, scan.end.clone(), scan.lock())
@@ -339,7 +343,7 @@ impl Txn {
                 self.check_writable()?;
                 self.be_known_at(start.clone());
                 self.footprint.lock(start.clone(), end, self.client.limits());
-                // Until the answer is here and will be validated.
+                // Reset once the response has arrived and its spans are recorded for validation.
                 self.stray_locks = true;
                 self.unanswered = true;
             }
@@ -347,10 +351,11 @@ impl Txn {
         Ok((sent, plan))
     }
 
-    /// Lays the own writes over an answer and notes what was read.
+    /// Overlays the buffered writes on a response and records the span that was read.
     ///
-    /// A read that `skips` locked rows claims nothing about the rows that it leaves out, so only
-    /// the rows that it locks are validated. Else each worker of a queue would fail by the others.
+    /// A read that `skips` locked rows makes no claim about the rows that it omits, so only the
+    /// rows that it locks are validated. Otherwise the workers of a job queue would invalidate each
+    /// other.
     fn overlay(
         &mut self,
         request: Request,
@@ -398,7 +403,7 @@ impl Txn {
         }
     }
 
-    /// Whether it does not know how many of its own intents a read should find.
+    /// Whether a read overlaps a condensed span, in which the number of own intents is unknown.
     fn is_vague(&self, request: &Request) -> bool {
         match &request.kind {
             Some(request::Kind::Get(get)) => self.footprint.is_vague(&get.key, &Bytes::new()),
@@ -407,9 +412,9 @@ impl Txn {
         }
     }
 
-    /// Fails if the transaction was aborted, so that what was read just now may lack own writes.
-    /// The transaction that aborts it leaves a record that says so for as long as it could make one
-    /// itself, and removes its intents afterwards.
+    /// Fails if the transaction was aborted, because the preceding read may then have missed its
+    /// own writes. A pusher writes the ABORTED record before it removes intents, and that record
+    /// stays for as long as the transaction could create one.
     async fn check_intents_stay(&self) -> Result<(), TxnError> {
         let answer = recovery::query(&**self.client.sender(), &self.meta).await?;
         match answer.record.map(|record| record.status()) {
@@ -423,8 +428,8 @@ impl Txn {
         }
     }
 
-    /// One of its own intents is gone: only an abort removes it, and what was
-    /// read may lack others, too.
+    /// Marks the transaction as aborted and returns the error. Only an abort removes one of its
+    /// intents, and then others may be missing too.
     fn found_aborted(&self) -> TxnError {
         if let Some(alive) = &self.alive {
             alive.aborted.lock().get_or_insert_with(|| abort::RECORD_FOUND.to_owned());
@@ -433,14 +438,14 @@ impl Txn {
     }
 
     fn note(&mut self, start: Bytes, end: Bytes, at: Timestamp, locked: bool) {
-        // The past does not change.
+        // Historical reads cannot be invalidated.
         if self.options.as_of.is_none() {
             self.refresher.add(start, end, at, locked);
         }
     }
 
-    /// Gives the transaction its anchor, before it leaves something at a leaseholder, and has it
-    /// say that it is alive from now on.
+    /// Anchors the transaction at `key` and starts its heartbeats. Must precede its first lock or
+    /// intent; later calls do nothing.
     pub(super) fn be_known_at(&mut self, key: Bytes) {
         if self.alive.is_some() {
             return;
@@ -464,7 +469,7 @@ impl Txn {
         self.alive = Some(alive);
     }
 
-    /// Sends reads; moves to a later timestamp where that helps.
+    /// Sends reads, refreshing to a later timestamp if they find an uncertain or newer version.
     async fn send_read(
         &mut self,
         requests: Vec<Request>,
@@ -485,7 +490,7 @@ impl Txn {
                 Err(error) => error,
             };
             let needed = match &error {
-                // It waited for a lock until its deadline had passed, which has moved on or will.
+                // The read waited for a lock past its deadline, which has since been extended.
                 SendError::DeadlineExceeded { would_be, .. }
                     if self.may_act_at(*would_be).await =>
                 {
@@ -503,8 +508,8 @@ impl Txn {
         Err(TxnError::Retry { cause: RetryCause::WriteTooOld })
     }
 
-    /// Whether all that is read was read before: what others have written since then postdates
-    /// the start of this transaction, and so is not uncertain.
+    /// Whether all requests repeat earlier reads. Any newer version was then written after this
+    /// transaction began, and is not uncertain.
     fn reads_again(&self, requests: &[Request]) -> bool {
         requests.iter().all(|request| match &request.kind {
             Some(request::Kind::Get(get)) => self.refresher.has_read(&get.key, &Bytes::new()),
@@ -515,7 +520,8 @@ impl Txn {
 
     pub(super) fn read_header(&self, requests: &[Request], options: ReadOptions) -> BatchHeader {
         let uncertainty_limit = if self.client.has(PlantedTxnBug::SkipUncertaintyRestart) {
-            // Not left out: then a read over several ranges would get one on its way.
+            // Zero instead of `None`, because a multi-range read would otherwise get a default
+            // limit.
             Some(Timestamp::ZERO)
         } else {
             self.uncertainty_limit.filter(|_| self.unread || !self.reads_again(requests))
@@ -557,7 +563,7 @@ impl Txn {
         self.meta.write_timestamp.map(Timestamp::from).unwrap_or_default()
     }
 
-    /// Moves what was read to `timestamp`; returns whether it is the same there.
+    /// Refreshes the reads to `timestamp`. Returns `false` if any of them has changed.
     pub(super) async fn refresh(&mut self, timestamp: Timestamp) -> Result<bool, TxnError> {
         let metrics = self.client.metrics();
         let validations = self.refresher.validations(timestamp);
@@ -581,8 +587,7 @@ impl Txn {
         Ok(true)
     }
 
-    /// Sends validations up to `timestamp`, again where they were late for a deadline that moved
-    /// on.
+    /// Validates reads up to `timestamp`, and retries if a missed deadline has been extended.
     async fn validate(
         &self,
         requests: Vec<Request>,
@@ -618,7 +623,7 @@ impl Txn {
         self.sequence
     }
 
-    /// Refuses a write while the buffer is as full as it may be: then [`Txn::flush`] makes room.
+    /// Rejects a write if the buffer is full. [`Txn::flush`] makes room.
     fn make_room(&self) -> Result<(), TxnError> {
         self.check_writable()?;
         let full = self.buffer.bytes() >= self.client.buffer_bytes()
@@ -634,9 +639,8 @@ impl Txn {
         Ok(())
     }
 
-    /// Writes a value to a key that must not exist. A value that the transaction itself wrote there
-    /// and that is still buffered is found out at once; one that was flushed before, or that others
-    /// wrote, by [`Txn::flush`] or [`Txn::commit`].
+    /// Writes a value to a key that must not exist. A duplicate in the write buffer is reported at
+    /// once. Any other duplicate is reported by [`Txn::flush`] or [`Txn::commit`].
     pub fn insert(&mut self, key: Bytes, value: Bytes) -> Result<(), TxnError> {
         self.make_room()?;
         let sequence = self.next_sequence();
@@ -653,20 +657,20 @@ impl Txn {
         Ok(())
     }
 
-    /// A point to go back to.
+    /// Creates a savepoint for [`Txn::rollback_to`].
     pub fn savepoint(&mut self) -> SavepointId {
         self.buffer.keep(self.sequence);
         SavepointId { sequence: self.sequence, locks: self.footprint.locks_taken() }
     }
 
-    /// Gives a savepoint up, once for each time that [`Txn::savepoint`] returned it: nothing more
-    /// is kept for it. The transaction must not go back to it any more.
+    /// Releases a savepoint, so that no more writes are kept for it. Call this once for each call
+    /// of [`Txn::savepoint`], and do not roll back to the savepoint afterwards.
     pub fn release(&mut self, savepoint: SavepointId) {
         self.buffer.release(savepoint.sequence);
     }
 }
 
-/// What of a scan was served: up to where it goes on.
+/// Returns the part of a scan's span that the response covers.
 fn served<'a>(scan: &'a ScanRequest, read: &'a ScanResponse) -> (&'a Bytes, &'a Bytes) {
     match &read.resume {
         None => (&scan.start, &scan.end),
@@ -675,7 +679,7 @@ fn served<'a>(scan: &'a ScanRequest, read: &'a ScanResponse) -> (&'a Bytes, &'a 
     }
 }
 
-/// The transaction was aborted by another one.
+/// The error for a transaction that another one has aborted.
 pub(super) fn aborted() -> TxnError {
     TxnError::Retry { cause: RetryCause::Aborted(abort::RECORD_FOUND.to_owned()) }
 }

@@ -1,22 +1,23 @@
-//! What is left to do when a transaction has ended.
+//! Rollback, and the cleanup after a commit or a rollback.
 //!
 //! ```text
 //! committed by intents ─▶ EndTxn(COMMIT) ─▶ ResolveIntent ─▶ RemoveTxnRecord
 //! rolled back ──────────▶ EndTxn(ABORT) ──▶ ResolveIntent ─▶ RemoveTxnRecord
-//! locks alone ──────────▶ ReleaseLocks
+//! only locks ───────────▶ ReleaseLocks
 //! ```
 //!
 //! Invariants:
-//! 1. No intent is resolved as committed before the COMMITTED record is durable: as long as the
-//!    record says STAGING, an intent that is missing says that the transaction is not committed.
-//! 2. The record of an aborted transaction stays if a request that could make it anew may still be
-//!    on its way.
-//! 3. Where a request was given up, its leaseholders are told that the transaction has ended: it
-//!    goes on there for a moment, and what it locks or writes nobody would clean up.
-//! 4. Nothing is cleaned up after an ambiguous commit: a request that meets its intents finds out.
+//! 1. No intent is resolved as committed before the COMMITTED record is durable. While the record
+//!    is STAGING, a missing intent means that the transaction did not commit.
+//! 2. The record of an aborted transaction is kept if a request that could recreate it may still be
+//!    in flight.
+//! 3. After a cancelled request, its leaseholders are told that the transaction has ended. The
+//!    request keeps running there for a moment, and would otherwise leave locks or intents behind.
+//! 4. Nothing is cleaned up after an ambiguous commit. A request that finds its intents recovers
+//!    the outcome.
 //!
-//! A step that fails ends the work: a request that meets what is left asks the record and goes on,
-//! and the record itself, with what nobody meets, is collected hours later.
+//! A failed step ends the cleanup. Requests that find the leftovers consult the record, and garbage
+//! collection removes the rest hours later.
 
 use std::sync::atomic::Ordering;
 
@@ -34,23 +35,24 @@ use super::types::{CommitInfo, CommitKind, TxnError};
 use crate::resolution::{Ended, pieces};
 use crate::{PlantedTxnBug, SendError};
 
-/// The work of one transaction that has ended.
+/// The cleanup job of one finished transaction.
 struct Ending {
     client: TxnClient,
     meta: TxnMeta,
     footprint: Footprint,
     /// Timestamp of the commit; `None` if it was rolled back.
     commit: Option<Timestamp>,
-    /// There may be a record, which has to say how it ended.
+    /// Whether a record may exist, which must then be finalized.
     recorded: bool,
-    /// The record must stay.
+    /// Whether the record must be kept, see invariant 2.
     keep_record: bool,
-    /// A request that locks or writes may still be on its way.
+    /// Whether a locking or writing request may still be in flight.
     unanswered: bool,
 }
 
 impl Txn {
-    /// Takes what was left at the leaseholders; `None` if that is nothing.
+    /// Moves the transaction's locks, intents and record into a cleanup job, or returns `None` if
+    /// it has none.
     fn take_ending(&mut self, commit: Option<Timestamp>) -> Option<Ending> {
         let beaten = self.alive.take().is_some_and(|alive| {
             self.client.background().unregister(self.number);
@@ -79,7 +81,7 @@ impl Txn {
             return;
         };
         if info.kind == CommitKind::OnePhase && !self.exact && !self.stray_locks {
-            // All it had locked was validated in the one range, which gave the locks up.
+            // The one-phase commit has already released all locks, which were in its range.
             ending.footprint = Footprint::default();
             if !ending.recorded {
                 return;
@@ -88,13 +90,13 @@ impl Txn {
         self.client.run(ending).await;
     }
 
-    /// Ends the transaction without effect. What it left behind is cleaned up in the background.
+    /// Rolls the transaction back. Its locks and intents are cleaned up in the background.
     pub async fn rollback(&mut self) {
         let known = match &self.state {
             State::Committed | State::RolledBack => return,
             State::Failed(TxnError::Ambiguous { .. }) => false,
             State::Failed(_) => true,
-            // The commit was given up halfway: nobody knows how far it came.
+            // A commit that was cancelled halfway has an unknown outcome.
             State::Active => !self.committing,
         };
         self.state = State::RolledBack;
@@ -119,14 +121,14 @@ impl Drop for Txn {
         if let Some(ending) = self.take_ending(None)
             && known
         {
-            // Without a background worker, the requests that the locks hold up break them.
+            // If no worker takes the job, blocked requests remove the locks by pushing.
             drop(self.client.background().push(Box::pin(ending.run())));
         }
     }
 }
 
 impl TxnClient {
-    /// Has the work done in the background, or does it here if nobody else does.
+    /// Queues the cleanup, or runs it inline if the queue does not accept it.
     async fn run(&self, ending: Ending) {
         if let Err(job) = self.background().push(Box::pin(ending.run())) {
             job.await;
@@ -144,7 +146,7 @@ impl Ending {
     async fn steps(&self) -> Result<(), SendError> {
         let id = &self.meta.id;
         if self.commit.is_none() {
-            // First what others may wait for.
+            // Release the locks first, because other transactions may be waiting for them.
             self.send_all(self.footprint.releases(id, self.unanswered, self.client.limits()))
                 .await?;
         }
@@ -166,7 +168,7 @@ impl Ending {
         Ok(())
     }
 
-    /// Has the record say how it ended.
+    /// Finalizes the record as COMMITTED or ABORTED.
     async fn end(&self) -> Result<(), SendError> {
         let action = match self.commit {
             Some(_) => EndTxnAction::EndCommit,

@@ -1,17 +1,17 @@
-//! Where a transaction left something at the leaseholders: locks and intents.
+//! The footprint of a transaction: the keys and spans where it may hold locks or intents.
 //!
-//! Keys with intents are known one by one up to a bound of bytes. Beyond it neighbours are merged
-//! into few spans ([`Footprint::condense`]), of which it is no longer known how many intents there
-//! should be: a read over them asks the record whether the transaction was aborted
-//! ([`Footprint::is_vague`]).
+//! Intent keys are tracked individually up to a size limit. Beyond it, adjacent keys are merged
+//! into a few spans ([`Footprint::condense`]), in which the number of intents is unknown. A read of
+//! such a span queries the record to see whether the transaction was aborted
+//! ([`Footprint::is_condensed`]).
 //!
 //! Invariants:
-//! 1. A place is noted before the request that leaves something there is sent, so that whatever
-//!    becomes of the request is cleaned up.
-//! 2. An intent counts as laid only while it certainly is, unless somebody aborted the transaction:
-//!    one that is not found again says so.
-//! 3. Its size is bounded, whatever the transaction writes; what is merged is too wide, never too
-//!    narrow.
+//! 1. A key is recorded before the request that locks or writes it is sent, so cleanup covers it
+//!    whatever happens to the request.
+//! 2. An intent counts as confirmed only while it certainly exists, unless the transaction was
+//!    aborted. A missing confirmed intent therefore proves an abort.
+//! 3. The size is bounded, however much the transaction writes. Merged spans may be too wide, but
+//!    never too narrow.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -25,10 +25,10 @@ use crdb_proto::kv::{
 use super::buffer::own;
 use crate::Limits;
 
-/// Bytes that the map takes for a key beside the key.
+/// The map's overhead in bytes for each key.
 const OVERHEAD: usize = 64;
 
-/// Locks and intents of one transaction; see the page of the module.
+/// The locks and intents of one transaction; see the module documentation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Footprint {
     locked: Vec<Locked>,
@@ -37,16 +37,16 @@ pub(crate) struct Footprint {
     intents: BTreeMap<Bytes, Writes>,
     /// Bytes that `intents` takes.
     bytes: usize,
-    /// Where more intents may be, in order, apart from each other.
+    /// Sorted, disjoint spans that may hold further intents.
     wide: Vec<Wide>,
 }
 
-/// The writes to a key that were sent.
+/// The sequence numbers of the writes sent for one key.
 #[derive(Debug, Clone, Copy)]
 struct Writes {
-    /// Sequence of the latest.
+    /// The sequence number of the latest write.
     latest: u32,
-    /// Sequence of the first that is certain to be there.
+    /// The sequence number of the first confirmed write.
     laid: Option<u32>,
 }
 
@@ -55,7 +55,7 @@ struct Writes {
 struct Locked {
     start: Bytes,
     end: Bytes,
-    /// How many spans were locked before the first lock in this one.
+    /// The number of spans that were locked before the first lock in this one.
     number: u64,
 }
 
@@ -65,13 +65,13 @@ impl Locked {
     }
 }
 
-/// A span with intents that are not known one by one.
+/// A span whose intents are not tracked individually.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Wide {
     start: Bytes,
-    /// Exclusive.
+    /// The exclusive end.
     end: Bytes,
-    /// Sequence of the latest write in it.
+    /// The sequence number of the latest write in the span.
     latest: u32,
 }
 
@@ -152,7 +152,7 @@ impl Footprint {
         self.locked.retain(|it| it.number < taken);
     }
 
-    /// Notes that an intent is about to be laid at a key of the write buffer.
+    /// Records that an intent is about to be written at a key of the write buffer.
     pub(crate) fn intent(&mut self, key: Bytes, sequence: u32) {
         let new = Writes { latest: sequence, laid: None };
         let bytes = key.len() + OVERHEAD;
@@ -163,7 +163,7 @@ impl Footprint {
         }
     }
 
-    /// Merges the keys with intents into spans, if they take more room than they may.
+    /// Merges the intent keys into spans if they exceed the size limit.
     pub(crate) fn condense(&mut self, limits: &Limits) {
         if self.bytes > limits.footprint_bytes {
             self.wide = merged(self.all(), limits);
@@ -177,7 +177,7 @@ impl Footprint {
         let keys = self.intents.iter().map(|(key, writes)| Wide::key(key, writes.latest));
         let mut all: Vec<Wide> = self.wide.iter().cloned().chain(keys).collect();
         all.sort_by(|a, b| a.start.cmp(&b.start));
-        // A key within a span is no place of its own.
+        // Absorb keys and spans that overlap the previous span.
         let mut apart: Vec<Wide> = Vec::with_capacity(all.len());
         for place in all {
             match apart.last_mut() {
@@ -191,8 +191,7 @@ impl Footprint {
         apart
     }
 
-    /// Whether intents may be in a span, or at a key if its end is empty, that are not known one by
-    /// one.
+    /// Whether a span, or the key `start` if `end` is empty, overlaps a condensed span.
     pub(crate) fn is_vague(&self, start: &Bytes, end: &Bytes) -> bool {
         let first = self.wide.partition_point(|wide| wide.end <= *start);
         self.wide.get(first).is_some_and(|wide| match end.is_empty() {
@@ -201,19 +200,19 @@ impl Footprint {
         })
     }
 
-    /// Notes that an intent was laid with a sequence.
+    /// Records that a range confirmed the intent with this sequence number.
     pub(crate) fn laid(&mut self, key: &[u8], sequence: u32) {
         if let Some(writes) = self.intents.get_mut(key) {
             writes.laid.get_or_insert(sequence);
         }
     }
 
-    /// Whether an intent is at a key.
+    /// Whether a key has a confirmed intent.
     pub(crate) fn is_laid(&self, key: &[u8]) -> bool {
         self.intents.get(key).is_some_and(|writes| writes.laid.is_some())
     }
 
-    /// How many intents are in a span.
+    /// Counts the confirmed intents in a span.
     pub(crate) fn count_laid(&self, start: &[u8], end: &[u8]) -> u64 {
         if self.intents.is_empty() || start >= end {
             return 0;
@@ -223,7 +222,8 @@ impl Footprint {
         writes.filter(|(_, writes)| writes.laid.is_some()).count() as u64
     }
 
-    /// What takes back the intents laid above a sequence; they count as laid at it from now on.
+    /// Returns the requests that revert the writes above `sequence`, and updates the footprint as
+    /// if they had succeeded.
     pub(crate) fn revert_to(&mut self, sequence: u32) -> Vec<Request> {
         let revert = |start: &Bytes, end: Bytes| Request {
             kind: Some(request::Kind::RevertIntent(RevertIntentRequest {
@@ -249,8 +249,8 @@ impl Footprint {
         requests
     }
 
-    /// Where intents may be, as a record says it, and in which they are resolved: few enough for
-    /// one, wider if there are many.
+    /// Returns the intent spans for the transaction record and for resolution, merged to fit the
+    /// record's limits.
     pub(crate) fn intent_spans(&self, limits: &Limits) -> Vec<Span> {
         let spans = merged(self.all(), limits).into_iter().map(|wide| Span {
             end: if wide.holds_one_key() { Bytes::new() } else { wide.end },
@@ -259,8 +259,9 @@ impl Footprint {
         spans.collect()
     }
 
-    /// Gives the unreplicated locks up. `ended` says that requests which lock or write may still be
-    /// on their way: then it is told wherever they may come to.
+    /// Returns the requests that release the unreplicated locks. Set `ended` if locking or writing
+    /// requests may still be in flight: the releases then also cover the intent spans, and tell the
+    /// ranges that the transaction has ended.
     pub(crate) fn releases(&self, txn_id: &Bytes, ended: bool, limits: &Limits) -> Vec<Request> {
         let intents = if ended { self.intent_spans(limits) } else { Vec::new() };
         let intents = intents.into_iter().map(|span| (span.start, span.end));
@@ -277,7 +278,7 @@ impl Footprint {
     }
 }
 
-/// Merges neighbours until they are as few, and take as few bytes, as a record may list.
+/// Merges adjacent spans until their number and size fit a transaction record.
 fn merged(places: Vec<Wide>, limits: &Limits) -> Vec<Wide> {
     let mut together = places.len().div_ceil(limits.recorded_spans).max(1);
     loop {
@@ -298,7 +299,7 @@ fn merged(places: Vec<Wide>, limits: &Limits) -> Vec<Wide> {
     }
 }
 
-/// What a STAGING record says of the writes sent with it.
+/// Builds the list of in-flight writes for a STAGING record.
 pub(crate) fn in_flight(keys: impl Iterator<Item = Bytes>, sequence: u32) -> Vec<SequencedWrite> {
     keys.map(|key| SequencedWrite { key, sequence }).collect()
 }
@@ -392,7 +393,7 @@ mod tests {
         }
         assert!(!footprint.is_vague(&"l".into(), &"m".into()));
         assert!(!footprint.is_vague(&"j".into(), &Bytes::new()));
-        // Going back goes over all of it, once.
+        // A revert covers the condensed spans, and only once.
         assert!(!footprint.revert_to(100).is_empty());
         assert_eq!(footprint.revert_to(100), []);
     }

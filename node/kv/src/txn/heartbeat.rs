@@ -1,13 +1,12 @@
-//! Signs of life of the transactions that hold locks or intents.
+//! Heartbeats for the transactions that hold locks or intents.
 //!
-//! Every second each of them that began more than a second ago tells its record that it is alive.
-//! Short transactions never do, and have no record for it.
+//! Each such transaction that is older than a second updates its record once a second. Shorter
+//! transactions send no heartbeat and need no record for it.
 //!
 //! Invariants:
-//! 1. A transaction has one heartbeat under way at most, and so there are no more than
-//!    transactions.
-//! 2. No heartbeat waits for another one: a record out of reach takes as long as a call may take,
-//!    which is longer than a transaction may be silent.
+//! 1. A transaction has at most one heartbeat in flight, which bounds their total number.
+//! 2. No heartbeat waits for another. A call to an unreachable record takes longer than a
+//!    transaction needs to expire.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,10 +26,9 @@ use crate::SendError;
 
 /// Time between two checks for heartbeats that are due.
 const ROUND: Duration = Duration::from_millis(250);
-/// Silence after which a transaction is due.
+/// The time between two heartbeats of a transaction.
 const INTERVAL_NANOS: u64 = 1_000_000_000;
 
-/// Sends the heartbeats of all transactions until the work is closed.
 pub(super) async fn run_heartbeats(client: &TxnClient, sleep: Sleep) {
     let mut beats = FuturesUnordered::new();
     while !client.background().is_closed() {
@@ -53,7 +51,7 @@ pub(super) async fn run_heartbeats(client: &TxnClient, sleep: Sleep) {
     }
 }
 
-/// One heartbeat of one transaction. One that does not get through is sent again in time.
+/// Sends one heartbeat. If it fails, the transaction stays due and is retried in the next round.
 async fn beat_once(client: &TxnClient, alive: Arc<Alive>) {
     let now = client.clock().now();
     alive.beaten.store(true, Ordering::Release);

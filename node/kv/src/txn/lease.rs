@@ -1,4 +1,4 @@
-//! How long a transaction may act.
+//! Extensible transaction deadlines.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,17 +9,18 @@ use futures::future::BoxFuture;
 use super::committer::Event;
 use crate::SendError;
 
-/// A time up to which a transaction may read and commit, which the caller that gives it moves on
-/// while the transaction runs.
+/// A deadline for a transaction's reads and its commit, which its owner may extend while the
+/// transaction runs. The SQL layer's catalog lease is one.
 pub trait TxnDeadline: Send + Sync + 'static {
-    /// Nothing is read or committed later than this, as of now.
+    /// Returns the current deadline.
     fn until(&self) -> Timestamp;
 
-    /// Waits until it lasts up to `at`, for as long as there is hope for that; whether it does.
+    /// Waits until the deadline reaches `at`, as long as an extension is still expected. Returns
+    /// whether it did.
     fn wait_for_extension(&self, at: Timestamp) -> BoxFuture<'_, bool>;
 }
 
-/// All that one transaction goes by.
+/// All extensible deadlines of one transaction.
 #[derive(Default)]
 pub(super) struct TxnDeadlines(Vec<Arc<dyn TxnDeadline>>);
 
@@ -36,12 +37,12 @@ impl TxnDeadlines {
         }
     }
 
-    /// Until when all of them last; `None` without any.
+    /// Returns the earliest deadline, or `None` if there is none.
     pub(super) fn until(&self) -> Option<Timestamp> {
         self.0.iter().map(|lease| lease.until()).min()
     }
 
-    /// Waits until all of them last up to `at`; whether they do.
+    /// Waits until every deadline reaches `at`, and returns whether all did.
     pub(super) async fn last_until(&self, at: Timestamp) -> bool {
         for lease in &self.0 {
             if lease.until() < at && !lease.wait_for_extension(at).await {
@@ -52,7 +53,8 @@ impl TxnDeadlines {
     }
 }
 
-/// The time at which a commit has to go on after `event`, if it is not over.
+/// Returns the timestamp at which a commit must continue after `event`, if it was pushed or
+/// delayed.
 pub(super) fn goes_on_at(event: &Event) -> Option<Timestamp> {
     match event {
         Event::Flushed(at)

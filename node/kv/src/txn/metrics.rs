@@ -12,14 +12,14 @@ macro_rules! counters {
             $(pub(crate) $name: AtomicU64,)*
         }
 
-        /// What the transactions of a node did since it started.
+        /// A snapshot of a node's transaction counters since it started.
         #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
         pub struct TxnCounts {
             $($(#[$doc])* pub $name: u64,)*
         }
 
         impl TxnMetrics {
-            /// The counts now, each by itself.
+            /// Reads the counters. They are not read atomically as a set.
             pub(crate) fn snapshot(&self) -> TxnCounts {
                 TxnCounts { $($name: self.$name.load(Ordering::Relaxed),)* }
             }
@@ -28,35 +28,35 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Begun.
+    /// Transactions begun.
     begun,
-    /// Committed without a write.
+    /// Read-only commits.
     commits_read_only,
-    /// Committed in one batch.
+    /// One-phase commits.
     commits_one_phase,
-    /// Committed by intents and a STAGING record at once.
+    /// Parallel commits: intents and a STAGING record in one round.
     commits_parallel,
-    /// Committed by a COMMITTED record that the client waited for.
+    /// Commits in which the client waited for a COMMITTED record.
     commits_explicit,
-    /// Rolled back.
+    /// Rollbacks.
     rollbacks,
     /// Rounds of consensus that clients waited for in commits.
     commit_rounds,
     /// Batches of intents sent before the commit.
     flushes,
-    /// Refreshes of what was read that succeeded.
+    /// Successful read refreshes.
     refreshes_ok,
     /// Refreshes that found a change.
     refreshes_failed,
     /// Restarts because a key had a newer version.
     retries_write_too_old,
-    /// Restarts because something read had changed.
+    /// Restarts because a read was invalidated.
     retries_serializable,
-    /// Restarts because of a value that might have been acknowledged before the begin.
+    /// Restarts because of a value in the uncertainty interval.
     retries_uncertainty,
-    /// Restarts because another transaction aborted it.
+    /// Restarts because of an abort by another transaction.
     retries_aborted,
-    /// Commits of which nobody can tell whether they happened.
+    /// Commits with an unknown outcome.
     ambiguous,
 }
 

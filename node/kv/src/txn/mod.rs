@@ -1,60 +1,56 @@
-//! Transactions at the gateway.
+//! The gateway's half of the transaction protocol.
 //!
-//! [`TxnClient`] is one per node; [`Txn`] is one transaction, driven by one session.
-//!
-//! What it is: the half of the protocol that the client's node runs: it buffers writes, notes what
-//! was read, finds a timestamp at which both hold, commits, and cleans up. What it is not: it keeps
-//! no lock and no record; the leaseholders do, and what they answer decides. Nor does it run a
-//! statement again: it says when that is to be done.
+//! A node has one [`TxnClient`]. Each [`Txn`] is one transaction, driven by one session. It buffers
+//! writes, records reads, finds a timestamp at which both are valid, commits, and cleans up. Locks
+//! and transaction records live on the leaseholders, whose responses are authoritative. A `Txn`
+//! never reruns a statement; it returns an error that asks the caller to.
 //!
 //! ```text
-//!  session        Txn                       leaseholders                        in the background
-//!  ───────        ───                       ────────────                        ─────────────────
-//!  begin          id, uncertainty limit
-//!  read ────────▶ own writes over ────────▶ first read: picks T, the others
-//!                 the answer                at T; locks what will be written
-//!                 Refresher: spans at T ◀── newer value: refresh to it, again   heartbeat each 1 s
-//!  put, insert ─▶ WriteBuffer                                                   while it holds
-//!  savepoint ───▶ WriteBuffer keeps                                             locks or intents
-//!  (buffer full)  flush ──────────────────▶ intents, raised above reads of
-//!                                           others: write timestamp grows
-//!  commit ──────▶ Committer:
+//! session        Txn                       leaseholders                        in the background
+//! ───────        ───                       ────────────                        ─────────────────
+//! begin          id, uncertainty limit
+//! read ────────▶ overlays own writes ────▶ first read picks T, the others
+//!                on the response           read at T; locks rows to be written
+//!                Refresher: spans at T ◀── newer value: refresh, then retry    heartbeat each 1 s
+//! put, insert ─▶ WriteBuffer                                                   while it holds
+//! savepoint ───▶ WriteBuffer keeps                                             locks or intents
+//! (buffer full)  flush ──────────────────▶ intents, pushed above the reads of
+//!                                          others: the write timestamp grows
+//! commit ──────▶ Committer:
 //!   nothing written ──────────────────────────────────────────────────────────▶ ReleaseLocks
 //!   one range ────[Validate, writes]──────▶ versions at once           1 round
-//!    blocked ─────[locks on the writes]───▶ waits; then the same again
+//!     blocked ────[locks on the writes]───▶ waits, then retries
 //!   reads elsewhere ─[writes at T]────────▶ versions at T              1 round  ReleaseLocks
 //!   several ranges ─[intents]─────────────▶ ┐ all at or below the
-//!                 ─[intents, STAGING]─────▶ ┘ staged timestamp         1 round  COMMITTED record
-//!                  one was raised: refresh,                                     ResolveIntent
+//!                  ─[intents, STAGING]────▶ ┘ staged timestamp         1 round  COMMITTED record
+//!                  one was pushed: refresh,                                     ResolveIntent
 //!                  COMMITTED record ──────▶                            2 rounds RemoveTxnRecord
-//!  ◀── committed
+//! ◀── committed
 //! ```
 //!
-//! Each part is a type of its own: `buffer` (own writes), `refresh` (what was read), `footprint`
-//! (locks and intents left at leaseholders), `committer` (the steps of a commit), all pure;
-//! `commit`, `ending` and `heartbeat` send what they say. `ahead` sends the next read of a long
-//! statement early.
+//! Four modules are pure: `buffer` (unsent writes), `refresh` (read spans), `footprint` (locks and
+//! intents) and `committer` (the commit state machine). `read`, `commit`, `cleanup` and `heartbeat`
+//! do the I/O, and `prefetch` sends the next read of a long statement early.
 //!
-//! Isolation. SERIALIZABLE: everything read is validated up to the commit timestamp. READ
-//! COMMITTED: each statement is one snapshot of its own; what was locked, from the statement that
-//! locked it, is validated at the commit, so that no update is lost although unreplicated locks may
-//! be; what was read without a lock is not.
+//! Isolation: under SERIALIZABLE, all reads are validated up to the commit timestamp. Under READ
+//! COMMITTED each statement has its own snapshot. Only locked reads are validated at commit, from
+//! the statement that locked them, so that no update is lost even if an unreplicated lock is.
 //!
 //! Invariants:
-//! 1. All that one statement reads (under SERIALIZABLE: all that the transaction reads) is one
-//!    snapshot, the commit's under SERIALIZABLE. Of a read that skips locked rows, only the rows
-//!    that it locks count.
-//! 2. A batch that may have committed the transaction is never sent again; if its fate cannot be
-//!    learned from the record, the client hears so.
-//! 3. `Ok` of a commit is said only when the commit is durable: versions in one range, or a STAGING
-//!    record with all its intents at or below its timestamp, or a COMMITTED record.
-//! 4. A transaction that was reported as not committed never commits: its record, if one was or may
-//!    have been written, says ABORTED for as long as it matters.
+//! 1. All reads of a statement see one snapshot. Under SERIALIZABLE all reads of the transaction
+//!    do, and it is the snapshot at the commit timestamp. For a SKIP LOCKED read, this holds only
+//!    for the rows that it locks.
+//! 2. A batch that may have committed the transaction is never resent. If the record does not
+//!    reveal its outcome, the client gets an ambiguous result.
+//! 3. A commit returns `Ok` only when it is durable: as versions in one range, as a STAGING record
+//!    with all its intents at or below its timestamp, or as a COMMITTED record.
+//! 4. A transaction that was reported as not committed never commits. If its record was or may have
+//!    been written, it stays ABORTED for as long as that matters.
 //! 5. No intent is resolved as committed before the COMMITTED record is durable.
-//! 6. Whatever it leaves at a leaseholder is noted before it is sent.
-//! 7. A transaction that was aborted returns nothing that it read past its own writes: the intents
-//!    that it sent before are found again by each read over them, or the read fails.
-//! 8. A transaction runs again under a new id; there is nothing of the old one to confuse it with.
+//! 6. Every lock and intent is added to the footprint before its request is sent.
+//! 7. An aborted transaction never returns a read that misses its own writes: each read either
+//!    finds the intents sent earlier, or fails.
+//! 8. A retried transaction gets a new id, so it cannot be confused with the previous attempt.
 
 mod ahead;
 mod background;

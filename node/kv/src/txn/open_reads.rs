@@ -1,7 +1,7 @@
-//! Since when the transactions of a node that are open may read.
+//! Tracks the oldest timestamp at which a node's open transactions may read.
 //!
-//! Garbage collection keeps what they can see. A transaction counts from its begin, or from the
-//! time in the past it reads at; its later snapshots are not below.
+//! Garbage collection keeps the versions that they can see. A transaction is registered at its
+//! start time, or at its historical read timestamp; its later snapshots are never lower.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ impl OpenReads {
     }
 }
 
-/// An open transaction.
+/// A guard that keeps one transaction registered until it is dropped.
 #[derive(Debug)]
 pub(super) struct OpenRead {
     all: OpenReads,

@@ -1,21 +1,21 @@
-//! What a transaction has to find unchanged when it moves to a later timestamp.
+//! The read spans that a transaction must validate when it moves to a later timestamp.
 //!
-//! What it is: the spans it read, each with the timestamp from which on it must be free of other
-//! transactions' versions. What it is not: it sends nothing; [`Refresher::validations`] says what
-//! to send.
+//! Each span carries the timestamp after which no other transaction may have written to it. This
+//! module does no I/O; [`Refresher::validations`] returns the requests to send.
 //!
 //! ```text
 //! read at T ─▶ span (since T) ─ refresh to T2: Validate{spans, since} at T2 ─▶ span (since T2)
 //! ```
 //!
-//! Under SERIALIZABLE all spans read are kept to the end. Under READ COMMITTED those of a statement
-//! are kept while it runs, since its reads are one snapshot, and those locked to the end, since
-//! what is computed from them is written.
+//! Under SERIALIZABLE all spans are kept until the commit. Under READ COMMITTED a statement's spans
+//! are kept while it runs, because its reads form one snapshot. Locked spans are kept until the
+//! commit, because writes are computed from them.
 //!
 //! Invariants:
-//! 1. No span read (or, under READ COMMITTED, locked) is missing; one that is too wide only costs
-//!    a retry.
-//! 2. The `since` of a span is never above the timestamp at which all of it was last seen.
+//! 1. No span that was read (under READ COMMITTED: locked) is missing. A span that is too wide only
+//!    costs a retry.
+//! 2. The `since` of a span never exceeds the timestamp at which all of it was last known to be
+//!    valid.
 
 use bytes::Bytes;
 use crdb_keys::{Timestamp, encoding};
@@ -23,17 +23,18 @@ use crdb_proto::kv::{Isolation, Span, ValidateRequest};
 
 use super::buffer::own;
 
-/// What it costs to look at a row, as bytes of a value that cost the same.
+/// The fixed cost of validating one row, expressed in bytes of value.
 const ROW_BYTES: u64 = 200;
 
-/// The spans of one transaction; see the page of the module.
+/// The read spans of one transaction; see the module documentation.
 #[derive(Debug, Clone)]
 pub(crate) struct Refresher {
     isolation: Isolation,
-    /// Spans beyond which neighbours are merged.
+    /// The number of spans beyond which adjacent ones are merged.
     max_spans: usize,
     spans: Vec<ReadSpan>,
-    /// About the bytes that the spans hold: all of them, and those that are kept to the end.
+    /// The approximate size of the data in all spans. `kept_bytes` covers those kept until the
+    /// commit.
     bytes: u64,
     kept_bytes: u64,
 }
@@ -44,9 +45,9 @@ struct ReadSpan {
     /// Exclusive; empty for the single key `start`.
     end: Bytes,
     since: Timestamp,
-    /// Kept to the end of the transaction whatever its isolation.
+    /// Whether the span is kept until the commit.
     locked: bool,
-    /// All of it was read, under the uncertainty limit that holds now.
+    /// Whether the whole span was read under the current uncertainty limit.
     certain: bool,
 }
 
@@ -60,7 +61,7 @@ impl ReadSpan {
         self.start <= other.start && within
     }
 
-    /// The end as a key, also of a single key.
+    /// Returns the exclusive end, also for a single key.
     fn exclusive_end(&self) -> Bytes {
         if self.end.is_empty() { encoding::next_key(&self.start).into() } else { self.end.clone() }
     }
@@ -75,7 +76,7 @@ impl Refresher {
     pub(crate) fn add(&mut self, start: Bytes, end: Bytes, since: Timestamp, locked: bool) {
         let locked = locked || self.isolation == Isolation::Serializable;
         let span = ReadSpan { start, end, since, locked, certain: true };
-        // The usual repetition: a loop over one key or one page.
+        // Skip the common repetition of a loop over one key or one page.
         if let Some(last) = self.spans.last_mut()
             && last.covers(&span)
             && last.since <= since
@@ -99,14 +100,14 @@ impl Refresher {
         }
     }
 
-    /// About the bytes that a validation of all spans has to look at.
+    /// The approximate number of bytes that a validation of all spans must read.
     pub(crate) fn bytes(&self) -> u64 {
         if self.spans.is_empty() { 0 } else { self.bytes }
     }
 
     /// Merges neighbours until few spans are left.
     fn condense(&mut self) {
-        // Nobody knows how much lies between them.
+        // The gaps between merged spans may hold any amount of data.
         self.weigh(0, u64::MAX, self.spans.iter().any(|span| span.locked));
         self.spans.sort_by(|a, b| a.start.cmp(&b.start));
         let mut halved: Vec<ReadSpan> = Vec::with_capacity(self.spans.len() / 2 + 1);
@@ -120,7 +121,7 @@ impl Refresher {
                 end: left.exclusive_end().max(right.exclusive_end()),
                 since: left.since.min(right.since),
                 locked: left.locked || right.locked,
-                // What is between them was not read.
+                // The gap between the two spans was not read.
                 certain: false,
                 start: left.start,
             });
@@ -133,12 +134,13 @@ impl Refresher {
         self.spans.is_empty()
     }
 
-    /// The latest timestamp at which all is known to hold; `None` if there is nothing.
+    /// Returns the latest timestamp at which all reads are known to be valid, or `None` if there
+    /// are none.
     pub(crate) fn held_at(&self) -> Option<Timestamp> {
         self.spans.iter().map(|span| span.since).min()
     }
 
-    /// A statement begins: what the one before it read, without locking it, may change.
+    /// Starts a statement, dropping the unlocked spans of the previous one.
     pub(crate) fn begin_statement(&mut self) {
         self.spans.retain(|span| span.locked);
         self.bytes = self.kept_bytes;
@@ -147,8 +149,8 @@ impl Refresher {
         }
     }
 
-    /// The locks in `spans` were released with all that was written under them: under READ
-    /// COMMITTED their rows may change again.
+    /// Records that the locks in `spans` were released and the writes under them undone. Under READ
+    /// COMMITTED their rows are no longer validated.
     pub(crate) fn unlock(&mut self, spans: &[Span]) {
         if self.isolation == Isolation::ReadCommitted {
             self.spans.retain(|read| {
@@ -158,8 +160,8 @@ impl Refresher {
         }
     }
 
-    /// Whether all of a span was read before, so that a version above the read timestamp is of a
-    /// transaction that ended after this one had begun; an empty end is the single key `start`.
+    /// Whether the whole span was read before. A version above the read timestamp then belongs to a
+    /// transaction that finished after this one began. An empty end is the single key `start`.
     pub(crate) fn has_read(&self, start: &Bytes, end: &Bytes) -> bool {
         let span = ReadSpan {
             start: start.clone(),
@@ -171,7 +173,8 @@ impl Refresher {
         self.spans.iter().rev().any(|read| read.certain && read.covers(&span))
     }
 
-    /// The validations that prove what was read up to `timestamp`; one for each `since` below it.
+    /// Returns the requests that validate the reads up to `timestamp`, one for each distinct
+    /// `since` below it.
     pub(crate) fn validations(&self, timestamp: Timestamp) -> Vec<ValidateRequest> {
         let mut validations: Vec<ValidateRequest> = Vec::new();
         for span in self.spans.iter().filter(|span| span.since < timestamp) {
@@ -187,7 +190,7 @@ impl Refresher {
         validations
     }
 
-    /// The validations of [`Refresher::validations`] up to `timestamp` succeeded.
+    /// Records that the [`Refresher::validations`] up to `timestamp` succeeded.
     pub(crate) fn refreshed(&mut self, timestamp: Timestamp) {
         for span in &mut self.spans {
             span.since = span.since.max(timestamp);

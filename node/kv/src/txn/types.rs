@@ -9,18 +9,18 @@ use crdb_proto::kv::{Isolation, TxnPriority, WaitPolicy};
 
 use crate::SendError;
 
-/// How a transaction behaves, fixed when it begins.
+/// The options of a transaction, fixed when it begins.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TxnOptions {
-    /// What it may observe of others.
+    /// The isolation level.
     pub isolation: Isolation,
-    /// Which transaction gives way when two transactions are in each other's way.
+    /// The priority, which decides which of two conflicting transactions may abort the other.
     pub priority: TxnPriority,
     /// Writes and locking reads are refused.
     pub read_only: bool,
-    /// Reads the past; implies `read_only`.
+    /// Makes the transaction a historical read (AS OF SYSTEM TIME). Implies `read_only`.
     pub as_of: Option<AsOf>,
-    /// One statement that commits by itself: nothing of it was seen by the client yet.
+    /// Whether this is an auto-commit statement, of which the client has seen no result yet.
     pub implicit: bool,
 }
 
@@ -29,32 +29,32 @@ pub struct TxnOptions {
 pub struct AsOf {
     /// All reads are served at this timestamp.
     pub timestamp: Timestamp,
-    /// Any replica that has everything up to the timestamp may serve.
+    /// Whether the nearest replica may serve the reads as follower reads.
     pub nearest: bool,
 }
 
-/// How one call of [`super::Txn::read`] treats the locks of others, and how much it may find.
+/// The lock handling and the byte budget of one call of [`super::Txn::read`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReadOptions {
-    /// Wait, fail with [`TxnError::LockConflict`], or leave the rows out.
+    /// Whether to wait for a lock, fail with [`TxnError::LockConflict`], or skip the locked rows.
     pub wait_policy: WaitPolicy,
-    /// How long to wait for each lock; zero: for ever.
+    /// The timeout for each lock, or zero for none.
     pub lock_timeout: Duration,
-    /// Bytes of values beyond which gets fail with [`TxnError::OverBudget`] rather than go on;
-    /// zero: any number. One value always fits, and so does what the answer at hand completes.
+    /// The total size of values above which gets fail with [`TxnError::OverBudget`], or zero for no
+    /// limit. A single value never fails, nor does a response that completes the read.
     pub budget_bytes: u64,
 }
 
-/// A point of a transaction that [`super::Txn::rollback_to`] goes back to.
+/// A savepoint for [`super::Txn::rollback_to`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SavepointId {
-    /// Of the latest write before it.
+    /// The sequence number of the latest write before the savepoint.
     pub(crate) sequence: u32,
-    /// How many locking reads came before it.
+    /// The number of locking reads before the savepoint.
     pub(crate) locks: u64,
 }
 
-/// The way a transaction committed.
+/// The protocol by which a transaction committed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitKind {
     /// Nothing was written.
@@ -67,38 +67,40 @@ pub enum CommitKind {
     Explicit,
 }
 
-/// How a transaction committed.
+/// The details of a successful commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CommitInfo {
-    /// Timestamp of its versions; of its reads if it wrote nothing, unset if it did nothing.
+    /// The commit timestamp, or the read timestamp if nothing was written, or `None` if nothing was
+    /// read either.
     pub timestamp: Option<Timestamp>,
-    /// The way it took.
+    /// The commit protocol that was used.
     pub kind: CommitKind,
-    /// Rounds of consensus, one after the other, that [`super::Txn::commit`] waited for.
+    /// The number of sequential consensus rounds that [`super::Txn::commit`] waited for.
     pub rounds: u32,
 }
 
-/// What came of one call of [`super::Txn::try_commit`].
+/// The result of one call of [`super::Txn::try_commit`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CommitOutcome {
-    /// It is committed.
+    /// The transaction is committed.
     Committed(CommitInfo),
-    /// Somebody has a lock on what is written. Nothing has changed, the transaction goes on.
+    /// Another transaction holds a lock on a written key. Nothing has changed, and the transaction
+    /// is still open.
     Blocked,
 }
 
-/// Why a transaction has to run again from its start.
+/// The reason why a transaction must restart.
 ///
-/// Its text is the word that clients look for.
+/// Clients match on its `Display` text.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RetryCause {
     /// A key that was to be locked or written has a newer version.
     WriteTooOld,
     /// Something that was read changed before the commit.
     Serializable,
-    /// A value may have been acknowledged before the transaction began.
+    /// A read found a value in its uncertainty interval.
     Uncertainty,
-    /// Another transaction aborted it; the reason as the range gave it.
+    /// Another transaction aborted it, for the reason that the range reported.
     Aborted(String),
 }
 
@@ -113,11 +115,11 @@ impl fmt::Display for RetryCause {
     }
 }
 
-/// Why a call of a transaction failed, by what the caller does about it.
+/// The error of a transaction call, classified by how the caller should react.
 ///
-/// Every variant but [`TxnError::Ambiguous`] promises that the transaction is not committed and
-/// will not be, unless a later call commits it. [`TxnError::may_continue`] tells whether there can
-/// be a later call.
+/// Every variant except [`TxnError::Ambiguous`] guarantees that the transaction has not committed,
+/// and will not unless a later call commits it. [`TxnError::may_continue`] says whether later calls
+/// are allowed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TxnError {
     /// Run the transaction again from its start, as a new one (SQLSTATE 40001). Under READ
@@ -125,7 +127,7 @@ pub enum TxnError {
     /// [`RetryCause::Aborted`].
     #[error("restart transaction: {cause}")]
     Retry {
-        /// Why.
+        /// The reason for the restart.
         cause: RetryCause,
     },
     /// A key that was inserted exists (SQLSTATE 23505).
@@ -133,15 +135,16 @@ pub enum TxnError {
     Duplicate {
         /// The key.
         key: Bytes,
-        /// Its value.
+        /// The existing value.
         actual: Bytes,
     },
-    /// Somebody else's lock was not waited for (SQLSTATE 55P03).
+    /// Another transaction holds a lock, and the request did not wait or timed out (SQLSTATE
+    /// 55P03).
     #[error("could not obtain a lock on a key")]
     LockConflict {
         /// The key.
         key: Bytes,
-        /// Whether it was waited for as long as was allowed.
+        /// Whether the lock timeout expired, as opposed to a NOWAIT request.
         timed_out: bool,
     },
     /// The transaction would read or commit after its deadline.
@@ -155,53 +158,54 @@ pub enum TxnError {
     /// The transaction may or may not be committed (SQLSTATE 40003): report, never retry.
     #[error("result is ambiguous: {message}")]
     Ambiguous {
-        /// What happened.
+        /// The cause of the ambiguity.
         message: String,
     },
     /// A range could not be reached in time.
     #[error("{message}")]
     Unavailable {
-        /// Which range, and why.
+        /// The range and the reason.
         message: String,
     },
-    /// A request was dropped before its answer came, so that what the transaction has written is
-    /// not known: run it again from its start (SQLSTATE 40001).
+    /// A request was cancelled before its response arrived, so the transaction's writes are
+    /// unknown. Restart the transaction (SQLSTATE 40001).
     #[error("{what} was given up halfway")]
     Cancelled {
-        /// Which request.
+        /// A description of the cancelled request.
         what: &'static str,
     },
-    /// The timestamp of the read is below what is kept.
+    /// The read timestamp is below the GC threshold.
     #[error("the timestamp of the read is below {threshold}, which is all that is kept")]
     ReadBelowThreshold {
-        /// Reads at or above it are served.
+        /// The GC threshold. Reads at or above it are served.
         threshold: Timestamp,
     },
-    /// More is buffered than may be: nothing was added; call [`super::Txn::flush`] and try again.
+    /// The write buffer is full and the write was not added. Call [`super::Txn::flush`] and try
+    /// again.
     #[error("the write buffer of the transaction is full")]
     BufferFull,
-    /// What has to be written together, a row with what savepoints may go back to, does not fit one
-    /// command (SQLSTATE 54000).
+    /// A row, together with the earlier values that savepoints need, exceeds the maximum command
+    /// size (SQLSTATE 54000).
     #[error("what is written together takes {bytes} bytes, more than the {limit} of one command")]
     TooLarge {
-        /// The key at which the bound was passed.
+        /// The key at which the limit was exceeded.
         key: Bytes,
-        /// Bytes up to there.
+        /// The size of the writes up to and including `key`.
         bytes: u64,
-        /// The bound.
+        /// The maximum command size.
         limit: u64,
     },
-    /// The gets found more than [`ReadOptions::budget_bytes`]: nothing counts as read; ask for
-    /// fewer keys.
+    /// The gets returned more than [`ReadOptions::budget_bytes`], and nothing counts as read. Retry
+    /// with fewer keys.
     #[error("the keys of one read hold more than its budget, in values of up to {largest} bytes")]
     OverBudget {
         /// Bytes of the largest value that was found.
         largest: usize,
     },
-    /// The call makes no sense, or asks for what is not supported yet.
+    /// The call is invalid or not supported.
     #[error("{message}")]
     Invalid {
-        /// What is wrong with it.
+        /// The defect of the call.
         message: String,
     },
 }
@@ -211,8 +215,8 @@ impl TxnError {
         Self::Invalid { message: message.into() }
     }
 
-    /// Whether the transaction may go on after going back to a savepoint. Otherwise all that is
-    /// left is to roll it back (or, if ambiguous, to leave it alone).
+    /// Whether the transaction may continue after a rollback to a savepoint. If not, the caller can
+    /// only roll it back or, after an ambiguous result, drop it.
     #[must_use]
     pub fn may_continue(&self) -> bool {
         let aborted = matches!(self, Self::Retry { cause: RetryCause::Aborted(_) });
@@ -230,7 +234,8 @@ impl From<SendError> for TxnError {
             SendError::ReadUncertain { .. } => retry(RetryCause::Uncertainty),
             SendError::WriteTooOld { .. } => retry(RetryCause::WriteTooOld),
             SendError::TxnAborted { reason } => retry(RetryCause::Aborted(reason)),
-            // Absent: the transaction was written to by itself in a way that it did not expect.
+            // `actual` is missing only if the transaction's own writes changed the key
+            // unexpectedly.
             SendError::ConditionFailed { key, actual, .. } => {
                 Self::Duplicate { key: key.into(), actual: actual.unwrap_or_default().into() }
             }

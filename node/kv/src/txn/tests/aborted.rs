@@ -1,4 +1,4 @@
-//! What a transaction sees that was aborted and does not know.
+//! Tests of a transaction that was aborted and has not noticed yet.
 
 use crdb_proto::kv::TxnPriority;
 
@@ -16,7 +16,8 @@ fn is_aborted<T: std::fmt::Debug>(outcome: Result<T, TxnError>) {
     assert_eq!(outcome.unwrap_err(), TxnError::Retry { cause });
 }
 
-/// A transaction over two ranges that wrote, deleted and inserted, and lost one of its intents.
+/// Creates a transaction with flushed writes in two ranges. A pusher aborts it and removes its
+/// intent at `stolen`, unless that is empty.
 async fn victim(stolen: &str) -> (TxnClient, Txn) {
     let (_, sender, client) = cluster();
     split(&sender, "m", 50);
@@ -42,7 +43,7 @@ async fn it_does_not_read_past_the_writes_it_lost() {
     for name in ["a", "b", "c", "x"] {
         let (_, mut txn) = victim(name).await;
         is_aborted(value(&mut txn, name).await);
-        // Nor does it write or commit from then on.
+        // Later writes and the commit fail too.
         is_aborted(txn.put(key("z"), "1".into()));
         is_aborted(txn.commit().await);
     }
@@ -69,7 +70,7 @@ async fn a_bounded_scan_finds_those_of_its_writes_that_it_came_to() {
             assert_eq!(rows(&found[0]).len() as u64, max_rows);
         }
     }
-    // What was lost lies behind the bound.
+    // The removed intent lies beyond the scan's limit.
     let (_, mut txn) = victim("x").await;
     let request = scan(ScanRequest { max_rows: 1, ..ScanRequest::default() });
     let found = txn.read(vec![request], ReadOptions::default()).await.unwrap();
@@ -86,7 +87,7 @@ async fn an_insert_over_a_deletion_that_is_gone_is_no_duplicate() {
     let (_, mut txn) = victim("b").await;
     txn.insert(key("b"), "again".into()).unwrap();
     is_aborted(txn.commit().await);
-    // One that is there is.
+    // A real duplicate is still reported.
     let (_, mut txn) = victim("").await;
     txn.insert(key("a"), "again".into()).unwrap();
     let duplicate = TxnError::Duplicate { key: key("a"), actual: "new".into() };

@@ -1,4 +1,4 @@
-//! Reads that are sent before they are asked for.
+//! Tests of prefetched reads.
 
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -10,7 +10,8 @@ use tokio::task::yield_now;
 use super::*;
 use crate::{SendError, Sender};
 
-/// Has every key but `near` at another node, counts batches, and refuses them while it is cut off.
+/// A sender that reports every key except `near` as remote, counts batches, and fails them while it
+/// is cut off.
 struct Far {
     inner: LocalSender,
     batches: AtomicUsize,
@@ -38,7 +39,7 @@ struct World {
     writer: TxnClient,
 }
 
-/// Runs a test in which `a` and `b` are `old`, beside the background of the reader.
+/// Runs a test in which `a` and `b` are `old`, concurrently with the reader's background worker.
 async fn in_world(test: impl AsyncFnOnce(&World)) {
     let (wall, inner, writer) = cluster();
     set(&writer, "a", "old").await;
@@ -53,7 +54,7 @@ async fn in_world(test: impl AsyncFnOnce(&World)) {
         limits: crate::Limits::default(),
     });
     let world = World { wall, far, reader, writer };
-    // It ends only when no read is under way any more.
+    // The worker returns only when no prefetch is running.
     let mut background = pin!(world.reader.run_cleanup());
     assert!(futures::poll!(&mut background).is_pending());
     tokio::join!(background, async {
@@ -63,7 +64,7 @@ async fn in_world(test: impl AsyncFnOnce(&World)) {
 }
 
 impl World {
-    /// A transaction that has its timestamp.
+    /// Begins a transaction and fixes its read timestamp.
     async fn begin(&self, isolation: Isolation) -> Txn {
         let mut txn = self.reader.begin(TxnOptions { isolation, ..TxnOptions::default() });
         value(&mut txn, "z").await.unwrap();
@@ -74,7 +75,7 @@ impl World {
         self.far.batches.load(Ordering::Relaxed)
     }
 
-    /// Has a get sent ahead, and answered unless it waits for a lock.
+    /// Prefetches a get, which completes unless it waits for a lock.
     async fn ahead(&self, txn: &mut Txn, name: &str) {
         let before = self.batches();
         assert!(txn.read_ahead(vec![get(name)], ReadOptions::default()));

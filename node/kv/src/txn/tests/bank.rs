@@ -1,4 +1,5 @@
-//! Transfers between accounts in three ranges, from several threads, while somebody adds up.
+//! A bank test: several threads transfer money between accounts in three ranges while an auditor
+//! checks the total.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -9,7 +10,6 @@ const START: i64 = 100;
 const THREADS: u64 = 6;
 const TRANSFERS: usize = 60;
 
-/// A small generator, seeded so that a failure can be had again.
 struct Dice(u64);
 
 impl Dice {
@@ -28,7 +28,7 @@ fn balance(response: Response) -> i64 {
     text(response).unwrap().parse().unwrap()
 }
 
-/// Moves money from one account to two others; returns whether it was done.
+/// Moves money from one account to another. Returns whether the transfer committed.
 async fn transfer(client: &TxnClient, dice: &mut Dice) -> Result<bool, TxnError> {
     let mut txn = client.begin(TxnOptions::default());
     let outcome = moves(&mut txn, dice).await;
@@ -129,7 +129,7 @@ fn the_sum_of_all_accounts_never_changes() {
         println!("{done} transfers, {:?}", client.counts());
     });
     assert_eq!(run(sum(&client)).unwrap(), expected);
-    // The record of a transaction that was aborted and did not notice may stay, an intent may not.
+    // A transaction that was aborted without noticing may leave its record, but no intent.
     let intent = |left: &String| left.ends_with('\u{1}');
     assert!(!left_behind(&sender).iter().any(intent));
 }

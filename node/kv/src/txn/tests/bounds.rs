@@ -1,5 +1,5 @@
-//! Transactions that reach the bounds of gateway and range, most of them drawn so small that a few
-//! short writes do.
+//! Tests of transactions that reach the limits of the gateway and the range. Most limits are set so
+//! low that a few short writes reach them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -12,7 +12,8 @@ use rand::{Rng, SeedableRng};
 use super::*;
 use crate::{Limits, SendError, Sender};
 
-/// Lets so many batches through, and then none; or has the range split then, and goes on.
+/// A sender that passes `left` batches. It then fails all further ones, or splits the range at
+/// `split` and continues.
 struct Stops {
     inner: LocalSender,
     left: AtomicUsize,
@@ -32,7 +33,7 @@ impl Sender for Stops {
                 split(&self.inner, at, 60);
                 self.left.store(usize::MAX, Ordering::Relaxed);
             } else if left == 0 {
-                // As if the process were gone: nothing of what follows happens.
+                // Simulate a crashed gateway.
                 return Err(SendError::Unavailable { message: "stopped".to_owned() });
             }
             self.left.fetch_sub(1, Ordering::Relaxed);
@@ -46,11 +47,11 @@ struct Bounded {
     local: LocalSender,
     gateway: Arc<Stops>,
     client: TxnClient,
-    /// Another node's, with bounds of production.
+    /// The client of another node, with the default limits.
     other: TxnClient,
 }
 
-/// Two ranges behind a gateway with these bounds.
+/// Creates two ranges and a gateway with the given limits.
 fn bounded(storage: crdb_storage::Limits, limits: Limits) -> Bounded {
     let wall = Arc::new(ManualClock::new(1_000_000_000));
     let clock = Clock::new(Arc::clone(&wall) as _, Duration::from_millis(500));
@@ -77,7 +78,7 @@ fn bounded(storage: crdb_storage::Limits, limits: Limits) -> Bounded {
 
 type Rows = BTreeMap<String, String>;
 
-/// All rows, as a client without bounds reads them.
+/// Reads all rows in a new transaction.
 async fn all(client: &TxnClient) -> Rows {
     let mut txn = client.begin(TxnOptions::default());
     contents(&mut txn).await.unwrap()
@@ -105,7 +106,8 @@ async fn put(txn: &mut Txn, name: &str, value: &str) -> Result<(), TxnError> {
     }
 }
 
-/// As where rows were lost: a range resolves a part of what it is asked for.
+/// Returns limits under which a range resolves only part of each request, a case that can lose
+/// rows.
 fn parts() -> (crdb_storage::Limits, Limits) {
     let storage = crdb_storage::Limits { resolve_bytes: 300, ..crdb_storage::Limits::default() };
     let limits = Limits { buffer_bytes: 500, cleanup_requests: 7, ..Limits::default() };
@@ -124,7 +126,7 @@ async fn a_large_transaction_is_whole_wherever_its_clean_up_ends() {
             put(&mut txn, name, value).await.unwrap();
         }
         txn.flush().await.unwrap();
-        // The commit is one batch; nobody works in the background, so its clean-up follows it.
+        // The commit is one batch. There is no background worker, so the cleanup follows inline.
         world.gateway.left.store(1 + steps, Ordering::Relaxed);
         txn.commit().await.unwrap();
         let stopped = world.gateway.left.load(Ordering::Relaxed) == 0;
@@ -144,7 +146,7 @@ async fn a_large_transaction_is_whole_whenever_its_range_splits() {
     let expected: Rows = (0..40).map(|n| (format!("k{n:02}"), "x".repeat(n))).collect();
     for steps in 0..30 {
         let world = bounded(storage, limits);
-        // From the first write on: flushes, commit, clean-up.
+        // The split can happen during a flush, the commit or the cleanup.
         *world.gateway.split.lock() = Some("k17");
         world.gateway.left.store(steps, Ordering::Relaxed);
         let mut txn = world.client.begin(TxnOptions::default());
@@ -201,8 +203,8 @@ async fn a_large_part_is_taken_back_to_a_savepoint() {
     assert_eq!(all(&world.other).await, expected);
 }
 
-/// Small writes over many large ones of the same transaction, which count for the size of a
-/// command, too: more than one takes.
+/// Overwritten intents count towards the command size, so small writes over many large ones need
+/// several commands.
 #[tokio::test]
 async fn large_writes_are_written_over_in_as_many_commands_as_they_need() {
     for (flushed, upserted) in [(false, false), (true, false), (false, true)] {
@@ -242,7 +244,7 @@ async fn a_read_over_a_large_footprint_finds_that_the_transaction_was_aborted() 
     }
     txn.flush().await.unwrap();
     assert_eq!(contents(&mut txn).await.unwrap().len(), 20);
-    // Nothing is heard of it for long, and a request that is held up removes it.
+    // The transaction expires, and a blocked reader removes its intents.
     world.wall.advance(Duration::from_secs(10));
     assert_eq!(all(&world.other).await, Rows::new());
     let error = contents(&mut txn).await.unwrap_err();
@@ -272,7 +274,7 @@ async fn a_commit_behind_a_large_read_validates_by_pages_and_misses_no_change() 
     let storage = crdb_storage::Limits { scan_keys: 3, ..crdb_storage::Limits::default() };
     let limits = Limits { one_phase_bytes: 1_000, ..Limits::default() };
     let names: Vec<String> = (0..20).map(|n| format!("k{:02}", n * 5)).collect();
-    // Each row in turn, a key between two of them, and none.
+    // Change each row in turn, then a key between two rows, then nothing.
     for changed in names.iter().map(|name| Some(name.as_str())).chain([Some("k93"), None]) {
         let world = bounded(storage, limits);
         let mut other = world.other.begin(TxnOptions::default());
@@ -284,7 +286,7 @@ async fn a_commit_behind_a_large_read_validates_by_pages_and_misses_no_change() 
         assert_eq!(contents(&mut txn).await.unwrap().len(), names.len());
         put(&mut txn, "k01", "sum").await.unwrap();
         world.wall.advance(Duration::from_millis(1));
-        // This read moves the write of the transaction, which then has to validate.
+        // This read pushes the transaction's write, which forces a validation.
         let mut other = world.other.begin(TxnOptions::default());
         assert_eq!(value(&mut other, "k01").await.unwrap(), None);
         if let Some(name) = changed {
@@ -301,13 +303,14 @@ async fn a_commit_behind_a_large_read_validates_by_pages_and_misses_no_change() 
     }
 }
 
-/// What a transaction does beside the store, for comparison.
+/// The expected rows of a transaction and of each of its savepoints.
 struct Model {
     rows: Rows,
     savepoints: Vec<(SavepointId, Rows)>,
 }
 
-/// One transaction of random steps; whether it committed. What it reads is what the model holds.
+/// Runs one transaction of random steps and checks its reads against the model. Updates `committed`
+/// if it commits.
 async fn random_txn(rng: &mut StdRng, world: &Bounded, committed: &mut Rows) {
     let isolation = match rng.random_bool(0.5) {
         true => crdb_proto::kv::Isolation::Serializable,
@@ -357,7 +360,7 @@ async fn random_txn(rng: &mut StdRng, world: &Bounded, committed: &mut Rows) {
     }
 }
 
-/// All rows, by scans with bounds or without, in either direction.
+/// Reads all rows by scans with random limits and a random direction.
 async fn paged(txn: &mut Txn, rng: &mut StdRng) -> Rows {
     let mut rows = Rows::new();
     let (mut start, mut end) = (key("a"), key("z"));
@@ -403,7 +406,8 @@ async fn whatever_the_bounds_a_transaction_is_whole_and_reads_what_it_wrote() {
     }
 }
 
-/// Validations take so long that others read what is written meanwhile, at the present.
+/// A sender with slow validations. During each one, another transaction reads the written key at
+/// the current time.
 struct SlowRefresh {
     inner: LocalSender,
     wall: Arc<ManualClock>,
@@ -422,7 +426,7 @@ impl Sender for SlowRefresh {
             let answer = self.inner.send(batch).await;
             if validates {
                 self.wall.advance(Duration::from_millis(600));
-                // Unless it is laid by now.
+                // The read fails if the intent is already written.
                 drop(
                     self.other.begin(TxnOptions::default()).read(vec![get("k01")], nowait()).await,
                 );

@@ -1,4 +1,4 @@
-//! Waits for locks: whom they end for, and what is counted.
+//! Tests of lock waits, deadlocks and contention metrics.
 
 use super::*;
 use crate::contention::PushOutcome;
@@ -21,7 +21,7 @@ async fn nowait_waits_for_nobody_alive_and_passes_the_dead() {
     }
     assert_eq!(sender.contention().pushes(PushOutcome::Alive), 2);
 
-    // Nothing is heard of it for longer than a coordinator may be silent.
+    // Let the holder expire.
     wall.advance(Duration::from_secs(6));
     assert_eq!(text(txn.read(vec![lock("a")], nowait()).await.unwrap().remove(0)), None);
     let all =
@@ -40,7 +40,7 @@ async fn who_thinks_for_long_before_its_first_lock_keeps_it() {
     let mut txn = client.begin(TxnOptions::default());
     wall.advance(Duration::from_secs(60));
     locked(&mut txn, "a").await.unwrap();
-    // Nobody has heard of it yet.
+    // The transaction has not sent a heartbeat yet.
     let mut other = client.begin(TxnOptions::default());
     let error = other.read(vec![lock("a")], nowait()).await.unwrap_err();
     assert_eq!(error, TxnError::LockConflict { key: key("a"), timed_out: false });
@@ -60,7 +60,7 @@ async fn waits_and_deadlocks_are_counted() {
         let mut wait = Box::pin(locked(&mut one, "b"));
         assert!(futures::poll!(wait.as_mut()).is_pending());
         assert_eq!(sender.contention().waiting, 1);
-        // A request that gives up waits no more.
+        // Dropping the request ends its wait.
     }
     assert_eq!((sender.contention().waiting, sender.contention().waits_ended()), (0, 1));
     let (first, second) = tokio::join!(locked(&mut one, "b"), locked(&mut two, "a"));
@@ -84,7 +84,7 @@ async fn who_waits_to_commit_in_one_range_holds_up_nobody_and_may_give_up() {
         assert_eq!(txn.try_commit().await.unwrap(), CommitOutcome::Blocked);
         let mut wait = Box::pin(txn.lock_writes());
         assert!(futures::poll!(wait.as_mut()).is_pending());
-        // Given up, the wait leaves the transaction as it was.
+        // The pending wait holds no lock, and cancelling it leaves the transaction unchanged.
         other.read(vec![lock("a")], nowait()).await.unwrap();
         other.rollback().await;
         other = client.begin(TxnOptions::default());
@@ -165,7 +165,8 @@ async fn a_lock_that_a_wait_left_elsewhere_goes_with_the_commit() {
     txn.put(key("a"), "new".into()).unwrap();
     assert_eq!(txn.try_commit().await.unwrap(), CommitOutcome::Blocked);
     holder.rollback().await;
-    // Stopped just when it has the lock, it goes on in another range.
+    // The statement is rolled back just after it got the lock, and the transaction continues in
+    // another range.
     txn.lock_writes().await.unwrap();
     txn.rollback_to(savepoint).await.unwrap();
     txn.put(key("z"), "new".into()).unwrap();

@@ -1,4 +1,4 @@
-//! Coordinators that vanish and answers that are lost.
+//! Tests of crashed coordinators and lost responses.
 
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
@@ -6,26 +6,26 @@ use parking_lot::Mutex;
 use super::*;
 use crate::{SendError, Sender};
 
-/// What becomes of a batch.
+/// The fault to inject into a batch.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Fate {
     Arrives,
-    /// It never arrives, and the sender does not know.
+    /// The batch never arrives, and the sender gets an ambiguous result.
     LostBefore,
-    /// It takes effect, and the answer never comes.
+    /// The batch takes effect, but its response is lost.
     LostAfter,
-    /// It takes effect, and the sender is gone.
+    /// The batch takes effect, and the coordinator crashes.
     Vanishes,
-    /// As `Vanishes`, but its first write never arrived.
+    /// Like `Vanishes`, but the first write never arrives.
     VanishesHalf,
-    /// The range of its last write is out of reach: that is refused, the others take effect.
+    /// The last write fails because its range is unavailable. The others take effect.
     LastRefused,
 }
 
-/// A sender over another one that loses some batches.
+/// A sender that injects a fault into the next commit.
 pub(super) struct Faulty {
     inner: LocalSender,
-    /// For the next batch that commits, in one phase or not.
+    /// Whether the next commit is one-phase, and the fault to inject into it.
     pub(super) next: Mutex<(bool, Fate)>,
     /// The batches that were lost before they arrived.
     lost: Mutex<Vec<BatchRequest>>,
@@ -84,9 +84,9 @@ pub(super) struct World {
     wall: Arc<ManualClock>,
     pub(super) local: LocalSender,
     pub(super) faulty: Arc<Faulty>,
-    /// Its commits meet what is scripted.
+    /// The client whose commits get the faults.
     client: TxnClient,
-    /// Another node's.
+    /// The client of another node.
     other: TxnClient,
 }
 
@@ -121,7 +121,7 @@ impl World {
         txn
     }
 
-    /// Has the coordinator of `txn` die in the middle of its commit.
+    /// Simulates a crash of the coordinator in the middle of the commit of `txn`.
     async fn vanish(&self, mut txn: Txn) {
         let mut commit = Box::pin(txn.commit());
         assert!(futures::poll!(commit.as_mut()).is_pending());
@@ -168,7 +168,7 @@ async fn a_parallel_commit_that_is_lost_is_prevented_and_stays_so() {
     let error = txn.commit().await.unwrap_err();
     assert!(matches!(error, TxnError::Retry { cause: RetryCause::Aborted(_) }), "{error}");
     txn.rollback().await;
-    // The batch was only late. Its record may not come to life again.
+    // The batch was only delayed. It must not recreate the record.
     let late = world.faulty.lost.lock().pop().unwrap();
     let error = world.local.send(late).await.unwrap_err();
     assert!(matches!(error, SendError::TxnAborted { .. }), "{error}");
@@ -250,7 +250,7 @@ async fn a_transaction_that_says_nothing_loses_its_locks_and_intents() {
     assert_eq!(world.read("z").await, None);
 }
 
-/// The records that are left.
+/// Returns the remaining transaction records.
 fn records(world: &World) -> Vec<crdb_proto::kv::TxnRecord> {
     use crdb_storage::mvcc::Direction;
     use crdb_storage::{Engine as _, lock};
@@ -344,7 +344,7 @@ async fn a_coordinator_that_slept_too_long_does_not_take_a_missing_record_for_an
         crate::clean_up_abandoned(&world.local, &record, crate::Limits::default()).await.unwrap()
     );
     assert_eq!(txn.learn(started).await, None);
-    // As it would be if its commit had begun just now and were not there.
+    // For a commit that has just begun, a missing record does mean an abort.
     assert_eq!(txn.learn(world.local.clock().now()).await, Some(None));
 }
 
@@ -379,8 +379,7 @@ async fn a_commit_that_fails_as_it_is_staged_anew_is_not_reported_lost_and_finis
     });
     let mut txn = client.begin(TxnOptions::default());
     assert_eq!(value(&mut txn, "b").await.unwrap(), None);
-    // A reader that reads this later moves the record up, and so what was read has to be read
-    // again.
+    // This later read pushes the record's timestamp, which forces a refresh and a second staging.
     assert_eq!(world.read("a").await, None);
     txn.put(key("a"), "new".into()).unwrap();
     txn.put(key("z"), "new".into()).unwrap();
@@ -404,7 +403,7 @@ async fn a_commit_that_waited_too_long_in_one_of_its_ranges_is_not_finished_by_o
     txn.set_lock_timeout(Duration::from_millis(20));
     let error = txn.commit().await.unwrap_err();
     assert_eq!(error, TxnError::LockConflict { key: key("z"), timed_out: true });
-    // What was in nobody's way is there, and the record that stages it; then its coordinator dies.
+    // The unblocked intents and the STAGING record exist when the coordinator dies.
     drop(txn);
     let [record] = records(&world).try_into().unwrap();
     assert_eq!(record.status(), crdb_proto::kv::TxnStatus::Staging);
@@ -417,7 +416,7 @@ async fn a_commit_that_waited_too_long_in_one_of_its_ranges_is_not_finished_by_o
     assert_eq!(records(&world)[0].status(), crdb_proto::kv::TxnStatus::Aborted);
 }
 
-/// A sender over another one on which the first batch waits until its deadline has passed.
+/// A sender that makes the first batch with a deadline miss it.
 struct LateOnce {
     inner: LocalSender,
     was_late: Mutex<bool>,
@@ -464,7 +463,7 @@ async fn what_was_late_for_a_deadline_that_moved_on_is_sent_again() {
         }
         let committed = txn.commit().await;
         assert!(*sender.was_late.lock(), "{keys:?}");
-        // What is staged in several ranges may be there in some of them.
+        // A staging across ranges may have succeeded in some of them, so it is not resent.
         if !flush && keys.len() > 1 {
             assert!(matches!(committed, Err(TxnError::Deadline { .. })), "{committed:?}");
             continue;

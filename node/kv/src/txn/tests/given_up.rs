@@ -1,4 +1,4 @@
-//! Requests whose sender gave them up, and which go on at their leaseholders for a while.
+//! Tests of requests that the gateway has cancelled but that keep running on their leaseholders.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,10 +10,10 @@ use crate::{SendError, Sender};
 
 type Call = BoxFuture<'static, Result<crdb_proto::kv::BatchResponse, SendError>>;
 
-/// A sender as to another node: the caller that drops the answer has not stopped the request.
+/// A simulated remote node, on which a request keeps running after its caller drops the future.
 #[derive(Default)]
 struct Remote {
-    /// Requests that nobody waits for any more.
+    /// The requests whose callers have cancelled them.
     ghosts: Mutex<Vec<Call>>,
 }
 
@@ -22,7 +22,7 @@ struct RemoteSender {
     remote: Arc<Remote>,
 }
 
-/// The answer to a request; dropped before it came, the request becomes a ghost.
+/// The future of a response. Dropping it early moves the request to `Remote::orphans`.
 struct Answer {
     call: Option<Call>,
     remote: Arc<Remote>,
@@ -61,7 +61,7 @@ impl Sender for RemoteSender {
 }
 
 impl Remote {
-    /// Lets the ghosts come to their end.
+    /// Runs the cancelled requests to completion.
     async fn haunt(&self) {
         let ghosts = std::mem::take(&mut *self.ghosts.lock());
         assert!(!ghosts.is_empty(), "nothing was given up");
@@ -121,7 +121,7 @@ async fn a_flush_that_was_given_up_cannot_be_taken_back_by_a_savepoint() {
     assert!(!error.may_continue());
     txn.put(key("b"), "new".into()).unwrap_err();
     txn.commit().await.unwrap_err();
-    // The write comes to its end after the clean-up.
+    // The cancelled write completes after the cleanup.
     txn.rollback().await;
     holder.rollback().await;
     remote.haunt().await;
@@ -132,7 +132,7 @@ async fn a_flush_that_was_given_up_cannot_be_taken_back_by_a_savepoint() {
     assert_eq!(left_behind(&local), Vec::<String>::new());
 }
 
-/// A sender to which one range is out of reach until it is told.
+/// A sender that hangs on the batches of the transaction anchored at `z` while `silent` is set.
 struct Silent {
     inner: LocalSender,
     silent: AtomicBool,
@@ -167,7 +167,7 @@ async fn a_record_out_of_reach_keeps_no_other_transaction_from_saying_that_it_is
     let mut txn = holding(&client, "a").await;
     sender.silent.store(true, Ordering::Relaxed);
     let advancing = Arc::clone(&wall);
-    // Each look is a second later than the last.
+    // Each heartbeat round advances the clock by a second.
     let sleep: Sleep = Arc::new(move |_| {
         advancing.advance(Duration::from_secs(1));
         Box::pin(tokio::task::yield_now())
@@ -176,7 +176,7 @@ async fn a_record_out_of_reach_keeps_no_other_transaction_from_saying_that_it_is
     for _ in 0..50 {
         assert!(futures::poll!(&mut beats).is_pending());
     }
-    // Much longer than a coordinator may be silent has passed.
+    // Far more than the expiry time of a transaction has passed.
     let mut other = near.begin(TxnOptions::default());
     let error = other.read(vec![lock("a")], nowait()).await.unwrap_err();
     assert_eq!(error, TxnError::LockConflict { key: key("a"), timed_out: false });

@@ -1,4 +1,4 @@
-//! Transactions whose node was not known to be alive for a while.
+//! Tests of transactions whose deadline expires because their node's liveness lapses.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -8,7 +8,7 @@ use futures::future::BoxFuture;
 use super::*;
 use crate::{SendError, Sender};
 
-/// It has lapsed whenever somebody looks, and is renewed for the caller that waits, so many times.
+/// A deadline that is extended only when a caller waits for it, at most `renewals` times.
 struct Lapsing {
     until: AtomicU64,
     renewals: AtomicU64,
@@ -29,7 +29,8 @@ impl TxnDeadline for Lapsing {
     }
 }
 
-/// Reads, flushes and commits, with a lapse before each; the lease is renewed `renewals` times.
+/// Reads, flushes and commits, with an expired deadline before each step and at most `renewals`
+/// extensions.
 async fn through_lapses(renewals: u64, flush: bool) -> (Result<CommitInfo, TxnError>, TxnClient) {
     let (wall, sender, client) = cluster();
     split(&sender, "m", 70);
@@ -78,7 +79,7 @@ async fn what_runs_ends_with_its_node() {
     }
 }
 
-/// A busy node: every batch with rows waits until its deadline has passed.
+/// A sender on which every batch with a put misses its deadline, as on a busy node.
 struct Congested(LocalSender);
 
 impl Sender for Congested {

@@ -1,4 +1,4 @@
-//! Transactions over one real store.
+//! Tests of transactions against one in-memory store, and their helpers.
 
 mod abandoned;
 mod aborted;
@@ -31,8 +31,8 @@ fn client() -> TxnClient {
     cluster().2
 }
 
-/// The wall clock, the sender, and a client without anybody at work beside it: what a transaction
-/// leaves is cleaned up before its commit returns.
+/// Creates the wall clock, the sender, and a client without a background worker, so that cleanup
+/// finishes before a commit returns.
 fn cluster() -> (Arc<ManualClock>, LocalSender, TxnClient) {
     let wall = Arc::new(ManualClock::new(1_000_000_000));
     let clock = Clock::new(Arc::clone(&wall) as _, Duration::from_millis(500));
@@ -69,7 +69,7 @@ async fn locked(txn: &mut Txn, name: &str) -> Result<Option<String>, TxnError> {
     Ok(text(responses.into_iter().next().unwrap()))
 }
 
-/// A transaction that has the lock of a key.
+/// Begins a transaction that holds the lock on a key.
 async fn holding(client: &TxnClient, name: &str) -> Txn {
     let mut txn = client.begin(TxnOptions::default());
     locked(&mut txn, name).await.unwrap();
@@ -168,7 +168,7 @@ async fn an_insert_of_a_key_that_exists_fails_at_the_commit() {
     txn.insert(key("k"), "new".into()).unwrap();
     let duplicate = TxnError::Duplicate { key: key("k"), actual: "old".into() };
     assert_eq!(txn.commit().await.unwrap_err(), duplicate);
-    // Also if it was deleted again; but not after a deletion.
+    // Deleting the key after the insert still fails. Deleting it before the insert succeeds.
     let mut txn = client.begin(TxnOptions::default());
     txn.insert(key("k"), "new".into()).unwrap();
     txn.delete(key("k")).unwrap();
@@ -302,7 +302,7 @@ async fn a_lock_of_what_was_written_since_what_was_read_is_refused() {
     assert_eq!(retries(&client), [1, 0, 0, 0]);
 }
 
-/// Retries because of a newer version, a changed read, uncertainty, an abort.
+/// Returns the retry counts for write-too-old, serializable, uncertainty and abort.
 fn retries(client: &TxnClient) -> [u64; 4] {
     let counts = client.counts();
     [
@@ -401,7 +401,7 @@ async fn write_skew_passes_under_read_committed_unless_what_was_read_is_locked()
     assert_eq!(error, TxnError::Retry { cause: RetryCause::Serializable });
 }
 
-/// Has a leaseholder forget a lock, as a change of the lease may.
+/// Makes a leaseholder drop a lock, as a lease change may.
 async fn release(client: &TxnClient, txn: &Txn, name: &str) {
     let release = crdb_proto::kv::ReleaseLocksRequest {
         start: key(name),
@@ -456,11 +456,11 @@ async fn scans_cross_ranges_in_both_directions_at_one_timestamp() {
     assert_eq!(rows(&responses[0]), ["b", "d", "k", "n", "o", "x"]);
     assert_eq!(rows(&responses[1]), ["x", "o", "n", "k"]);
     assert_eq!(rows(&responses[2]), ["b", "d", "k"]);
-    // What others write meanwhile to any of the ranges is not seen.
+    // Concurrent writes to any of the ranges are invisible.
     set(&client, "y", "1").await;
     let again = txn.read(vec![scan(ScanRequest::default())], ReadOptions::default()).await.unwrap();
     assert_eq!(rows(&again[0]), ["b", "d", "k", "n", "o", "x"]);
-    // Nor may it be there at the commit, which has to be above what somebody read since.
+    // A later read pushes the commit above that write, so the validation fails.
     let mut later = client.begin(TxnOptions::default());
     value(&mut later, "o").await.unwrap();
     let error = txn.commit().await.unwrap_err();
@@ -479,7 +479,7 @@ async fn reads_in_other_ranges_than_the_writes_cost_no_second_round() {
     assert_eq!((info.kind, info.rounds), (CommitKind::OnePhase, 1));
     assert_eq!(client.counts().refreshes_ok, 0);
 
-    // Somebody read what is written now, later: the commit moves above, with its reads.
+    // A later read of the written key pushes the commit, which refreshes its own reads.
     let mut txn = client.begin(TxnOptions::default());
     value(&mut txn, "z").await.unwrap();
     let mut later = client.begin(TxnOptions::default());
@@ -520,7 +520,7 @@ async fn at_its_own_gateway_a_leaseholder_knows_what_is_of_later() {
     for name in ["a", "b"] {
         set(&client, name, "1").await;
     }
-    // What is older than the first look under the lease is in doubt for a while.
+    // Observed timestamps apply only some time after the first read under the lease.
     let mut first = client.begin(TxnOptions::default());
     assert_eq!(value(&mut first, "a").await.unwrap().as_deref(), Some("1"));
     wall.advance(Duration::from_secs(1));
@@ -537,7 +537,7 @@ async fn at_its_own_gateway_a_leaseholder_knows_what_is_of_later() {
         (counts.refreshes_ok, counts.refreshes_failed, counts.retries_uncertainty),
         (0, 0, 0)
     );
-    // Another gateway has another clock.
+    // Another gateway's clock reading is not an observed timestamp of this leaseholder.
     let other = TxnClient::new(TxnClientConfig {
         sender: Arc::new(sender.clone()),
         clock: sender.clock().clone(),

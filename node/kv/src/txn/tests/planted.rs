@@ -1,4 +1,4 @@
-//! Each planted bug shows: what the tests without it find in order is not.
+//! Tests that each planted bug causes the anomaly that other tests rule out.
 
 use super::*;
 use crate::PlantedTxnBug;

@@ -1,4 +1,4 @@
-//! A row that one transaction writes again and again.
+//! Tests of a row that one transaction overwrites many times.
 
 use super::*;
 
@@ -16,7 +16,7 @@ async fn costs_as_much_each_time_and_goes_back_to_every_savepoint() {
     let mut txn = client.begin(TxnOptions::default());
     let mut first = 0;
     for n in 0..100 {
-        // As a statement under READ COMMITTED does.
+        // Each statement under READ COMMITTED takes a savepoint like this.
         let mark = txn.savepoint();
         txn.put(key("k"), vec![n; 1000].into()).unwrap();
         txn.flush().await.unwrap();
