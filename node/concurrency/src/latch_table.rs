@@ -1,28 +1,29 @@
-//! Which requests may evaluate now and which wait: the pure part of the latches.
+//! The latch table: decides which requests may evaluate and which must wait. It is single-threaded;
+//! [`Latches`](crate::Latches) adds locking and wakers.
 //!
-//! A request declares all its spans at once and gets a ticket. It is granted when no earlier
-//! ticket that conflicts with it is left, held or waiting: first come, first served, so nobody
-//! starves and no two requests wait for each other. Conflicts of the past are counted on arrival;
-//! a release looks only at the requests that wait for it.
+//! A request declares all its spans at once and gets a ticket. The ticket is granted when no
+//! earlier conflicting ticket remains, held or waiting. This FIFO order prevents starvation and
+//! deadlock. Conflicts are counted on arrival, so a release visits only the tickets that wait for
+//! it.
 //!
 //! Invariants:
 //! 1. No two granted tickets conflict.
 //! 2. Of two conflicting tickets the earlier is granted first.
 //! 3. A ticket without conflicting predecessors is granted.
-//! 4. A ticket that was asked for with a bound waits for no more others than that.
+//! 4. A ticket that was requested with a limit waits for at most that many others.
 
 use std::collections::BTreeMap;
 
 use crdb_keys::{Access, Key, Span};
 
-/// A request's place in the queue; rises.
+/// A request's position in the latch queue. Later requests get larger tickets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
 #[derive(Debug)]
 struct Entry {
     spans: Vec<(Span, Access)>,
-    /// Conflicting earlier tickets that are not released yet.
+    /// The number of earlier conflicting tickets that are not released yet.
     waits_for: usize,
     /// Later tickets that wait for this one.
     blocks: Vec<Ticket>,
@@ -56,26 +57,27 @@ impl SpanSet {
 pub struct LatchTable {
     next: u64,
     entries: BTreeMap<Ticket, Entry>,
-    /// Single keys, the usual case, found by key.
+    /// Latches on single keys, which are the common case.
     points: BTreeMap<Key, Vec<(Ticket, Access)>>,
-    /// Spans of more than one key: of few tickets at a time, but a clean-up has hundreds.
+    /// Latches on spans. Few tickets have any, but one intent resolution can have hundreds.
     ranges: Vec<(Ticket, Access, SpanSet)>,
 }
 
 impl LatchTable {
-    /// Queues up for `spans`; whether they are granted at once tells [`Self::is_granted`].
+    /// Queues a request for `spans`. [`Self::is_granted`] says whether it may proceed.
     pub fn acquire(&mut self, spans: Vec<(Span, Access)>) -> Ticket {
         let blockers = self.conflicts(&spans);
         self.enqueue(spans, &blockers)
     }
 
-    /// Like [`Self::acquire`], but gives up if more than `max` others stand before it.
+    /// Like [`Self::acquire`], but returns `None` if the request would wait for more than `max`
+    /// others.
     pub fn acquire_within(&mut self, spans: Vec<(Span, Access)>, max: usize) -> Option<Ticket> {
         let blockers = self.conflicts(&spans);
         (blockers.len() <= max).then(|| self.enqueue(spans, &blockers))
     }
 
-    /// The requests ahead of a request for `spans`.
+    /// Returns the existing tickets that conflict with `spans`.
     fn conflicts(&self, spans: &[(Span, Access)]) -> Vec<Ticket> {
         let mut blockers = Vec::new();
         for (span, access) in spans {
@@ -121,7 +123,7 @@ impl LatchTable {
         self.entries.get(&ticket).is_some_and(|entry| entry.waits_for == 0)
     }
 
-    /// Gives `ticket` up, granted or not, and returns the tickets that this grants, in order.
+    /// Releases `ticket`, granted or not. Returns the tickets that become granted, in order.
     pub fn release(&mut self, ticket: Ticket) -> Vec<Ticket> {
         let Some(entry) = self.entries.remove(&ticket) else { return Vec::new() };
         for (span, _) in entry.spans.iter().filter(|(span, _)| span.is_point()) {
@@ -135,7 +137,7 @@ impl LatchTable {
         self.ranges.retain(|(holder, ..)| *holder != ticket);
         let mut granted = Vec::new();
         for waiting in entry.blocks {
-            // The requests that gave up meanwhile are not there any more.
+            // Waiters that were cancelled no longer have an entry.
             if let Some(waiter) = self.entries.get_mut(&waiting) {
                 waiter.waits_for -= 1;
                 if waiter.waits_for == 0 {
@@ -146,7 +148,7 @@ impl LatchTable {
         granted
     }
 
-    /// How many tickets there are, held or waiting.
+    /// The number of tickets, granted or waiting.
     #[must_use]
     pub fn len(&self) -> usize {
         self.entries.len()
@@ -193,8 +195,9 @@ mod tests {
         goldenscript::run(&mut Script::default(), path).expect("script failed");
     }
 
-    /// `acquire NAME r=KEY w=KEY v=KEY r=START-END ...`, `release NAME`, and who holds after each;
-    /// `v` resolves. `within MAX NAME ...` is an `acquire` that waits for `MAX` others at most.
+    /// Commands: `acquire NAME r=KEY w=KEY v=KEY r=START-END ...` (read, write, resolve), `release
+    /// NAME`, and `within MAX NAME ...`, an `acquire` that waits for at most `MAX` others. Each
+    /// prints the state of all requests.
     #[derive(Default)]
     struct Script {
         table: LatchTable,
@@ -273,7 +276,8 @@ mod tests {
     }
 
     proptest! {
-        /// Against the definition: granted means that no earlier ticket conflicts.
+        /// Checks the table against the definition: a ticket is granted if no earlier ticket
+        /// conflicts.
         #[test]
         fn grants_exactly_those_without_conflicting_predecessors(
             steps in prop::collection::vec(

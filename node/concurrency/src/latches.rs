@@ -1,12 +1,12 @@
-//! The latches of one range, shared by the threads that evaluate and apply.
+//! The thread-safe latches of one range, shared by the threads that evaluate and apply.
 //!
-//! A guard is a place in the queue; the task that holds it asks whether it is granted and leaves a
-//! waker otherwise. Threads, tasks and the simulator wait each in their own way.
+//! A guard represents a position in the queue. Its owner polls it and leaves a waker if it is not
+//! granted yet, so threads, async tasks and the simulator can each wait in their own way.
 //!
 //! Invariants:
-//! 1. A guard that is dropped gives its place up, granted or not, and wakes the requests that
-//!    follow.
-//! 2. Nobody is woken while the table is locked.
+//! 1. Dropping a guard, granted or not, releases its position and wakes the requests that this
+//!    unblocks.
+//! 2. No waker is called while the table is locked.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,42 +38,43 @@ impl Default for Latches {
 }
 
 impl Latches {
-    /// Latches of which none is held.
+    /// Creates an empty set of latches.
     #[must_use]
     pub fn new(limits: &Limits) -> Self {
         Self { waits_max: limits.latch_waits_max, state: Mutex::default() }
     }
 
-    /// How many others may stand before a request of [`Self::try_acquire`].
+    /// The maximum number of requests that [`Self::try_acquire`] queues behind.
     #[must_use]
     pub fn waits_max(&self) -> usize {
         self.waits_max
     }
 
-    /// Queues up for `spans`. The guard tells when they are granted.
+    /// Queues a request for `spans`. The guard reports when they are granted.
     #[must_use]
     pub fn acquire(self: &Arc<Self>, spans: &[(Span, Access)]) -> LatchGuard {
         let ticket = self.state.lock().table.acquire(spans.to_vec());
         LatchGuard { latches: Arc::clone(self), ticket }
     }
 
-    /// Like [`Self::acquire`]; `None` if more than [`Self::waits_max`] others stand before it.
+    /// Like [`Self::acquire`], but returns `None` if the request would wait for more than
+    /// [`Self::waits_max`] others.
     #[must_use]
     pub fn try_acquire(self: &Arc<Self>, spans: &[(Span, Access)]) -> Option<LatchGuard> {
         let ticket = self.state.lock().table.acquire_within(spans.to_vec(), self.waits_max)?;
         Some(LatchGuard { latches: Arc::clone(self), ticket })
     }
 
-    /// Queues up for every key, alone: nobody who comes later passes, whatever they ask for.
+    /// Queues a request for exclusive access to all keys. Every later request waits for it.
     #[must_use]
     pub fn acquire_all(self: &Arc<Self>) -> LatchGuard {
-        // Beyond every key: keys end below ff.
+        // All keys sort below `0xff`.
         let everything = Span::new(Key::new(), Key::from_static(&[0xff; 8]));
         self.acquire(&[(everything, Access::Write)])
     }
 }
 
-/// A hold on, or a place in the queue for, some spans; given back when dropped.
+/// A granted or queued request for latches, released when dropped.
 #[derive(Debug)]
 pub struct LatchGuard {
     latches: Arc<Latches>,
@@ -140,7 +141,7 @@ mod tests {
         drop(first);
         assert_eq!(count.0.load(Ordering::SeqCst), 1);
         assert!(second.is_granted(&waker) && !third.is_granted(&waker));
-        // One that gives up while it waits does not hold up the others.
+        // A cancelled waiter does not block the others.
         let fourth = latches.acquire(&write(b"a"));
         drop(third);
         assert!(!fourth.is_granted(&waker));

@@ -1,25 +1,24 @@
-//! Keeps requests and transactions on the same keys of one range apart.
+//! Concurrency control within one range: latches, the lock table and the timestamp cache.
 //!
 //! ```text
-//! request ─▶ latches ─▶ lock table ─▶ timestamps: above the timestamp cache and what is closed
-//!            for the     queues, for     ─▶ evaluation ─▶ reads into the timestamp cache,
-//!            evaluation  the time of                      locks into the lock table
-//!                        a transaction
+//! request ─▶ latches ─▶ lock table ─▶ write timestamp: above the timestamp cache and the
+//!            held for    held for a    closed timestamp ─▶ evaluation ─▶ reads go to the timestamp
+//!            one request transaction                                     cache, locks to the table
 //! ```
 //!
-//! What it is: the rules, each as a small type that knows neither threads nor clocks, and, where
-//! requests wait, a wrapper with wakers. What it is not: no I/O, no replication, no deadlines; it
-//! never blocks a thread, and it never asks how a transaction is doing: the waiter does.
+//! Each rule is a small type without threads or clocks. Where requests wait, a thread-safe wrapper
+//! adds wakers. The crate does no I/O or replication, has no timeouts and never blocks a thread.
+//! Pushing a lock holder is the waiter's job.
 //!
 //! | type | decides |
 //! |---|---|
-//! | [`LatchTable`], [`Latches`] | who may evaluate beside whom |
-//! | [`LockTable`], [`Locks`] | which transaction has a key, and who waits for it |
-//! | [`TimestampCache`] | how low a transaction may write |
-//! | [`WriteTracker`] | up to where nobody writes any more |
-//! | [`TxnWaits`] | which transactions wait for each other: one a store, not one a range |
+//! | [`LatchTable`], [`Latches`] | which requests may evaluate concurrently |
+//! | [`LockTable`], [`Locks`] | which transaction holds a key, and which requests wait for it |
+//! | [`TimestampCache`] | the lowest timestamp at which a transaction may write a key |
+//! | [`WriteTracker`] | how far the closed timestamp may advance |
+//! | [`TxnWaits`] | which transactions wait for each other (one for each store, not each range) |
 //!
-//! What each remembers is bounded, see [`Limits`].
+//! The memory of each is bounded, see [`Limits`].
 
 mod latch_table;
 mod latches;

@@ -1,52 +1,52 @@
-//! The bounds of what a range and its store remember about requests and transactions.
+//! The memory limits of concurrency control.
 //!
-//! Each forgets towards the safe side: a read that is forgotten raises what may be written
-//! everywhere, an intent is met again, an unreplicated lock is advice, and a request that is turned
-//! away was not looked at.
+//! Reaching a limit is always safe. An evicted read raises the timestamp cache's low-water mark, an
+//! evicted intent is discovered again, an unreplicated lock is only advisory, and a rejected
+//! request has not been evaluated.
 
 use std::time::Duration;
 
 crdb_settings::limits! {
-    /// Bounds of latches, locks, reads and waits; all but the last three are for one range.
+    /// The limits on latches, locks, reads and waits. The last three apply to a store, the others
+    /// to each range.
     pub struct Limits {
-        /// Requests that one request may have before it at its latches, beyond which it is turned
-        /// away: each notes all that come after it, so that many who want the same key would cost
-        /// memory by the square of their number.
+        /// Conflicting requests that one request may queue behind for latches before it is
+        /// rejected. Each request lists all later ones, so memory grows quadratically on a hot key.
         pub latch_waits_max: usize = 2_000, min 16;
-        /// Locks known. The oldest is forgotten for a new one.
+        /// Locks in the lock table. A new lock evicts the oldest.
         pub locks_max: usize = 10_000, min 1;
-        /// Requests that may wait for locks, beyond which they are turned away: a request that goes
-        /// has all those behind it at its key looked at.
+        /// Requests that may wait for locks before further ones are rejected. Each release has to
+        /// check all waiters on its key.
         pub lock_waiters_max: usize = 10_000, min 16;
-        /// Transactions known to have ended: those looked at for each lock. The oldest is forgotten
-        /// for a new one; a lock that it gets nevertheless is broken by a request that waits for
-        /// it.
+        /// Ended transactions that are remembered, and searched for each lock acquisition. A new
+        /// one evicts the oldest. If an evicted one still acquires a lock, a waiter removes it by
+        /// pushing.
         pub ended_txns_max: usize = 256, min 1;
-        /// How long a transaction is known to have ended. By then its node has told that nobody
-        /// waits for its request any more, or its connection has ended, and the request with it.
+        /// The time for which an ended transaction is remembered. By then its gateway has cancelled
+        /// its request, or the connection has closed and ended the request.
         pub ended_txn_ttl: Duration = Duration::from_secs(5), min Duration::from_millis(50);
-        /// Transactions known to have committed, whose intents reads need not wait for. The one
-        /// heard of longest ago is forgotten for a new one, and found out about again.
+        /// Committed transactions that are remembered, so that reads need not wait for their
+        /// intents. A new one evicts the oldest, whose status is then discovered again.
         pub committed_txns_max: usize = 1_000, min 1;
-        /// Keys whose latest read is known one by one, for each of two generations. What is
-        /// forgotten counts as a read of everything.
+        /// Single keys in each of the two generations of the timestamp cache. An evicted read
+        /// counts as a read of all keys.
         pub read_points_max: usize = 32_768, min 1;
-        /// Bounds of spans whose latest read is known one by one, for each of two generations.
+        /// Span boundaries in each of the two generations of the timestamp cache.
         pub read_spans_max: usize = 2_048, min 1;
-        /// Waits of transactions for each other that a store remembers. The one told longest ago
-        /// makes room; a deadlock is found later for it.
+        /// Wait-for edges that a store remembers. A new one evicts the oldest, which delays the
+        /// detection of a deadlock.
         pub txn_waits_max: usize = 10_000, min 16;
-        /// Transactions that wait for one, as they are remembered and told at a time. Of more, each
-        /// answer tells others.
+        /// Dependents of one transaction that are stored or reported at a time. If there are more,
+        /// successive responses report different ones.
         pub txn_dependents_max: usize = 256, min 2;
-        /// How long a wait is believed after it was told: longer than between two pushes.
+        /// The time for which a reported wait stays valid. It must exceed the push interval.
         pub txn_wait_ttl: Duration = Duration::from_secs(1), min Duration::from_secs(1);
     }
 }
 
 #[cfg(test)]
 impl Limits {
-    /// Those that a seed draws.
+    /// Draws random limits from `seed`.
     pub(crate) fn of_seed(mut seed: u64) -> Self {
         Self::draw(&mut |below| {
             seed = seed.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);

@@ -1,16 +1,15 @@
-//! The locks of one range, shared by the threads that evaluate and apply.
+//! The thread-safe lock table of one range, shared by the threads that evaluate and apply.
 //!
-//! A request asks with its latches held. If something is in its way it gets a guard, which is its
-//! place in a queue, and gives its latches up; it asks the guard whether it may try again, leaves a
-//! waker otherwise, and comes back with the guard. Who asks how long to wait, and whether the
-//! holder is still alive, is not a matter of this module.
+//! A request checks the table while it holds its latches. If it is blocked, it gets a guard for its
+//! queue position and releases its latches. It polls the guard, leaving a waker, and retries with
+//! the guard once unblocked. Lock timeouts and pushing the holder are the caller's job.
 //!
 //! Invariants:
-//! 1. A guard that is dropped gives its place up and wakes the requests that may go because of it.
-//! 2. Nobody is woken while the table is locked.
-//! 3. A request that was told to go finds either nothing in the way or a new place to wait.
-//! 4. A transaction that is known to have ended gets no lock: it is asked under the same lock of
-//!    the table as it is granted.
+//! 1. Dropping a guard releases its position and wakes the requests that this unblocks.
+//! 2. No waker is called while the table is locked.
+//! 3. A woken request either proceeds or gets a new position to wait in.
+//! 4. A transaction that is known to have ended gets no lock: the check and the acquisition happen
+//!    under the same mutex.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,36 +40,36 @@ impl State {
     }
 }
 
-/// Whether a request may be evaluated.
+/// The lock table's decision on a request.
 #[derive(Debug)]
 pub enum Sequenced {
-    /// Nothing is in its way. If it waited before, its place: those behind it wait until it drops
-    /// the guard.
+    /// The request may evaluate. If it waited, it keeps its guard, and later waiters stay blocked
+    /// until it drops the guard.
     Ready(Option<LockGuard>),
-    /// It stands in a queue.
+    /// The request waits in a queue.
     Queued(LockGuard),
-    /// It would have to wait, and too many do: see [`Limits::lock_waiters_max`].
+    /// The request would have to wait, but [`Limits::lock_waiters_max`] is reached.
     QueueFull,
-    /// Its transaction has ended meanwhile, so that nobody would give up what it locked.
+    /// The request's transaction has ended, so a new lock would never be released.
     TxnEnded,
 }
 
 impl Locks {
-    /// Locks of which none is held.
+    /// Creates an empty lock table.
     #[must_use]
     pub fn new(limits: &Limits) -> Self {
         let state = State { table: LockTable::new(limits), wakers: BTreeMap::new() };
         Self { state: Mutex::new(state) }
     }
 
-    /// Whether nothing is held and nobody waits.
+    /// Whether there are no locks and no waiters.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.state.lock().table.is_empty()
     }
 
-    /// Looks for what is in the way of `request`, whose latches are held, and queues it up if there
-    /// is something. `guard` is its place if it waited before.
+    /// Checks `request` for conflicts and queues it if it is blocked. Its latches must be held.
+    /// `guard` is its position if it waited before.
     #[must_use]
     pub fn sequence(
         self: &Arc<Self>,
@@ -93,7 +92,7 @@ impl Locks {
         })
     }
 
-    /// What is in the way of a request that does not wait.
+    /// Returns the blocker of a request without queueing it.
     #[must_use]
     pub fn check(&self, request: &LockRequest) -> Option<LockWait> {
         let state = self.state.lock();
@@ -103,8 +102,8 @@ impl Locks {
         state.table.check(request, None).map(|(wait, _)| wait)
     }
 
-    /// Notes the intents that `request` met while it held its latches, and queues it up for the
-    /// first. There must be one.
+    /// Adds the intents that `request` discovered while it held its latches, and queues it on the
+    /// first one. `intents` must not be empty.
     #[must_use]
     pub fn discover(
         self: &Arc<Self>,
@@ -129,9 +128,9 @@ impl Locks {
         })
     }
 
-    /// Locks what a request of `txn` has read, whose latches are still held. If somebody was faster
-    /// it queues up for that key, and is to be evaluated again. Without a transaction, nothing is
-    /// locked.
+    /// Locks the keys that a request of `txn` has read; its latches must still be held. If another
+    /// transaction got a key first, the request is queued there and must be evaluated again.
+    /// Without a transaction nothing is locked.
     pub fn acquire(
         self: &Arc<Self>,
         txn: Option<TxnMeta>,
@@ -164,11 +163,11 @@ impl Locks {
             }
             (Ok(Sequenced::Ready(guard)), free)
         });
-        // Its place is given up here, where the table is not locked any more.
+        // Drop the guard here, after the table's mutex is released.
         locked.unwrap_or_else(|_place| Sequenced::TxnEnded)
     }
 
-    /// Removes what a transaction holds in `span`, or in the whole range.
+    /// Releases a transaction's locks in `span`, or in the whole range.
     pub fn release(&self, txn_id: &Bytes, span: Option<&Span>) {
         self.update(|state| {
             let free = state.table.release(txn_id, span);
@@ -201,8 +200,8 @@ impl Locks {
         self.state.lock().table.committed_at(txn_id)
     }
 
-    /// Removes everything in `span`, or in the whole range, and wakes all that wait there: the
-    /// lease begins or ended, or the keys went to another range.
+    /// Removes all locks in `span`, or in the whole range, and wakes their waiters. Called when a
+    /// lease starts or ends, or when keys move to another range.
     pub fn clear(&self, span: Option<&Span>) {
         self.update(|state| {
             let free = state.table.clear(span);
@@ -210,8 +209,8 @@ impl Locks {
         });
     }
 
-    /// Wakes all that wait, wherever, to look at the range again: it lost its lease. What is held
-    /// stays known, for the summary of a transfer.
+    /// Wakes all waiters after the replica lost its lease. The locks are kept, so that a lease
+    /// transfer can export them.
     pub fn wake_all(&self) {
         let wakers = std::mem::take(&mut self.state.lock().wakers);
         wakers.into_values().for_each(Waker::wake);
@@ -277,7 +276,7 @@ impl Locks {
     }
 }
 
-/// A request's place in a queue; given up when dropped.
+/// A request's position in a wait queue, released when dropped.
 #[derive(Debug)]
 pub struct LockGuard {
     locks: Arc<Locks>,
@@ -285,8 +284,8 @@ pub struct LockGuard {
 }
 
 impl LockGuard {
-    /// Whom the request waits for; `waker` is woken when that changes to nobody. `None`: it may
-    /// take its latches and ask again.
+    /// Returns the request's blocker and registers `waker` for when it is unblocked. `None` means
+    /// that the request may reacquire its latches and retry.
     #[must_use]
     pub fn blocker(&self, waker: &Waker) -> Option<LockWait> {
         let state = &mut *self.locks.state.lock();
@@ -355,7 +354,7 @@ mod tests {
         assert!(matches!(locks.sequence(&b, None, 0), Sequenced::QueueFull));
         let intents = [(Key::from("other"), a.txn.clone().unwrap())];
         assert!(matches!(locks.discover(&b, None, &intents, 0), Sequenced::QueueFull));
-        // A request that waits already stays, wherever.
+        // A request that is already waiting keeps its position.
         let place = waits(locks.sequence(&b, places.pop(), 0));
         assert!(matches!(locks.acquire(b.txn.clone(), None, &exclusive, 0), Sequenced::QueueFull));
         drop(place);
@@ -377,11 +376,11 @@ mod tests {
         locks.release(b_id, None);
         locks.end(b_id, 0);
         locks.release(&a.txn.as_ref().unwrap().id, None);
-        // Nobody told its request, which goes on where it waited.
+        // The transaction's request was not cancelled and resumes after its wait.
         let Sequenced::Ready(place) = locks.sequence(&b, Some(place), 1) else { panic!("free") };
         assert!(matches!(locks.acquire(b.txn.clone(), place, &exclusive, 1), Sequenced::TxnEnded));
         assert!(matches!(locks.acquire(a.txn, None, &exclusive, 1), Sequenced::Ready(None)));
-        // By then no request of its own can be left.
+        // After the TTL none of its requests can remain, so the transaction is forgotten.
         locks.clear(None);
         let later = locks.acquire(b.txn, None, &exclusive, 5_000_000_000);
         assert!(matches!(later, Sequenced::Ready(None)));
@@ -400,7 +399,7 @@ mod tests {
             Sequenced::Ready(None)
         ));
         let second = waits(locks.sequence(&b, None, 0));
-        // One that read at the same time as the holder, and was slower.
+        // This request read concurrently with the holder and lost the race for the lock.
         let third = waits(locks.acquire(c.txn.clone(), None, &exclusive, 0));
         assert_eq!(second.blocker(&waker).map(|wait| wait.holder), a.txn);
         assert!(third.blocker(&waker).is_some());
@@ -408,7 +407,7 @@ mod tests {
         assert_eq!(count.0.load(Ordering::SeqCst), 1);
         assert!(second.blocker(&waker).is_none());
         assert_eq!(third.blocker(&waker).map(|wait| wait.holder), b.txn);
-        // It goes away without locking: the third is next.
+        // The second request leaves without locking, so the third is next.
         let Sequenced::Ready(place) = locks.sequence(&b, Some(second), 0) else { panic!("free") };
         drop(place);
         assert_eq!(count.0.load(Ordering::SeqCst), 2);

@@ -1,27 +1,26 @@
-//! Which transactions wait for which, as far as the pushes that reached a store tell.
+//! The wait-for graph of a store, built from the pushes that reach it, for deadlock detection.
 //!
-//! A transaction that waits for a lock pushes the holder at the holder's record, again and again,
-//! and says with each push who waits for itself. The store of the record remembers that for a
-//! second, so that the holder, when it waits and pushes itself, hears who waits for it. A
-//! transaction that finds the one it wants to push among those has found a deadlock.
+//! A transaction that waits for a lock repeatedly pushes the holder's record, and each push lists
+//! the pusher's own dependents. The record's store remembers this for a second. When the holder is
+//! blocked in turn, it queries its dependents. If they include the transaction that it waits for,
+//! there is a deadlock.
 //!
 //! ```text
 //! a waits for b:  push b (by a)            at b's record ─▶ here: a ─▶ b
 //! b waits for a:  query b  ─▶ dependents {a};  push a (by b, dependents {a}): a deadlock
 //! ```
 //!
-//! What it is not: a proof. What it remembers may be over already; the transaction that breaks a
-//! deadlock that is none any more aborts a transaction that could have gone on, no worse.
+//! The graph may be stale. At worst, a transaction is aborted for a deadlock that no longer exists.
 //!
-//! Where more wait for one than an answer may tell, each answer begins with others, at places that
-//! do not follow from the number of answers: the caller that asks again and again hears of every
-//! one in the end, and so a deadlock is found however many wait beside it.
+//! If there are more dependents than one response may list, each response starts at a pseudo-random
+//! offset. A caller that keeps querying eventually sees all of them, so a deadlock is found however
+//! many other transactions wait.
 //!
 //! Invariants:
-//! 1. Nothing is believed longer than [`Limits::txn_wait_ttl`] after it was last told.
+//! 1. A wait expires [`Limits::txn_wait_ttl`] after it was last reported.
 //! 2. There are at most [`Limits::txn_waits_max`] waits, each with at most
-//!    [`Limits::txn_dependents_max`] dependents; the one told longest ago makes room.
-//! 3. No wait is left out of all answers while it is believed.
+//!    [`Limits::txn_dependents_max`] dependents. A new wait evicts the least recently reported one.
+//! 3. No unexpired wait is omitted from every response.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -32,7 +31,7 @@ use crate::Limits;
 #[derive(Debug)]
 struct Wait {
     told_nanos: u64,
-    /// The transactions that wait for the pusher, by its own account.
+    /// The transactions that wait for the pusher, as the pusher reported them.
     dependents: Vec<Bytes>,
 }
 
@@ -40,12 +39,12 @@ struct Wait {
 #[derive(Debug, Default)]
 struct Pushers {
     waits: BTreeMap<Bytes, Wait>,
-    /// The one to begin the next answer with, or near it.
+    /// The pusher at or near which the next response starts.
     next: Bytes,
 }
 
 impl Pushers {
-    /// All of them once, beginning `skip` behind the one at which the turn is.
+    /// Iterates over all pushers once, cyclically, starting `skip` entries after `next`.
     fn in_turn(&self, skip: usize) -> impl Iterator<Item = (&Bytes, &Wait)> {
         let behind = self.waits.range::<Bytes, _>(&self.next..);
         let before = self.waits.range::<Bytes, _>(..&self.next);
@@ -55,15 +54,15 @@ impl Pushers {
     }
 }
 
-/// The waits that a store heard of.
+/// The waits between transactions that were reported to one store.
 #[derive(Debug)]
 pub struct TxnWaits {
     limits: Limits,
     /// By pushee, then by pusher.
     waits: BTreeMap<Bytes, Pushers>,
-    /// When told, pushee, pusher.
+    /// The report time, pushee and pusher of every wait, oldest first.
     by_age: BTreeSet<(u64, Bytes, Bytes)>,
-    /// State of a generator of numbers that decide where answers begin.
+    /// The state of the pseudo-random generator for the offsets of responses.
     turns: u64,
 }
 
@@ -74,7 +73,7 @@ impl Default for TxnWaits {
 }
 
 impl TxnWaits {
-    /// Remembers none yet.
+    /// Creates an empty graph.
     #[must_use]
     pub fn new(limits: &Limits) -> Self {
         Self { limits: *limits, waits: BTreeMap::new(), by_age: BTreeSet::new(), turns: 0 }
@@ -84,7 +83,7 @@ impl TxnWaits {
         crdb_keys::nanos(self.limits.txn_wait_ttl)
     }
 
-    /// `pusher` waits for `pushee`, and `dependents` wait for `pusher`.
+    /// Records that `pusher` waits for `pushee`, and that `dependents` wait for `pusher`.
     pub fn register(
         &mut self,
         pusher: &Bytes,
@@ -102,7 +101,7 @@ impl TxnWaits {
                 self.remove(&pusher, &pushee);
             }
         }
-        // Copied: a slice would keep the whole message alive that it came with.
+        // Copy the ids, because a slice would keep its whole message alive.
         let copy = |id: &Bytes| Bytes::copy_from_slice(id);
         let dependents = dependents.iter().take(self.limits.txn_dependents_max).map(copy).collect();
         let (pusher, pushee) = (copy(pusher), copy(pushee));
@@ -111,8 +110,8 @@ impl TxnWaits {
         self.waits.entry(pushee).or_default().waits.insert(pusher, wait);
     }
 
-    /// Who waits for `txn`, directly or not, as far as known and believed at `now_nanos`; if they
-    /// are more than may be told, others each time. May name `txn` itself.
+    /// Returns the transactions that wait for `txn` directly or indirectly at `now_nanos`, possibly
+    /// including `txn` itself. If there are too many, each call returns a different subset.
     #[must_use]
     pub fn dependents_of(&mut self, txn: &Bytes, now_nanos: u64) -> Vec<Bytes> {
         let (life, max) = (self.life_nanos(), self.limits.txn_dependents_max);
@@ -152,7 +151,7 @@ impl TxnWaits {
         usize::try_from(self.turns >> 33).unwrap_or(0)
     }
 
-    /// How many waits are remembered.
+    /// The number of stored waits.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_age.len()
@@ -250,8 +249,8 @@ mod tests {
         Bytes::copy_from_slice(&number.to_be_bytes())
     }
 
-    /// The one that matters among `waiting` is heard of, wherever it stands, by the caller that
-    /// asks often enough, also if each answer tells few and something else is asked in between.
+    /// Repeated queries eventually return every waiter, even with small responses and other queries
+    /// in between.
     #[test]
     fn however_many_wait_each_is_told_of_in_the_end() {
         for (waiting, max, others) in [(1000, 256, 0), (600, 256, 1), (40, 2, 3), (3, 2, 1)] {
@@ -259,7 +258,7 @@ mod tests {
             let mut waits = TxnWaits::new(&limits);
             let held = Bytes::from_static(b"held");
             for number in 0..waiting {
-                // Each has somebody behind it, which is found beside it.
+                // Each waiter has a dependent of its own.
                 waits.register(&id(number), &held, &[id(10_000 + number)], 0);
             }
             let wanted = BTreeSet::from_iter((0..waiting).chain(10_000..10_000 + waiting).map(id));

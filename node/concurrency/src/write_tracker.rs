@@ -1,19 +1,18 @@
-//! Which timestamps writes under way have, so that a range can promise not to write below one.
+//! Tracks the timestamps of in-flight writes, so that a range can advance its closed timestamp.
 //!
-//! A closed timestamp is a promise: no version appears at or below it any more. It may not reach
-//! a write that has its timestamp and is not applied yet, and writes that begin later must go
-//! above it.
+//! A closed timestamp guarantees that no new version appears at or below it. It must stay below
+//! every write that has a timestamp but is not applied yet, and later writes must go above it.
 //!
 //! ```text
-//! begin(5) ─▶ 5      close(8) ─▶ 4, just below the write under way
-//! begin(3) ─▶ 4+     above what is closed
-//! end of both        close(8) ─▶ 8
+//! begin(5) ─▶ 5      close(8) ─▶ 4, just below the write in flight
+//! begin(3) ─▶ 4+     above the closed timestamp
+//! both end           close(8) ─▶ 8
 //! begin(6) ─▶ 8+
 //! ```
 //!
 //! Invariants:
-//! 1. (I12) A write that begins gets a timestamp above everything that was closed before.
-//! 2. What is closed is below every write under way, and never sinks.
+//! 1. (I12) A new write gets a timestamp above the closed timestamp.
+//! 2. The closed timestamp is below every write in flight, and never decreases.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,8 +33,8 @@ struct State {
 }
 
 impl WriteTracker {
-    /// Begins a write at or above `lowest`; the guard tells its timestamp and, when dropped, ends
-    /// it. A write may be done above the timestamp it has here, not below.
+    /// Registers a write at or above `lowest` until the guard is dropped. The write may use a
+    /// timestamp above the guard's, but not below it.
     #[must_use]
     pub fn begin(self: &Arc<Self>, lowest: Timestamp) -> WriteGuard {
         let state = &mut *self.state.lock();
@@ -44,7 +43,8 @@ impl WriteTracker {
         WriteGuard { tracker: Arc::clone(self), timestamp }
     }
 
-    /// Closes as much as can be up to `target`, and answers up to where it is closed.
+    /// Advances the closed timestamp towards `target` as far as in-flight writes allow, and returns
+    /// it.
     #[must_use]
     pub fn close(&self, target: Timestamp) -> Timestamp {
         let state = &mut *self.state.lock();
@@ -54,20 +54,20 @@ impl WriteTracker {
         state.closed
     }
 
-    /// Counts everything up to `closed` as closed: another leaseholder promised it.
+    /// Advances the closed timestamp to `closed`, which an earlier leaseholder has guaranteed.
     pub fn forward(&self, closed: Timestamp) {
         let state = &mut *self.state.lock();
         state.closed = state.closed.max(closed);
     }
 
-    /// Up to where it is closed.
+    /// The current closed timestamp.
     #[must_use]
     pub fn closed(&self) -> Timestamp {
         self.state.lock().closed
     }
 }
 
-/// A write under way.
+/// A guard for one in-flight write.
 #[derive(Debug)]
 pub struct WriteGuard {
     tracker: Arc<WriteTracker>,
@@ -182,7 +182,7 @@ mod tests {
                         let now = tracker.close(at);
                         prop_assert!(now >= closed && (now <= at || now == closed));
                         closed = now;
-                        // As far as it can be: up to the target, or just below a write.
+                        // The closed timestamp reaches the target or stops just below a write.
                         let first = under_way.iter().map(WriteGuard::timestamp).min();
                         prop_assert!(closed >= at || first == Some(closed.next()));
                     }

@@ -8,20 +8,20 @@ use crdb_proto::kv::{LockInfo, LockStrength, LockWaiter, TxnMeta};
 
 use super::{LockTicket, LockUse, LockWait};
 
-/// A transaction's hold on a key.
+/// A lock that one transaction holds on a key.
 #[derive(Debug)]
 pub(super) struct Lock {
     pub(super) txn: TxnMeta,
     pub(super) strength: LockStrength,
-    /// Its place among all locks, by age.
+    /// The lock's key in `LockTable::by_age`.
     pub(super) order: u64,
     pub(super) since_nanos: u64,
-    /// Its transaction is known to have committed: its intent is a version to a reader that only
-    /// reads.
+    /// Whether the transaction is known to have committed, so that non-locking reads treat its
+    /// intent as a version.
     pub(super) committed: bool,
 }
 
-/// A request that stands in the queue of a key.
+/// A request in the wait queue of a key.
 #[derive(Debug)]
 pub(super) struct Waiter {
     pub(super) txn: Option<TxnMeta>,
@@ -35,12 +35,12 @@ impl Waiter {
     }
 }
 
-/// What is known of one key.
+/// The lock holders and the wait queue of one key.
 #[derive(Debug, Default)]
 pub(super) struct KeyState {
-    /// The intent, if one was met.
+    /// The intent, if a request has discovered one.
     pub(super) intent: Option<Lock>,
-    /// Unreplicated: one exclusive, or any number that share.
+    /// The unreplicated locks: one exclusive lock, or any number of shared ones.
     pub(super) locks: Vec<Lock>,
     pub(super) queue: BTreeMap<LockTicket, Waiter>,
 }
@@ -76,7 +76,7 @@ impl KeyState {
         self.holder_in_way(txn, wanted).is_some()
     }
 
-    /// The holder in the way of a request that wants the key, if there is one.
+    /// Returns the lock of another transaction that conflicts with `wanted`, if any.
     pub(super) fn held_by_other(
         &self,
         key: &Key,
@@ -91,7 +91,8 @@ impl KeyState {
         })
     }
 
-    /// What blocks a request: a holder, or a waiter ahead of `ticket`.
+    /// Returns the blocker of a request: a conflicting holder, or a conflicting waiter ahead of
+    /// `ticket`.
     pub(super) fn blocker(
         &self,
         key: &Key,
@@ -117,7 +118,7 @@ impl KeyState {
         wanted: LockUse,
         ticket: Option<LockTicket>,
     ) -> Option<&Waiter> {
-        // The requests that wait, wait for what the transaction holds: it cannot wait for them.
+        // A holder never queues behind waiters, because they are waiting for it.
         if !wanted.locks() || txn.is_some_and(|txn| self.is_held_by(txn)) {
             return None;
         }
@@ -127,7 +128,7 @@ impl KeyState {
         })
     }
 
-    /// Those in the queue that have nothing in their way.
+    /// Returns the waiters that are no longer blocked.
     pub(super) fn free(&self) -> Vec<LockTicket> {
         let waiters = self.queue.iter().filter(|(ticket, waiter)| {
             let txn = waiter.txn.as_ref().map(|txn| &txn.id);

@@ -1,36 +1,36 @@
-//! The holders and waiters of the keys of one range: the pure part of the locks.
+//! The lock table of one range: the holders and the wait queue of each key. It is single-threaded;
+//! [`Locks`](crate::Locks) adds locking and wakers.
 //!
-//! What it is: per key, the transactions that hold it and a queue of the requests that want it.
-//! What it is not: it guards nothing by itself. Unreplicated locks are advisory, they make
-//! transactions that want the same row queue up instead of failing when they commit; intents are
-//! kept by the storage, and known here once a request has met them.
+//! Correctness does not depend on the table. Unreplicated locks are advisory: they make
+//! transactions that want the same row queue instead of failing at commit. Intents live in storage,
+//! and enter the table when a request discovers them.
 //!
 //! ```text
 //! key k   held by   t1 exclusive (unreplicated) | t1, t2 shared | t1's intent, discovered
-//!         queue     #3 t2 exclusive, #5 t3 shared, #6 outside of a transaction, #4 read up to 9
+//!         queue     #3 t2 exclusive, #5 t3 shared, #6 non-transactional, #4 read up to 9
 //! ```
 //!
-//! A request that finds a key in its way gets a ticket and stands in the queue of that key, by
-//! ticket, until nothing is in its way there. Then it goes through all its keys again, its place
-//! kept: those behind it wait for it until it is done, so a lock that is released goes to the
-//! request that waited longest. A request stands in one queue at a time: where it does not wait, it
-//! claims nothing, and requests for several keys do not block each other in a circle.
+//! A blocked request gets a ticket and waits in the queue of the blocking key, in ticket order.
+//! Once unblocked, it checks all its keys again while keeping its position. Later waiters stay
+//! blocked until it is done, so a released lock goes to the longest waiter. A request is in only
+//! one queue at a time and reserves no other key, so multi-key requests cannot deadlock on queue
+//! positions.
 //!
-//! Reads that do not lock wait for intents alone, those at or below the timestamp up to which
-//! they would see them, unless the transaction is known to have committed. Nobody waits for them.
+//! A non-locking read waits only for intents at or below the timestamp up to which it could see
+//! them, and not if their transaction is known to have committed. It never blocks other requests.
 //!
 //! Invariants:
-//! 1. (I4) No two transactions hold a key, unless both share it.
-//! 2. (I5) A key has at most one intent; the transaction that holds the lock of a key that has an
-//!    intent is the transaction of that intent.
-//! 3. Of two requests that wait at a key and conflict, the one with the smaller ticket goes first,
-//!    unless the transaction of the other holds the key already.
-//! 4. A request waits only while there is somebody to wait for: a request that takes away the last
-//!    thing in its way is told its ticket.
-//! 5. No more than [`Limits::lock_waiters_max`] requests wait: a request that asks first looks at
-//!    [`LockTable::is_queue_full`].
-//! 6. No more than [`Limits::locks_max`] locks are known. The oldest is forgotten for a new one: an
-//!    unreplicated lock is advisory, an intent is met again.
+//! 1. (I4) Two transactions hold the same key only if both locks are shared.
+//! 2. (I5) A key has at most one intent. If it has one, any unreplicated lock on the key belongs to
+//!    the same transaction.
+//! 3. Of two conflicting waiters on a key, the one with the smaller ticket goes first, unless the
+//!    other's transaction already holds the key.
+//! 4. A request waits only while it has a blocker. The call that removes its last blocker returns
+//!    its ticket.
+//! 5. At most [`Limits::lock_waiters_max`] requests wait. Callers check
+//!    [`LockTable::is_queue_full`] before they queue.
+//! 6. The table holds at most [`Limits::locks_max`] locks, and a new one evicts the oldest. That is
+//!    safe, because an unreplicated lock is advisory and an intent is discovered again.
 
 mod key;
 #[cfg(test)]
@@ -48,21 +48,21 @@ use prost::Message as _;
 use self::key::{KeyState, Lock, Waiter};
 use crate::Limits;
 
-/// A waiting request's place among all of the range; rises.
+/// A waiting request's position among all waiters of the range. Later requests get larger tickets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LockTicket(pub u64);
 
-/// What a request wants of a span.
+/// The kind of access that a request needs to a span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockUse {
-    /// To read it. Only intents at or below `upto` are in the way.
+    /// A non-locking read, which conflicts only with intents at or below `upto`.
     Read {
         /// The largest timestamp of a version that matters to the read.
         upto: Timestamp,
     },
-    /// To keep others from changing it.
+    /// A shared lock, which keeps other transactions from writing.
     Shared,
-    /// To change it, or to lock it for a change.
+    /// A write or an exclusive lock.
     Exclusive,
 }
 
@@ -79,25 +79,24 @@ impl LockUse {
         !matches!(self, Self::Read { .. })
     }
 
-    /// Whether two transactions cannot have a key for these uses at the same time. For uses that
-    /// lock.
+    /// Whether two locking uses by different transactions conflict.
     fn conflicts(self, other: Self) -> bool {
         self == Self::Exclusive || other == Self::Exclusive
     }
 }
 
-/// What a request wants.
+/// The spans that a request needs, as the lock table sees them.
 #[derive(Clone, Debug, Default)]
 pub struct LockRequest {
-    /// The transaction it belongs to, whose own locks are not in its way.
+    /// The request's transaction, whose own locks do not block it.
     pub txn: Option<TxnMeta>,
-    /// Its spans.
+    /// The spans, each with the access needed.
     pub spans: Vec<(Span, LockUse)>,
 }
 
 impl LockRequest {
-    /// What the request wants of `key`, where it met an intent of `holder`: certainly something
-    /// that the intent is in the way of.
+    /// Returns the request's access to `key`, where it found an intent of `holder`. The result
+    /// always conflicts with that intent.
     pub(crate) fn wanted_of(&self, key: &Key, holder: &TxnMeta) -> LockUse {
         let uses = self.spans.iter().filter(|(span, _)| span.contains_key(key));
         let strongest = uses.map(|(_, wanted)| *wanted).max_by_key(|wanted| wanted.strength());
@@ -110,17 +109,17 @@ impl LockRequest {
     }
 }
 
-/// What a request waits for.
+/// The lock or the earlier waiter that blocks a request.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LockWait {
-    /// The key in the way.
+    /// The contended key.
     pub key: Key,
-    /// Who has it: holds it, or stands before the request in its queue. A holder without an
-    /// anchor is a request outside of any transaction, which cannot be pushed and ends by itself.
+    /// The transaction that holds the key or is ahead in its queue. A holder without an anchor is a
+    /// non-transactional request, which cannot be pushed and finishes by itself.
     pub holder: TxnMeta,
-    /// Whether it is an intent.
+    /// Whether the lock is an intent.
     pub replicated: bool,
-    /// What the holder has, or wants if it stands in the queue.
+    /// The strength that the blocker holds or is waiting for.
     pub strength: LockStrength,
 }
 
@@ -131,17 +130,17 @@ pub struct LockTable {
     next_ticket: u64,
     next_lock: u64,
     keys: BTreeMap<Key, KeyState>,
-    /// All locks, oldest first: key and transaction.
+    /// The key and transaction of every lock, oldest first.
     by_age: BTreeMap<u64, (Key, Bytes)>,
-    /// Keys on which a transaction holds something.
+    /// The keys that each transaction holds.
     by_txn: BTreeMap<Bytes, BTreeSet<Key>>,
-    /// Where each request waits.
+    /// The key on which each request waits.
     waiting: BTreeMap<LockTicket, Key>,
-    /// Transactions that have ended, and until when they are remembered; the oldest first.
+    /// Ended transactions with the expiry time of their entry, oldest first.
     ended: VecDeque<(Bytes, u64)>,
-    /// Transactions that have committed, and when.
+    /// Committed transactions with their commit timestamps.
     committed: BTreeMap<Bytes, Timestamp>,
-    /// The same, the one heard of longest ago first.
+    /// The ids in `committed`, in insertion order.
     committed_by_age: VecDeque<Bytes>,
 }
 
@@ -152,7 +151,7 @@ impl Default for LockTable {
 }
 
 impl LockTable {
-    /// A table that knows of no lock.
+    /// Creates an empty table.
     #[must_use]
     pub fn new(limits: &Limits) -> Self {
         Self {
@@ -169,26 +168,26 @@ impl LockTable {
         }
     }
 
-    /// Whether nothing is held and nobody waits.
+    /// Whether there are no locks and no waiters.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.keys.is_empty()
     }
 
-    /// Whether no other request may wait.
+    /// Whether the limit on waiting requests is reached.
     #[must_use]
     pub fn is_queue_full(&self) -> bool {
         self.waiting.len() >= self.limits.lock_waiters_max
     }
 
-    /// How many locks are known.
+    /// The number of locks in the table.
     #[must_use]
     pub fn len(&self) -> usize {
         self.by_age.len()
     }
 
-    /// The first thing in the way of `request`; a request that has a `ticket` passes those that
-    /// came later.
+    /// Returns the first blocker of `request`. A request with a `ticket` ignores the waiters that
+    /// came after it.
     #[must_use]
     pub fn check(
         &self,
@@ -208,8 +207,8 @@ impl LockTable {
         })
     }
 
-    /// Queues up at `key`, in the place of `ticket` if there is one already. Answers the ticket,
-    /// and which requests may go because it left another queue.
+    /// Queues a request on `key`, keeping its `ticket` if it has one. Returns the ticket, and the
+    /// requests unblocked by its leaving another queue.
     pub fn wait(
         &mut self,
         ticket: Option<LockTicket>,
@@ -232,7 +231,8 @@ impl LockTable {
         (ticket, before.map(|before| self.settle(&before)).unwrap_or_default())
     }
 
-    /// What is in the way of `ticket` where it stands; `None` if it may go through its keys again.
+    /// Returns the blocker of `ticket` in its current queue, or `None` if the request may check its
+    /// keys again.
     #[must_use]
     pub fn blocker(&self, ticket: LockTicket) -> Option<LockWait> {
         let key = self.waiting.get(&ticket)?;
@@ -241,7 +241,7 @@ impl LockTable {
         state.blocker(key, waiter.txn.as_ref(), waiter.wanted, Some(ticket))
     }
 
-    /// Leaves the queue, for good. Answers which requests may go because of that.
+    /// Removes `ticket` from its queue. Returns the requests that this unblocks.
     pub fn leave(&mut self, ticket: LockTicket) -> Vec<LockTicket> {
         let Some(key) = self.waiting.remove(&ticket) else { return Vec::new() };
         if let Some(state) = self.keys.get_mut(&key) {
@@ -250,8 +250,9 @@ impl LockTable {
         self.settle(&key)
     }
 
-    /// Notes that `txn` holds the unreplicated lock of `key`, which it may hold already, or says
-    /// who else does. Answers who may go because an older lock was forgotten for it.
+    /// Gives `txn` an unreplicated lock on `key`, which it may already hold, or fails with the
+    /// conflicting holder. Returns the requests that are unblocked, for example by the eviction of
+    /// an older lock.
     pub fn acquire(
         &mut self,
         txn: &TxnMeta,
@@ -273,19 +274,19 @@ impl LockTable {
                 return Ok(Vec::new());
             }
         }
-        // Copied: a slice would keep the whole message alive that it came with.
+        // Copy the key, because a slice would keep its whole message alive.
         let (key, txn) = (Bytes::copy_from_slice(key), detached(txn));
         let order = self.note(&key, &txn.id);
         let lock = Lock { order, txn, strength, since_nanos: now_nanos, committed: false };
         self.keys.entry(key.clone()).or_default().locks.push(lock);
         let mut free = self.forget_oldest();
-        // Requests of the same transaction have nobody before them any more.
+        // Waiters of the same transaction are no longer blocked.
         free.extend(self.settle(&key));
         Ok(free)
     }
 
-    /// Notes that a transaction has ended, whose locks are released, while a request of its own may
-    /// still wait for one: see [`LockTable::has_ended`].
+    /// Records that a transaction has ended and released its locks, although one of its requests
+    /// may still be waiting. See [`LockTable::has_ended`].
     pub fn end(&mut self, txn_id: &Bytes, now_nanos: u64) {
         if self.has_ended(txn_id, now_nanos) {
             return;
@@ -298,8 +299,8 @@ impl LockTable {
         self.ended.push_back((Bytes::copy_from_slice(txn_id), until));
     }
 
-    /// Whether a transaction is known to have ended: it must get no lock and write nothing, which
-    /// nobody would clean up.
+    /// Whether a transaction is known to have ended. It must then not lock or write, because its
+    /// cleanup has already run.
     pub fn has_ended(&mut self, txn_id: &Bytes, now_nanos: u64) -> bool {
         while self.ended.front().is_some_and(|(_, until)| *until <= now_nanos) {
             self.ended.pop_front();
@@ -307,9 +308,9 @@ impl LockTable {
         self.ended.iter().any(|(ended, _)| ended == txn_id)
     }
 
-    /// Notes that a transaction has committed, and when: reads pass its intents from now on, as
-    /// [`LockTable::committed_at`] tells them what these are. Answers which requests may go. To be
-    /// called with what its record says, never with what a missing record may mean.
+    /// Records a transaction's commit timestamp, so that reads treat its intents as versions (see
+    /// [`LockTable::committed_at`]). Returns the requests that this unblocks. Call it only with the
+    /// status from a record, never with one inferred from a missing record.
     pub fn commit(&mut self, txn_id: &Bytes, at: Timestamp) -> Vec<LockTicket> {
         if self.committed.contains_key(txn_id) {
             return Vec::new();
@@ -336,21 +337,22 @@ impl LockTable {
         free
     }
 
-    /// Whether an intent is part of what is known to have committed. One above the commit came
-    /// late, and a request that meets it has it cleaned away.
+    /// Whether an intent belongs to a known commit. An intent above the commit timestamp arrived
+    /// late, and the request that finds it has it removed.
     fn has_committed(&self, txn: &TxnMeta) -> bool {
         self.committed_at(&txn.id).is_some_and(|at| key::timestamp(txn) <= at)
     }
 
-    /// When a transaction has committed, if that is known here.
+    /// Returns a transaction's commit timestamp, if the table knows it.
     #[must_use]
     pub fn committed_at(&self, txn_id: &[u8]) -> Option<Timestamp> {
         self.committed.get(txn_id).copied()
     }
 
-    /// Notes an intent that a request met while it held the latch of `key`, so that nobody can have
-    /// removed it meanwhile; but one that has committed may be resolved beside a read, which passes
-    /// it. Answers which requests may go: the lock of another transaction goes with it.
+    /// Adds an intent that a request discovered. The request must hold the latch on `key`, so that
+    /// the intent still exists. A committed intent can be resolved concurrently with a read, so
+    /// reads do not add it. Evicts other transactions' locks on the key, and returns the requests
+    /// that are unblocked.
     pub fn add_intent(
         &mut self,
         key: &Key,
@@ -368,8 +370,8 @@ impl LockTable {
                 return self.settle(key);
             }
             gone.extend(state.intent.take());
-            // A request that writes has passed the lock table, or a lock was forgotten: the intent
-            // counts.
+            // The writer bypassed these locks, or one was evicted earlier. The intent takes
+            // precedence.
             gone.extend(state.locks.extract_if(.., |lock| lock.txn.id != txn.id));
         }
         gone.iter().for_each(|lock| self.unnote(key, lock));
@@ -384,8 +386,8 @@ impl LockTable {
         free
     }
 
-    /// Removes what the transaction holds in `span`, or in the whole range: its intents there are
-    /// resolved, its locks given up. Answers which requests may go.
+    /// Removes a transaction's locks and resolved intents in `span`, or in the whole range. Returns
+    /// the requests that this unblocks.
     pub fn release(&mut self, txn_id: &Bytes, span: Option<&Span>) -> Vec<LockTicket> {
         let Some(held) = self.by_txn.get(txn_id) else { return Vec::new() };
         let inside = |key: &Key| span.is_none_or(|span| span.contains_key(key));
@@ -404,8 +406,8 @@ impl LockTable {
         free
     }
 
-    /// Removes everything in `span`, or in the whole range. A request that waited there may go, and
-    /// is answered.
+    /// Removes all locks and waiters in `span`, or in the whole range. Returns the removed waiters,
+    /// which may proceed.
     pub fn clear(&mut self, span: Option<&Span>) -> Vec<LockTicket> {
         let inside = |key: &Key| span.is_none_or(|span| span.contains_key(key));
         let keys: Vec<Key> = self.keys.keys().filter(|key| inside(key)).cloned().collect();
@@ -423,8 +425,8 @@ impl LockTable {
         free
     }
 
-    /// Whether somebody else than `txn` holds `key` so that it could not be locked with `strength`;
-    /// for reads that leave such keys out.
+    /// Whether a transaction other than `txn` holds a lock on `key` that conflicts with `strength`.
+    /// Used by SKIP LOCKED reads.
     #[must_use]
     pub fn is_locked(&self, key: &[u8], strength: LockStrength, txn: Option<&Bytes>) -> bool {
         let wanted = match strength {
@@ -435,7 +437,7 @@ impl LockTable {
         self.keys.get(key).is_some_and(|state| state.is_held_by_other(txn, wanted))
     }
 
-    /// The locks in `span` and who waits for them, up to `max`.
+    /// Lists up to `max` locks in `span`, with their waiters.
     #[must_use]
     pub fn list(&self, span: &Span, max: usize, now_nanos: u64) -> Vec<LockInfo> {
         let keys: Box<dyn Iterator<Item = (&Key, &KeyState)>> = if span.is_point() {
@@ -446,8 +448,8 @@ impl LockTable {
         keys.flat_map(|(key, state)| state.list(key, now_nanos)).take(max).collect()
     }
 
-    /// The unreplicated locks, the newest `max` of them, of about `bytes_max` bytes: what a new
-    /// leaseholder of the keys should know. `span` limits it to the keys of one side of a split.
+    /// Exports the newest unreplicated locks for a new leaseholder, up to `max` locks and about
+    /// `bytes_max` bytes. `span` restricts them to one side of a split.
     #[must_use]
     pub fn export(
         &self,
@@ -469,10 +471,10 @@ impl LockTable {
             .collect()
     }
 
-    /// Takes over what [`Self::export`] gave. Locks that contradict those known are left out.
+    /// Imports the output of [`Self::export`], skipping locks that conflict with existing ones.
     pub fn import(&mut self, locks: &[LockInfo], now_nanos: u64) -> Vec<LockTicket> {
         let mut free = Vec::new();
-        // The newest comes first in an export and last in the order of age.
+        // An export lists the newest lock first.
         for lock in locks.iter().rev() {
             let Some(holder) = &lock.holder else { continue };
             let since = now_nanos.saturating_sub(lock.held_nanos);
@@ -484,7 +486,7 @@ impl LockTable {
     }
 
     fn range(&self, span: &Span) -> impl Iterator<Item = (&Key, &KeyState)> {
-        // An empty range, which would panic, is one of no keys.
+        // A reversed span is empty; the map would panic.
         let end = span.end.as_ref().max(span.start.as_ref());
         let bounds = (Bound::Included(span.start.as_ref()), Bound::Excluded(end));
         self.keys.range::<[u8], _>(bounds)
@@ -527,8 +529,8 @@ impl LockTable {
         self.settle(&key)
     }
 
-    /// Follows each change of a key: answers which requests may go now, and drops the key if nobody
-    /// holds it or waits.
+    /// Must follow each change to a key. Returns its unblocked waiters, and drops the key if it has
+    /// no holders or waiters.
     fn settle(&mut self, key: &Key) -> Vec<LockTicket> {
         let Some(state) = self.keys.get(key) else { return Vec::new() };
         if state.is_empty() {
@@ -539,7 +541,7 @@ impl LockTable {
     }
 }
 
-/// The part of a transaction's description that outlives a message, in memory of its own.
+/// Copies a transaction's metadata, so that it does not keep its message alive.
 fn detached(txn: &TxnMeta) -> TxnMeta {
     TxnMeta {
         id: Bytes::copy_from_slice(&txn.id),

@@ -1,4 +1,4 @@
-//! The lock table by scripts.
+//! Golden scripts and a property test for the lock table.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -48,14 +48,14 @@ fn span(text: &str) -> Span {
     }
 }
 
-/// * `request NAME [txn] r=SPAN@TS s=SPAN x=SPAN...` looks for what is in the way, and queues up;
-/// * `retry NAME` does so again, `done NAME` leaves;
+/// The commands, each of which prints the requests that it unblocks:
+///
+/// * `request NAME [txn] r=SPAN@TS s=SPAN x=SPAN...` checks for a blocker and queues;
+/// * `retry NAME` checks again, and `done NAME` leaves the queue;
 /// * `lock TXN KEY [shared]`, `intent TXN KEY TS`, `commit TXN TS`, `release TXN [SPAN]`, `clear
 ///   [SPAN]`;
-/// * `limit N` starts a table of N locks, `list`, `export [SPAN] [bytes=N]`, `import` show and move
-///   it.
-///
-/// Each says which requests may go because of it.
+/// * `limit N` starts a table of N locks;
+/// * `list`, `export [SPAN] [bytes=N]` and `import` print and transfer the table.
 #[derive(Default)]
 struct Script {
     table: LockTable,
@@ -272,7 +272,7 @@ fn meta(number: u8, at: u64) -> TxnMeta {
     txn(&format!("t{number}"), at)
 }
 
-/// The tickets that wait with something in their way.
+/// Returns the tickets that are still blocked.
 fn blocked(table: &LockTable) -> Vec<LockTicket> {
     table.waiting.keys().copied().filter(|ticket| table.blocker(*ticket).is_some()).collect()
 }
@@ -306,8 +306,8 @@ fn check_invariants(table: &LockTable) -> Result<(), TestCaseError> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 400, ..ProptestConfig::default() })]
 
-    /// Whatever happens, nobody is left waiting for nothing without being told, no two
-    /// transactions hold one key, and the indexes agree with the keys.
+    /// Checks that every unblocked waiter is reported, that no two transactions hold conflicting
+    /// locks, and that the indexes match the keys.
     #[test]
     fn who_can_go_is_told(
         steps in prop::collection::vec(any_step(), 1..40),
@@ -364,7 +364,7 @@ proptest! {
             }
             let after = blocked(&table);
             for ticket in before.iter().filter(|ticket| !after.contains(ticket)) {
-                // A request that moved to the front by itself needs not be told.
+                // A request that unblocked itself need not be reported.
                 let own = attempt.and_then(|index| requests[index].1) == Some(*ticket);
                 let left = !table.waiting.contains_key(ticket);
                 prop_assert!(own || left || told.contains(ticket), "{ticket:?} was not told");

@@ -1,33 +1,34 @@
-//! Up to which timestamp each key of one range was read.
+//! The timestamp cache: the highest timestamp at which each key of a range was read.
 //!
-//! A read at a timestamp promises that nobody writes at or below it any more. Writes whose
-//! timestamp is not the clock's present, those of transactions, ask the cache how low they may be.
+//! After a read, no other transaction may write the key at or below the read's timestamp.
+//! Transactional writes, whose timestamp may lie in the past, get their floor from the cache.
 //!
 //! ```text
 //! read a at 7 by t1, a..c at 5 ─▶ ┌ points: a hash of the key ─▶ 7, t1
 //!                                 └ spans:  a ─▶ 5, c ─▶ nothing
-//! write of t1 to a  ─▶ not below 7: its own read is not in its way
+//! write of t1 to a  ─▶ 7 or above: its own read does not push it
 //! write of t2 to a  ─▶ above 7                    (equal is not enough: the read came first)
-//! write of t2 to d  ─▶ above the low-water mark: the start of the lease, or what was forgotten
+//! write of t2 to d  ─▶ above the low-water mark: the lease start, or the latest evicted read
 //! ```
 //!
-//! What it is: an upper bound. It may answer too much, never too little. Keys are kept as hashes,
-//! so two of them may share an entry, and the answer for a span counts all points that were read.
-//! That is what makes an insertion cheap and the size known. What it is not: it knows no lease;
-//! the caller that gets one sets the mark.
+//! The cache is conservative: a floor may be too high, but never too low. Keys are stored as
+//! hashes, so two may share an entry, and the floor of a span includes all point reads. This keeps
+//! insertion cheap and the size predictable. The cache knows nothing of leases; a new leaseholder
+//! sets the low-water mark.
 //!
-//! Two generations bound the size: when the current one is full it becomes the old one, and the
-//! largest timestamp of the one before becomes the low-water mark. The same happens earlier once
-//! all reads of the old one are closed, so a store's caches follow its recent reads, not the number
-//! of its ranges.
+//! Two generations bound the size. When the current one is full it replaces the old one, whose
+//! highest timestamp becomes the low-water mark. This also happens as soon as all reads of the old
+//! generation are below the closed timestamp, so a store's memory use follows its recent reads and
+//! not its number of ranges.
 //!
 //! Invariants:
-//! 1. (I3) What [`TimestampCache::floor`] answers for a key is above every read that was added for
-//!    it by others, and not below the own ones.
-//! 2. If two read at the same timestamp, it counts as the read of neither: both writes go above it.
-//! 3. The answer for a key never sinks, until the cache is reset.
+//! 1. (I3) The [`TimestampCache::floor`] of a key is above every read by another transaction, and
+//!    not below the writer's own reads.
+//! 2. If two transactions read at the same timestamp, the read belongs to neither, and the writes
+//!    of both go above it.
+//! 3. The floor of a key never decreases until the cache is reset.
 //! 4. There are at most two generations of [`Limits::read_points_max`] points and
-//!    [`Limits::read_spans_max`] bounds of spans, beside those of the span added last.
+//!    [`Limits::read_spans_max`] span boundaries, plus those of the span added last.
 
 mod summary;
 #[cfg(test)]
@@ -43,22 +44,22 @@ use crdb_keys::{Key, Span, Timestamp};
 pub use self::summary::{PointRead, ReadSummary, SpanRead};
 use crate::Limits;
 
-/// A cache of so many points and bounds, about 12 KiB, is not worth expiring.
+/// A cache with at most this many entries, about 12 KiB, is not worth expiring.
 const SMALL: usize = 256;
 
-/// The transaction that read, by the 16 bytes of its id.
+/// The 16-byte id of the transaction that made a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ReaderId([u8; 16]);
 
 impl ReaderId {
-    /// The reader with the id of a transaction; `None` if it is not of 16 bytes.
+    /// Converts a transaction id, or returns `None` if it is not 16 bytes long.
     #[must_use]
     pub fn new(txn_id: &[u8]) -> Option<Self> {
         txn_id.try_into().ok().map(Self)
     }
 }
 
-/// The latest read of something.
+/// The timestamp and transaction of the latest read of a key or span.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Mark {
     timestamp: Timestamp,
@@ -75,9 +76,10 @@ impl Mark {
         }
     }
 
-    /// The lowest timestamp of a write of `own`.
+    /// Returns the lowest timestamp at which the transaction `own` may write.
     fn floor(&self, own: Option<ReaderId>) -> Timestamp {
-        // Reads by others below the own one are forgotten, yet a write is not below either.
+        // Earlier reads by other transactions were overwritten, but they all lie below this
+        // timestamp.
         if own.is_some() && self.reader == own { self.timestamp } else { self.timestamp.next() }
     }
 }
@@ -99,9 +101,8 @@ impl Hasher for HashOfKey {
     }
 }
 
-/// The hash under which a key is kept. Part of the summary that stores exchange: it must not
-/// change. Not meant to withstand an attacker who looks for collisions; these only make answers too
-/// high.
+/// Hashes a key. The hash is part of the summary that stores exchange, so it must not change. It is
+/// not collision resistant, but a collision only raises a floor.
 fn hash(key: &[u8]) -> u64 {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     let mix = |hash: u64, word: u64| {
@@ -118,12 +119,13 @@ fn hash(key: &[u8]) -> u64 {
     mix(result.rotate_left(23), word_of(rest)).wrapping_mul(ODD)
 }
 
-/// Whether a span holds one key: given as that, or as the span up to the next possible key.
+/// Whether a span holds exactly one key, either as a point or as the span up to the key's
+/// successor.
 fn is_one_key(span: &Span) -> bool {
     span.is_point() || matches!(span.end.strip_prefix(&span.start[..]), Some([0]))
 }
 
-/// Up to eight bytes as a number.
+/// Reads up to eight bytes as a little-endian number.
 fn word_of(bytes: &[u8]) -> u64 {
     bytes.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte))
 }
@@ -131,11 +133,11 @@ fn word_of(bytes: &[u8]) -> u64 {
 #[derive(Debug, Default)]
 struct Generation {
     points: HashMap<u64, Mark, BuildHasherDefault<HashOfKey>>,
-    /// The latest of all points.
+    /// The latest read in `points`.
     latest_point: Mark,
-    /// From each key up to the next one: the latest read of a span.
+    /// The latest span read for the interval from each key up to the next.
     spans: BTreeMap<Key, Mark>,
-    /// The latest of all.
+    /// The latest read in this generation.
     latest: Mark,
 }
 
@@ -171,7 +173,7 @@ impl Generation {
         self.latest.raise(read);
     }
 
-    /// Makes `key` a bound.
+    /// Makes `key` an interval boundary.
     fn cut(&mut self, key: &[u8]) {
         if !self.spans.contains_key(key) {
             let mark = self.at(key);
@@ -206,11 +208,11 @@ impl Generation {
     }
 }
 
-/// The reads of one range.
+/// The latest reads of one range's keys; see the module documentation.
 #[derive(Debug)]
 pub struct TimestampCache {
-    /// Everything may have been read up to here; at that very timestamp by this reader alone, if
-    /// one is named: what a transaction read must not keep it from writing once it is forgotten.
+    /// All keys count as read up to this mark. If it names a reader, only that transaction read at
+    /// exactly this timestamp, so that evicting its reads does not push its own writes.
     low_water: Mark,
     current: Generation,
     old: Generation,
@@ -261,7 +263,7 @@ impl TimestampCache {
         low_water.max(self.current.span_floor(span, own)).max(self.old.span_floor(span, own))
     }
 
-    /// What [`Self::floor`] answers for one key.
+    /// Returns [`Self::floor`] for a single key.
     #[must_use]
     pub fn floor_of_key(&self, key: &[u8], own: Option<ReaderId>) -> Timestamp {
         let hash = hash(key);
@@ -270,28 +272,28 @@ impl TimestampCache {
         low_water.max(current).max(self.old.key_floor(key, hash, own))
     }
 
-    /// Forgets all reads: everything counts as read up to `low_water`. For a new lease, below
-    /// whose start all reads of the leases before lie.
+    /// Drops all reads and treats every key as read at `low_water`. Used for a new lease, whose
+    /// start is above all reads under earlier leases.
     pub fn reset(&mut self, low_water: Timestamp) {
         let low_water = Mark { timestamp: low_water, reader: None };
         *self = Self { low_water, ..Self::new(&self.limits) };
     }
 
-    /// Everything may have been read up to here.
+    /// The low-water mark, up to which every key counts as read.
     #[must_use]
     pub fn low_water(&self) -> Timestamp {
         self.low_water.timestamp
     }
 
-    /// Forgets the old generation if all its reads are at or below `closed`. No write goes there
-    /// any more, so this holds up none.
+    /// Drops the old generation if all its reads are at or below `closed`. Writes already go above
+    /// the closed timestamp, so this pushes none.
     pub fn expire(&mut self, closed: Timestamp) {
         if self.may_expire() && self.old.latest.timestamp <= closed {
             self.rotate();
         }
     }
 
-    /// Whether it holds so much that [`Self::expire`] forgets some of it in time.
+    /// Whether the cache is large enough for [`Self::expire`] to be worthwhile.
     #[must_use]
     pub fn may_expire(&self) -> bool {
         self.current.len() + self.old.len() > SMALL

@@ -1,4 +1,4 @@
-//! What a leaseholder tells the next one of the reads it served.
+//! The summary of the timestamp cache that a leaseholder hands to its successor.
 
 use bytes::Bytes;
 use crdb_keys::{Span, Timestamp};
@@ -10,13 +10,13 @@ use super::{Mark, ReaderId, TimestampCache};
 /// The reads of a range, as one leaseholder hands them to the next.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ReadSummary {
-    /// Everything may have been read up to here.
+    /// The low-water mark, up to which every key counts as read.
     #[prost(message, optional, tag = "1")]
     pub low_water: Option<kv::Timestamp>,
-    /// Single keys.
+    /// Reads of single keys.
     #[prost(message, repeated, tag = "2")]
     pub points: Vec<PointRead>,
-    /// Spans.
+    /// Reads of spans.
     #[prost(message, repeated, tag = "3")]
     pub spans: Vec<SpanRead>,
 }
@@ -27,10 +27,10 @@ pub struct PointRead {
     /// Hash of the key.
     #[prost(fixed64, tag = "1")]
     pub hash: u64,
-    /// When it was read.
+    /// The timestamp of the read.
     #[prost(message, optional, tag = "2")]
     pub timestamp: Option<kv::Timestamp>,
-    /// By which transaction; empty if by several, or by none.
+    /// The id of the reading transaction; empty if there were several, or none.
     #[prost(bytes = "bytes", tag = "3")]
     pub reader: Bytes,
 }
@@ -41,13 +41,13 @@ pub struct SpanRead {
     /// First key.
     #[prost(bytes = "bytes", tag = "1")]
     pub start: Bytes,
-    /// First key no longer in the span.
+    /// The exclusive end.
     #[prost(bytes = "bytes", tag = "2")]
     pub end: Bytes,
-    /// When it was read.
+    /// The timestamp of the read.
     #[prost(message, optional, tag = "3")]
     pub timestamp: Option<kv::Timestamp>,
-    /// By which transaction; empty if by several, or by none.
+    /// The id of the reading transaction; empty if there were several, or none.
     #[prost(bytes = "bytes", tag = "4")]
     pub reader: Bytes,
 }
@@ -58,7 +58,7 @@ enum Read {
 }
 
 impl Read {
-    /// About how many it takes in a message.
+    /// The approximate encoded size.
     fn bytes(&self) -> usize {
         match self {
             Self::Point(point) => point.encoded_len(),
@@ -68,8 +68,9 @@ impl Read {
 }
 
 impl TimestampCache {
-    /// The latest reads, at most `max` of about `bytes_max` bytes, and a low-water mark that covers
-    /// the others. Points are not told apart by range: both sides of a split get all.
+    /// Summarizes the latest reads, up to `max` entries and about `bytes_max` bytes, with a
+    /// low-water mark that covers the rest. Points are hashed, so both sides of a split get all of
+    /// them.
     #[must_use]
     pub fn summary(&self, max: usize, bytes_max: usize) -> ReadSummary {
         let mut reads: Vec<(Timestamp, Read)> = Vec::new();
@@ -80,7 +81,7 @@ impl TimestampCache {
                 reads.push((mark.timestamp, Read::Point(point)));
             }
             let ends = generation.spans.keys().skip(1);
-            // Behind the last bound nothing was read.
+            // The last boundary only ends an interval.
             for ((start, mark), end) in generation.spans.iter().zip(ends) {
                 let (timestamp, reader) = mark.wire();
                 let (start, end) = (start.clone(), end.clone());
@@ -117,7 +118,7 @@ impl TimestampCache {
         summary
     }
 
-    /// Takes over what [`Self::summary`] gave; the low-water mark does not sink by it.
+    /// Imports the output of [`Self::summary`]. The low-water mark never decreases.
     pub fn import(&mut self, summary: &ReadSummary) {
         let low_water = summary.low_water.map(Timestamp::from).unwrap_or_default();
         self.low_water.raise(Mark { timestamp: low_water, reader: None });

@@ -1,4 +1,4 @@
-//! The timestamp cache by scripts.
+//! Golden scripts and property tests for the timestamp cache.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -35,9 +35,9 @@ fn span(text: &str) -> Span {
     }
 }
 
-/// `bounds POINTS SPANS`, `read SPAN TS [by=TXN]`, `floor SPAN [by=TXN]`, `reset TS`, and
-/// `move MAX [bytes=N]`, which hands a summary of at most that many reads and bytes to an empty
-/// cache and goes on there.
+/// Commands: `bounds POINTS SPANS`, `read SPAN TS [by=TXN]`, `floor SPAN [by=TXN]`, `reset TS`, and
+/// `move MAX [bytes=N]`, which replaces the cache with its own summary of at most that many reads
+/// and bytes.
 #[derive(Default)]
 struct Script {
     cache: TimestampCache,
@@ -133,8 +133,8 @@ fn id(number: u8) -> Option<ReaderId> {
 }
 
 proptest! {
-    /// Without bounds in the way, the answer for a key is the exact one; small generations and
-    /// moves may only raise it.
+    /// Within its limits the cache returns the exact floor of a key. Evictions and summaries may
+    /// only raise it.
     #[test]
     fn the_floor_is_above_all_reads_of_others(
         reads in prop::collection::vec(any_read(), 0..40),
