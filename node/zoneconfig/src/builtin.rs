@@ -1,4 +1,4 @@
-//! The zones that every cluster has, and what they say before anybody changes them.
+//! The built-in zones and their default configurations.
 
 use crdb_keys::{Span, layout};
 
@@ -7,33 +7,33 @@ use crate::{ZoneConfig, ZoneError};
 /// The id of the database `system`, which has a zone configuration from the start.
 pub const SYSTEM_DATABASE: u64 = 1;
 
-/// Below so many live voters a range of the system counts as under-replicated, although it should
-/// have more: nobody asked for five, and a cluster of three nodes lacks nothing.
+/// The number of live voters below which a system range with the default replica count is
+/// under-replicated. The default is five, but a three-node cluster is healthy.
 const SYSTEM_LACKS_BELOW: u32 = 3;
 
-/// A zone that has a name instead of a database or table.
+/// A built-in zone, which is addressed by name instead of by database or table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NamedZone {
-    /// What everything inherits from.
+    /// The root zone, from which all others inherit.
     Default,
-    /// Where ranges are.
+    /// The meta range, which locates all other ranges.
     Meta,
-    /// Which nodes are alive.
+    /// The node liveness records.
     Liveness,
     /// Counters, settings and the catalog.
     System,
-    /// Measured values; no cluster keeps any yet.
+    /// Time series data, which no cluster stores yet.
     Timeseries,
-    /// Ranges of tenants, of which there are none yet.
+    /// Tenant ranges, which do not exist yet.
     Tenants,
 }
 
 impl NamedZone {
-    /// All of them.
+    /// All named zones.
     pub const ALL: [Self; 6] =
         [Self::Default, Self::Meta, Self::Liveness, Self::System, Self::Timeseries, Self::Tenants];
 
-    /// Its name behind RANGE.
+    /// The zone's name in `ALTER RANGE <name>`.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -46,10 +46,10 @@ impl NamedZone {
         }
     }
 
-    /// The zone of a name.
+    /// Looks up a zone by name.
     ///
     /// # Errors
-    /// There is none.
+    /// If no built-in zone has that name.
     pub fn find(name: &str) -> Result<Self, ZoneError> {
         let found = Self::ALL.into_iter().find(|zone| zone.name() == name);
         found.ok_or_else(|| ZoneError::Invalid(format!("\"{name}\" is not a built-in zone")))
@@ -68,7 +68,7 @@ impl NamedZone {
         }
     }
 
-    /// The keys that it alone is about.
+    /// The key span that belongs to this zone alone, if it has one.
     #[must_use]
     pub fn span(self) -> Option<Span> {
         match self {
@@ -80,7 +80,7 @@ impl NamedZone {
     }
 }
 
-/// What the object `id` says although nobody told it to.
+/// Returns the built-in configuration of the object `id`, if it has one.
 pub(crate) fn built_in(id: u64) -> Option<ZoneConfig> {
     let (replicas, ttl) = match id {
         SYSTEM_DATABASE => (5, 14_400),
@@ -103,7 +103,8 @@ pub(crate) fn built_in(id: u64) -> Option<ZoneConfig> {
     })
 }
 
-/// When ranges of the object `id` lack replicas, if that is not for their number to say.
+/// Returns the under-replication threshold of the object `id`, if it differs from its replica
+/// count.
 pub(crate) fn lacks_below(id: u64) -> Option<u32> {
     is_system(id).then_some(SYSTEM_LACKS_BELOW)
 }

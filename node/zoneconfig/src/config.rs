@@ -1,4 +1,4 @@
-//! The record: fields that an object sets itself, and what it inherits.
+//! The fields of a zone configuration, their inheritance, and their SQL form.
 
 use std::time::Duration;
 
@@ -6,8 +6,8 @@ use crdb_allocator::{Conjunction, SpanConfig};
 
 use crate::{ZoneError, constraint};
 
-/// What an object says of its data; an absent field is inherited. Numbers are kept as users gave
-/// them, the rules say which are possible.
+/// The zone configuration of one object. A field that is `None` is inherited. Numbers are stored as
+/// the user gave them and validated separately.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ZoneConfig {
     /// Bytes below which a range may be merged with a neighbour.
@@ -16,19 +16,19 @@ pub struct ZoneConfig {
     pub range_max_bytes: Option<i64>,
     /// Seconds for which versions are kept after they were overwritten.
     pub gc_ttl_seconds: Option<i32>,
-    /// Whether every replica serves reads of the present.
+    /// Whether every replica serves current reads.
     pub global_reads: Option<bool>,
-    /// Replicas of each range.
+    /// The number of replicas of each range.
     pub num_replicas: Option<i32>,
-    /// How many of them vote; all if it is absent everywhere.
+    /// The number of voting replicas. If no zone sets it, all replicas vote.
     pub num_voters: Option<i32>,
-    /// Where replicas may be.
+    /// The placement constraints on all replicas.
     pub constraints: Option<Vec<Conjunction>>,
-    /// Where replicas that vote may be.
+    /// The placement constraints on voting replicas.
     pub voter_constraints: Option<Vec<Conjunction>>,
-    /// Where leases should be, best place first; none of them counts replicas.
+    /// The preferred leaseholder locations, best first. They have no replica counts.
     pub lease_preferences: Option<Vec<Conjunction>>,
-    /// Who claimed the configuration through the admin API. It is not inherited.
+    /// The owner that claimed the configuration through the admin API. It is not inherited.
     pub owner: Option<String>,
 }
 
@@ -52,9 +52,9 @@ pub enum Field {
 pub enum FieldKind {
     /// An integer.
     Int,
-    /// A truth value.
+    /// A boolean.
     Bool,
-    /// A text that holds YAML.
+    /// A string that contains YAML.
     Text,
 }
 
@@ -81,7 +81,7 @@ impl Field {
         Self::LeasePreferences,
     ];
 
-    /// Its name in SQL.
+    /// The field's name in SQL.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -97,17 +97,17 @@ impl Field {
         }
     }
 
-    /// The field of a name.
+    /// Looks up a field by its SQL name.
     ///
     /// # Errors
-    /// There is none.
+    /// If no field has that name.
     pub fn find(name: &str) -> Result<Self, ZoneError> {
         Self::ALL.into_iter().find(|field| field.name() == name).ok_or_else(|| {
             ZoneError::invalid(format!("unsupported zone config parameter: \"{name}\""))
         })
     }
 
-    /// The type of its values.
+    /// The SQL type of the field's values.
     #[must_use]
     pub fn kind(self) -> FieldKind {
         match self {
@@ -158,7 +158,7 @@ impl ZoneConfig {
         Ok(())
     }
 
-    /// Sets a field to what it is in `from`.
+    /// Copies one field from `from`.
     pub(crate) fn copy(&mut self, field: Field, from: &Self) {
         match field {
             Field::RangeMinBytes => self.range_min_bytes = from.range_min_bytes,
@@ -211,8 +211,8 @@ impl ZoneConfig {
         }
     }
 
-    /// The fields that are set, with their values as SQL gives them: so what came in another form
-    /// obeys the same grammar.
+    /// Returns the fields that are set, with their values in SQL form, so that configurations from
+    /// other sources pass through the same parser.
     #[must_use]
     pub fn fields(&self) -> Vec<(Field, FieldValue)> {
         let value = |field| {
@@ -231,7 +231,8 @@ impl ZoneConfig {
         Field::ALL.into_iter().filter_map(|field| Some((field, value(field)?))).collect()
     }
 
-    /// The statement that sets these fields of `target`, such as `TABLE t`: one field on a line.
+    /// Returns the statement that sets these fields on `target`, such as `TABLE t`, with one field
+    /// on each line.
     #[must_use]
     pub fn to_sql(&self, target: &str) -> String {
         match self.assignments().as_slice() {
@@ -253,8 +254,8 @@ impl ZoneConfig {
         Field::ALL.into_iter().filter_map(assignment).collect()
     }
 
-    /// What stores make of a whole configuration. With fewer live voters than `lacks_below` a range
-    /// counts as under-replicated; none stands for as many as there should be.
+    /// Compiles an effective configuration for the stores. A range with fewer live voters than
+    /// `lacks_below` is under-replicated; `None` means the configured replica count.
     pub(crate) fn span_config(&self, lacks_below: Option<u32>) -> SpanConfig {
         let default = SpanConfig::default();
         let count = |value: Option<i32>| value.and_then(|value| u32::try_from(value).ok());

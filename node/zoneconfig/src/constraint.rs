@@ -1,5 +1,6 @@
-//! The grammar of constraints: `[+region=eu, -zone=b]` for all replicas, `{"+region=eu": 2}` for
-//! some of them, `[[+region=eu], [+region=us]]` for leases. A text of YAML, which JSON is as well.
+//! Parses and prints constraints: `[+region=eu, -zone=b]` for all replicas, `{"+region=eu": 2}` for
+//! some of them, and `[[+region=eu], [+region=us]]` for lease preferences. The syntax is YAML,
+//! which includes JSON.
 
 use crdb_allocator::{Conjunction, Constraint};
 use serde_yaml::Value;
@@ -31,7 +32,7 @@ pub(crate) fn parse_preferences(text: &str) -> Result<Vec<Conjunction>, ZoneErro
     preferences_of_value(&value)
 }
 
-/// Reads constraints from a piece of a YAML document.
+/// Parses constraints from a YAML value.
 pub(crate) fn of_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
     match value {
         Value::Sequence(list) if list.is_empty() => Ok(Vec::new()),
@@ -58,7 +59,7 @@ pub(crate) fn of_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
                 let constraints = text.split(',').map(one).collect::<Result<_, _>>()?;
                 sets.push(Conjunction { replicas, constraints });
             }
-            // The same constraints are the same text, however they were written.
+            // Sort, so that equal constraints print the same in whatever order they were written.
             sets.sort_by(|a, b| a.constraints.cmp(&b.constraints));
             Ok(sets)
         }
@@ -66,7 +67,7 @@ pub(crate) fn of_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
     }
 }
 
-/// Reads lease preferences from a piece of a YAML document.
+/// Parses lease preferences from a YAML value.
 pub(crate) fn preferences_of_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
     let bad = || ZoneError::invalid(PREFERENCES_FORMAT);
     let mut preferences = Vec::new();
@@ -129,7 +130,7 @@ pub(crate) fn preferences_text(preferences: &[Conjunction]) -> String {
     format!("[{}]", each.collect::<Vec<_>>().join(", "))
 }
 
-/// A string in a list or map of YAML, quoted where it has to be.
+/// Formats a string for a YAML list or map, with quotes if necessary.
 fn scalar(text: &str) -> String {
     let plain = |c: char| c.is_ascii_alphanumeric() || "+-_./=".contains(c);
     if text.chars().all(plain) {

@@ -1,25 +1,24 @@
-//! Zone configurations: how many replicas the data of an object has, where they are, at which size
-//! ranges are split, and how long old versions are kept.
+//! Zone configurations: the replica count, placement, range sizes and GC TTL of an object's data.
 //!
-//! What it is: the record with its optional fields, the rules it must obey, inheritance, the texts
-//! it is read from and printed as (SQL and YAML), its stored form, and the compiler to the
-//! [`SpanConfigs`](crdb_allocator::SpanConfigs) that stores go by. What it is not: it neither reads
-//! nor writes the stored records (the SQL layer does, as part of the catalog), and it knows an
-//! object only by its id.
+//! The crate defines the configuration, its validation and inheritance, its SQL, YAML and stored
+//! forms, and its compilation to the [`SpanConfigs`](crdb_allocator::SpanConfigs) that stores use.
+//! It knows objects only by id and does no I/O; the SQL layer stores the records in the catalog.
 //!
 //! ```text
 //! ALTER ... CONFIGURE ZONE ─▶ ZoneChange ─▶ ZoneConfigs::change ─▶ stored record of one object
-//!                                                                        │ catalog
-//! stores ◀─ SpanConfigs ◀─ ZoneConfigs::span_configs ◀─ ZoneConfigs ◀────┘
+//!                                                                     │ catalog
+//! stores ◀─ SpanConfigs ◀─ ZoneConfigs::span_configs ◀─ ZoneConfigs ◀─┘
 //! ```
 //!
-//! Each field of an object's configuration comes from the nearest object on its [`ZonePath`] that
-//! sets it: the partition, those around it, its index, the table, its database, `RANGE default`.
+//! Each field of an object's effective configuration comes from the nearest object on its
+//! [`ZonePath`] that sets it: the partition, its enclosing partitions, the index, the table, the
+//! database, and finally `RANGE default`.
 //!
 //! Invariants:
-//! 1. `RANGE default` sets every field that has a default, so an inherited configuration is whole.
-//! 2. A record is stored only if the configuration it leads to obeys all rules, and if stores can
-//!    obey it: what they cannot do yet is refused by name.
+//! 1. `RANGE default` sets every field that has a default, so an effective configuration is
+//!    complete.
+//! 2. A record is stored only if the resulting effective configuration is valid and the stores
+//!    support it. An unsupported feature is rejected by name.
 //! 3. A field that an object sets itself does not change with its parents.
 
 mod builtin;
@@ -43,16 +42,17 @@ pub use zones::{
     ChangeOutcome, PRIMARY_INDEX_SUBZONE, ZoneChange, ZoneConfigs, ZonePath, split_zone_id,
 };
 
-/// Why a zone configuration is refused.
+/// The reason why a zone configuration is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ZoneError {
-    /// It breaks a rule.
+    /// The configuration is invalid.
     #[error("{0}")]
     Invalid(String),
     /// A field was given no value.
     #[error("unsupported NULL value for \"{0}\"")]
     Null(&'static str),
-    /// Stores cannot obey it yet; says which configurations there are not.
+    /// The configuration uses a feature that the stores do not support yet. The text names the
+    /// feature.
     #[error("zone configurations {0} are not available")]
     Unsupported(&'static str),
 }

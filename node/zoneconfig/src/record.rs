@@ -1,4 +1,4 @@
-//! The form in which a zone configuration is stored, and in which the admin API sends it.
+//! The protobuf form of a zone configuration, used in storage and in the admin API.
 
 use crdb_allocator::{Conjunction, Constraint};
 use crdb_proto::kv;
@@ -6,12 +6,12 @@ use prost::Message as _;
 
 use crate::ZoneConfig;
 
-/// Stored bytes are no zone configuration.
+/// The error for stored bytes that are not a valid zone configuration.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct DecodeError(prost::DecodeError);
 
-/// What the stored form has in addition to the fields of [`kv::ZoneConfig`].
+/// The field that the stored form has in addition to those of [`kv::ZoneConfig`].
 #[derive(prost::Message)]
 struct Ownership {
     #[prost(string, optional, tag = "15")]
@@ -78,17 +78,17 @@ impl From<kv::ZoneConfig> for ZoneConfig {
 }
 
 impl ZoneConfig {
-    /// The stored form.
+    /// Encodes the configuration for storage.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let ownership = Ownership { owner: self.owner.clone() };
         [kv::ZoneConfig::from(self).encode_to_vec(), ownership.encode_to_vec()].concat()
     }
 
-    /// Reads the stored form.
+    /// Decodes the stored form.
     ///
     /// # Errors
-    /// The bytes are damaged.
+    /// If the bytes are corrupt.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let Ownership { owner } = Ownership::decode(bytes).map_err(DecodeError)?;
         Ok(Self { owner, ..kv::ZoneConfig::decode(bytes).map_err(DecodeError)?.into() })

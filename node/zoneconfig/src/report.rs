@@ -1,4 +1,4 @@
-//! The conformance report of a zone: its ranges, as they were observed, against its configuration.
+//! The conformance report of a zone, which compares its observed ranges with its configuration.
 
 use std::collections::BTreeMap;
 
@@ -12,52 +12,52 @@ use crdb_proto::kv::{RangeDescriptor, RangeStatusResponse};
 /// An object with a configuration of its own.
 #[derive(Clone, Debug, Default)]
 pub struct Zone {
-    /// The id of its record.
+    /// The zone id.
     pub id: u64,
     /// The ids of the objects that it inherits from.
     pub parents: Vec<u64>,
-    /// Its name in SQL.
+    /// The zone's name in SQL.
     pub name: String,
-    /// Its whole configuration.
+    /// The zone's effective configuration.
     pub config: SpanConfig,
-    /// The keys for which it is the nearest such object, in order.
+    /// The sorted key spans that this zone governs, excluding those of more specific zones.
     pub spans: Vec<Span>,
 }
 
-/// A range as it was found.
+/// The observed state of one range.
 #[derive(Clone, Debug, Default)]
 pub struct ObservedRange {
-    /// From its leaseholder, or else from its meta entry.
+    /// The descriptor from the range's leaseholder, or else from its meta entry.
     pub descriptor: RangeDescriptor,
     /// `None` if no leaseholder answered.
     pub status: Option<RangeStatusResponse>,
 }
 
-/// What a node says of its own store.
+/// A node's report of the replicas on its store.
 #[derive(Clone, Debug)]
 pub enum NodeReplicas {
-    /// It holds data of these ranges, in the order of their keys.
+    /// The node holds data of these ranges, in key order.
     Ranges(Vec<RangeDescriptor>),
-    /// It does not answer.
+    /// The node did not respond.
     Unreachable,
-    /// It was decommissioned and has stopped, so it will never answer.
+    /// The node was decommissioned and has stopped, so it will never respond.
     Decommissioned,
 }
 
-/// One look at the whole cluster.
+/// The state of the whole cluster, as one conformance check observed it.
 #[derive(Clone, Debug, Default)]
 pub struct Observation {
     /// All ranges, in the order of their keys.
     pub ranges: Vec<ObservedRange>,
     /// All stores.
     pub stores: Vec<StoreInfo>,
-    /// What each node holds.
+    /// The replicas that each node reported.
     pub holdings: BTreeMap<NodeId, NodeReplicas>,
 }
 
 impl Zone {
-    /// Those of the ordered `ranges` that hold keys of the zone, once for each span that they
-    /// overlap, with the keys that they share.
+    /// Returns each of the sorted `ranges` that overlaps the zone, with the shared keys. A range
+    /// appears once for each span that it overlaps.
     pub(crate) fn overlaps<'a, T>(
         &self,
         ranges: &'a [T],
@@ -75,7 +75,8 @@ impl Zone {
         found
     }
 
-    /// The report without target and history; it names up to `range_ids_max` ranges for each violation.
+    /// Builds the report, without its target and history. It lists up to `range_ids_max` ranges for
+    /// each violation.
     #[must_use]
     pub fn report(
         &self,

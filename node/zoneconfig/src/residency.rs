@@ -1,24 +1,26 @@
-//! The residency history of a zone: was a copy of its data ever on a node that it does not allow?
+//! The residency history of a zone: whether a copy of its data was ever on a node that its
+//! constraints exclude.
 //!
-//! What it is: one stored [`Ledger`] for each zone, and the pure step that advances it by a
-//! [`Check`]. What it is not: it moves no replica, and it does no I/O.
+//! Each zone has one stored [`Ledger`], which a pure function advances with each [`Check`]. This
+//! module moves no replicas and does no I/O.
 //!
 //! ```text
 //! a change of a zone ── same atomic write ─▶ ChangeRecord ─┐
 //! descriptors, from the leaseholders ──────────────────────┼─▶ Ledger::advance ─▶ Residency
-//! what each node says that its store holds ────────────────┘
+//! the replicas that each node reports ─────────────────────┘
 //! ```
 //!
-//! Checks are samples, yet they cover the time between them. A range numbers its replicas without
-//! holes, and a split hands the counter on. If every number given out since the last check is still
-//! in the descriptor, no replica came and went unseen, however long ago that check was.
+//! Checks are samples, but they also cover the time between them. A range assigns replica ids
+//! without holes, and both sides of a split inherit the counter. If every id assigned since the
+//! last check is still in the descriptor, no replica was added and removed unobserved, however long
+//! ago that check was.
 //!
 //! Invariants:
-//! 1. A copy counts as outside until its node itself says that it is gone.
-//! 2. What a check cannot vouch for becomes a gap with its reason.
-//! 3. An event spans the earliest time it may have begun to the latest it may have ended.
-//! 4. Clocks only label events. Their order is that of the checks, and they are dropped by count,
-//!    so a clock that jumps neither reorders nor expires them.
+//! 1. A copy counts as outside the constraints until its node itself reports that it is gone.
+//! 2. Anything that a check cannot verify is recorded as a gap, with its reason.
+//! 3. An event spans from the earliest time it may have begun to the latest it may have ended.
+//! 4. Clock readings only label events. Events are ordered by check and dropped by count, so a
+//!    clock jump neither reorders nor expires them.
 
 use std::collections::BTreeSet;
 
@@ -28,7 +30,7 @@ use crdb_proto::admin::{Residency, ResidencyEvent, ResidencyVerdict as Verdict};
 
 use crate::{NodeReplicas, Observation, Zone, constraint};
 
-/// How the verdicts are known, for those who read them.
+/// The explanation of the method that accompanies the verdicts in a report.
 pub const METHOD: &str = "Each check reads the descriptor of every range from its leaseholder and \
     asks every node what its store holds. Replicas are numbered, so one that came and went between \
     two checks shows as a gap. Not covered: whether nodes are where their localities say, deleted \
@@ -39,22 +41,23 @@ const CHANGE: &str = "change";
 const OUTSIDE: &str = "outside";
 const GAP: &str = "gap";
 
-/// A change of a zone configuration, stored with it until the ledgers have taken it in.
+/// A change to a zone configuration, written atomically with it and kept until the ledgers have
+/// recorded it.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct ChangeRecord {
-    /// The version of the catalog that it made.
+    /// The catalog version that the change created.
     #[prost(uint64, tag = "1")]
     pub version: u64,
     /// The id of the zone.
     #[prost(uint64, tag = "2")]
     pub zone: u64,
-    /// Its name in SQL.
+    /// The zone's name in SQL.
     #[prost(string, tag = "3")]
     pub name: String,
-    /// When it was made, in nanoseconds since the Unix epoch.
+    /// The time of the change, in nanoseconds since the Unix epoch.
     #[prost(uint64, tag = "4")]
     pub at: u64,
-    /// Who made it.
+    /// The user or client that made the change.
     #[prost(string, tag = "5")]
     pub actor: String,
     /// The statement that leads to the new configuration.
@@ -62,7 +65,7 @@ pub struct ChangeRecord {
     pub statement: String,
 }
 
-/// Keys whose replicas with lower ids than `next_replica_id` are accounted for.
+/// A key span in which all replicas with ids below `next_replica_id` are accounted for.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Mark {
     #[prost(bytes = "bytes", tag = "1")]
@@ -79,65 +82,66 @@ pub struct Ledger {
     /// The id of the zone.
     #[prost(uint64, tag = "1")]
     pub zone: u64,
-    /// Its name in SQL.
+    /// The zone's name in SQL.
     #[prost(string, tag = "2")]
     pub name: String,
-    /// When it, or a zone that it inherits from, was last changed; 0 if that is not recorded.
+    /// The time of the last change to the zone or an ancestor, or 0 if none is recorded.
     #[prost(uint64, tag = "3")]
     pub applied_at: u64,
-    /// The version of the catalog in which it was found removed; 0 while it exists.
+    /// The catalog version at which the zone was found removed, or 0 while it exists.
     #[prost(uint64, tag = "4")]
     pub removed_in: u64,
-    /// The version of the last change taken in.
+    /// The catalog version of the last recorded change.
     #[prost(uint64, tag = "5")]
     version: u64,
-    /// The constraints that confine its data; empty if every place is allowed.
+    /// The constraints that confine the zone's data, or empty if every location is allowed.
     #[prost(string, tag = "6")]
     rule: String,
     #[prost(uint64, tag = "7")]
     recorded_since: u64,
-    /// When a copy was last outside, or may have been.
+    /// The last time at which a copy was, or may have been, outside the constraints.
     #[prost(uint64, tag = "8")]
     doubt_until: u64,
     #[prost(message, repeated, tag = "9")]
     events: Vec<ResidencyEvent>,
-    /// How many events were dropped.
+    /// The number of dropped events.
     #[prost(uint64, tag = "10")]
     dropped: u64,
-    /// In the order of their keys.
+    /// The replica id counters at the last check, in key order.
     #[prost(message, repeated, tag = "11")]
     marks: Vec<Mark>,
-    /// Excluded nodes that said they hold nothing, and got no replica since: they may be silent.
+    /// Excluded nodes that reported no copy and have got no replica since. They need not respond to
+    /// later checks.
     #[prost(uint32, repeated, tag = "12")]
     cleared: Vec<u32>,
-    /// Excluded nodes that left the cluster without saying so.
+    /// Excluded nodes that left the cluster without confirming that they hold no copy.
     #[prost(uint32, repeated, tag = "13")]
     written_off: Vec<u32>,
-    /// Nodes that were seen with a copy, and have not said since that they hold none.
+    /// Nodes that had a copy and have not since reported that it is gone.
     #[prost(uint32, repeated, tag = "14")]
     holders: Vec<u32>,
 }
 
-/// What one check brings to every ledger.
+/// The inputs of one conformance check, shared by all ledgers.
 #[derive(Clone, Copy, Debug)]
 pub struct Check<'a> {
-    /// What it found.
+    /// The observed state of the cluster.
     pub observation: &'a Observation,
-    /// The version of the catalog that it goes by.
+    /// The catalog version that the check uses.
     pub version: u64,
     /// The stored changes up to that version, in order.
     pub changes: &'a [ChangeRecord],
-    /// When the last complete check began.
+    /// The start time of the last complete check.
     pub previous: Option<u64>,
-    /// When this one had found everything.
+    /// The time at which this check finished observing.
     pub now: u64,
-    /// By how much the clocks of nodes may differ.
+    /// The maximum clock offset between nodes.
     pub max_offset: u64,
-    /// Events that a ledger keeps besides those that last.
+    /// The number of closed events that a ledger keeps. Ongoing events are always kept.
     pub events_max: usize,
-    /// Spans whose replica counters a ledger keeps; further ones are a gap.
+    /// The number of spans whose replica counters a ledger keeps. Further spans become a gap.
     pub marks_max: usize,
-    /// Ranges that an event names.
+    /// The number of range ids that an event lists.
     pub range_ids_max: usize,
 }
 
@@ -153,12 +157,12 @@ fn lasts(event: &ResidencyEvent) -> bool {
     event.until_nanos == 0
 }
 
-/// What a check finds about one zone.
+/// The events that one check finds for one zone.
 #[derive(Default)]
 struct Findings {
-    /// True of the time since the last check, and over now.
+    /// Events that began and ended since the last check.
     past: Vec<ResidencyEvent>,
-    /// True now.
+    /// Events that are ongoing.
     present: Vec<ResidencyEvent>,
 }
 
@@ -169,14 +173,14 @@ impl Ledger {
         !self.rule.is_empty()
     }
 
-    /// Takes in a check of `zone`.
+    /// Updates the ledger with a check of `zone`.
     pub fn advance(&mut self, zone: &Zone, check: &Check<'_>) {
         self.removed_in = 0;
         self.name.clone_from(&zone.name);
         self.step(zone, check);
     }
 
-    /// Takes in that the zone `id` no longer exists. Its keys, if any, belong to another zone now.
+    /// Records that the zone `id` no longer exists. Any keys that it had belong to another zone.
     pub fn retire(&mut self, id: u64, check: &Check<'_>) {
         if self.removed_in == 0 {
             self.removed_in = check.version;
@@ -207,7 +211,8 @@ impl Ledger {
         self.trim(check.events_max);
     }
 
-    /// Records the changes of the zone; returns since when what the check finds may have been so.
+    /// Records the zone's configuration changes. Returns the earliest time at which the check's
+    /// findings may have begun.
     fn take_changes(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) -> u64 {
         let config = &zone.config;
         let rule =
@@ -309,7 +314,7 @@ impl Ledger {
         found.present.extend(Some(silent).filter(happened));
     }
 
-    /// Looks for copies on every node that the zone excludes.
+    /// Checks for copies on every node that the zone excludes.
     fn check_nodes(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) {
         let stores = &check.observation.stores;
         // The node that checks may have just started, and not know all others yet.
@@ -351,7 +356,8 @@ impl Ledger {
         }
     }
 
-    /// Remembers who has copies, allowed or not: a node may be silent by the time it is excluded.
+    /// Records which nodes hold copies, allowed or not, because a node may be unreachable by the
+    /// time it is excluded.
     fn note_holders(&mut self, zone: &Zone, observation: &Observation) {
         let mut holders: BTreeSet<u32> = self.holders.iter().copied().collect();
         for (node, holdings) in &observation.holdings {
@@ -364,11 +370,12 @@ impl Ledger {
         self.holders = holders.into_iter().collect();
     }
 
-    /// Ends the events that are over, extends those that go on, and adds the new ones.
+    /// Closes the events that have ended, extends the ongoing ones, and adds the new ones.
     fn record(&mut self, found: Findings, from_nanos: u64, check: &Check<'_>) {
         for open in self.events.iter_mut().filter(|event| lasts(event)) {
             if !found.present.iter().any(|event| is_same(event, open)) {
-                // It still lasted at the previous check, whatever the clock says now.
+                // The event was still ongoing at the previous check, even if the clock has gone
+                // back since.
                 open.until_nanos = check.now.max(check.previous.unwrap_or(0)).max(open.from_nanos);
                 self.doubt_until = self.doubt_until.max(open.until_nanos);
             }
@@ -392,7 +399,7 @@ impl Ledger {
         }
     }
 
-    /// Drops the oldest events that are over, down to `most`.
+    /// Drops the oldest closed events until at most `most` remain.
     fn trim(&mut self, most: usize) {
         let excess = self.events.iter().filter(|it| !lasts(it)).count().saturating_sub(most);
         for dropped in self.events.extract_if(.., |event| !lasts(event)).take(excess) {
@@ -401,7 +408,7 @@ impl Ledger {
         }
     }
 
-    /// The verdict as of the last check, with the events behind it.
+    /// Returns the verdict as of the last check, with its supporting events.
     #[must_use]
     pub fn residency(&self) -> Residency {
         let open = |kind: &str| {
@@ -447,7 +454,8 @@ impl Ledger {
     }
 }
 
-/// The ranges of `zone` that have a copy on `node`, by their word or by that of the node.
+/// Returns the ranges of `zone` that have a copy on `node`, according to their descriptors or to
+/// the node's own report.
 fn copies(zone: &Zone, observation: &Observation, node: u32, holdings: &NodeReplicas) -> Vec<u64> {
     let ranges = zone.overlaps(&observation.ranges, |range| &range.descriptor);
     let ranges = ranges.iter().map(|(range, _)| &range.descriptor);

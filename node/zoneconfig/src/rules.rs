@@ -1,15 +1,15 @@
-//! What a zone configuration must obey.
+//! Validation of zone configurations.
 
 use crdb_allocator::{Conjunction, Constraint};
 
 use crate::{ZoneConfig, ZoneError};
 
-/// What rules depend on beside the configuration itself.
+/// The cluster state that validation needs in addition to the configuration.
 #[derive(Clone, Debug)]
 pub struct Rules {
-    /// The least `range_max_bytes` that may be set.
+    /// The smallest allowed `range_max_bytes`.
     pub range_max_bytes_min: i64,
-    /// The localities of all nodes: a constraint that none of them meets is most likely misspelt.
+    /// The localities of all nodes. A constraint that matches none is most likely misspelt.
     pub localities: Vec<Vec<(String, String)>>,
 }
 
@@ -18,12 +18,13 @@ fn rule(holds: bool, message: impl FnOnce() -> String) -> Result<(), ZoneError> 
 }
 
 impl ZoneConfig {
-    /// Whether constraints are about some of the replicas.
+    /// Whether any constraint has a replica count.
     fn counts_replicas(&self) -> bool {
         self.constraints.iter().flatten().any(|set| set.replicas.is_some())
     }
 
-    /// Sets what has to be set together with the fields that are set to what `applies`.
+    /// Fills in the fields that must accompany those already set, from the effective configuration
+    /// `applies`.
     pub(crate) fn complete(&mut self, applies: &Self) {
         if self.range_min_bytes.is_some() != self.range_max_bytes.is_some() {
             self.range_min_bytes = self.range_min_bytes.or(applies.range_min_bytes);
@@ -55,7 +56,7 @@ impl ZoneConfig {
         })
     }
 
-    /// Checks a whole configuration.
+    /// Validates an effective configuration.
     pub(crate) fn check(&self, rules: &Rules) -> Result<(), ZoneError> {
         self.check_replicas()?;
         self.check_sizes(rules)?;
@@ -72,7 +73,8 @@ impl ZoneConfig {
         self.check_voter_constraints()
     }
 
-    /// Voters are replicas too: their constraints have to fit those on all replicas.
+    /// Checks that the voter constraints fit the number of voters and the constraints on all
+    /// replicas.
     fn check_voter_constraints(&self) -> Result<(), ZoneError> {
         let sets = self.voter_constraints.iter().flatten();
         let asked: i64 = sets.clone().filter_map(|set| set.replicas).map(i64::from).sum();
@@ -117,7 +119,7 @@ impl ZoneConfig {
         rule(ttl >= 1, || format!("GC.TTLSeconds {ttl} less than minimum allowed 1"))
     }
 
-    /// Checks that stores can obey a whole configuration.
+    /// Checks that the stores support every feature of an effective configuration.
     pub(crate) fn check_supported(&self) -> Result<(), ZoneError> {
         if self.global_reads == Some(true) {
             return Err(ZoneError::Unsupported("with global_reads"));
@@ -125,8 +127,8 @@ impl ZoneConfig {
         Ok(())
     }
 
-    /// Whether a whole configuration asks for more than an odd number of voters under constraints,
-    /// which is all that nodes of older cluster versions obey.
+    /// Whether an effective configuration needs more than older cluster versions support, which is
+    /// an odd number of replicas, all voting, with plain constraints.
     #[must_use]
     pub fn needs_placement_version(&self) -> bool {
         let replicas = self.num_replicas.unwrap_or(1);
@@ -178,7 +180,8 @@ fn check_sets(sets: &[Conjunction], replicas: u64) -> Result<(), ZoneError> {
     })
 }
 
-/// No store can be in two regions, or in one and not in it.
+/// Rejects contradictory constraints, such as two different regions, or a region both required and
+/// prohibited.
 fn check_compatible(set: &Conjunction) -> Result<(), ZoneError> {
     let clash = |a: &Constraint, b: &Constraint| {
         let same = a.value == b.value;

@@ -1,4 +1,4 @@
-//! The rules by their messages, and what is read, inherited, printed and compiled.
+//! Tests of validation messages, parsing, inheritance, printing and compilation.
 
 use std::time::Duration;
 
@@ -19,7 +19,8 @@ fn table() -> ZonePath {
     ZonePath::table(DATABASE, TABLE)
 }
 
-/// Reads `field = value` as SQL would; a value without quotes and not a number is a truth value.
+/// Builds a change from field names and values, as SQL would. The value `parent` copies from the
+/// parent zone.
 fn set(fields: &[(&str, &str)]) -> Result<ZoneChange, ZoneError> {
     let each = fields.iter().map(|(name, value)| {
         let field = Field::find(name)?;
@@ -34,7 +35,7 @@ fn set(fields: &[(&str, &str)]) -> Result<ZoneChange, ZoneError> {
     Ok(ZoneChange::Set(each.collect::<Result<_, ZoneError>>()?))
 }
 
-/// Changes the configuration of an object, which must be possible.
+/// Applies a change that must be valid.
 fn change(zones: &mut ZoneConfigs, path: &ZonePath, change: &ZoneChange) -> ChangeOutcome {
     let changed = zones.change(path, change, &rules()).expect("it is allowed");
     let mut stored: Vec<(u64, ZoneConfig)> =
@@ -84,7 +85,7 @@ const REFUSED: &[&[(&str, &str)]] = &[
     &[("replicas", "3")],
     &[("num_voters", "1"), ("voter_constraints", "{+region=eu: 2}")],
     &[("num_voters", "3"), ("voter_constraints", "[+region=eu]"), ("constraints", "[-region=eu]")],
-    // What stores cannot obey yet.
+    // Unsupported features.
     &[("constraints", "[+ssd]")],
     &[("global_reads", "true")],
 ];
@@ -164,7 +165,7 @@ fn a_field_comes_from_the_nearest_object_that_sets_it() {
     change(&mut zones, &default, &set(&[("gc.ttlseconds", "90"), ("num_replicas", "7")]).unwrap());
     let effective = zones.effective(&table());
     assert_eq!((effective.num_replicas, effective.gc_ttl_seconds), (Some(5), Some(60)));
-    // A copy stays what it was when it was made.
+    // A value copied from the parent does not follow later changes of the parent.
     change(&mut zones, &table(), &set(&[("num_replicas", "parent")]).unwrap());
     change(&mut zones, &database, &ZoneChange::Discard);
     assert_eq!(zones.effective(&table()).num_replicas, Some(5));
@@ -173,7 +174,7 @@ fn a_field_comes_from_the_nearest_object_that_sets_it() {
     assert_eq!(zones.effective(&table()).num_replicas, Some(7));
     assert_eq!(change(&mut zones, &table(), &ZoneChange::Discard), ChangeOutcome::Remove);
     assert_eq!(change(&mut zones, &table(), &ZoneChange::Discard), ChangeOutcome::Nothing(false));
-    // The zones of the system do not follow, and go back to what they were.
+    // System zones keep their built-in values, and a discard restores them.
     let meta = ZonePath::named(NamedZone::Meta);
     change(&mut zones, &meta, &set(&[("gc.ttlseconds", "10")]).unwrap());
     assert_eq!(zones.effective(&meta).num_replicas, Some(5));
@@ -274,7 +275,7 @@ fn stores_get_the_configuration_of_each_key() {
     };
     let (meta, liveness, rest) = ((5, 3, 3600), (5, 3, 600), (3, 3, 14_400));
     assert_eq!(compiled(&zones), [meta, liveness, (5, 3, 14_400), rest, (5, 5, 9), rest]);
-    // Five that somebody asked for are five.
+    // An explicitly configured count of five also raises the under-replication threshold.
     change(&mut zones, &system, &set(&[("num_replicas", "5")]).unwrap());
     change(&mut zones, &ZonePath::database(DATABASE), &set(&[("gc.ttlseconds", "7")]).unwrap());
     assert_eq!(compiled(&zones), [meta, liveness, (5, 5, 14_400), rest, (5, 5, 9), rest]);
@@ -290,7 +291,7 @@ fn a_configuration_is_replaced_whole() {
     change(&mut zones, &table(), &set(&first).expect("fields"));
     let own = zones.own(TABLE).expect("it has one");
 
-    // What is read back and written again changes nothing.
+    // Writing back the current fields changes nothing.
     let same = change(&mut zones, &table(), &ZoneChange::Replace(own.fields()));
     assert_eq!(same, ChangeOutcome::Nothing(true));
     assert_eq!(ZoneConfig::decode(&own.encode()), Ok(own));

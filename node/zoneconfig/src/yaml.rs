@@ -4,7 +4,7 @@ use serde_yaml::Value;
 
 use crate::{Field, FieldValue, ZoneConfig, ZoneError, constraint};
 
-/// The name under which the fields of garbage collection stand together.
+/// The YAML key that groups the garbage collection fields.
 const GC: &str = "gc";
 const TTL: &str = "ttlseconds";
 
@@ -12,7 +12,7 @@ fn unreadable(why: impl std::fmt::Display) -> ZoneError {
     ZoneError::Invalid(format!("unable to parse zoneConfig file: {why}"))
 }
 
-/// The character that an editor or a web page left in a document that does not parse.
+/// Returns a hint if a document contains a typical copy-and-paste artifact that breaks parsing.
 fn likely_cause(text: &str) -> Option<&'static str> {
     text.split(['\n', '\r']).map(|line| line.trim_start_matches(' ')).find_map(|line| {
         if line.starts_with('\t') {
@@ -29,7 +29,7 @@ impl ZoneConfig {
     /// Sets the fields that a YAML document names.
     ///
     /// # Errors
-    /// It does not parse, or names a field or value that there is not.
+    /// If the document does not parse, or has an unknown field or an invalid value.
     pub(crate) fn set_from_yaml(&mut self, text: &str) -> Result<(), ZoneError> {
         // The library counts a byte order mark as indentation of the first line.
         let text = text.strip_prefix('\u{feff}').unwrap_or(text);

@@ -1,5 +1,5 @@
-//! The zone configurations of a cluster: who inherits from whom, how one is changed, and what
-//! stores make of all.
+//! The set of a cluster's zone configurations: inheritance, changes, and compilation for the
+//! stores.
 
 use std::collections::BTreeMap;
 
@@ -21,32 +21,32 @@ pub fn split_zone_id(id: u64) -> (u64, u64) {
     (id % (1 << TABLE_BITS), id >> TABLE_BITS)
 }
 
-/// An object and those it inherits from, by id: itself first, `RANGE default` last.
+/// The inheritance chain of an object, as zone ids from the object itself to `RANGE default`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ZonePath(Vec<u64>);
 
 impl ZonePath {
-    /// Of a zone with a name.
+    /// Returns the path of a named zone.
     #[must_use]
     pub fn named(zone: NamedZone) -> Self {
         let default = NamedZone::Default.id();
         Self(if zone.id() == default { vec![default] } else { vec![zone.id(), default] })
     }
 
-    /// Of a database.
+    /// Returns the path of a database.
     #[must_use]
     pub fn database(id: u64) -> Self {
         Self(vec![id, NamedZone::Default.id()])
     }
 
-    /// Of a table of a database.
+    /// Returns the path of a table.
     #[must_use]
     pub fn table(database: u64, id: u64) -> Self {
         Self(vec![id, database, NamedZone::Default.id()])
     }
 
-    /// Of a subzone of a table: a partition and those around it, by their numbers from the
-    /// innermost. Without any it is the primary index.
+    /// Returns the path of a subzone. `partitions` lists the numbers of a partition and its
+    /// enclosing partitions, innermost first. If it is empty, the subzone is the primary index.
     #[must_use]
     pub fn subzone(database: u64, table: u64, partitions: impl IntoIterator<Item = u32>) -> Self {
         let id = |number: u32| u64::from(number) << TABLE_BITS | table;
@@ -54,13 +54,13 @@ impl ZonePath {
         Self(subzones.chain(Self::table(database, table).0).collect())
     }
 
-    /// Of the object that this one inherits from; `RANGE default` is its own parent.
+    /// Returns the path of the parent zone. `RANGE default` is its own parent.
     #[must_use]
     pub fn parent(&self) -> Self {
         if self.parents().is_empty() { self.clone() } else { Self(self.parents().to_vec()) }
     }
 
-    /// The object itself.
+    /// The zone id of the object itself.
     #[must_use]
     pub fn id(&self) -> u64 {
         self.0.first().copied().unwrap_or(NamedZone::Default.id())
@@ -73,30 +73,30 @@ impl ZonePath {
     }
 }
 
-/// What a statement does to the configuration of one object.
+/// A change that a statement makes to the configuration of one object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ZoneChange {
-    /// Sets fields; without a value to what the parent has now.
+    /// Sets fields. A field without a value is copied from the parent.
     Set(Vec<(Field, Option<FieldValue>)>),
-    /// Sets these fields, and has the object inherit all others.
+    /// Sets these fields, and makes the object inherit all others.
     Replace(Vec<(Field, FieldValue)>),
-    /// Sets the fields that a YAML document names. It changes what applies now, so that it may name
-    /// one of two fields that are set together only.
+    /// Sets the fields that a YAML document names. If it names only one of two fields that must be
+    /// set together, the other keeps its effective value.
     Yaml(String),
-    /// Has the object inherit every field, or takes a built-in zone back to its first values.
+    /// Makes the object inherit every field, or resets a built-in zone to its defaults.
     Default,
     /// Removes the configuration.
     Discard,
 }
 
-/// What comes of a [`ZoneChange`].
+/// The effect of a [`ZoneChange`] on the stored record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ChangeOutcome {
-    /// Everything is like that already; false if there was nothing to discard.
+    /// Nothing changes. The flag is false if a discard found no record.
     Nothing(bool),
-    /// This is to be stored.
+    /// The record must be set to this configuration.
     Store(ZoneConfig),
-    /// The stored record is to be removed.
+    /// The record must be removed.
     Remove,
 }
 
@@ -111,8 +111,8 @@ impl FromIterator<(u64, ZoneConfig)> for ZoneConfigs {
 }
 
 impl ZoneConfigs {
-    /// The fields that an object sets itself; none if it has no configuration. A built-in zone goes
-    /// on from its first values.
+    /// Returns the fields that an object sets itself, or `None` if it has no configuration. A
+    /// built-in zone includes its defaults.
     #[must_use]
     pub fn own(&self, id: u64) -> Option<ZoneConfig> {
         match (self.0.get(&id), built_in(id)) {
@@ -138,7 +138,7 @@ impl ZoneConfigs {
         self.0.iter().map(|(id, config)| (*id, config))
     }
 
-    /// The whole configuration of an object, with all it inherits.
+    /// Returns the effective configuration of an object, including inherited fields.
     #[must_use]
     pub fn effective(&self, path: &ZonePath) -> ZoneConfig {
         self.inherited(&path.0)
@@ -156,10 +156,10 @@ impl ZoneConfigs {
         found.copied().unwrap_or(NamedZone::Default.id())
     }
 
-    /// What a change makes of the configuration of an object.
+    /// Validates a change to an object's configuration and returns its effect.
     ///
     /// # Errors
-    /// The configuration would break a rule, or stores could not obey it.
+    /// If the resulting configuration is invalid or unsupported.
     pub fn change(
         &self,
         path: &ZonePath,
@@ -229,7 +229,7 @@ impl ZoneConfigs {
             }
             match value {
                 Some(value) => config.set(*field, value)?,
-                // Nothing is above `RANGE default` but what it began with.
+                // `RANGE default` has no parent, so it copies from its built-in defaults.
                 None if path.parents().is_empty() => {
                     config.copy(*field, &built_in(path.id()).unwrap_or_default());
                 }
@@ -239,8 +239,8 @@ impl ZoneConfigs {
         Ok(())
     }
 
-    /// What stores go by: the configurations of the disjoint `spans`, and `RANGE default`
-    /// elsewhere.
+    /// Compiles the configurations of the disjoint `spans` for the stores. All other keys get
+    /// `RANGE default`.
     #[must_use]
     pub fn span_configs(&self, spans: impl IntoIterator<Item = (Span, ZonePath)>) -> SpanConfigs {
         // Many spans share one zone.
@@ -251,12 +251,11 @@ impl ZoneConfigs {
         SpanConfigs::new(self.compiled(&ZonePath::named(NamedZone::Default)), spans)
     }
 
-    /// What stores go by for the keys of an object.
+    /// Compiles the configuration of an object for the stores.
     #[must_use]
     pub fn compiled(&self, path: &ZonePath) -> SpanConfig {
         let asked_for = |id: u64| self.0.get(&id).is_some_and(|own| own.num_replicas.is_some());
-        // The number of replicas is that of the first object somebody told one, or that is built
-        // in.
+        // The replica count comes from the nearest zone that sets it explicitly or is built in.
         let source = path.0.iter().copied().find(|id| asked_for(*id) || built_in(*id).is_some());
         let unasked = source.filter(|id| !asked_for(*id));
         let config = self.effective(path).span_config(unasked.and_then(lacks_below));
