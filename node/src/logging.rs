@@ -1,4 +1,4 @@
-//! Where log lines go: a file that is rotated by size in `<store>/logs`, and stderr on request.
+//! Log output: a size-rotated file in `<store>/logs`, and optionally stderr.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
@@ -10,13 +10,13 @@ use tracing_subscriber::filter::EnvFilter;
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
-/// A log file is set aside when it is larger.
+/// The size above which the log file is rotated.
 const FILE_BYTES_MAX: u64 = 10 << 20;
-/// How many files set aside are kept.
+/// The number of rotated files to keep.
 const FILES_KEPT: u32 = 9;
-/// Lines that wait for the disk; more are dropped.
+/// The maximum number of lines queued for the file; further lines are dropped.
 const LINES_WAITING_MAX: usize = 10_000;
-/// What is logged unless `CRDB_LOG` says otherwise.
+/// The log filter if `CRDB_LOG` is unset.
 const DEFAULT_FILTER: &str = "info";
 
 /// Sends log lines to `<dir>/crdb.log` and, at `stderr_level` and above, to stderr.
@@ -45,7 +45,7 @@ pub(crate) fn start(dir: &Path, stderr_level: Option<tracing::Level>) -> io::Res
     Ok(guard)
 }
 
-/// A file that moves aside when it has grown.
+/// A log file that is rotated by size.
 struct RotatingFile {
     path: PathBuf,
     file: File,

@@ -1,7 +1,7 @@
 //! The `crdb` binary: arguments, start-up and the client commands.
 //!
-//! Everything of weight lives in the crates below; this one reads flags, wires the parts, prints
-//! what people read, and turns outcomes into exit codes.
+//! The database itself is in the library crates. This one parses flags, connects the parts, prints
+//! output for users, and maps outcomes to exit codes.
 
 mod cli;
 mod logging;

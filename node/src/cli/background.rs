@@ -1,10 +1,10 @@
-//! `--background`: the command starts itself again, detached, and returns when that one serves or
-//! waits for something else: for other nodes, or for `init`.
+//! `--background`: starts the node in a detached child process. The parent returns once the child
+//! serves, or is waiting for other nodes or for `init`.
 //!
-//! The child's stdout is a pipe to the parent. The child's notices go to the stderr they share
-//! until the child detaches: it then writes one line to the pipe and turns both streams to
-//! /dev/null, or to a file in its log directory, so that the process that waits for the parent's
-//! output to end does not wait for the node.
+//! The child's stdout is a pipe to the parent, and its notices go to their shared stderr. To
+//! detach, the child writes one line to the pipe, and redirects stdout to /dev/null and stderr to a
+//! file in its log directory. A caller that reads the parent's output to its end therefore does not
+//! wait for the node.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufRead as _, BufReader, Write as _};
@@ -13,9 +13,9 @@ use std::process::{Command, ExitCode, Stdio};
 
 use super::Failure;
 
-/// Set in the environment of the child.
+/// The environment variable that marks the child; it holds the log directory.
 const CHILD: &str = "CRDB_BACKGROUND_CHILD";
-/// What the child writes when it is left to itself.
+/// The line that the child writes when it detaches.
 const READY: &str = "ready";
 
 /// Whether this process is the child.
@@ -23,16 +23,16 @@ pub(crate) fn is_child() -> bool {
     std::env::var_os(CHILD).is_some()
 }
 
-/// Whether a process runs.
+/// Whether the process `pid` exists.
 pub(crate) fn is_alive(pid: u32) -> bool {
     let pid = i32::try_from(pid).ok().and_then(rustix::process::Pid::from_raw);
-    // EPERM: it runs, as somebody else.
+    // EPERM means that it exists and belongs to another user.
     pid.is_some_and(|pid| {
         !matches!(rustix::process::test_kill_process(pid), Err(rustix::io::Errno::SRCH))
     })
 }
 
-/// Starts the child and waits until it detaches or gives up.
+/// Starts the child and waits until it detaches or exits.
 pub(crate) fn start(logs: &Path) -> Result<ExitCode, Failure> {
     let failed =
         |error: io::Error| Failure::new(format!("cannot start in the background: {error}"));
@@ -52,23 +52,23 @@ pub(crate) fn start(logs: &Path) -> Result<ExitCode, Failure> {
             Err(_) => break,
         }
     }
-    // It ended before it detached and has said why on stderr.
+    // The child exited before detaching, and has printed its error to stderr.
     let status = child.wait().map_err(failed)?;
     let code = status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(1);
     Ok(ExitCode::from(code.max(1)))
 }
 
-/// In the child: leaves the terminal's session. Called first.
+/// In the child, leaves the terminal's session. Must be called first.
 pub(crate) fn leave_session() {
     if is_child()
         && let Err(error) = rustix::process::setsid()
     {
-        // It still works, but ends with the terminal.
+        // The node still works, but exits when the terminal closes.
         super::print_error(&format!("WARNING: cannot leave the terminal's session: {error}\n"));
     }
 }
 
-/// In the child: tells the parent to go on without it, and lets go of its streams.
+/// In the child, lets the parent exit and redirects stdout and stderr.
 pub(crate) fn detach() -> io::Result<()> {
     let Some(logs) = std::env::var_os(CHILD) else { return Ok(()) };
     let mut stdout = io::stdout();

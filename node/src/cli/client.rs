@@ -1,4 +1,4 @@
-//! What the commands share that talk to a running node: the address, the call, its errors.
+//! The admin API client and helpers shared by the commands that connect to a running node.
 
 use std::error::Error as _;
 use std::process::ExitCode;
@@ -15,22 +15,22 @@ use tonic::{Code, Status};
 
 use super::Failure;
 
-/// How long a node that is not initialized yet is asked again.
+/// The timeout for waiting until a node is initialized.
 const NOT_INITIALIZED_PATIENCE: Duration = Duration::from_secs(30);
 
-/// How long a node that does not listen yet is waited for by a command that follows its start.
+/// The timeout for waiting until a node that was just started listens.
 const NOT_LISTENING_PATIENCE: Duration = Duration::from_secs(10);
 
-/// Pause between two such attempts.
+/// The interval between retries.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
-/// Longest time that one call may take when no flag says otherwise.
+/// The timeout for one call, unless the connect timeout is longer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Bytes of the largest answer that is read.
+/// The maximum size of a response.
 const ANSWER_BYTES_MAX: usize = 256 << 20;
 
-/// Runs a client command to its end on a runtime of its own.
+/// Runs a client command to completion on a new runtime.
 pub(crate) fn block_on<T>(command: impl Future<Output = T>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -42,7 +42,7 @@ pub(crate) fn block_on<T>(command: impl Future<Output = T>) -> Result<T, Failure
     Ok(outcome)
 }
 
-/// The server that the flags and the environment name.
+/// Resolves the server address from the flags and the environment.
 pub(crate) fn target(args: &ConnectionArgs) -> Result<Target, Failure> {
     args.resolve(&process_environment).map_err(|error| match error {
         TargetError::SecureModeMissing => Failure::new(error.to_string()),
@@ -55,23 +55,22 @@ pub(crate) fn target(args: &ConnectionArgs) -> Result<Target, Failure> {
     })
 }
 
-/// The admin service of one node.
+/// A connection to the admin service of one node.
 pub(crate) struct Admin {
-    /// Client of the service.
     pub(crate) client: AdminClient<Channel>,
     /// Address of the node, for messages.
     pub(crate) address: String,
 }
 
 impl Admin {
-    /// Connects to the node that the flags name, and for a while waits for one that does not listen
-    /// yet: `init` is typed right behind `start`.
+    /// Like [`Self::connect`], but retries while the node is not listening yet, as `init` is often
+    /// run immediately after `start`.
     pub(crate) async fn connect_patiently(args: &ConnectionArgs) -> Result<Self, Failure> {
         let deadline = Instant::now() + NOT_LISTENING_PATIENCE;
         let mut warned = false;
         loop {
             match Self::connect(args).await {
-                // A flag that is wrong stays wrong.
+                // Retrying cannot fix an invalid flag.
                 Err(failure) if !failure.is_bad_flag() && Instant::now() < deadline => {}
                 outcome => return outcome,
             }
@@ -82,7 +81,8 @@ impl Admin {
         }
     }
 
-    /// Connects to the node that the flags name, and has it answer within the connect timeout.
+    /// Connects to the node that the flags name, and checks that it responds within the connect
+    /// timeout.
     pub(crate) async fn connect(args: &ConnectionArgs) -> Result<Self, Failure> {
         let target = target(args)?;
         let (address, timeout) = (target.address(), target.connect_timeout);
@@ -106,8 +106,8 @@ impl Admin {
         })?;
         // The keys of thousands of ranges may be long.
         let mut client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-        // A connection proves nothing about a frozen process, and this call is answered from
-        // memory. Any other error shows again in the command's own call.
+        // A frozen process still accepts connections, so probe it with a call that is served from
+        // memory. Any other error will recur in the command's own call.
         let answer = client.cluster_status(ClusterStatusRequest {}).await;
         if answer.is_err_and(|status| status.code() == Code::Cancelled) {
             return Err(no_answer(address, connect_timeout));
@@ -115,7 +115,7 @@ impl Admin {
         Ok(Self { client, address: address.to_owned() })
     }
 
-    /// Asks for the status of the cluster; waits for a node that is not initialized yet.
+    /// Returns the cluster status, waiting for the node to be initialized if necessary.
     pub(crate) async fn cluster_status(&mut self) -> Result<ClusterStatusResponse, Failure> {
         let mut left = NOT_INITIALIZED_PATIENCE;
         loop {
@@ -135,7 +135,7 @@ impl Admin {
         }
     }
 
-    /// A failed call as the user is told.
+    /// Converts a failed call to an error for the user.
     pub(crate) fn failure(&self, status: &Status) -> Failure {
         match status.code() {
             Code::Unimplemented => Failure::new(format!(
@@ -159,7 +159,7 @@ fn no_answer(address: &str, timeout: Duration) -> Failure {
         .hint("the node may be frozen or overloaded; try another one.")
 }
 
-/// The first cause of an error; the layers above it only say that something failed.
+/// Formats the root cause of an error; the outer errors add no information.
 fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
     let mut error = error;
     while let Some(source) = error.source() {
@@ -171,14 +171,14 @@ fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
     }
 }
 
-/// The format asked for, or the one that fits where the output goes.
+/// Returns `format`, or by default a table on a terminal and TSV elsewhere.
 pub(crate) fn format_or_default(format: Option<Format>) -> Format {
     use std::io::IsTerminal as _;
     let terminal = std::io::stdout().is_terminal();
     format.unwrap_or(if terminal { Format::Table } else { Format::Tsv })
 }
 
-/// Runs a command under a time limit.
+/// Runs a command with an optional timeout.
 pub(crate) async fn limited(
     limit: Option<Duration>,
     command: impl Future<Output = Result<ExitCode, Failure>>,

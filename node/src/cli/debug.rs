@@ -1,5 +1,4 @@
-//! The commands of `crdb debug`: what somebody looks at who wants to know why a cluster is not as
-//! it should be.
+//! `crdb debug`: commands for troubleshooting a cluster.
 
 use std::process::ExitCode;
 
@@ -14,9 +13,9 @@ use super::{Failure, client, debug_keys, print_error};
 /// Commands of `debug`.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum DebugCommand {
-    /// Show where ranges are and what they wait for
+    /// Show the replicas of ranges and what each range is waiting for
     Range(RangeArgs),
-    /// List the rows in the files of a store
+    /// List the rows in a store's data files
     Keys(debug_keys::KeysArgs),
 }
 
@@ -37,15 +36,16 @@ impl DebugCommand {
   crdb debug range 12 --insecure           one range
   crdb debug range 12 --enqueue --insecure have it look at its replicas first")]
 pub(crate) struct RangeArgs {
-    /// Ranges to show, such as 4 or r4; those that lack something when absent
+    /// Ranges to show, such as 4 or r4 [default: all that are unavailable or have replica changes
+    /// pending]
     #[arg(value_name = "RANGE_ID", value_parser = crdb_shell::names::range_id)]
     ranges: Vec<u64>,
-    /// Have the leaseholders look at the replicas now
+    /// Make the leaseholders check these ranges' replicas now
     #[arg(long, requires = "ranges")]
     enqueue: bool,
     #[command(flatten)]
     connection: ConnectionArgs,
-    /// How to print the rows [default: table on a terminal, tsv elsewhere]
+    /// Output format [default: table on a terminal, tsv otherwise]
     #[arg(long, value_name = "FORMAT")]
     format: Option<Format>,
 }
@@ -112,7 +112,7 @@ fn row(range: &RangeReport) -> Vec<Cell> {
     ]
 }
 
-/// A replica by its node, with its part in the range unless it votes.
+/// Formats a replica as its node id, followed by its type unless it is a voter.
 fn replica(replica: &ReplicaDescriptor) -> String {
     let part = match replica.r#type() {
         ReplicaType::Voter => "",

@@ -1,4 +1,4 @@
-//! `crdb debug keys`: the rows in the files of a store.
+//! `crdb debug keys`: lists the rows in a store's data files.
 
 use std::io::{BufWriter, ErrorKind, Write as _};
 use std::ops::ControlFlow;
@@ -22,9 +22,9 @@ Examples:
   crdb debug keys node1 --values                with the bytes of each row"
 )]
 pub(crate) struct KeysArgs {
-    /// Data directory of a node, also as path=DIR
+    /// Data directory of a node: DIR or path=DIR
     store: PathBuf,
-    /// Print the stored bytes instead of their number
+    /// Print each row's stored bytes instead of its size
     #[arg(long)]
     values: bool,
 }

@@ -1,12 +1,12 @@
-//! `crdb node decommission` and `crdb node recommission`: nodes leave the cluster, and come back.
+//! `crdb node decommission` and `crdb node recommission`.
 //!
 //! ```text
-//! preflight (waits for repairs) ─▶ decommissioning ─▶ look until no replica is left ─▶ decommissioned
-//!     └─ refused: table, reasons, exit 1      └─ somebody else changed the members: from the start
+//! preflight (waits for repairs) ─▶ decommissioning ─▶ poll until no replica is left ─▶ decommissioned
+//!      └─ refused: table, reasons, exit 1      └─ concurrent membership change: start over
 //! ```
 //!
-//! Every call may be made again, so one that gets no answer is: leases move while nodes leave, also
-//! those that the calls need.
+//! Every call is idempotent and is retried if it gets no response, because a decommission also
+//! moves the leases that the calls depend on.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -29,58 +29,58 @@ use super::node::{id, name_of};
 use super::node_name::NodeName;
 use super::{Failure, client, drain, print_error};
 
-/// First pause between two looks at the progress; it doubles while nothing moves.
+/// The initial interval between progress polls; it doubles while no replica moves.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
-/// Longest such pause.
+/// The maximum interval between progress polls.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
-/// After so long without progress the replicas that are left are named.
+/// The time without progress after which the remaining replicas are listed.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
-/// So many of them for each node.
+/// The maximum number of remaining replicas listed for each node.
 const REPLICAS_NAMED: usize = 5;
-/// So many reasons why ranges cannot leave are told.
+/// The maximum number of blocking reasons printed.
 const REASONS_TOLD: usize = 5;
-/// How long ranges may be under repair before it is judged what is.
+/// The time to wait for range repairs before the preflight's verdict is used anyway.
 const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
-/// Pause between two looks at the repair.
+/// The interval between polls while ranges are being repaired.
 const REPAIR_PAUSE: Duration = Duration::from_millis(500);
-/// How long a call that gets no answer is made again.
+/// The time for which a call that gets no response is retried.
 const SILENCE_PATIENCE: Duration = Duration::from_secs(30);
-/// Pause between two such calls.
+/// The interval between those retries.
 const SILENCE_PAUSE: Duration = Duration::from_millis(500);
 
-/// How long a node that leaves is drained, and may take for it.
+/// The TTL and the timeout of the drain that ends a decommission.
 const DRAIN_TTL: Duration = Duration::from_secs(10);
 
-/// What the command waits for.
+/// The values of `--wait`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Wait {
-    /// Until the nodes hold nothing and are decommissioned
+    /// Wait until the nodes hold no replicas and are decommissioned
     All,
-    /// For nothing: the nodes lose their replicas afterwards
+    /// Return immediately; replicas keep moving in the background
     None,
 }
 
-/// What is checked before nodes leave.
+/// The values of `--checks`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum Checks {
-    /// That no range is lost or blocked
+    /// Refuse if a range would be lost or its replicas could not be moved
     Enabled,
-    /// That no range lacks a replica either, before and afterwards
+    /// Also refuse if a range is or would become under-replicated
     Strict,
-    /// Nothing
+    /// Skip the checks
     Skip,
 }
 
-/// The nodes that a command is about.
+/// The flags that `decommission` and `recommission` share.
 #[derive(Debug, Clone, Args)]
 struct Targets {
-    /// Nodes, by id or address
+    /// Nodes to act on, by id or address
     #[arg(value_name = "NODE_ID")]
     nodes: Vec<String>,
-    /// The node connected to
+    /// Act on the node that this command connects to
     #[arg(long = "self")]
     itself: bool,
-    /// How to print the rows [default: table on a terminal, tsv elsewhere]
+    /// Output format [default: table on a terminal, tsv otherwise]
     #[arg(long, value_name = "FORMAT")]
     format: Option<Format>,
     #[command(flatten)]
@@ -92,13 +92,13 @@ struct Targets {
 pub(crate) struct DecommissionArgs {
     #[command(flatten)]
     targets: Targets,
-    /// What to wait for
+    /// Whether to wait for the decommission to finish
     #[arg(long, value_enum, default_value_t = Wait::All)]
     wait: Wait,
-    /// What to check first
+    /// Safety checks to run before decommissioning
     #[arg(long, value_enum, default_value_t = Checks::Enabled)]
     checks: Checks,
-    /// Check only, and change nothing
+    /// Run the checks without decommissioning
     #[arg(long)]
     dry_run: bool,
 }
@@ -111,7 +111,8 @@ pub(crate) struct RecommissionArgs {
 }
 
 impl Targets {
-    /// The names, checked before anybody is called.
+    /// Parses the node arguments without contacting the cluster. `missing` is the error if there
+    /// are none.
     fn names(&self, missing: &str) -> Result<Vec<NodeName>, Failure> {
         match (self.itself, self.nodes.is_empty()) {
             (true, false) => {
@@ -126,7 +127,7 @@ impl Targets {
 /// The id of a node, with its membership and liveness if the cluster knows it.
 type NodeState = (u32, Option<(Membership, Liveness)>);
 
-/// A conversation about some nodes.
+/// An admin client bound to the target nodes of one command.
 struct Talk {
     admin: client::Admin,
     cluster: ClusterStatusResponse,
@@ -162,7 +163,7 @@ impl Talk {
         Ok(rows.map(|row| (row.node_id, Some((row.membership(), row.liveness())))).collect())
     }
 
-    /// Makes a call, again while nobody answers.
+    /// Makes a call, and retries it while the node is unavailable or does not respond.
     async fn call<T, F>(&self, call: impl Fn(AdminClient<Channel>) -> F) -> Result<T, Status>
     where
         F: Future<Output = Result<tonic::Response<T>, Status>>,
@@ -199,8 +200,8 @@ impl Talk {
         answer.await.map_err(|status| self.failure(&status))
     }
 
-    /// The preflight, once the ranges have the replicas that they are getting at this moment: the
-    /// last good copy of one may be on a node that leaves.
+    /// Runs the preflight after waiting for ongoing repairs, as the last good copy of a range may
+    /// be on a target node.
     async fn settled_preflight(
         &self,
         strict: bool,
@@ -285,14 +286,14 @@ pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Fa
         let generation = checked.as_ref().map(|found| found.generation);
         match talk.change(Membership::Decommissioning, generation).await {
             Ok(()) => return watch(&talk, args.wait, checked.as_ref()).await,
-            // Somebody else had nodes leave or come back: judged again.
+            // Another client changed the membership, so repeat the preflight.
             Err(status) if status.code() == Code::Aborted => {}
             Err(status) => return Err(talk.failure(&status)),
         }
     }
 }
 
-/// Looks on until the nodes are empty, and ends their membership then.
+/// Polls until the nodes hold no replicas, then marks them as decommissioned.
 async fn watch(
     talk: &Talk,
     wait: Wait,
@@ -330,7 +331,7 @@ async fn watch(
                          before removing the nodes.\n",
                     );
                 }
-                // A range that had none there when it was asked may have one now.
+                // A range may have added a replica there since the last poll.
                 Err(status) if status.code() == Code::FailedPrecondition => {
                     print_error(&format!("\n{}\n", status.message()));
                 }
@@ -348,8 +349,8 @@ async fn watch(
     }
 }
 
-/// Has the nodes confirm that they hold no leases and are not ready for clients. Those they have
-/// may stay: they are served through the other nodes.
+/// Drains the nodes, so that they hold no leases and report not ready. Their existing clients stay
+/// connected, and are served through the other nodes.
 async fn confirm_drained(talk: &Talk, rows: &[NodeDeparture]) {
     for row in rows.iter().filter(|row| row.membership() == Membership::Decommissioning) {
         let node = row.node_id;
@@ -403,7 +404,7 @@ pub(crate) async fn recommission(args: &RecommissionArgs) -> Result<ExitCode, Fa
     talk.print(&talk.progress().await?, None)
 }
 
-/// The nodes as a table; with what was found about them, if they were checked.
+/// Renders the nodes as a table, with the preflight results if there are any.
 fn table(
     format: Format,
     rows: &[NodeDeparture],
@@ -427,7 +428,7 @@ fn table(
         if let Some(checked) = checked {
             let found = checked.nodes.iter().find(|node| node.node_id == row.node_id);
             let found = found.cloned().unwrap_or_default();
-            // The preflight may be old; the row is of this moment.
+            // The preflight may be stale, while the progress row is current.
             let blocking = found.blocking_ranges.max(row.blocking_ranges);
             let readiness = match (found.decommissioned, blocking) {
                 (true, _) => "already decommissioned",
@@ -441,7 +442,7 @@ fn table(
     render(format, columns, rows.iter().map(row).collect())
 }
 
-/// Why nodes cannot leave.
+/// Formats the reasons why the preflight refused the decommission.
 fn blockers(checked: &DecommissionPreflightResponse) -> String {
     let mut lines = vec!["ranges blocking decommission detected".to_owned()];
     let mut reasons = checked.nodes.iter().flat_map(|node| {
@@ -457,7 +458,7 @@ fn blockers(checked: &DecommissionPreflightResponse) -> String {
     lines.join("\n") + "\n"
 }
 
-/// What is left on nodes that lose no replicas any more, and why as far as that is known.
+/// Formats the remaining replicas of a stalled decommission, and any known blockers.
 fn remaining(rows: &[NodeDeparture]) -> String {
     let mut text = "\npossible decommission stall detected\n".to_owned();
     for row in rows {
@@ -471,7 +472,7 @@ fn remaining(rows: &[NodeDeparture]) -> String {
     text + &blocked_replicas(rows)
 }
 
-/// The reasons why replicas do not leave, one on a line.
+/// Formats the reasons why replicas are blocked, one per line.
 fn blocked_replicas(rows: &[NodeDeparture]) -> String {
     let mut text = String::new();
     let mut reasons: BTreeMap<(u32, &str), u64> = BTreeMap::new();

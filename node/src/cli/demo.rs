@@ -1,4 +1,4 @@
-//! `crdb demo`: a cluster in one process, on stores that last as long as it does, and a shell.
+//! `crdb demo`: a temporary cluster and a SQL shell in one process.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -12,19 +12,20 @@ use tempfile::TempDir;
 use super::signals::{Signals, exit_code};
 use super::{Failure, limits, notice, version};
 
-/// Ports tried for SQL of the first node before any free one is taken.
+/// The preferred SQL port of the first node. If it is in use, any free port is taken.
 const SQL_PORT: u16 = 26257;
 
 /// Flags of `demo`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct DemoArgs {
-    /// Nodes to run
+    /// Number of nodes to run
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=9))]
     nodes: u32,
-    /// SQL port of the first node; others take the next free ones [default: 26257 or a free one]
+    /// SQL port of the first node; the other nodes use the following ports [default: 26257, or a
+    /// free port]
     #[arg(long, value_name = "PORT")]
     sql_port: Option<u16>,
-    /// Kept for compatibility: a demo cluster is always insecure
+    /// Accepted for compatibility; a demo cluster is always insecure
     #[arg(long)]
     insecure: bool,
     #[command(flatten)]
@@ -48,7 +49,7 @@ async fn demo(args: &DemoArgs) -> Result<ExitCode, Failure> {
     })?;
     let mut nodes = Vec::new();
     let outcome = start_and_use(args, &stores, &mut nodes).await;
-    // All at once, so that none looks for somebody to take its leases.
+    // Stop the nodes concurrently, so that none tries to transfer its leases.
     futures_join(nodes.iter().map(Node::stop_now)).await;
     drop(nodes);
     if let Err(error) = stores.close() {
@@ -62,7 +63,7 @@ async fn start_and_use(
     stores: &TempDir,
     nodes: &mut Vec<Node>,
 ) -> Result<ExitCode, Failure> {
-    // Whatever ends the demo, its stores are removed.
+    // Catch signals, so that the stores are removed however the demo ends.
     let mut interrupts = Signals::to_stop()?;
     let mut leave = Signals::to_leave()?;
     for n in 1..=args.nodes {
@@ -151,7 +152,7 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
     };
     match Node::start(config.clone(), open(&store)?) {
         Ok(node) => Ok(node),
-        // Nobody asked for that port: any other does.
+        // The user did not choose the port, so any free one will do.
         Err(crdb_server::StartError::Bind(error)) if error.in_use() && args.sql_port.is_none() => {
             config.listen = local(0);
             let node = Node::start(config, open(&store)?);
@@ -161,7 +162,7 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
     }
 }
 
-/// Waits for several futures at once.
+/// Runs futures concurrently until all have completed.
 async fn futures_join(futures: impl Iterator<Item = impl Future<Output = ()>>) {
     let mut left: Vec<_> = futures.map(Box::pin).collect();
     std::future::poll_fn(|cx| {

@@ -1,4 +1,4 @@
-//! `crdb node drain`: has a node give its leases and clients away, so that it can be stopped.
+//! `crdb node drain`: moves leases and clients off a node, so that it can be stopped.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tonic::Code;
 use super::node_name::NodeName;
 use super::{Failure, client, print_error, values};
 
-/// Pause between two looks at what is left.
+/// The interval between polls of the drain's progress.
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Flags of `node drain`.
@@ -20,10 +20,10 @@ pub(crate) struct DrainArgs {
     /// Node to drain, by id or address
     #[arg(value_name = "NODE_ID")]
     node: Option<String>,
-    /// The node connected to
+    /// Drain the node that this command connects to
     #[arg(long = "self")]
     itself: bool,
-    /// How long the drain may take, and how long the node stays drained afterwards
+    /// Timeout for the drain, and the time for which the node then stays drained
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = values::parse_duration)]
     drain_wait: Duration,
     /// Stop the process once it is drained
@@ -33,19 +33,20 @@ pub(crate) struct DrainArgs {
     connection: ConnectionArgs,
 }
 
-/// What a node is to do.
+/// The parameters of a drain.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Order {
-    /// The node; 0: the one connected to.
+    /// The node id; 0 means the connected node.
     pub(super) node: u32,
     pub(super) keep_clients: bool,
     pub(super) shutdown: bool,
-    /// How long it stays drained.
+    /// The time for which the node stays drained.
     pub(super) ttl: Duration,
 }
 
 impl Order {
-    /// Waits until nothing is left on the node, for `patience` at most; `tell` hears what is.
+    /// Drains the node, and waits up to `timeout` for completion. Calls `on_progress` with each
+    /// response.
     pub(super) async fn carry_out(
         self,
         admin: &client::Admin,

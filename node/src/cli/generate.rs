@@ -1,4 +1,4 @@
-//! The commands of `crdb gen`: configurations of load balancers for the nodes of a running cluster.
+//! `crdb gen`: generates load balancer configurations for the nodes of a running cluster.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, ToSocketAddrs as _};
@@ -17,13 +17,13 @@ use super::{Failure, client, print_error};
 /// Commands of `gen`.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum GenCommand {
-    /// Write haproxy.cfg, which spreads SQL connections over the ready nodes
+    /// Write haproxy.cfg, which balances SQL connections over the ready nodes
     #[command(after_help = "Examples:
   crdb gen haproxy --insecure --host=db1 && haproxy -f haproxy.cfg
   crdb gen haproxy --insecure --listen-port=26000          on the machine of a node
   crdb gen haproxy --insecure --locality='region=us.*' --out=-")]
     Haproxy(GenArgs),
-    /// Write envoy.yaml, which spreads SQL connections over the ready nodes
+    /// Write envoy.yaml, which balances SQL connections over the ready nodes
     #[command(after_help = "Examples:
   crdb gen envoy --insecure --host=db1 && envoy -c envoy.yaml
   crdb gen envoy --insecure --listen-port=26000            on the machine of a node
@@ -47,10 +47,11 @@ pub(crate) struct GenArgs {
     /// File to write or replace; - for standard output [default: haproxy.cfg or envoy.yaml]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
-    /// Use only nodes that have all these tiers; an expression must match the whole value
+    /// Include only nodes whose locality matches all these tiers; each regex must match the whole
+    /// value
     #[arg(long, value_name = "KEY=REGEX,...", value_delimiter = ',', value_parser = tier_filter)]
     locality: Vec<TierFilter>,
-    /// Port at which the load balancer takes clients
+    /// Port on which the load balancer listens for clients
     #[arg(long, value_name = "PORT", default_value_t = 26257)]
     #[arg(value_parser = clap::value_parser!(u16).range(1..))]
     listen_port: u16,
@@ -102,7 +103,7 @@ pub(crate) fn run(command: &GenCommand) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The nodes that stay in the cluster and pass all filters, by id.
+/// Returns the active nodes that match all filters, ordered by id.
 fn select<'a>(
     nodes: &'a [NodeStatus],
     filters: &[TierFilter],
@@ -169,7 +170,7 @@ fn split_address(address: &str) -> Option<(Name, u16)> {
     Some((Name::try_from(host.trim_matches(['[', ']']).to_owned()).ok()?, port.parse().ok()?))
 }
 
-/// The warning for a node that serves SQL to other machines but health checks only to its own.
+/// Returns a warning if a node serves SQL to other machines but health checks only on loopback.
 fn loopback_warning(node: &Endpoint<Name>) -> Option<String> {
     let is_loopback = |host: &Name| {
         let host = host.to_string();
@@ -183,7 +184,7 @@ fn loopback_warning(node: &Endpoint<Name>) -> Option<String> {
     ))
 }
 
-/// The IP address of a health check's host, IPv4 if it has one: Envoy resolves no name there.
+/// Resolves the host of a health check, preferring IPv4. Envoy accepts only an IP address there.
 fn resolve(host: &Name) -> Result<Name, Failure> {
     let failed = |why: String| {
         Failure::new(format!("cannot resolve {host}, where a node serves health checks: {why}"))

@@ -1,4 +1,4 @@
-//! `crdb init`: makes a cluster out of nodes that wait for it.
+//! `crdb init`: bootstraps a cluster from nodes that were started but not yet initialized.
 
 use std::process::ExitCode;
 
@@ -13,7 +13,7 @@ use super::{Failure, client};
 pub(crate) struct InitArgs {
     #[command(flatten)]
     connection: ConnectionArgs,
-    /// UUID the cluster gets; with it, repeating the command is no error [default: a random one]
+    /// UUID of the new cluster; repeating the command with the same UUID succeeds [default: random]
     #[arg(long, value_name = "UUID")]
     cluster_id: Option<uuid::Uuid>,
 }
@@ -26,7 +26,7 @@ pub(crate) fn run(args: &InitArgs) -> Result<ExitCode, Failure> {
 async fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
     let mut admin = client::Admin::connect_patiently(&args.connection).await?;
     let cluster_id = args.cluster_id.map(|id| id.to_string()).unwrap_or_default();
-    // Sent once: an attempt whose answer is lost may have made the cluster.
+    // Not retried: an attempt whose response was lost may have created the cluster.
     match admin.client.init(InitRequest { cluster_id }).await {
         Ok(_) => super::print("Cluster successfully initialized\n"),
         Err(status) => Err(admin.failure(&status)),

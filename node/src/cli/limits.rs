@@ -1,4 +1,4 @@
-//! `crdb limits`, and the environment variable `CRDB_LIMITS`: bounds of a node, changed by tests.
+//! `crdb limits` and `CRDB_LIMITS`, with which tests override a node's internal limits.
 
 use std::process::ExitCode;
 
@@ -7,17 +7,17 @@ use crdb_server::AllLimits;
 
 use super::{Failure, print};
 
-/// Bounds of a node that starts, as `crate.name=number,...`.
+/// The environment variable that overrides limits, as `crate.name=number,...`.
 const VARIABLE: &str = "CRDB_LIMITS";
 
 /// Flags of `limits`.
 #[derive(Debug, Clone, Args)]
 #[group(required = true, multiple = false)]
 pub(crate) struct LimitsArgs {
-    /// Print all limits: name, value of production, least that works; times are in milliseconds
+    /// Print each limit's name, production value and minimum; durations are in milliseconds
     #[arg(long)]
     list: bool,
-    /// Print what CRDB_LIMITS takes, drawn at random by this seed
+    /// Print a random value for CRDB_LIMITS, derived from this seed
     #[arg(long, value_name = "N")]
     seed: Option<u64>,
 }
@@ -40,7 +40,7 @@ fn table() -> String {
     text
 }
 
-/// The bounds that the environment asks for.
+/// Returns the limits with the overrides from `CRDB_LIMITS`.
 pub(crate) fn from_env() -> Result<AllLimits, Failure> {
     let Some(text) = std::env::var_os(VARIABLE) else { return Ok(AllLimits::default()) };
     let bad = |why: String| {

@@ -1,9 +1,9 @@
-//! How much memory this process may use: that of the machine, or less where a control group, such
-//! as that of a container, has a limit.
+//! The memory available to this process: the machine's, or a lower cgroup limit such as a
+//! container's.
 
 use std::path::{Path, PathBuf};
 
-/// Where nothing can be told, shares are of this.
+/// The memory size to assume if it cannot be determined.
 const UNKNOWN: u64 = 4 << 30;
 
 /// Bytes that this process may use.
@@ -19,15 +19,15 @@ fn memory_by(read: &dyn Fn(&Path) -> Option<String>) -> u64 {
     physical.into_iter().chain(limits).min().unwrap_or(UNKNOWN)
 }
 
-/// The bytes that `/proc/meminfo` tells.
+/// Parses the total memory in bytes from `/proc/meminfo`.
 fn total(text: &str) -> Option<u64> {
     let total = text.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
     let kib: u64 = total.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kib.checked_mul(1 << 10)
 }
 
-/// The files with the limits of a group and of those it is in, for a line of `/proc/self/cgroup`. A
-/// container may see its own group as the root.
+/// Returns the memory limit files of a cgroup and its ancestors, given a line of
+/// `/proc/self/cgroup`. A container may see its own cgroup as the root.
 fn limit_files(line: &str) -> Option<Vec<PathBuf>> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (controllers, group) = (fields.next()?, fields.next()?);

@@ -1,4 +1,4 @@
-//! The command line: parses, dispatches, reports failures the same way for every command.
+//! The command line: parses the arguments and dispatches to a command.
 
 mod background;
 mod client;
@@ -27,7 +27,7 @@ use std::time::SystemTime;
 use clap::{CommandFactory as _, Parser, Subcommand};
 use crdb_keys::Timestamp;
 
-/// Exit code for a flag or value that cannot be understood.
+/// The exit code for an invalid flag or value.
 const EXIT_BAD_FLAGS: u8 = 4;
 
 /// A distributed SQL database.
@@ -41,45 +41,45 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Start a node of a cluster
+    /// Start a node of a multi-node cluster
     Start(Box<start::StartArgs>),
-    /// Start a cluster of a single node
+    /// Start a single-node cluster
     StartSingleNode(Box<start::NodeArgs>),
-    /// Make a cluster out of nodes that wait for it
+    /// Initialize a new cluster from nodes that have been started
     Init(init::InitArgs),
-    /// Show the nodes of a cluster
+    /// List, inspect, drain, decommission or recommission nodes
     #[command(subcommand)]
     Node(node::NodeCommand),
     /// Show and change zone configurations; ALTER ... CONFIGURE ZONE does the same in SQL
     #[command(subcommand)]
     Zone(zone::ZoneCommand),
-    /// Find out why a cluster is not as it should be
+    /// Troubleshoot ranges and stores
     #[command(subcommand)]
     Debug(debug::DebugCommand),
-    /// Write the configuration of a load balancer for a cluster
+    /// Generate a load balancer configuration for a cluster
     #[command(subcommand)]
     Gen(generate::GenCommand),
     /// Open a SQL shell, or run statements
     Sql(Box<sql::SqlArgs>),
-    /// Run a cluster in this process, with a SQL shell; its data is gone afterwards
+    /// Run a temporary cluster with a SQL shell; its data is deleted on exit
     Demo(Box<demo::DemoArgs>),
     /// Print the version
     Version {
-        /// Print the build tag alone
+        /// Print only the build tag
         #[arg(long)]
         build_tag: bool,
     },
-    /// Show the bounds of a node, or draw some for a test
+    /// List a node's internal limits, or draw random ones for a test
     #[command(hide = true)]
     Limits(limits::LimitsArgs),
     /// Print a completion script for a shell
     Completion {
-        /// Shell to complete in
+        /// Shell to generate the script for
         shell: clap_complete::Shell,
     },
 }
 
-/// Why a command failed, as it is told to the user.
+/// The error of a command: a message, an optional hint and an exit code.
 #[derive(Debug)]
 pub(crate) struct Failure {
     message: String,
@@ -92,7 +92,7 @@ impl Failure {
         Self { message: message.into(), hint: None, code: 1 }
     }
 
-    /// A flag whose value cannot be understood.
+    /// Creates the error for an invalid flag value.
     pub(crate) fn bad_flag(message: impl Into<String>) -> Self {
         Self::new(message).exit_code(EXIT_BAD_FLAGS)
     }
@@ -107,7 +107,7 @@ impl Failure {
         self
     }
 
-    /// Whether a flag is to blame, so that trying again does not help.
+    /// Whether an invalid flag caused the error, so that a retry cannot help.
     pub(crate) fn is_bad_flag(&self) -> bool {
         self.code == EXIT_BAD_FLAGS
     }
@@ -118,7 +118,7 @@ impl Failure {
             text.push_str(&format!("HINT: {hint}\n"));
         }
         text.push_str(&format!("Failed running \"{command}\"\n"));
-        // Without a stderr there is nobody to tell.
+        // A failed write to stderr cannot be reported.
         drop(std::io::stderr().write_all(text.as_bytes()));
         ExitCode::from(self.code)
     }
@@ -148,7 +148,7 @@ pub(crate) fn main() -> ExitCode {
     outcome.unwrap_or_else(|failure| failure.report(name))
 }
 
-/// Prints help as asked, or what is wrong with the arguments.
+/// Prints the requested help, or the usage error.
 fn bad_arguments(error: &clap::Error) -> ExitCode {
     use clap::error::ErrorKind;
     let help = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
@@ -158,7 +158,7 @@ fn bad_arguments(error: &clap::Error) -> ExitCode {
     }
     let mut words = std::env::args().skip(1).take_while(|word| !word.starts_with('-'));
     let command = match words.next() {
-        // These have commands of their own.
+        // These commands have subcommands.
         Some(group) if matches!(group.as_str(), "node" | "zone" | "debug" | "gen") => {
             words.next().map_or_else(|| group.clone(), |word| format!("{group} {word}"))
         }
@@ -192,7 +192,7 @@ fn print(text: &str) -> Result<ExitCode, Failure> {
 
 /// Prints text on stderr.
 pub(crate) fn print_error(text: &str) {
-    // Without a stderr there is nobody to tell.
+    // A failed write to stderr cannot be reported.
     drop(std::io::stderr().write_all(text.as_bytes()));
 }
 
@@ -208,13 +208,13 @@ pub(crate) fn notice(text: &str) {
     tracing::info!("{text}");
 }
 
-/// The wall clock, for people.
+/// The current system time, for display.
 #[expect(clippy::disallowed_methods, reason = "the binary is the edge of the process")]
 pub(crate) fn wall_clock() -> SystemTime {
     SystemTime::now()
 }
 
-/// A point in time as `2026-01-02 03:04:05.678901 +0000 UTC`.
+/// Formats a time as `2026-01-02 03:04:05.678901 +0000 UTC`.
 pub(crate) fn format_time(time: SystemTime) -> String {
     let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     Timestamp::new(u64::try_from(since.as_nanos()).unwrap_or(u64::MAX), 0).utc()

@@ -1,5 +1,5 @@
-//! The commands of `crdb node`; here `ls` and `status`: what a cluster looks like to the node
-//! asked.
+//! The `crdb node` subcommands. `ls` and `status`, which print the connected node's view of the
+//! cluster, are implemented here.
 
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
@@ -17,13 +17,13 @@ use super::{Failure, client, decommission, drain, values};
 pub(crate) enum NodeCommand {
     /// List the ids of the nodes
     Ls(LsArgs),
-    /// Show the nodes, or one of them
+    /// Show the status of all nodes, or of one
     Status(StatusArgs),
-    /// Move all data away from nodes, so that they can be removed
+    /// Move all data off nodes, so that they can be removed
     Decommission(decommission::DecommissionArgs),
-    /// Take nodes back that were decommissioned
+    /// Return decommissioning or decommissioned nodes to service
     Recommission(decommission::RecommissionArgs),
-    /// Have a node give its leases and clients away, so that it can be stopped
+    /// Move leases and clients off a node, so that it can be stopped
     Drain(drain::DrainArgs),
 }
 
@@ -45,10 +45,10 @@ impl NodeCommand {
 pub(crate) struct OutputArgs {
     #[command(flatten)]
     connection: ConnectionArgs,
-    /// How to print the rows [default: table on a terminal, tsv elsewhere]
+    /// Output format [default: table on a terminal, tsv otherwise]
     #[arg(long, value_name = "FORMAT")]
     format: Option<Format>,
-    /// Longest time the command may take, such as 10s
+    /// Timeout for the command, such as 10s
     #[arg(long, value_name = "DURATION", value_parser = values::parse_duration)]
     timeout: Option<Duration>,
 }
@@ -64,19 +64,19 @@ pub(crate) struct LsArgs {
 #[derive(Debug, Clone, Args)]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
 pub(crate) struct StatusArgs {
-    /// Node to show, by id or address; all nodes when absent
+    /// Node to show, by id or address [default: all nodes]
     #[arg(value_name = "NODE_ID")]
     node: Option<String>,
-    /// Add columns on ranges
+    /// Also show range and lease counts
     #[arg(long)]
     ranges: bool,
-    /// Add columns on bytes stored
+    /// Also show storage sizes
     #[arg(long)]
     stats: bool,
-    /// Add columns on membership, and show nodes that left
+    /// Also show membership, and include decommissioned nodes
     #[arg(long)]
     decommission: bool,
-    /// Add all columns
+    /// Show all columns
     #[arg(long)]
     all: bool,
     #[command(flatten)]
@@ -112,7 +112,7 @@ async fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
     super::print(&table(format, &cluster, &shown, super::wall_clock())?)
 }
 
-/// Rows and columns that the flags ask for.
+/// The rows and columns that the flags of `node status` select.
 #[derive(Debug, Clone, Copy, Default)]
 struct Shown {
     node: Option<u32>,
@@ -132,7 +132,7 @@ impl Shown {
     }
 }
 
-/// Text of `node ls`.
+/// Renders the output of `node ls`.
 fn list(format: Format, cluster: &ClusterStatusResponse) -> String {
     let listed = cluster.nodes.iter().filter(|node| is_member(node) || is_live(node));
     let mut ids: Vec<u32> = listed.map(id).collect();
@@ -141,7 +141,7 @@ fn list(format: Format, cluster: &ClusterStatusResponse) -> String {
     render(format, vec![Column::number("id")], rows)
 }
 
-/// Text of `node status`.
+/// Renders the output of `node status`.
 fn table(
     format: Format,
     cluster: &ClusterStatusResponse,
@@ -223,7 +223,7 @@ fn row(node: &NodeStatus, shown: &Shown, now: SystemTime) -> Vec<Cell> {
         number(sums.key_bytes);
         number(sums.val_bytes);
         number(sums.intent_bytes);
-        // What the store keeps beside the data: the raft logs.
+        // The `system_bytes` column shows the size of the raft logs.
         number(node.log_bytes);
     }
     if shown.decommission {
@@ -240,7 +240,7 @@ fn row(node: &NodeStatus, shown: &Shown, now: SystemTime) -> Vec<Cell> {
     cells
 }
 
-/// A membership as the tables show it.
+/// The name of a membership in table output.
 pub(super) fn name_of(membership: Membership) -> &'static str {
     match membership {
         Membership::Active => "active",
@@ -257,8 +257,8 @@ fn is_live(node: &NodeStatus) -> bool {
     node.liveness() == Liveness::Live
 }
 
-/// Whether the liveness record has not expired. A node may be live without: its peers hear it,
-/// but the record cannot be renewed while the range that holds it lacks a quorum.
+/// Whether the node's liveness record is unexpired. A node can be live but not available: its peers
+/// can reach it, but it cannot renew its record while the liveness range lacks a quorum.
 fn is_available(node: &NodeStatus, now: SystemTime) -> bool {
     SystemTime::UNIX_EPOCH + Duration::from_nanos(node.expires_at_nanos) > now
 }
@@ -267,7 +267,7 @@ fn is_member(node: &NodeStatus) -> bool {
     node.membership() == Membership::Active
 }
 
-/// Whether the node left for good and is down: of interest only to those who ask.
+/// Whether the node is decommissioned and down. Such nodes are hidden by default.
 fn is_gone(node: &NodeStatus) -> bool {
     node.membership() == Membership::Decommissioned && !is_live(node)
 }

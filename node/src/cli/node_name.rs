@@ -1,4 +1,4 @@
-//! The node that an argument names: by its id in any printed form, or by one of its addresses.
+//! Node arguments, which name a node by its id (`2` or `n2`) or by one of its addresses.
 
 use crdb_proto::admin::{ClusterStatusResponse, Membership, NodeStatus};
 use crdb_shell::names;
@@ -6,11 +6,11 @@ use crdb_shell::names;
 use super::Failure;
 use super::node::id;
 
-/// A node as it was typed.
+/// A node argument that is not yet resolved to an id.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum NodeName {
     Id(u32),
-    /// Its RPC, SQL or HTTP address.
+    /// The node's RPC, SQL or HTTP address.
     Address(String),
 }
 
@@ -26,8 +26,8 @@ impl NodeName {
         }
     }
 
-    /// The id of the node. An address that several nodes have had means the one that is still a
-    /// member; between two members the user has to choose.
+    /// Resolves the argument to a node id. If several nodes share the address, decommissioned ones
+    /// are skipped; it is an error if more than one remains.
     pub(super) fn resolve(&self, cluster: &ClusterStatusResponse) -> Result<u32, Failure> {
         let address = match self {
             Self::Id(id) => return Ok(*id),

@@ -1,10 +1,10 @@
-//! The signals that ask a process to end.
+//! Handling of termination signals.
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use super::Failure;
 
-/// Listens for signals; from its making on, they no longer end the process by themselves.
+/// A listener for signals. Once it is created, they do not terminate the process.
 pub(crate) struct Signals(Vec<(Signal, u8)>);
 
 impl Signals {
@@ -13,7 +13,7 @@ impl Signals {
         Self::of(&[SignalKind::terminate(), SignalKind::interrupt()])
     }
 
-    /// Listens for SIGTERM and SIGHUP: what ends a program whose Ctrl-C means something else.
+    /// Listens for SIGTERM and SIGHUP, for a command that handles Ctrl-C itself.
     pub(crate) fn to_leave() -> Result<Self, Failure> {
         Self::of(&[SignalKind::terminate(), SignalKind::hangup()])
     }
@@ -28,7 +28,7 @@ impl Signals {
         kinds.iter().map(listen).collect::<Result<_, _>>().map(Self)
     }
 
-    /// Number of the next signal.
+    /// Waits for a signal and returns its number.
     pub(crate) async fn next(&mut self) -> u8 {
         std::future::poll_fn(|cx| {
             for (listener, number) in &mut self.0 {

@@ -1,4 +1,4 @@
-//! `crdb start` and `crdb start-single-node`: flags, notices, life of the process.
+//! `crdb start` and `crdb start-single-node`: their flags, startup notices and shutdown.
 
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -17,19 +17,19 @@ use super::values::{Size, parse_duration, parse_locality, parse_size, parse_stor
 use super::{Failure, background, limits, notice};
 use crate::logging;
 
-/// After this long without serving, the user is told what may be missing.
+/// The time without serving after which troubleshooting hints are printed.
 const SLOW_START: Duration = Duration::from_secs(10);
 
-/// With less memory hardly a statement runs.
+/// The minimum for `--max-sql-memory`; with less, hardly any statement runs.
 const SQL_MEMORY_LEAST: u64 = 8 << 20;
 
 /// Flags shared by `start` and `start-single-node`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct NodeArgs {
-    /// Run without TLS and without passwords: anybody who reaches the node can do anything
+    /// Run without TLS or passwords: any client that can reach the node has full access
     #[arg(long)]
     insecure: bool,
-    /// Directory with the certificates of secure mode
+    /// Directory with the TLS certificates; ignored, as secure mode is not supported yet
     #[arg(long, value_name = "DIR")]
     certs_dir: Option<PathBuf>,
     /// Data directory: PATH or path=PATH
@@ -38,57 +38,60 @@ pub(crate) struct NodeArgs {
     /// Address to listen on for RPC, and for SQL unless --sql-addr is given
     #[arg(long, value_name = "HOST:PORT", default_value = "", alias = "host")]
     listen_addr: PartialAddress,
-    /// Address that other nodes and clients are told; what is missing is taken from --listen-addr
+    /// Address to advertise to other nodes and clients; an omitted host or port is taken from
+    /// --listen-addr
     #[arg(long, value_name = "HOST:PORT", alias = "advertise-host")]
     advertise_addr: Option<PartialAddress>,
-    /// Address to listen on for SQL alone
+    /// Separate address to listen on for SQL
     #[arg(long, value_name = "HOST:PORT")]
     sql_addr: Option<PartialAddress>,
-    /// Address that SQL clients are told
+    /// Address to advertise to SQL clients
     #[arg(long, value_name = "HOST:PORT")]
     advertise_sql_addr: Option<PartialAddress>,
-    /// Address to listen on for HTTP: health, metrics
+    /// Address to listen on for HTTP health checks and metrics
     #[arg(long, value_name = "HOST:PORT", alias = "http-host")]
     http_addr: Option<PartialAddress>,
-    /// Address that HTTP clients are told
+    /// Address to advertise to HTTP clients
     #[arg(long, value_name = "HOST:PORT")]
     advertise_http_addr: Option<PartialAddress>,
-    /// Where the node is: ordered tiers from broad to narrow, as in region=us-east,zone=a
+    /// Location of the node, as tiers from broadest to narrowest, such as region=us-east,zone=a
     #[arg(long, value_name = "TIERS", default_value = "", value_parser = LocalityParser)]
     locality: Locality,
-    /// File that holds what --locality takes
+    /// File to read the value of --locality from
     #[arg(long, value_name = "FILE", conflicts_with = "locality")]
     locality_file: Option<PathBuf>,
-    /// Without a locality, do not take the region from an advertised host name such as us-east-1
+    /// Do not infer the region from an advertised host name such as us-east-1 when no locality is
+    /// given
     #[arg(long)]
     no_infer_locality: bool,
-    /// Return when the node serves, or waits for others or for init, and let it run on in the
-    /// background
+    /// Run the node in the background; return once it serves or is waiting for other nodes or `crdb
+    /// init`
     #[arg(long)]
     background: bool,
     /// File to write the process id to
     #[arg(long, value_name = "FILE")]
     pid_file: Option<PathBuf>,
-    /// File to write the SQL URL to once SQL is served
+    /// File to write the SQL URL to once the node accepts SQL connections
     #[arg(long, value_name = "FILE")]
     listening_url_file: Option<PathBuf>,
-    /// Memory for cached data: bytes, 256MiB or 25%
+    /// Size of the storage cache, in bytes or as a share of memory, such as 256MiB or 25%
     #[arg(long, value_name = "SIZE", default_value = "256MiB", value_parser = parse_size)]
     cache: Size,
-    /// Memory for what SQL statements hold (results, sorts, joins, groups): bytes, 1GiB or 25%
+    /// Memory limit for SQL results, sorts, joins and groups, in bytes or as a share of memory,
+    /// such as 1GiB or 25%
     #[arg(long, value_name = "SIZE", default_value = "25%", value_parser = parse_size)]
     max_sql_memory: Size,
-    /// Largest difference between the clocks of two nodes
+    /// Maximum clock offset allowed between any two nodes
     #[arg(long, value_name = "DURATION", default_value = "500ms", value_parser = parse_max_offset)]
     max_offset: Duration,
-    /// Send log lines of this level and above to stderr too: ERROR, WARN, INFO or DEBUG
+    /// Also write log messages of this level and above to stderr: ERROR, WARN, INFO or DEBUG
     #[arg(long, value_name = "LEVEL", num_args = 0..=1, default_missing_value = "INFO",
           require_equals = true, value_parser = parse_level)]
     logtostderr: Option<tracing::Level>,
     /// Port to listen on (deprecated: use --listen-addr)
     #[arg(short, long, value_name = "PORT", hide = true)]
     port: Option<u16>,
-    /// Port other nodes are told (deprecated: use --advertise-addr)
+    /// Port to advertise (deprecated: use --advertise-addr)
     #[arg(long, value_name = "PORT", hide = true)]
     advertise_port: Option<u16>,
     /// HTTP port (deprecated: use --http-addr)
@@ -96,15 +99,16 @@ pub(crate) struct NodeArgs {
     http_port: Option<u16>,
 }
 
-/// Flags of `start` alone.
+/// Flags of `start`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct StartArgs {
     #[command(flatten)]
     pub(crate) node: NodeArgs,
-    /// Nodes of the cluster, three to five of them, comma-separated or repeated
+    /// Addresses of three to five nodes of the cluster; separate them with commas or repeat the
+    /// flag
     #[arg(short, long, value_name = "HOST:PORT,...")]
     join: Vec<String>,
-    /// Wait for `crdb init` instead of letting the first --join entry make the cluster
+    /// Wait for `crdb init` instead of letting the first --join node initialize the cluster
     #[arg(long)]
     no_auto_init: bool,
 }
@@ -161,7 +165,7 @@ pub(crate) fn run_single(args: NodeArgs) -> Result<ExitCode, Failure> {
     run(args, StartMode::SingleNode)
 }
 
-/// How long a new node in the background is waited for while nothing but its own work is missing.
+/// The time that `--background` waits for a new node that is not blocked on other nodes or `init`.
 const BACKGROUND_PATIENCE: Duration = Duration::from_secs(10);
 
 fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
@@ -251,7 +255,7 @@ fn config(
     }
 }
 
-/// The same command again, while its node runs, is no error.
+/// Checks whether the store is in use. Repeating the command of a running node is not an error.
 fn already_running(config: &NodeConfig) -> Result<Option<ExitCode>, Failure> {
     let Some(owner) = StoreDir::owner(&config.store) else { return Ok(None) };
     if background::is_child() && owner.pid == std::process::id() {
@@ -275,7 +279,7 @@ fn serve(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
         .build()
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}")))?;
     let code = runtime.block_on(life(args, config));
-    // Threads that still wait on a resolver or a disk do not hold the exit up.
+    // Do not let threads that are blocked on DNS or disk delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     code
 }
@@ -313,7 +317,7 @@ async fn life(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> 
         );
     }
     if background::is_child() && !node.is_member() {
-        // What is typed next then finds the cluster, if this was the last node it took.
+        // If this node completes the cluster, the user's next command should find it initialized.
         tokio::select! {
             settled = tokio::time::timeout(BACKGROUND_PATIENCE, node.settled()) => drop(settled),
             signal = signals.next() => return Ok(stop(args, &node, signal, &mut signals).await),
@@ -337,16 +341,16 @@ async fn life(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> 
     Ok(stop(args, &node, signal, &mut signals).await)
 }
 
-/// The signal as which an administrator's order to stop counts.
+/// The signal number that a drain with `--shutdown` is treated as.
 const SIGTERM: u8 = 15;
 
-/// What came first.
+/// The event that ends the wait for startup.
 enum Came {
     Serving(Serving),
     Signal(u8),
 }
 
-/// Waits until the node serves; says what may be missing when that takes long.
+/// Waits until the node serves, and prints troubleshooting hints if that takes long.
 async fn until_serving(
     node: &Node,
     mode: &StartMode,
@@ -367,7 +371,7 @@ async fn until_serving(
     }
 }
 
-/// What to look at when a node does not come to serve.
+/// Returns the troubleshooting hints for a node that is slow to start serving.
 fn slow_start(member: bool, own: &Address, mode: &StartMode) -> String {
     let list = match mode {
         StartMode::Join { list, .. } if !member => list,
@@ -391,7 +395,7 @@ fn slow_start(member: bool, own: &Address, mode: &StartMode) -> String {
     text
 }
 
-/// Stops gracefully; at once upon a second signal.
+/// Drains and stops the node. A second signal stops it immediately.
 async fn stop(args: &NodeArgs, node: &Node, signal: u8, signals: &mut Signals) -> ExitCode {
     tracing::info!(signal, "initiating graceful shutdown of server");
     notice_line("initiating graceful shutdown of server");
@@ -441,7 +445,7 @@ fn print_insecure_warning(listen: &Address) {
     ));
 }
 
-/// Prints the block that says where everything is, on stdout and in the log.
+/// Prints the startup summary with the node's addresses and ids, to stdout and the log.
 fn print_started(
     node: &Node,
     serving: &Serving,
@@ -475,7 +479,7 @@ fn print_started(
     for (key, value) in lines {
         text.push_str(&format!("{key:<21}{value}\n"));
     }
-    // Nobody may be reading any more: the log has it too.
+    // Stdout may be closed; the log has the same text.
     drop(std::io::stdout().write_all(text.as_bytes()));
     tracing::info!("{text}");
 }

@@ -1,19 +1,19 @@
-//! Values of flags as users write them: sizes, durations, localities, store specifications.
+//! Parsers for flag values: sizes, durations, localities and store specifications.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// A size in bytes, or a share of something.
+/// A size in bytes, or as a fraction of a total.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Size {
-    /// So many bytes.
+    /// A number of bytes.
     Bytes(u64),
-    /// This share, between 0 and 1.
+    /// A fraction between 0 and 1.
     Share(f64),
 }
 
 impl Size {
-    /// The size, when shares are of `whole` bytes.
+    /// Returns the size in bytes; a fraction refers to `whole`.
     #[expect(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -28,7 +28,7 @@ impl Size {
     }
 }
 
-/// Reads `20GB`, `20GiB`, `1048576`, `20%`, `0.2` or `.2`.
+/// Parses `20GB`, `20GiB`, `1048576`, `20%`, `0.2` or `.2`.
 pub(crate) fn parse_size(text: &str) -> Result<Size, String> {
     let bad = || format!("{text:?} is not a size: write bytes, 20GB, 20GiB, 20% or 0.2");
     let trimmed = text.trim();
@@ -65,7 +65,7 @@ pub(crate) fn parse_size(text: &str) -> Result<Size, String> {
     Ok(Size::Bytes((value * factor as f64) as u64))
 }
 
-/// Reads a sequence of numbers with units, such as `500ms` or `1m30s`.
+/// Parses a duration such as `500ms` or `1m30s`.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     let bad = || format!("{text:?} is not a duration: write 500ms, 10s or 1m30s");
     let mut rest = text.trim();
@@ -97,7 +97,7 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     Duration::try_from_secs_f64(total).map_err(|_| bad())
 }
 
-/// Reads `region=us-east,zone=a`.
+/// Parses `region=us-east,zone=a`.
 pub(crate) fn parse_locality(text: &str) -> Result<Vec<(String, String)>, String> {
     let mut tiers: Vec<(String, String)> = Vec::new();
     for tier in text.split(',').filter(|_| !text.trim().is_empty()) {
@@ -112,13 +112,13 @@ pub(crate) fn parse_locality(text: &str) -> Result<Vec<(String, String)>, String
     Ok(tiers)
 }
 
-/// Reads the tiers of a file, which commas or line ends separate.
+/// Parses a locality file, whose tiers are separated by commas or newlines.
 pub(crate) fn parse_locality_file(text: &str) -> Result<Vec<(String, String)>, String> {
     let lines = crdb_text::split_lines(text).map(|line| line.trim().trim_matches(','));
     parse_locality(&lines.filter(|line| !line.is_empty()).collect::<Vec<_>>().join(","))
 }
 
-/// Reads `PATH` or `path=PATH`.
+/// Parses `PATH` or `path=PATH`.
 pub(crate) fn parse_store(text: &str) -> Result<PathBuf, String> {
     if text.is_empty() {
         return Err("the store has no path".to_owned());

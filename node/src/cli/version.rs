@@ -1,11 +1,11 @@
 //! `crdb version`.
 
-/// Version of the binary as nodes tell it to each other.
+/// The version of the binary, as reported in the node descriptor.
 pub(crate) fn build_tag() -> String {
     format!("v{}", env!("CARGO_PKG_VERSION"))
 }
 
-/// One line on what was built.
+/// A one-line description of the build.
 pub(crate) fn build_line() -> String {
     let kind = if cfg!(debug_assertions) { "debug" } else { "release" };
     format!("crdb {} ({}-{}, {kind})", build_tag(), std::env::consts::ARCH, std::env::consts::OS)
@@ -20,7 +20,7 @@ pub(crate) fn text() -> String {
         std::env::consts::OS,
         std::env::consts::ARCH,
     );
-    // A build for tests says so: it is not to be used.
+    // Flag test builds, which must not be used in production.
     let features = [
         ("test-clock", cfg!(feature = "test-clock")),
         ("planted-bugs", cfg!(feature = "planted-bugs")),

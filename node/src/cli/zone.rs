@@ -1,5 +1,5 @@
-//! `crdb zone`: zone configurations by the names and documents of an older command, on top of
-//! CONFIGURE ZONE.
+//! `crdb zone`: manages zone configurations with the names and YAML documents of CockroachDB's
+//! former command, by running CONFIGURE ZONE statements.
 
 use std::fs::File;
 use std::process::ExitCode;
@@ -13,11 +13,11 @@ use super::{Failure, client};
 /// Commands of `zone`.
 #[derive(Debug, Clone, Subcommand)]
 pub(crate) enum ZoneCommand {
-    /// List what has a zone configuration
+    /// List the objects that have a zone configuration
     Ls(LsArgs),
     /// Print the zone configuration of a database, table, index, partition or built-in zone
     Get(GetArgs),
-    /// Change a zone configuration by a YAML document, and print what it is then
+    /// Update a zone configuration from a YAML file, and print the result
     Set(SetArgs),
     /// Remove a zone configuration
     Rm(GetArgs),
@@ -45,8 +45,8 @@ pub(crate) struct LsArgs {
 /// Flags of `zone get` and `zone rm`.
 #[derive(Debug, Clone, Args)]
 pub(crate) struct GetArgs {
-    /// DATABASE, DATABASE.TABLE, DATABASE.TABLE@INDEX, DATABASE.TABLE.PARTITION,
-    /// or .default, .meta, .liveness, .system; or as in SQL, such as "TABLE db.t"
+    /// Object to act on: DATABASE, DATABASE.TABLE, DATABASE.TABLE@INDEX, DATABASE.TABLE.PARTITION,
+    /// .default, .meta, .liveness or .system; or its SQL form, such as "TABLE db.t"
     #[arg(value_name = "ZONE")]
     zone: Zone,
     #[command(flatten)]
@@ -58,15 +58,16 @@ pub(crate) struct GetArgs {
 pub(crate) struct SetArgs {
     #[command(flatten)]
     of: GetArgs,
-    /// File with the fields to change, such as num_replicas: 5; - for standard input
+    /// YAML file with the fields to change, such as num_replicas: 5; - for standard input
     #[arg(long, short = 'f', value_name = "FILE")]
     file: Option<String>,
-    /// Keep a single replica
+    /// Set num_replicas to 1
     #[arg(long, conflicts_with = "file")]
     disable_replication: bool,
 }
 
-/// Whether two names mean the same object. A table has one index, which also goes by `primary`.
+/// Whether two names refer to the same object. A table has only one index, which is also called
+/// `primary`.
 fn is_same(zone: &Zone, listed: &Zone) -> bool {
     match (zone, listed) {
         (Zone::Index(db, table, _), Zone::Index(of_db, of_table, _)) => {
@@ -147,7 +148,7 @@ async fn connect(args: &ConnectionArgs) -> Result<Client, Failure> {
     Client::connect(&client::target(args)?).await.map_err(failure)
 }
 
-/// The document that `zone set` is to apply.
+/// Reads the YAML document for `zone set`.
 fn document(args: &SetArgs) -> Result<String, Failure> {
     if args.disable_replication {
         return Ok("num_replicas: 1".to_owned());
@@ -160,7 +161,7 @@ fn document(args: &SetArgs) -> Result<String, Failure> {
     }
 }
 
-/// All zone configurations.
+/// Lists all zone configurations.
 async fn known(client: &mut Client) -> Result<Vec<Known>, Failure> {
     let statement = "SELECT target, full_config_yaml, range_name, database_name, table_name, \
                      index_name, partition_name FROM crdb_internal.zones";
@@ -169,9 +170,10 @@ async fn known(client: &mut Client) -> Result<Vec<Known>, Failure> {
     known.ok_or_else(|| Failure::new("crdb_internal.zones has a row that names no object"))
 }
 
-/// The configuration that `zone` has, its own or that of the nearest it inherits from.
+/// Returns the configuration that applies to `zone`: its own, or its nearest ancestor's.
 async fn find(client: &mut Client, zone: &Zone) -> Result<Known, Failure> {
-    // Fails if there is no such object, and names the object that it inherits from.
+    // The statement fails for an unknown object, and otherwise names the object that supplies the
+    // configuration.
     let statement = format!("SHOW ZONE CONFIGURATION FROM {}", zone.sql());
     let rows = client.run(&statement).await.map_err(failure)?.rows;
     let source = rows.into_iter().flatten().next().flatten();
