@@ -1,12 +1,12 @@
-//! Values of enums that this binary does not know.
+//! Detects enum values that this binary does not know.
 //!
-//! The generated accessor of an enum field answers its first value for any that a newer binary made
-//! up: an unknown type of replica would pass for a voter. So the caller that takes a message in,
-//! from a peer or from the disk, checks it here first, and the accessors are safe behind that.
+//! The generated accessor of an enum field returns the first variant for any value that a newer
+//! binary added, so an unknown replica type would be read as a voter. Code that receives a message
+//! from a peer or from disk therefore checks it here first; after that, the accessors are safe.
 
 use crate::kv;
 
-/// A message holds a value that this binary does not know.
+/// The error for an enum value that this binary does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what} {value} is not known to this version of the binary, a newer one wrote it")]
 pub struct UnknownValue {
@@ -18,7 +18,7 @@ fn check<T: TryFrom<i32>>(what: &'static str, value: i32) -> Result<(), UnknownV
     T::try_from(value).map(drop).map_err(|_| UnknownValue { what, value })
 }
 
-/// A message with enums in it.
+/// A message whose enum fields can be checked for unknown values.
 pub trait CheckKnown {
     /// Refuses the message if it holds a value that this binary does not know.
     fn check_known(&self) -> Result<(), UnknownValue>;

@@ -1,7 +1,7 @@
-//! Messages and services that cross process borders.
+//! The protobuf messages and gRPC services that processes exchange.
 //!
-//! The `.proto` files are the documentation of each field; this crate holds the generated types
-//! and the conversions to the types of `crdb-keys`. Fields are only added, never renumbered.
+//! The `.proto` files document each field. This crate holds the generated types and their
+//! conversions to the types of `crdb-keys`. Fields are only added, never renumbered.
 
 // The generated code refers to other packages by their path from the common root.
 #[allow(
@@ -30,13 +30,13 @@ mod crdb {
     }
 }
 
-/// The contract between node, CLI, plugin and operator.
+/// The admin API, used by the CLI, the kubectl plugin and the operator.
 #[doc(inline)]
 pub use crdb::admin::v1 as admin;
-/// Requests to and answers of the leaseholder of a range.
+/// The key-value requests to a range's leaseholder, and their responses.
 #[doc(inline)]
 pub use crdb::kv::v1 as kv;
-/// What nodes say to each other.
+/// The internal protocol between nodes.
 #[doc(inline)]
 pub use crdb::peer::v1 as peer;
 
@@ -48,8 +48,9 @@ mod shape;
 pub use known::{CheckKnown, UnknownValue};
 pub use shape::{Effect, Place};
 
-/// What a trusted proxy sends to a node's SQL port to have its sessions ended between transactions.
+/// The header that a trusted proxy sends to a node's SQL port to have its sessions closed between
+/// transactions.
 ///
 /// It is a PROXY v2 header with the command LOCAL and one TLV of type 0xE0, from the range that the
-/// protocol reserves for applications. The node answers by closing the connection.
+/// protocol reserves for applications. The node responds by closing the connection.
 pub const RETIRE_HEADER: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x20\0\0\x0e\xe0\0\x0bcrdb-retire";

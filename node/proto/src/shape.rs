@@ -1,14 +1,14 @@
-//! The shape of each kind of request: what it does, and which keys it is sent to.
+//! The properties of each kind of request: its effect, and the keys that it is routed by.
 //!
 //! Routing, latching, admission and the simulator all read this one table. A new kind of request
-//! needs a line here and an evaluator. The table says nothing about how a request is evaluated.
+//! needs a line here and an evaluator.
 
 use crdb_keys::Key;
 
 use crate::kv::request::Kind;
 use crate::kv::{BatchRequest, EndTxnAction, Span, TxnMeta};
 
-/// What a request does to its range.
+/// The effect of a request on its range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
     /// Reads versions at a timestamp.
@@ -19,18 +19,18 @@ pub enum Effect {
     ReadsTxn,
     /// Changes a record or resolves intents.
     WritesTxn,
-    /// Asks about the range, or wakes one of its queues.
+    /// Reads the range's status, or adds the range to a queue.
     ReadsRange,
-    /// Changes the bounds, the lease or the garbage of the range.
+    /// Changes the range's bounds or lease, or collects its garbage.
     WritesRange,
 }
 
-/// The keys that decide which ranges get a request.
+/// The keys that determine the ranges to which a request is routed.
 #[derive(Clone, Copy, Debug)]
 pub enum Place<'a> {
     /// One key.
     Point(&'a Key),
-    /// The keys from the first up to, and without, the second.
+    /// The span from the first key (inclusive) to the second (exclusive).
     Span(&'a Key, &'a Key),
     /// Several spans; one with an empty end is a single key.
     Spans(&'a [Span]),
@@ -78,19 +78,19 @@ impl Kind {
         }
     }
 
-    /// What the request does to its range.
+    /// The effect of the request on its range.
     #[inline]
     pub fn effect(&self) -> Effect {
         self.shape().0
     }
 
-    /// The keys that the request is sent to.
+    /// The keys that the request is routed by.
     #[inline]
     pub fn place(&self) -> Place<'_> {
         self.shape().1
     }
 
-    /// Whether the deadline of the batch binds the request. Cleaning up is never too late.
+    /// Whether the batch's deadline applies to the request. Cleanup requests are exempt.
     pub fn has_deadline(&self) -> bool {
         match self {
             Self::EndTxn(end) => end.action != EndTxnAction::EndAbort as i32,
@@ -109,15 +109,15 @@ impl BatchRequest {
         self.effects().any(|it| it == effect)
     }
 
-    /// Whether the batch can change replicated state, so that a lost answer leaves its fate
-    /// unknown.
+    /// Whether the batch can change replicated state, so that a lost response makes its outcome
+    /// ambiguous.
     pub fn has_writes(&self) -> bool {
         self.effects()
             .any(|it| matches!(it, Effect::WritesRows | Effect::WritesTxn | Effect::WritesRange))
     }
 
-    /// Whether the batch only concerns records and intents. Such a batch waits for no lock and ends
-    /// the waits of others, so waiters must never keep it out.
+    /// Whether the batch touches only transaction records and intents. Such a batch waits for no
+    /// lock and unblocks others, so admission must never reject it because of waiting batches.
     pub fn ends_waits(&self) -> bool {
         self.effects().all(|it| matches!(it, Effect::ReadsTxn | Effect::WritesTxn))
     }
