@@ -20,8 +20,9 @@ use crate::{
 pub const METRICS_PATH: &str = "/stats/prometheus";
 
 const CLUSTER: &str = "crdb";
-/// In percent. Envoy spills to the next priority when the healthy share of one, times this, is
-/// below 100 %; with this value that happens only when no node of it is healthy.
+/// Envoy's overprovisioning factor, in percent. Envoy spills to the next priority when a priority's
+/// healthy fraction times this factor is below 100 %. With this value, it does so only when no node
+/// of that priority is healthy.
 const OVERPROVISIONING: u32 = 100_000;
 /// Level and name of the socket option on Linux.
 const TCP_USER_TIMEOUT: (u32, u32) = (6, 18);
@@ -74,7 +75,8 @@ struct HealthCheck {
     transport_socket_match_criteria: Option<Value>,
 }
 
-/// A whole configuration that balances round robin from `port` of every address.
+/// Renders a complete configuration that listens on `port` on all interfaces and balances round
+/// robin.
 pub fn standalone(port: u16, endpoints: &[Endpoint<Name>]) -> String {
     let nodes: Vec<Value> = endpoints.iter().map(endpoint).collect();
     let discovery = Discovery::StrictDns {
@@ -90,8 +92,8 @@ pub fn standalone(port: u16, endpoints: &[Endpoint<Name>]) -> String {
     }))
 }
 
-/// The configuration with which a managed proxy starts. Envoy reads `endpoints_file`, the text of
-/// [`endpoints`], again whenever a file is renamed to it.
+/// Renders the bootstrap configuration of a managed proxy. `endpoints_file` holds the output of
+/// [`endpoints`]; Envoy reloads it whenever a file is renamed to that path.
 pub fn bootstrap(proxy: &Proxy, endpoints_file: &Path) -> String {
     let least_connections = extension(
         "envoy.load_balancing_policies.least_request",
@@ -112,7 +114,7 @@ pub fn bootstrap(proxy: &Proxy, endpoints_file: &Path) -> String {
             ],
         }),
     };
-    // The rest of the admin interface lets anybody stop the proxy.
+    // The other admin endpoints would let any client stop the proxy.
     let read_only = json!([
         {"exact": "/stats"}, {"prefix": "/stats?"}, {"prefix": METRICS_PATH},
         {"prefix": "/clusters"}, {"prefix": "/config_dump"}, {"exact": "/ready"},
@@ -129,7 +131,7 @@ pub fn bootstrap(proxy: &Proxy, endpoints_file: &Path) -> String {
     }))
 }
 
-/// The endpoints of a managed proxy, with a priority for each distance.
+/// Renders the endpoints of a managed proxy, with one Envoy priority for each locality tier.
 pub fn endpoints(proxy: &Proxy, endpoints: &[Endpoint]) -> String {
     let tiers = proxy.tiers(endpoints).into_iter().enumerate().map(|(priority, tier)| {
         let nodes: Vec<Value> = tier.into_iter().map(endpoint).collect();

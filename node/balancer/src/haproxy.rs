@@ -14,7 +14,8 @@ pub const METRICS_PATH: &str = "/metrics";
 /// Connections that are reserved for statistics, so that a full proxy can still be observed.
 const STATS_CONNECTIONS: u32 = 16;
 
-/// A whole configuration that balances round robin from `port` of every address.
+/// Renders a complete configuration that listens on `port` on all interfaces and balances round
+/// robin.
 pub fn standalone(port: u16, endpoints: &[Endpoint<Name>]) -> String {
     let servers: String = endpoints.iter().map(|node| server(node, "")).collect();
     format!(
@@ -45,7 +46,8 @@ listen psql
     )
 }
 
-/// The whole configuration of a managed proxy, which reloads it when the endpoints change.
+/// Renders the complete configuration of a managed proxy, which reloads it when the endpoints
+/// change.
 pub fn managed(proxy: &Proxy, endpoints: &[Endpoint]) -> String {
     let tiers = proxy.tiers(endpoints);
     let servers = |tier: usize, options: &str| -> String {
@@ -129,6 +131,6 @@ fn server(node: &Endpoint<impl Display>, options: &str) -> String {
         Some(host) if host.contains(':') => format!(" addr [{host}]"),
         Some(host) => format!(" addr {host}"),
     };
-    // HAProxy takes the port from behind the last colon, so IPv6 with a port needs no brackets.
+    // HAProxy splits the port off at the last colon, so an IPv6 address needs no brackets here.
     format!("    server {name} {host}:{sql_port} check{check} port {http_port}{options}\n")
 }

@@ -1,14 +1,14 @@
-//! Configurations of HAProxy and Envoy in front of the nodes of a cluster.
+//! Generates HAProxy and Envoy configurations that balance SQL clients over a cluster's nodes.
 //!
-//! Pure: typed values in, text out. `crdb gen` writes the *standalone* form, a single file that
-//! people edit. The operator's proxies run the *managed* form, which a [`Proxy`] describes. The
-//! process tests have the real programs validate and run both.
+//! The crate is pure: typed values in, text out. `crdb gen` writes the *standalone* form, a single
+//! file for users to edit. The operator's proxies run the *managed* form, which a [`Proxy`]
+//! describes. The process tests validate and run both forms with the real binaries.
 //!
 //! Invariants:
 //! 1. A proxy never ends a session because a node is not ready or leaves the list: only the node
 //!    knows when a session is between transactions.
-//! 2. A connection that a node does not accept is tried on another, unseen by the client.
-//! 3. Every name that reaches a configuration is a [`Name`], which cannot carry syntax.
+//! 2. A connection that a node does not accept is transparently retried on another node.
+//! 3. Every name in a configuration is a [`Name`], which cannot inject syntax.
 
 pub mod envoy;
 pub mod haproxy;
@@ -19,34 +19,35 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// The HTTP path at which a node says whether it takes clients.
+/// The HTTP path of a node's readiness check.
 const READY_PATH: &str = "/health?ready=1";
-/// Time between two health checks of a node.
+/// The interval between health checks of a node.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Time for a node to answer a health check.
+/// The timeout for a health check.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(1);
-/// Failed checks in a row that take a node out.
+/// The number of consecutive failed checks that mark a node as down.
 const CHECK_FALL: u32 = 2;
-/// Time for a node to accept a connection.
+/// The timeout for connecting to a node.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Further attempts after a node did not accept a connection.
+/// The number of retries after a failed connection attempt.
 const CONNECT_RETRIES: u32 = 5;
-/// Silence before the first TCP keepalive probe, and between two.
+/// The idle time before the first TCP keepalive probe, and the interval between probes.
 const KEEPALIVE: Duration = Duration::from_secs(10);
-/// Unanswered probes that end a connection.
+/// The number of unanswered probes that close a connection.
 const KEEPALIVE_PROBES: u32 = 3;
-/// How long a node may leave bytes unacknowledged. Without this bound, a statement sent to a
-/// machine that has vanished waits a quarter of an hour.
+/// The timeout for a node to acknowledge sent bytes (`TCP_USER_TIMEOUT`). Without it, a statement
+/// sent to a vanished machine would hang for 15 minutes.
 const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(30);
 /// The connection limit of the standalone forms.
 const STANDALONE_CONNECTIONS_MAX: u32 = 4096;
 
-/// How long a draining node has to accept connections until every managed proxy avoids it.
+/// The time for which a draining node must keep accepting connections, so that every managed proxy
+/// notices that it is not ready.
 pub fn notice_period() -> Duration {
     CHECK_INTERVAL * CHECK_FALL + CHECK_TIMEOUT + Duration::from_secs(1)
 }
 
-/// A text that cannot stand in a configuration.
+/// The error for a name with characters that are unsafe in a configuration file.
 #[derive(Debug, thiserror::Error)]
 #[error("{0:?} is not a name of letters, digits and the signs . - _ :")]
 pub struct InvalidName(String);
@@ -71,7 +72,7 @@ impl fmt::Display for Name {
     }
 }
 
-/// Where a node or a proxy runs.
+/// The region and zone of a node or a proxy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locality {
     /// The region, if it is known.
@@ -82,45 +83,45 @@ pub struct Locality {
     pub zone: Option<String>,
 }
 
-/// A node as a proxy sees it. The standalone forms take a [`Name`] as its host; the managed forms
-/// take an address, so that they do not depend on DNS.
+/// A node as a backend of a proxy. The standalone forms take a [`Name`] as its host; the managed
+/// forms take an IP address, so that they do not depend on DNS.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoint<Host = IpAddr> {
-    /// What the proxy calls the node in logs and statistics.
+    /// The node's name in the proxy's logs and statistics.
     pub name: Name,
-    /// Where the node listens.
+    /// The host of the node's SQL listener.
     pub host: Host,
-    /// Its port for SQL.
+    /// The SQL port.
     pub sql_port: u16,
-    /// Its host for health checks, if that is not `host`. Envoy takes only an IP address.
+    /// The host for health checks, if it differs from `host`. Envoy accepts only an IP address.
     #[serde(skip)]
     pub http_host: Option<Name>,
-    /// Its port for health checks.
+    /// The port for health checks.
     pub http_port: u16,
-    /// Where it runs.
+    /// The node's region and zone.
     #[serde(flatten)]
     pub locality: Locality,
 }
 
-/// A managed proxy.
+/// The settings of a proxy that the operator manages.
 #[derive(Clone, Debug)]
 pub struct Proxy {
-    /// Where clients connect.
+    /// The listen address for SQL clients.
     pub sql: SocketAddr,
-    /// Where statistics and metrics are served, read-only.
+    /// The listen address for read-only statistics and metrics.
     pub stats: SocketAddr,
-    /// The locality whose nodes it prefers; the default prefers none.
+    /// The locality whose nodes the proxy prefers; the default prefers none.
     pub locality: Locality,
-    /// The most client connections.
+    /// The maximum number of client connections.
     pub connections_max: u32,
-    /// Whether it names each client to the node in a PROXY v2 header.
+    /// Whether the proxy passes each client's address to the node in a PROXY v2 header.
     pub proxy_protocol: bool,
 }
 
 impl Proxy {
-    /// The endpoints of the proxy's zone, of the rest of its region, and all others, without the
-    /// groups that are empty. A group gets connections only while no node before it is ready.
+    /// Groups the endpoints by distance: the proxy's zone, the rest of its region, and all others.
+    /// Empty groups are omitted. A group gets connections only while no nearer node is ready.
     fn tiers<'a>(&self, endpoints: &'a [Endpoint]) -> Vec<Vec<&'a Endpoint>> {
         let own = &self.locality;
         let distance = |other: &Locality| match own.region.is_some() && other.region == own.region {

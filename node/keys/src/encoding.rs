@@ -1,12 +1,12 @@
-//! Encodings whose bytes sort like the values they hold.
+//! Order-preserving encodings of the primitive values that keys are built from.
 //!
-//! What it is: the primitives that keys are built from. What it is not: it does not know SQL
-//! types; the catalog decides which primitive, and which direction, a column takes.
+//! The module knows no SQL types: the catalog chooses the primitive and direction of each column.
 //!
-//! Each value of a key starts with a tag byte, so a key can be printed without its schema, values
-//! of one column never compare with a neighbour's, and NULL sorts first (last when descending).
+//! Each value in a key starts with a tag byte. A key can therefore be printed without its schema,
+//! the values of one column never compare with those of the next, and NULL sorts first (last when
+//! descending).
 //!
-//! | tag | holds |
+//! | tag | value |
 //! |---|---|
 //! | `00` | NULL, ascending |
 //! | `0e` | NaN |
@@ -23,7 +23,7 @@
 //! Invariants:
 //! 1. `encode(a) < encode(b)` exactly when `a < b` (the reverse for the `_desc` forms).
 //! 2. No encoding is a proper prefix of another of the same primitive.
-//! 3. Decoding never panics, and what it accepts encodes to the bytes it read.
+//! 3. Decoding never panics, and every decoded value encodes back to the same bytes.
 
 const NULL_ASC: u8 = 0x00;
 const NAN_ASC: u8 = 0x0e;
@@ -39,10 +39,11 @@ const ESCAPE: u8 = 0x00;
 const ESCAPED_ZERO: u8 = 0xff;
 const TERMINATOR: u8 = 0x01;
 
-/// First byte of a multi-byte ordered uvarint, less one: `f0` is followed by one byte.
+/// The smallest first byte of a multi-byte uvarint: `f0` is followed by one byte, `f1` by two, and
+/// so on.
 const UVARINT_LONG: u8 = 0xf0;
 
-/// Bytes that are not what the encoder writes.
+/// The error for key bytes that are not a valid encoding.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("key bytes are corrupt: expected {expected}, found {found}")]
 pub struct DecodeError {
@@ -63,9 +64,9 @@ impl DecodeError {
 pub enum Value {
     /// NULL of either direction.
     Null,
-    /// An integer; a descending one shows as its complement.
+    /// An integer; a descending one decodes as its bitwise complement.
     Int(i64),
-    /// A float; a descending one shows negated.
+    /// A float; a descending one decodes negated.
     Float(f64),
     /// Bytes or text of either direction.
     Bytes(Vec<u8>),
@@ -82,7 +83,7 @@ pub fn encode_uvarint(out: &mut Vec<u8>, value: u64) {
     out.extend(bytes);
 }
 
-/// Reads what [`encode_uvarint`] wrote and moves `input` past it.
+/// Decodes the output of [`encode_uvarint`] and advances `input`.
 pub fn decode_uvarint(input: &mut &[u8]) -> Result<u64, DecodeError> {
     const EXPECTED: &str = "an ordered unsigned integer";
     let (&first, rest) = input.split_first().ok_or_else(|| DecodeError::new(EXPECTED, input))?;
@@ -110,7 +111,7 @@ pub fn encode_null_desc(out: &mut Vec<u8>) {
     out.push(NULL_DESC);
 }
 
-/// If the next value is NULL of either direction, moves `input` past it and answers true.
+/// If the next value is NULL in either direction, advances `input` past it and returns true.
 pub fn decode_null(input: &mut &[u8]) -> bool {
     match input.split_first() {
         Some((&(NULL_ASC | NULL_DESC), rest)) => {
@@ -121,7 +122,7 @@ pub fn decode_null(input: &mut &[u8]) -> bool {
     }
 }
 
-/// Appends a signed integer, smallest first.
+/// Appends a signed integer for ascending order.
 pub fn encode_int_asc(out: &mut Vec<u8>, value: i64) {
     match u64::try_from(value) {
         Ok(value) => match u8::try_from(value) {
@@ -142,12 +143,12 @@ pub fn encode_int_asc(out: &mut Vec<u8>, value: i64) {
     }
 }
 
-/// Appends a signed integer, largest first.
+/// Appends a signed integer for descending order.
 pub fn encode_int_desc(out: &mut Vec<u8>, value: i64) {
     encode_int_asc(out, !value);
 }
 
-/// Reads what [`encode_int_asc`] wrote and moves `input` past it.
+/// Decodes the output of [`encode_int_asc`] and advances `input`.
 pub fn decode_int_asc(input: &mut &[u8]) -> Result<i64, DecodeError> {
     const EXPECTED: &str = "an integer";
     let corrupt = |input: &[u8]| DecodeError::new(EXPECTED, input);
@@ -178,12 +179,13 @@ pub fn decode_int_asc(input: &mut &[u8]) -> Result<i64, DecodeError> {
     Ok(value)
 }
 
-/// Reads what [`encode_int_desc`] wrote and moves `input` past it.
+/// Decodes the output of [`encode_int_desc`] and advances `input`.
 pub fn decode_int_desc(input: &mut &[u8]) -> Result<i64, DecodeError> {
     decode_int_asc(input).map(|value| !value)
 }
 
-/// Appends a float, NaN first, then from negative to positive infinity. Both zeros are one key.
+/// Appends a float for ascending order: NaN, then negative to positive infinity. Both zeros have
+/// the same encoding.
 pub fn encode_float_asc(out: &mut Vec<u8>, value: f64) {
     if value.is_nan() {
         out.push(NAN_ASC);
@@ -197,7 +199,7 @@ pub fn encode_float_asc(out: &mut Vec<u8>, value: f64) {
     out.extend(ordered.to_be_bytes());
 }
 
-/// Appends a float, positive infinity first, NaN last.
+/// Appends a float for descending order: positive infinity first, NaN last.
 pub fn encode_float_desc(out: &mut Vec<u8>, value: f64) {
     if value.is_nan() {
         out.push(NAN_DESC);
@@ -206,7 +208,7 @@ pub fn encode_float_desc(out: &mut Vec<u8>, value: f64) {
     }
 }
 
-/// Reads what [`encode_float_asc`] wrote and moves `input` past it.
+/// Decodes the output of [`encode_float_asc`] and advances `input`.
 pub fn decode_float_asc(input: &mut &[u8]) -> Result<f64, DecodeError> {
     const EXPECTED: &str = "a float";
     let corrupt = |input: &[u8]| DecodeError::new(EXPECTED, input);
@@ -226,9 +228,9 @@ pub fn decode_float_asc(input: &mut &[u8]) -> Result<f64, DecodeError> {
     Ok(value)
 }
 
-/// Reads what [`encode_float_desc`] wrote and moves `input` past it.
+/// Decodes the output of [`encode_float_desc`] and advances `input`.
 pub fn decode_float_desc(input: &mut &[u8]) -> Result<f64, DecodeError> {
-    // `0.0 - x` and not `-x`: a zero comes back positive.
+    // Unlike `-x`, `0.0 - x` keeps zero positive.
     decode_float_asc(input).map(|value| 0.0 - value)
 }
 
@@ -238,7 +240,7 @@ pub fn encode_bytes_asc(out: &mut Vec<u8>, value: &[u8]) {
     escape(out, value);
 }
 
-/// Appends bytes or text, largest first.
+/// Appends bytes or text for descending order.
 pub fn encode_bytes_desc(out: &mut Vec<u8>, value: &[u8]) {
     out.push(BYTES_DESC);
     let start = out.len();
@@ -248,12 +250,12 @@ pub fn encode_bytes_desc(out: &mut Vec<u8>, value: &[u8]) {
     }
 }
 
-/// Reads what [`encode_bytes_asc`] wrote and moves `input` past it.
+/// Decodes the output of [`encode_bytes_asc`] and advances `input`.
 pub fn decode_bytes_asc(input: &mut &[u8]) -> Result<Vec<u8>, DecodeError> {
     decode_tagged_bytes(input, BYTES_ASC, 0)
 }
 
-/// Reads what [`encode_bytes_desc`] wrote and moves `input` past it.
+/// Decodes the output of [`encode_bytes_desc`] and advances `input`.
 pub fn decode_bytes_desc(input: &mut &[u8]) -> Result<Vec<u8>, DecodeError> {
     decode_tagged_bytes(input, BYTES_DESC, 0xff)
 }
@@ -273,13 +275,13 @@ pub fn escape(out: &mut Vec<u8>, value: &[u8]) {
     out.extend_from_slice(&[ESCAPE, TERMINATOR]);
 }
 
-/// Reads what [`escape`] wrote and moves `input` past it.
+/// Decodes the output of [`escape`] and advances `input`.
 pub fn unescape(input: &mut &[u8]) -> Result<Vec<u8>, DecodeError> {
     unescape_masked(input, 0)
 }
 
-/// What `escaped` stands for, which is all that [`escape`] wrote. For the keys of a scan: `room` is
-/// used again and again, and a loop over their few bytes beats searches and copies.
+/// Decodes exactly one output of [`escape`] into the reusable `buffer`. Tuned for the short keys of
+/// a scan, where a byte loop is faster than searching and copying.
 #[inline]
 pub fn unescaped<'a>(escaped: &[u8], room: &'a mut Vec<u8>) -> Result<&'a [u8], DecodeError> {
     let corrupt = || DecodeError::new("escaped bytes with a terminator", escaped);
@@ -299,7 +301,7 @@ pub fn unescaped<'a>(escaped: &[u8], room: &'a mut Vec<u8>) -> Result<&'a [u8], 
     Ok(room.split_at(length).0)
 }
 
-/// Reads the next value by its tag alone, for printing.
+/// Decodes the next value using only its tag, for printing.
 pub fn decode_any(input: &mut &[u8]) -> Result<Value, DecodeError> {
     match input.first() {
         Some(&(NULL_ASC | NULL_DESC)) => {
@@ -332,7 +334,7 @@ pub fn next_key(key: &[u8]) -> Vec<u8> {
     next
 }
 
-/// The bytes of `value` without leading zeros, at least one, and their number.
+/// Returns the length and big-endian bytes of `value` without leading zeros, but at least one byte.
 fn significant(value: u64) -> (u8, impl Iterator<Item = u8>) {
     let skip = (value.leading_zeros() / 8).min(7);
     let len = u8::try_from(8 - skip).expect("8 less at most 7");

@@ -1,13 +1,14 @@
 //! The hybrid logical clock of a node.
 //!
-//! What it is: a source of timestamps that never go back, stay close to the wall clock and move
-//! past every timestamp heard from another node. What it is not: a source of wall time; that comes
-//! in as a [`WallClock`], so that tests and the simulator own it.
+//! Its timestamps are monotonic, stay close to the wall clock, and advance past every timestamp
+//! received from another node. Wall time is injected as a [`WallClock`], so that tests and the
+//! simulator control it.
 //!
 //! Invariants:
 //! 1. Each `now()` is larger than every timestamp this clock has returned or accepted before.
-//! 2. A remote timestamp more than the maximum offset ahead of the own wall clock is refused and
-//!    leaves the clock as it was: one broken peer must not drag the cluster into the future.
+//! 2. A remote timestamp that is more than the maximum offset ahead of the local wall clock is
+//!    refused and leaves the clock unchanged: one broken peer must not drag the cluster into the
+//!    future.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -16,24 +17,24 @@ use std::time::Duration;
 
 use crate::Timestamp;
 
-/// Reads wall time. The process edge implements it over the system clock.
+/// A source of wall time. The server implements it with the system clock.
 pub trait WallClock: Send + Sync {
     /// Nanoseconds since the Unix epoch.
     fn wall_nanos(&self) -> u64;
 }
 
-/// A wall clock that moves only when told to, for tests and the simulator.
+/// A manually advanced wall clock, for tests and the simulator.
 #[derive(Debug, Default)]
 pub struct ManualClock(AtomicU64);
 
 impl ManualClock {
-    /// A clock that stands at `wall_nanos`.
+    /// Creates a clock that reads `wall_nanos`.
     #[must_use]
     pub fn new(wall_nanos: u64) -> Self {
         Self(AtomicU64::new(wall_nanos))
     }
 
-    /// Moves the clock to `wall_nanos`, also backwards.
+    /// Sets the clock to `wall_nanos`, which may be in the past.
     pub fn set(&self, wall_nanos: u64) {
         self.0.store(wall_nanos, Ordering::SeqCst);
     }
@@ -50,7 +51,7 @@ impl WallClock for ManualClock {
     }
 }
 
-/// A remote timestamp was too far in the future to be believed.
+/// The error for a remote timestamp that exceeds the maximum clock offset.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "remote timestamp {remote} is {}ms ahead of this node's clock, more than the maximum offset \
@@ -58,11 +59,11 @@ impl WallClock for ManualClock {
     .ahead.as_millis(), .max_offset.as_millis()
 )]
 pub struct OffsetTooLarge {
-    /// The timestamp refused.
+    /// The refused timestamp.
     pub remote: Timestamp,
-    /// By how much it leads the own wall clock.
+    /// Its lead over the local wall clock.
     pub ahead: Duration,
-    /// The offset tolerated.
+    /// The maximum clock offset.
     pub max_offset: Duration,
 }
 
@@ -93,7 +94,7 @@ impl Clock {
         *last
     }
 
-    /// Moves the clock past `remote`, a timestamp heard from another node.
+    /// Advances the clock past `remote`, a timestamp received from another node.
     pub fn update(&self, remote: Timestamp) -> Result<(), OffsetTooLarge> {
         let wall = self.inner.wall.wall_nanos();
         let ahead = Duration::from_nanos(remote.wall_nanos.saturating_sub(wall));
@@ -104,14 +105,14 @@ impl Clock {
         Ok(())
     }
 
-    /// Moves the clock past `timestamp` without the check of the offset. Only for timestamps that
-    /// this node or its replicated state vouches for, such as the stamp read back at start.
+    /// Advances the clock past `timestamp` without checking the offset. Only for trusted timestamps
+    /// from this node or its replicated state, such as the wall stamp that is read at startup.
     pub fn forward(&self, timestamp: Timestamp) {
         let mut last = self.last();
         *last = (*last).max(timestamp);
     }
 
-    /// The wall clock's reading, not necessarily larger than the one before.
+    /// Reads the wall clock, which is not monotonic.
     #[must_use]
     pub fn wall_nanos(&self) -> u64 {
         self.inner.wall.wall_nanos()
@@ -124,7 +125,7 @@ impl Clock {
     }
 
     fn last(&self) -> MutexGuard<'_, Timestamp> {
-        // A timestamp is valid whatever the thread that panicked did.
+        // A panic in another thread cannot leave the timestamp invalid.
         self.inner.last.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

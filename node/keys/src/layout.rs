@@ -1,28 +1,25 @@
-//! Where things live in the key space.
+//! The layout of the key space: the prefixes and builders of all keys that crates share.
 //!
-//! What it is: the prefixes and the builders of every key that more than one crate must agree on.
-//! What it is not: it does not know which column family a store keeps a key in.
+//! The storage crate, not this module, decides the column family of a key.
 //!
-//! Replicated keys, ordered:
-//!
-//! | prefix | first range | holds |
+//! | prefix | first range | contents |
 //! |---|---|---|
-//! | `01` | none | keys of one store, never replicated |
+//! | `01` | none | store-local keys, never replicated |
 //! | `02` | r1 | meta: end key of a range → its descriptor (a hint) |
-//! | `03` | r2 | liveness: node id → liveness record, the generation of membership |
+//! | `03` | r2 | liveness: node id → liveness record; the membership generation |
 //! | `04` | r3 | system: counters, node descriptors, settings, catalog |
 //! | `05` | r4 | tables: table id, index id, columns |
 //!
 //! Invariants:
 //! 1. The bootstrap ranges partition `02`..`ff` without gap or overlap.
-//! 2. The meta entry that covers `key` is the first one behind [`meta_key`] of `key`: a range
-//!    holds the keys below its end key, so its own end key already belongs to the next.
+//! 2. The meta entry that covers `key` is the first one after [`meta_key`] of `key`, because a
+//!    range's end key is exclusive.
 
 use bytes::Bytes;
 
 use crate::{Key, NodeId, RangeId, Span, encoding};
 
-/// First byte of the keys of one store.
+/// First byte of the store-local keys.
 pub const LOCAL_PREFIX: u8 = 0x01;
 /// First byte of the meta entries.
 pub const META_PREFIX: u8 = 0x02;
@@ -38,7 +35,7 @@ pub const KEY_MIN: Key = Bytes::from_static(&[META_PREFIX]);
 /// The key after every replicated key.
 pub const KEY_MAX: Key = Bytes::from_static(&[0xff]);
 
-/// The ranges a cluster starts with: number, first key, end key.
+/// The ids and spans of the ranges that a new cluster starts with.
 #[must_use]
 pub fn bootstrap_ranges() -> [(RangeId, Span); 4] {
     [
@@ -85,14 +82,14 @@ pub fn liveness_record_span() -> Span {
     Span::new(Bytes::from_static(&[LIVENESS_PREFIX]), encoding::next_key(&last))
 }
 
-/// Counts the changes of membership of all nodes. It lies beside the records, so that one batch can
-/// change both.
+/// The key of the counter of membership changes. It is in the same range as the liveness records,
+/// so that one batch can update both.
 #[must_use]
 pub fn membership_generation_key() -> Key {
     join(&[&liveness_key(NodeId(u32::MAX)), b"generation"])
 }
 
-/// The range of liveness.
+/// The span of the liveness range.
 #[must_use]
 pub fn liveness_span() -> Span {
     Span::new(Bytes::from_static(&[LIVENESS_PREFIX]), Bytes::from_static(&[SYSTEM_PREFIX]))
@@ -131,25 +128,25 @@ pub fn system_span() -> Span {
     Span::new(Bytes::from_static(&[SYSTEM_PREFIX]), Bytes::from_static(&[TABLE_PREFIX]))
 }
 
-/// Counter of the node ids given out.
+/// The key of the counter that allocates node ids.
 #[must_use]
 pub fn node_id_counter() -> Key {
     system(&[NODE_ID_COUNTER])
 }
 
-/// Counter of the range ids given out.
+/// The key of the counter that allocates range ids.
 #[must_use]
 pub fn range_id_counter() -> Key {
     system(&[RANGE_ID_COUNTER])
 }
 
-/// Counter of the ids of databases, schemas and tables given out.
+/// The key of the counter that allocates the ids of databases, schemas and tables.
 #[must_use]
 pub fn descriptor_id_counter() -> Key {
     system(&[DESCRIPTOR_ID_COUNTER])
 }
 
-/// The descriptor of `node`: addresses, locality, store.
+/// The key of the descriptor of `node`, which holds its addresses, locality and store.
 #[must_use]
 pub fn node_descriptor_key(node: NodeId) -> Key {
     system(&[NODES, &node.get().to_be_bytes()])
@@ -161,7 +158,7 @@ pub fn node_descriptor_span() -> Span {
     system_prefix_span(NODES)
 }
 
-/// The cluster setting `name`.
+/// The key of the cluster setting `name`.
 #[must_use]
 pub fn setting_key(name: &str) -> Key {
     system(&[SETTINGS, name.as_bytes()])
@@ -173,32 +170,32 @@ pub fn setting_span() -> Span {
     system_prefix_span(SETTINGS)
 }
 
-/// A single cluster-wide value.
+/// The key of the cluster-wide value `name`.
 #[must_use]
 pub fn cluster_key(name: &str) -> Key {
     system(&[CLUSTER, name.as_bytes()])
 }
 
-/// An event of the cluster's log: when it was, in nanoseconds since the Unix epoch, and a number
-/// that no other event of that moment has.
+/// The key of an entry in the event log. `at_nanos` is its Unix time, and `id` distinguishes events
+/// with the same time.
 #[must_use]
 pub fn event_key(at_nanos: u64, id: u64) -> Key {
     system(&[EVENTS, &at_nanos.to_be_bytes(), &id.to_be_bytes()])
 }
 
-/// All events, in their order.
+/// All events, oldest first.
 #[must_use]
 pub fn event_span() -> Span {
     system_prefix_span(EVENTS)
 }
 
-/// The version of the whole catalog, raised by each DDL.
+/// The key of the catalog version, which each DDL statement increments.
 #[must_use]
 pub fn catalog_version_key() -> Key {
     system(&[CATALOG_VERSION])
 }
 
-/// The id of what is called `name` within the descriptor `parent` (0: the cluster itself).
+/// The key that maps `name` within the descriptor `parent` to an id. Parent 0 is the cluster.
 #[must_use]
 pub fn namespace_key(parent: u64, name: &str) -> Key {
     let mut key = namespace_prefix(parent);
@@ -206,19 +203,19 @@ pub fn namespace_key(parent: u64, name: &str) -> Key {
     key.into()
 }
 
-/// The names within the descriptor `parent`.
+/// The namespace entries within the descriptor `parent`.
 #[must_use]
 pub fn namespace_children_span(parent: u64) -> Span {
     prefix_span(&namespace_prefix(parent))
 }
 
-/// All names.
+/// All namespace entries.
 #[must_use]
 pub fn namespace_span() -> Span {
     system_prefix_span(NAMESPACE)
 }
 
-/// Parent and name of a namespace key.
+/// Parses a namespace key into its parent id and name.
 #[must_use]
 pub fn parse_namespace_key(key: &[u8]) -> Option<(u64, &str)> {
     let mut rest = key.strip_prefix(&[SYSTEM_PREFIX])?.strip_prefix(NAMESPACE)?;
@@ -226,7 +223,7 @@ pub fn parse_namespace_key(key: &[u8]) -> Option<(u64, &str)> {
     Some((parent, std::str::from_utf8(rest).ok()?))
 }
 
-/// The descriptor `id` of the catalog.
+/// The key of the catalog descriptor `id`.
 #[must_use]
 pub fn descriptor_key(id: u64) -> Key {
     system(&[DESCRIPTORS, &id.to_be_bytes()])
@@ -238,7 +235,7 @@ pub fn descriptor_span() -> Span {
     system_prefix_span(DESCRIPTORS)
 }
 
-/// An entry of the list of dropped spans that wait for deletion; `id` is the dropped table's.
+/// The key that marks the data of the dropped table `id` as awaiting deletion.
 #[must_use]
 pub fn dropped_span_key(id: u64) -> Key {
     system(&[DROPPED_SPANS, &id.to_be_bytes()])
@@ -250,19 +247,20 @@ pub fn dropped_span_span() -> Span {
     system_prefix_span(DROPPED_SPANS)
 }
 
-/// The record `id` of keys that keep their zone configuration until their rows are collected.
+/// The key of the retained-span record `id`. Such a span keeps its zone configuration until its
+/// rows are garbage-collected.
 #[must_use]
 pub fn retained_key(id: u64) -> Key {
     system(&[RETAINED, &id.to_be_bytes()])
 }
 
-/// All records of retained keys, oldest first.
+/// All retained-span records, oldest first.
 #[must_use]
 pub fn retained_span() -> Span {
     system_prefix_span(RETAINED)
 }
 
-/// The zone configuration of the object `id`: a database, a table or a built-in zone.
+/// The key of the zone configuration of the object `id`: a database, a table or a built-in zone.
 #[must_use]
 pub fn zone_config_key(id: u64) -> Key {
     system(&[ZONE_CONFIGS, &id.to_be_bytes()])
@@ -281,25 +279,25 @@ pub fn parse_zone_config_key(key: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(id.try_into().ok()?))
 }
 
-/// The record of a change of the zone `id` in a version of the catalog.
+/// The key of the record that catalog version `version` changed the zone `id`.
 #[must_use]
 pub fn zone_change_key(version: u64, id: u64) -> Key {
     system(&[ZONE_CHANGES, &version.to_be_bytes(), &id.to_be_bytes()])
 }
 
-/// All such records, in the order of their versions.
+/// All zone change records, ordered by catalog version.
 #[must_use]
 pub fn zone_change_span() -> Span {
     system_prefix_span(ZONE_CHANGES)
 }
 
-/// When the last complete check of residency began.
+/// The key of the start time of the last complete residency check.
 #[must_use]
 pub fn residency_check_key() -> Key {
     system(&[RESIDENCY_CHECK])
 }
 
-/// The residency history of the zone `id`.
+/// The key of the residency history of the zone `id`.
 #[must_use]
 pub fn residency_ledger_key(id: u64) -> Key {
     system(&[RESIDENCY_LEDGERS, &id.to_be_bytes()])
@@ -348,7 +346,7 @@ pub fn index_span(table: u64, index: u64) -> Span {
     prefix_span(&index_prefix(table, index))
 }
 
-/// Table, index and the bytes of the columns of a row's key.
+/// Parses a row key into its table id, index id and encoded columns.
 #[must_use]
 pub fn parse_table_key(key: &[u8]) -> Option<(u64, u64, &[u8])> {
     let mut rest = key.strip_prefix(&[TABLE_PREFIX])?;
@@ -357,8 +355,8 @@ pub fn parse_table_key(key: &[u8]) -> Option<(u64, u64, &[u8])> {
     Some((table, index, rest))
 }
 
-/// The key at which a range may start so that all of the row that `key` belongs to is in it: `key`
-/// without its column family, which takes the last byte. `None` if it is not the key of a row.
+/// Returns the split key that keeps the row of `key` whole: `key` without its last byte, the column
+/// family. `None` if `key` is not a row key.
 #[must_use]
 pub fn row_start(key: &[u8]) -> Option<&[u8]> {
     let (_, _, columns) = parse_table_key(key)?;
@@ -373,12 +371,12 @@ pub fn prefix_span(prefix: &[u8]) -> Span {
     Span::new(Bytes::copy_from_slice(prefix), end)
 }
 
-// Keys of one store.
+// Store-local keys.
 
 const STORE_LOCAL: u8 = 0x01;
 const RANGE_ID_LOCAL: u8 = 0x02;
 
-/// Something one store keeps about its copy of a range.
+/// The kinds of per-range state that a store keeps under the range id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RangeLocal {
     /// The raft log entry at an index.
@@ -391,11 +389,11 @@ pub enum RangeLocal {
     AppliedState,
     /// The range's descriptor.
     Descriptor,
-    /// Which replica of this range is here.
+    /// The id of this store's replica of the range.
     Replica,
-    /// Left behind by a removed replica: the smallest replica id that may come back.
+    /// The tombstone of a removed replica: the smallest replica id that may be created here again.
     Tombstone,
-    /// A snapshot is being written over the replica's state.
+    /// The marker that a snapshot is being applied over the replica's state.
     Applying,
 }
 
@@ -432,7 +430,7 @@ impl RangeLocal {
     }
 }
 
-/// The key under which a store keeps `what` of `range`.
+/// The key of one kind of a store's state for `range`.
 #[must_use]
 pub fn range_local_key(range: RangeId, what: RangeLocal) -> Key {
     let mut key = Vec::with_capacity(19);
@@ -454,19 +452,19 @@ pub fn raft_log_span(range: RangeId, from: u64, to: u64) -> Span {
     )
 }
 
-/// Everything a store keeps by the number of `range`.
+/// All of a store's range-local keys for `range`.
 #[must_use]
 pub fn range_local_span(range: RangeId) -> Span {
     prefix_span(&join(&[&[LOCAL_PREFIX, RANGE_ID_LOCAL], &range.get().to_be_bytes()]))
 }
 
-/// Everything a store keeps by range number.
+/// All of a store's range-local keys.
 #[must_use]
 pub fn all_range_local_span() -> Span {
     prefix_span(&[LOCAL_PREFIX, RANGE_ID_LOCAL])
 }
 
-/// Range and kind of a key built by [`range_local_key`].
+/// Parses a key built by [`range_local_key`].
 #[must_use]
 pub fn parse_range_local_key(key: &[u8]) -> Option<(RangeId, RangeLocal)> {
     let rest = key.strip_prefix(&[LOCAL_PREFIX, RANGE_ID_LOCAL])?;
@@ -475,19 +473,20 @@ pub fn parse_range_local_key(key: &[u8]) -> Option<(RangeId, RangeLocal)> {
     Some((RangeId(u64::from_be_bytes(*range)), RangeLocal::from_parts(tag, suffix)?))
 }
 
-/// Cluster id, node id and uuid of the store.
+/// The key of the store's identity: cluster id, node id and UUID.
 #[must_use]
 pub fn store_ident_key() -> Key {
     join(&[&[LOCAL_PREFIX, STORE_LOCAL], b"ident"])
 }
 
-/// The wall stamp by which a restarted store bounds the promises it gave.
+/// The key of the wall stamp, from which a restarted store derives an upper bound on the leader
+/// support that it granted earlier.
 #[must_use]
 pub fn store_wall_stamp_key() -> Key {
     join(&[&[LOCAL_PREFIX, STORE_LOCAL], b"wall"])
 }
 
-/// Any other value a store keeps about itself.
+/// The key of any other store-local value.
 #[must_use]
 pub fn store_local_key(name: &str) -> Key {
     join(&[&[LOCAL_PREFIX, STORE_LOCAL], name.as_bytes()])

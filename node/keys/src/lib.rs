@@ -1,7 +1,7 @@
 //! Identifiers, timestamps, spans and the order-preserving encoding of keys.
 //!
-//! What it is: the vocabulary every other crate shares. What it is not: it holds no clock source,
-//! no I/O and no knowledge of SQL values beyond how a datum's bytes sort.
+//! All other database crates share these types. The crate reads no clock, does no I/O, and knows
+//! nothing of SQL values except how their bytes sort.
 //!
 //! Invariants:
 //! 1. Encoded keys sort like the values they hold, and no encoding is a prefix of another.

@@ -1,7 +1,7 @@
-//! Keys as people read them: `/Meta2/...`, `/System/NodeLiveness/1`, `/Table/104/1/42`.
+//! Pretty-printing of keys: `/Meta2/...`, `/System/NodeLiveness/1`, `/Table/104/1/42`.
 //!
-//! Printing never fails: what cannot be taken apart is shown as escaped bytes, so a corrupt key in
-//! a log line still says all it holds.
+//! Printing never fails. Bytes that cannot be decoded are shown escaped, so a corrupt key in a log
+//! line loses no information.
 
 use std::fmt::{self, Write as _};
 
@@ -96,7 +96,7 @@ fn system(f: &mut fmt::Formatter<'_>, key: &[u8], rest: &[u8]) -> fmt::Result {
     if let Some((parent, name)) = layout::parse_namespace_key(key) {
         return write!(f, "/catalog/name/{parent}/{name:?}");
     }
-    // The names end in a slash, and what follows one is a number or more text.
+    // A system prefix ends in a slash, followed by a big-endian id or more text.
     let slash = rest.iter().rposition(|&byte| byte == b'/').map_or(0, |at| at + 1);
     for width in [8, 4] {
         if let Some((name, id)) = rest.len().checked_sub(width).map(|at| rest.split_at(at))
@@ -128,8 +128,8 @@ fn table(f: &mut fmt::Formatter<'_>, rest: &[u8]) -> fmt::Result {
         }
     }
     while !rest.is_empty() {
-        // A row's key ends in its column family, of which there is one; no column of a key is NULL
-        // at its end, so this is no column.
+        // A row key ends in its column family, always 0. This cannot be mistaken for a NULL column,
+        // as no key ends in one.
         if rest == [FAMILY] {
             return write!(f, "/{FAMILY}");
         }
@@ -147,7 +147,8 @@ fn table(f: &mut fmt::Formatter<'_>, rest: &[u8]) -> fmt::Result {
     Ok(())
 }
 
-/// The string whose keys end at `rest`, as at the end of a partition.
+/// If `rest` is the prefix end of an encoded string, as a partition's end key is, returns that
+/// string.
 fn ended_string(rest: &[u8]) -> Option<Vec<u8>> {
     let (last, head) = rest.split_last()?;
     let before = [head, &[last.checked_sub(1)?]].concat();

@@ -11,7 +11,7 @@ pub type Key = Bytes;
 pub struct Span {
     /// First key.
     pub start: Key,
-    /// First key no longer contained, or empty for a point.
+    /// The exclusive end key, or empty for a point.
     pub end: Key,
 }
 
@@ -58,19 +58,20 @@ impl Span {
     }
 }
 
-/// How a request uses a span.
+/// The kind of access that a request makes to a span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Access {
-    /// Reads it.
+    /// Only reads the span.
     Read,
-    /// Turns intents in it that have committed into versions, which reads take them for already.
+    /// Resolves committed intents. This does not conflict with reads, which already treat them as
+    /// versions.
     Resolve,
-    /// Reads and writes it.
+    /// Reads and writes the span.
     Write,
 }
 
 impl Access {
-    /// Whether two uses of one key must not happen at the same time.
+    /// Whether two accesses to the same key must not run concurrently.
     #[must_use]
     pub fn conflicts(self, other: Self) -> bool {
         !matches!(

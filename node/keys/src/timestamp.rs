@@ -54,7 +54,7 @@ impl Timestamp {
         Self { wall_nanos: self.wall_nanos.saturating_add(nanos), ..self }
     }
 
-    /// The wall time for people, as `2026-01-02 03:04:05.678901 +0000 UTC`.
+    /// Formats the wall time as `2026-01-02 03:04:05.678901 +0000 UTC`.
     #[must_use]
     pub fn utc(self) -> String {
         let (seconds, nanos) = (self.wall_nanos / 1_000_000_000, self.wall_nanos % 1_000_000_000);

@@ -1,4 +1,4 @@
-//! How a node leaves the cluster, and how it comes back.
+//! The membership transitions of a node: decommission and recommission.
 
 use std::time::Duration;
 
@@ -6,27 +6,27 @@ use crdb_keys::{NodeId, Timestamp};
 
 use crate::{LivenessRecord, Membership};
 
-/// What a change of membership goes by, beside the record.
+/// The inputs of a membership transition besides the liveness record.
 #[derive(Clone, Copy, Debug)]
 pub struct Change {
-    /// The present.
+    /// The current time.
     pub now: Timestamp,
-    /// The cluster-wide generation of membership that the change makes.
+    /// The cluster-wide membership generation after the change.
     pub generation: u64,
-    /// For how long a decommissioned node may come back; `None`: while its process lives.
+    /// The recommission window of a decommissioned node; `None` means as long as its process runs.
     pub window: Option<Duration>,
 }
 
-/// Why the membership of a node stays what it is.
+/// The error for a membership transition that is not allowed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
-    /// The node left for good.
+    /// The node is permanently decommissioned.
     #[error("can only recommission a decommissioning node; {node} found to be decommissioned")]
     Gone {
         /// The node.
         node: NodeId,
     },
-    /// Nothing was moved away from the node yet.
+    /// An active node must be decommissioning before it can be decommissioned.
     #[error(
         "{node} is active; it can be marked as decommissioned once it is decommissioning and holds \
          no replicas"
@@ -37,7 +37,7 @@ pub enum MembershipError {
     },
 }
 
-/// A node that was decommissioned, as it is told.
+/// The error for a node that was decommissioned.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{node} was permanently removed from the cluster at {}; it is not allowed to rejoin the cluster",
@@ -46,19 +46,19 @@ pub enum MembershipError {
 pub struct Removed {
     /// The node.
     pub node: NodeId,
-    /// When, in nanoseconds since the Unix epoch.
+    /// The time of the removal, in nanoseconds since the Unix epoch.
     pub at_nanos: u64,
 }
 
 impl LivenessRecord {
-    /// That the node was decommissioned, if it was.
+    /// The removal of the node, if it is decommissioned.
     #[must_use]
     pub fn removed(&self) -> Option<Removed> {
         let (node, at_nanos) = (self.node, self.membership_since_nanos);
         (self.membership == Membership::Decommissioned).then_some(Removed { node, at_nanos })
     }
 
-    /// Whether a decommissioned node could still come back at `now`, as far as time goes.
+    /// Whether the recommission `window` of a decommissioned node is still open at `now`.
     pub(crate) fn is_within(&self, window: Option<Duration>, now: Timestamp) -> bool {
         window.is_none_or(|window| {
             let window = crdb_keys::nanos(window);
@@ -67,7 +67,7 @@ impl LivenessRecord {
     }
 }
 
-/// `record` with its membership changed to `to`; `None` if there is nothing to change.
+/// Returns `record` with its membership changed to `to`, or `None` if no change is needed.
 pub fn change_membership(
     record: &LivenessRecord,
     to: Membership,
@@ -77,21 +77,21 @@ pub fn change_membership(
     let node = record.node;
     match (record.membership, to) {
         (Active, Decommissioned) => return Err(MembershipError::StillActive { node }),
-        // Only the process that was there all the time still has its store as it was left: no other
-        // keeps the record of a decommissioned node alive.
+        // A valid record proves that the original process still runs, and so that its store is
+        // unchanged: no other process can renew the record of a decommissioned node.
         (Decommissioned, Active)
             if change.now >= record.expiration || !record.is_within(change.window, change.now) =>
         {
             return Err(MembershipError::Gone { node });
         }
-        // A node that has left is past that.
+        // The decommission is already complete.
         (Decommissioned, Decommissioning) => return Ok(None),
         (from, to) if from == to => return Ok(None),
         _ => {}
     }
     Ok(Some(LivenessRecord {
-        // A node that comes back is to serve; if it is about to stop, it says so with its next
-        // heartbeat.
+        // A recommissioned node should serve. If it is about to stop, its next heartbeat sets
+        // `draining` again.
         draining: record.draining && to != Active,
         membership: to,
         membership_generation: change.generation,
@@ -112,7 +112,7 @@ mod tests {
         Change { now, generation: 7, window }
     }
 
-    /// Node 2, alive until 110 s; since 100 s a member of that kind.
+    /// The record of node 2, which is live until 110 s and has had `membership` since 100 s.
     fn record(membership: Membership) -> LivenessRecord {
         LivenessRecord {
             node: NodeId(2),
@@ -124,7 +124,7 @@ mod tests {
         }
     }
 
-    /// What a change comes to: the new membership, `=` for none, or why not.
+    /// Formats the result of a transition: the new membership, `=` for no change, or the error.
     fn outcome(from: Membership, to: Membership, change: &Change) -> String {
         match change_membership(&record(from), to, change) {
             Ok(Some(changed)) => {
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(back(104, Some(5)), "active");
         assert_eq!(back(105, Some(5)), gone);
         assert_eq!(back(100, Some(0)), gone);
-        // From the way out there is always a way back, also for a node that is down.
+        // A decommissioning node can always be recommissioned, even while it is down.
         let change = at(500, Some(0));
         assert_eq!(outcome(Membership::Decommissioning, Membership::Active, &change), "active");
     }

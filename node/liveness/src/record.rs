@@ -6,7 +6,7 @@ use bytes::Bytes;
 use crdb_keys::{NodeId, Timestamp};
 use prost::Message;
 
-/// Whether a node belongs to the cluster.
+/// The membership state of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Membership {
     /// A full member.
@@ -14,7 +14,7 @@ pub enum Membership {
     Active,
     /// Its replicas are being moved away; it may become active again.
     Decommissioning,
-    /// It has left, and holds nothing any more.
+    /// It has been removed and holds no replicas.
     Decommissioned,
 }
 
@@ -28,51 +28,52 @@ impl fmt::Display for Membership {
     }
 }
 
-/// What a node says about itself, replicated.
+/// The replicated record that a node renews with each heartbeat.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LivenessRecord {
     /// The node.
     pub node: NodeId,
-    /// Counts the processes of the node.
+    /// Incremented by each new process of the node.
     pub epoch: u64,
-    /// The node is alive until then, unless it writes again.
+    /// The time until which the node counts as live; each heartbeat extends it.
     pub expiration: Timestamp,
-    /// Whether the node is giving its leases away and takes no new clients.
+    /// Whether the node is transferring its leases away and refusing new clients.
     pub draining: bool,
     /// The oldest catalog version that a statement of the node still uses.
     pub min_catalog_version_in_use: u64,
-    /// Whether the node belongs to the cluster.
+    /// The node's membership state.
     pub membership: Membership,
-    /// The cluster-wide generation that the last change of the membership made; 0: there was none.
+    /// The cluster-wide generation of the node's last membership change; 0 if there was none.
     pub membership_generation: u64,
-    /// When the membership changed last, in nanoseconds since the Unix epoch; 0: never.
+    /// The time of the last membership change, in nanoseconds since the Unix epoch; 0 if there was
+    /// none.
     pub membership_since_nanos: u64,
-    /// UUID of the store that is the node.
+    /// The UUID of the store that owns this node id.
     pub store_uuid: String,
-    /// Random number of the process that keeps the node alive.
+    /// The random number that identifies the process that renews the record.
     pub incarnation: u64,
-    /// Raised by each write of the record.
+    /// Incremented by each write of the record.
     pub revision: u64,
 }
 
-/// A stored record could not be read.
+/// The error for a stored record that cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// Another version of the software wrote it.
+    /// The record has a format that this binary does not know.
     #[error(
         "liveness record has format {0}, this version reads formats up to {FORMAT}; run this node \
          with the binary of the others"
     )]
     Format(u8),
-    /// The bytes make no record.
+    /// The bytes are not a valid record.
     #[error("liveness record is damaged: {0}")]
     Damaged(String),
 }
 
 /// First byte of an encoded record.
 const FORMAT: u8 = 2;
-/// The format of version 0.1: fields 1 to 7 alone. It stays readable, because the record of a node
-/// that never returns is not written again.
+/// The format of version 0.1, which has only fields 1 to 7. It must stay readable, because the
+/// record of a node that never returns is not rewritten.
 const FIRST_FORMAT: u8 = 1;
 
 #[derive(Clone, PartialEq, Message)]
@@ -104,7 +105,7 @@ struct Wire {
 }
 
 impl LivenessRecord {
-    /// The record as stored.
+    /// Encodes the record for storage.
     #[must_use]
     pub fn encode(&self) -> Bytes {
         let wire = Wire {
@@ -131,7 +132,7 @@ impl LivenessRecord {
         bytes.into()
     }
 
-    /// The record stored as `bytes`.
+    /// Decodes a stored record.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let (&format, rest) =
             bytes.split_first().ok_or_else(|| DecodeError::Damaged("it is empty".into()))?;

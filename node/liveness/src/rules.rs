@@ -1,4 +1,4 @@
-//! What follows from liveness records.
+//! The rules for liveness records: node health, heartbeats and the oldest catalog version in use.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,21 +7,21 @@ use crdb_keys::{NodeId, Timestamp};
 
 use crate::{LivenessRecord, Membership, Removed};
 
-/// Time between two writes of a node's record.
+/// The interval between a node's liveness heartbeats.
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a record is valid after its write.
+/// The time for which a record is valid after a heartbeat.
 pub const RECORD_VALIDITY: Duration = Duration::from_secs(6);
-/// How long after its record lapsed a node counts as dead, unless a setting says otherwise.
+/// The default time after its record expires at which a node counts as dead.
 pub const DEAD_AFTER: Duration = Duration::from_secs(300);
 
-/// Whether a node is there.
+/// The health of a node according to its liveness record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Health {
     /// Its record is valid.
     Live,
-    /// Its record lapsed, but not for long.
+    /// Its record expired recently.
     Suspect,
-    /// Its record lapsed so long ago that its replicas are to be replaced.
+    /// Its record expired so long ago that its replicas are replaced.
     Dead,
 }
 
@@ -35,8 +35,8 @@ impl fmt::Display for Health {
     }
 }
 
-/// The health that `record` shows at `now`, when a node counts as dead `dead_after` its record
-/// lapsed. A decommissioned node that fell silent is dead at once: it does not come back.
+/// Returns a node's health at `now`. It is dead once its record has been expired for `dead_after`,
+/// or immediately on expiry if it is decommissioned, since it cannot return.
 #[must_use]
 pub fn health(record: &LivenessRecord, now: Timestamp, dead_after: Duration) -> Health {
     if now < record.expiration {
@@ -52,10 +52,10 @@ pub fn health(record: &LivenessRecord, now: Timestamp, dead_after: Duration) -> 
     }
 }
 
-/// A node may not write its record.
+/// The error for a process that may not renew its node's record.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HeartbeatError {
-    /// A later process of the same node wrote it.
+    /// A later process of the same node has taken over the record.
     #[error(
         "another process runs as {node} (epoch {theirs}, ours {ours}); stop one of the two, and \
          never start two processes on copies of one data directory"
@@ -65,10 +65,10 @@ pub enum HeartbeatError {
         node: NodeId,
         /// Epoch of this process.
         ours: u64,
-        /// Epoch found.
+        /// The epoch in the record.
         theirs: u64,
     },
-    /// The number belongs to another store.
+    /// The node id belongs to another store.
     #[error(
         "{node} is the node of store {theirs}, not of store {ours}; start it with an empty --store"
     )]
@@ -85,26 +85,26 @@ pub enum HeartbeatError {
     Removed(Removed),
 }
 
-/// What a process says of itself with each heartbeat.
+/// The state that a process reports in each heartbeat.
 #[derive(Clone, Copy, Debug)]
 pub struct Process<'a> {
-    /// Its node.
+    /// The node id.
     pub node: NodeId,
-    /// UUID of its store.
+    /// The store's UUID.
     pub store_uuid: &'a str,
-    /// Its random number.
+    /// The random number that identifies the process.
     pub incarnation: u64,
-    /// The epoch it took with its first record; `None` before that.
+    /// The epoch taken with the first heartbeat; `None` before that.
     pub epoch: Option<u64>,
-    /// Whether it is about to stop.
+    /// Whether the node is draining.
     pub draining: bool,
-    /// The oldest catalog version that a statement of it still uses.
+    /// The oldest catalog version that a statement on the node still uses.
     pub min_catalog_version_in_use: u64,
 }
 
-/// The record that a process writes at `now` over `current`. With its first record it takes the
-/// epoch after the one found. The process of a decommissioned node goes on while the node could
-/// come back, see [`Change::window`](crate::Change).
+/// Returns the record that a heartbeat at `now` writes over `current`. A process's first heartbeat
+/// takes the next epoch. A decommissioned node keeps heartbeating while it can still be
+/// recommissioned; see [`Change::window`](crate::Change).
 pub fn heartbeat(
     current: Option<&LivenessRecord>,
     process: &Process<'_>,
@@ -130,7 +130,7 @@ pub fn heartbeat(
     Ok(LivenessRecord {
         node,
         epoch,
-        // A record never gets shorter, or a slow clock could take back what was promised.
+        // Never shorten the expiration: a slow clock must not revoke time that others rely on.
         expiration: now.add_nanos(validity).max(current.expiration),
         draining: process.draining,
         min_catalog_version_in_use: process.min_catalog_version_in_use,
@@ -141,8 +141,8 @@ pub fn heartbeat(
     })
 }
 
-/// The oldest catalog version in use by a node that may still act on it: every node whose record
-/// has not lapsed at `now`. `None` without such a node.
+/// Returns the oldest catalog version in use by any node whose record is valid at `now`, or `None`
+/// if there is no such node.
 #[must_use]
 pub fn catalog_version_floor<'a>(
     records: impl IntoIterator<Item = &'a LivenessRecord>,

@@ -1,20 +1,19 @@
-//! Cluster settings: which there are, what may stand in them, and what does on this node; and how
-//! a crate names its bounds, see [`limits!`].
+//! Cluster settings, the cluster version, and the [`limits!`] macro for a crate's internal limits.
 //!
-//! What it is: the registry with names, types, defaults and texts, and [`Settings`], the values as
-//! a node knows them, cheap to read. What it is not: it neither reads nor writes the replicated
-//! store (the SQL layer does, under the system range's setting keys, and every node polls it).
+//! The registry lists each setting's name, type, default and description. [`Settings`] holds a
+//! node's current values and is cheap to read. This crate does no I/O: the SQL layer stores
+//! settings in the system range, and every node polls them.
 //!
 //! ```text
 //! SET CLUSTER SETTING -> parse, validate -> replicated key -> poll of every node -> Settings::load
-//!                                                                                       |
-//!                                                             Settings::get, one atomic load
+//!                                                                                    |
+//!                                                                 Settings::get, one atomic load
 //! ```
 //!
 //! Invariants:
-//! 1. [`Settings::get`] never waits: a value is one atomic.
-//! 2. A stored text that this version cannot read leaves the setting at its default; the caller is
-//!    told, nothing fails.
+//! 1. [`Settings::get`] never blocks: each value is one atomic.
+//! 2. A stored value that this version cannot parse leaves the setting at its default. It is
+//!    reported to the caller, and nothing fails.
 //! 3. Only settings that some code reads are registered.
 
 mod limits;
@@ -42,20 +41,20 @@ pub use registry::{
 pub use value::{ByteSize, Kind, ParseError, format_bytes, format_duration, parse_duration};
 pub use version::{ActiveVersion, NoVersion, Version, VersionError};
 
-/// One cluster setting.
+/// The definition of a cluster setting.
 #[derive(Debug)]
 pub struct Definition {
-    /// Its name.
+    /// The name in `SET CLUSTER SETTING`.
     pub name: &'static str,
     /// An older name that still works.
     pub alias: Option<&'static str>,
-    /// What may stand in it.
+    /// The type and valid range of its values.
     pub kind: Kind,
-    /// Its default, as text.
+    /// The default value, as text.
     pub default: &'static str,
     /// Whether users are meant to change it.
     pub public: bool,
-    /// What it does.
+    /// The description that `SHOW CLUSTER SETTINGS` prints.
     pub description: &'static str,
 }
 
@@ -65,19 +64,19 @@ pub fn all() -> &'static [Definition] {
     registry::ALL
 }
 
-/// The setting of a name or alias.
+/// Looks up a setting by its name or alias.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static Definition> {
     registry::ALL.iter().find(|setting| setting.name == name || setting.alias == Some(name))
 }
 
-/// What a setting's atomic holds.
+/// A setting type that can be stored in 64 bits.
 pub trait Value: Copy {
-    /// The value of the bits.
+    /// Converts the stored bits to a value.
     fn from_bits(bits: u64) -> Self;
 }
 
-/// A setting with the type of its values.
+/// A typed handle for reading a setting.
 #[derive(Debug)]
 pub struct Key<T> {
     index: usize,
@@ -118,7 +117,7 @@ impl Default for Settings {
 }
 
 impl Definition {
-    /// The bits of the default.
+    /// The default value as bits.
     fn default_bits(&self) -> u64 {
         // The registry's test proves that every default parses.
         self.kind.parse(self.default).unwrap_or(0)
@@ -132,13 +131,13 @@ impl Settings {
         T::from_bits(self.slots.get(key.index).map_or(0, |slot| slot.bits.load(Ordering::Relaxed)))
     }
 
-    /// Whether a list of networks covers an address.
+    /// Whether the network list in the setting `key` contains `address`.
     #[must_use]
     pub fn covers(&self, key: Key<Networks>, address: IpAddr) -> bool {
         self.slots.get(key.index).is_some_and(|slot| slot.networks.read().contains(address))
     }
 
-    /// The value of a setting as text, and whether it differs from the default by an order.
+    /// Returns a setting's value as text, and whether it was set explicitly.
     #[must_use]
     pub fn shown(&self, setting: &Definition) -> (String, bool) {
         let index = registry::ALL.iter().position(|known| known.name == setting.name);
@@ -154,8 +153,8 @@ impl Settings {
         }
     }
 
-    /// Sets every setting to the text stored for its name, or to its default. Returns the stored
-    /// texts that cannot be used.
+    /// Sets every setting to its stored value, or else to its default. Returns an error message for
+    /// each stored value that is invalid.
     pub fn load<'t>(&self, stored: impl IntoIterator<Item = (&'t str, &'t str)>) -> Vec<String> {
         let mut stored: HashMap<&str, &str> = stored.into_iter().collect();
         let mut unusable = Vec::new();

@@ -1,29 +1,29 @@
-//! Bounds: the sizes, counts and times at which code stops, waits, drops or refuses.
+//! Internal limits: the sizes, counts and durations at which code stops, waits, drops or refuses.
 //!
-//! What it is: [`limits!`], which makes the one struct in which a crate names its bounds, with the
-//! values of production and the least that works. What it is not: cluster settings, which users
-//! change while nodes run; nobody but a test changes a bound.
+//! [`limits!`] generates the one struct in which a crate declares its limits, each with its
+//! production value and its minimum. Unlike cluster settings, limits are changed only by tests.
 //!
 //! ```text
 //! limits! { struct Limits { resolve_bytes: usize = 4 << 20, min 1; } }
-//!    Limits::default()   production
-//!    Limits::draw(..)    each bound by itself: production, the least, or in between
-//!    limits.set(name, n) one, by name            limits.changed()   "resolve_bytes=1"
+//! Limits::default()     the production values
+//! Limits::draw(..)      each limit at random: production, minimum, or in between
+//! limits.set(name, n)   sets one limit by name
+//! limits.changed()      "resolve_bytes=1"
 //! ```
 //!
 //! Invariants:
-//! 1. Every value from the least to that of production works: what a bound is for may take longer
-//!    or be refused, nothing is lost.
-//! 2. What [`limits!`] prints it also takes: a run is repeated by its text.
+//! 1. Every value from the minimum to the production value works: operations may be slower or be
+//!    refused, but nothing is lost.
+//! 2. The output of `changed` can be parsed back, so it reproduces a test run.
 
 use std::fmt;
 use std::time::Duration;
 
-/// What a bound is measured in: a number of bytes, of things, or of milliseconds.
+/// A type of limit that converts to and from a number: bytes, a count, or milliseconds.
 pub trait Bound: Copy {
-    /// The number.
+    /// Converts the limit to a number.
     fn number(self) -> u64;
-    /// The bound of a number; one that is too large for its type is the largest.
+    /// Converts a number to a limit, saturating at the type's maximum.
     fn of(number: u64) -> Self;
 }
 
@@ -64,19 +64,19 @@ impl Bound for Duration {
     }
 }
 
-/// Why a text sets no bound.
+/// The error for an invalid limit override.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LimitError {
-    /// There is no bound of the name.
+    /// No limit has this name.
     Unknown(String),
-    /// The number is below the least that works.
+    /// The value is below the limit's minimum.
     TooLow {
-        /// The bound.
+        /// The name of the limit.
         name: &'static str,
-        /// The least that works.
+        /// The minimum value.
         least: u64,
     },
-    /// What should be `NAME=NUMBER` is not.
+    /// The text is not of the form `NAME=NUMBER`.
     Malformed(String),
 }
 
@@ -92,7 +92,7 @@ impl fmt::Display for LimitError {
 
 impl std::error::Error for LimitError {}
 
-/// Takes `name=number,...` apart.
+/// Parses `name=number,...`.
 pub fn pairs(text: &str) -> impl Iterator<Item = Result<(&str, u64), LimitError>> {
     text.split(',').map(str::trim).filter(|pair| !pair.is_empty()).map(|pair| {
         let malformed = || LimitError::Malformed(pair.to_owned());
@@ -101,9 +101,9 @@ pub fn pairs(text: &str) -> impl Iterator<Item = Result<(&str, u64), LimitError>
     })
 }
 
-/// A bound between `least` and that of production. `below` gives numbers below its argument. Half
-/// of the draws leave production's; of the others a third is the least, and the rest is spread over
-/// the orders of magnitude between.
+/// Draws a value between `least` and `production`; `below(n)` must return a random number below
+/// `n`. Half of the draws return `production`, a sixth return `least`, and the rest are spread over
+/// the orders of magnitude in between.
 pub fn draw(least: u64, production: u64, below: &mut dyn FnMut(u64) -> u64) -> u64 {
     if production <= least || below(2) == 0 {
         return production;
@@ -116,19 +116,19 @@ pub fn draw(least: u64, production: u64, below: &mut dyn FnMut(u64) -> u64) -> u
     least.saturating_add(below(width.saturating_mul(2))).min(production)
 }
 
-/// Makes the struct in which a crate names its bounds.
+/// Generates the struct in which a crate declares its limits.
 ///
 /// ```
 /// crdb_settings::limits! {
-///     /// Bounds of a kitchen.
+///     /// The limits of a cache.
 ///     pub struct Limits {
-///         /// Pans on the stove.
-///         pub pans: usize = 4, min 1;
+///         /// The maximum number of entries.
+///         pub entries_max: usize = 4, min 1;
 ///     }
 /// }
 /// let mut limits = Limits::default();
-/// limits.set("pans", 2).unwrap();
-/// assert_eq!(limits.changed(), "pans=2");
+/// limits.set("entries_max", 2).unwrap();
+/// assert_eq!(limits.changed(), "entries_max=2");
 /// ```
 #[macro_export]
 macro_rules! limits {
@@ -151,13 +151,13 @@ macro_rules! limits {
         }
 
         impl $name {
-            /// The names of all.
+            /// The names of all limits.
             $vis const NAMES: &'static [&'static str] = &[$(stringify!($field)),*];
 
-            /// Sets one by its name; a time is in milliseconds.
+            /// Sets a limit by name; durations are in milliseconds.
             ///
             /// # Errors
-            /// There is none of the name, or it is less than works.
+            /// The name is unknown, or the value is below the minimum.
             $vis fn set(&mut self, name: &str, number: u64) -> Result<(), $crate::LimitError> {
                 match name {
                     $(stringify!($field) => {
@@ -174,7 +174,7 @@ macro_rules! limits {
                 }
             }
 
-            /// Draws each by itself; `below` gives numbers below its argument.
+            /// Draws each limit independently; `below(n)` must return a random number below `n`.
             #[must_use]
             $vis fn draw(below: &mut dyn FnMut(u64) -> u64) -> Self {
                 let production = Self::default();
@@ -190,7 +190,7 @@ macro_rules! limits {
                 }
             }
 
-            /// All: name, value of production, least.
+            /// Lists the name, production value and minimum of each limit.
             #[must_use]
             $vis fn list() -> Vec<(&'static str, u64, u64)> {
                 let production = Self::default();
@@ -201,7 +201,7 @@ macro_rules! limits {
                 }),*]
             }
 
-            /// Those that are not production's, as `name=number,...`.
+            /// Formats the limits that differ from production as `name=number,...`.
             #[must_use]
             $vis fn changed(&self) -> String {
                 let production = Self::default();
@@ -221,18 +221,18 @@ mod tests {
     use super::*;
 
     limits! {
-        /// Bounds.
+        /// Sample limits.
         struct Limits {
-            /// Bytes.
+            /// A size.
             bytes: usize = 4 << 20, min 1;
-            /// A time.
+            /// A duration.
             pause: Duration = Duration::from_secs(2), min Duration::from_millis(5);
-            /// One that cannot be changed.
+            /// A limit whose minimum equals its production value.
             fixed: u64 = 7, min 7;
         }
     }
 
-    /// Numbers that follow from a seed.
+    /// A deterministic random number generator.
     fn numbers(mut state: u64) -> impl FnMut(u64) -> u64 {
         move |below| {
             state = state.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(0x1405_7b7e_f767_814f);

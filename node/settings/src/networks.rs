@@ -9,7 +9,7 @@ use crate::value::ParseError;
 /// Networks in CIDR notation and single addresses, separated by commas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Networks {
-    /// The entries as they were written, without blanks.
+    /// The entries as written, without whitespace.
     pub(crate) text: String,
     networks: Vec<IpNet>,
 }

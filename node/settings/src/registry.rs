@@ -1,4 +1,4 @@
-//! The settings there are.
+//! The registry of all cluster settings.
 
 use std::marker::PhantomData;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::value::{ByteSize, Kind};
 use crate::{Definition, Key, Networks, Value, Version};
 
-/// Declares settings in the order of their names: a key for the code, a line for the registry.
+/// Declares settings, ordered by name. Each gets a typed key and an entry in the registry.
 macro_rules! settings {
     ($($(#[$doc:meta])* $key:ident: $ty:ty = $definition:expr;)*) => {
         #[expect(non_camel_case_types, reason = "each variant is called as its constant")]
@@ -38,7 +38,7 @@ const fn internal(mut definition: Definition) -> Definition {
 
 const ANY: Kind = Kind::Duration { min: Duration::ZERO };
 
-/// Whether partitions whose values name regions get zone configurations by themselves.
+/// The modes of automatic zone configuration for partitions whose values name regions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AutoZones {
     /// Only if the nodes derived their localities from their host names.
@@ -60,7 +60,7 @@ impl Value for AutoZones {
 }
 
 settings! {
-    /// Whether a node may leave although ranges have fewer replicas then than they should.
+    /// Whether a node may be decommissioned even if that leaves ranges under-replicated.
     DECOMMISSION_ALLOW_DEGRADED: bool = public(
         "kv.allocator.decommission.allow_degraded",
         Kind::Bool,
@@ -68,43 +68,44 @@ settings! {
         "allow a node to be decommissioned when the nodes that stay are too few for all replicas: \
          ranges go on with two",
     );
-    /// Whether replicas other than the leaseholder serve reads of the past.
+    /// Whether followers serve historical reads.
     FOLLOWER_READS_ENABLED: bool = public(
         "kv.closed_timestamp.follower_reads.enabled",
         Kind::Bool,
         "true",
         "allow (all) replicas to serve consistent historical reads based on closed timestamps",
     );
-    /// How often the closed timestamps of idle ranges are sent.
+    /// The interval at which the closed timestamps of idle ranges are sent.
     CLOSED_TIMESTAMP_SIDE_TRANSPORT_INTERVAL: Duration = internal(public(
         "kv.closed_timestamp.side_transport_interval",
         Kind::Duration { min: Duration::from_millis(10) },
         "200ms",
         "the interval at which closed timestamps of ranges without writes are sent to followers",
     ));
-    /// How far behind the present timestamps are closed.
+    /// The target lag of closed timestamps behind the current time.
     CLOSED_TIMESTAMP_TARGET: Duration = public(
         "kv.closed_timestamp.target_duration",
         Kind::Duration { min: Duration::from_millis(10) },
         "3s",
         "how far behind the present ranges close timestamps, below which followers serve reads",
     );
-    /// Bytes a second of all snapshots that a node sends.
+    /// The rate limit for all snapshots that a node sends, in bytes per second.
     SNAPSHOT_MAX_RATE: ByteSize = public(
         "kv.snapshot_rebalance.max_rate",
         Kind::ByteSize { min: 1 << 20, max: 1 << 40 },
         "32 MiB",
         "the rate (bytes/sec) at which a node sends snapshots of ranges to others",
     );
-    /// Bytes of writes that a transaction keeps at its gateway.
+    /// The size limit of a transaction's write buffer at its gateway.
     MAX_BUFFERED_WRITES: ByteSize = internal(public(
         "kv.transaction.max_buffered_writes",
-        // A buffer and the write that reaches its bound must fit into one command.
+        // A full buffer plus one more write must fit into one command.
         Kind::ByteSize { min: 1, max: 8 << 20 },
         "4.0 MiB",
         "bytes of writes that a transaction buffers at its gateway before it sends them as intents",
     ));
-    /// How long a decommissioned node may be recommissioned; none: while its process lives.
+    /// The time within which a decommissioned node can be recommissioned; `None` means as long as
+    /// its process runs.
     RECOMMISSION_WINDOW: Option<Duration> = public(
         "server.decommission.recommission_window",
         Kind::Window,
@@ -112,7 +113,7 @@ settings! {
         "the time for which a decommissioned node can be recommissioned while its process lives on; \
          0: never; -1: as long as it lives",
     );
-    /// The proxies that may name the client of a connection.
+    /// The addresses from which PROXY protocol headers are accepted.
     PROXY_TRUSTED_CIDRS: Networks = public(
         "server.proxy_protocol.trusted_cidrs",
         Kind::Networks { max: 4096 },
@@ -120,7 +121,7 @@ settings! {
         "comma-separated addresses and networks from which a PROXY protocol v2 header is \
          accepted; sessions through a proxy that is removed end between transactions",
     );
-    /// How long a draining node waits for clients to close their connections.
+    /// The time that a draining node waits for clients to close their connections.
     SHUTDOWN_CONNECTIONS_TIMEOUT: Duration = also(
         public(
             "server.shutdown.connections.timeout",
@@ -130,7 +131,7 @@ settings! {
         ),
         "server.shutdown.connection_wait",
     );
-    /// How long a draining node is unready and still serves.
+    /// The time for which a draining node reports not ready but still serves.
     SHUTDOWN_INITIAL_WAIT: Duration = also(
         public(
             "server.shutdown.initial_wait",
@@ -140,7 +141,7 @@ settings! {
         ),
         "server.shutdown.drain_wait",
     );
-    /// How long a draining node tries to give its leases away.
+    /// The timeout for a draining node to transfer its leases.
     SHUTDOWN_LEASE_TRANSFER_TIMEOUT: Duration = also(
         public(
             "server.shutdown.lease_transfer_iteration.timeout",
@@ -150,7 +151,7 @@ settings! {
         ),
         "server.shutdown.lease_transfer_wait",
     );
-    /// How long a draining node waits for statements and transactions to end.
+    /// The time that a draining node waits for statements and transactions to finish.
     SHUTDOWN_TRANSACTIONS_TIMEOUT: Duration = also(
         public(
             "server.shutdown.transactions.timeout",
@@ -160,7 +161,7 @@ settings! {
         ),
         "server.shutdown.query_wait",
     );
-    /// How long a SQL connection lives; zero: without end.
+    /// The maximum age of a SQL connection; zero means no limit.
     CONNECTION_MAX_AGE: Duration = public(
         "server.sql.connection_max_age",
         ANY,
@@ -168,15 +169,15 @@ settings! {
         "the age by which a session ends with 57P01 between transactions, so that its client \
          reconnects and new nodes get work; 0: never",
     );
-    /// When a node that is silent counts as dead.
+    /// The time after which an unresponsive node counts as dead.
     TIME_UNTIL_STORE_DEAD: Duration = public(
         "server.time_until_store_dead",
         Kind::Duration { min: Duration::from_secs(75) },
         "5m0s",
         "the time after which a node that is not heard of counts as dead, and its replicas as lost",
     );
-    /// Bytes of results that are held back, and kept, so that what lost a race can run again
-    /// unseen.
+    /// The size limit of the results that are buffered, so that a conflict can be retried
+    /// transparently.
     RESULTS_BUFFER_SIZE: ByteSize = public(
         "sql.defaults.results_buffer.size",
         Kind::ByteSize { min: 0, max: u64::MAX },
@@ -208,7 +209,7 @@ settings! {
         "true",
         "allow transactions to run under READ COMMITTED; otherwise they run as SERIALIZABLE",
     );
-    /// The version of the cluster.
+    /// The cluster version.
     CLUSTER_VERSION: Version = public(
         "version",
         Kind::Version,

@@ -1,44 +1,44 @@
-//! Values of settings: their types, texts and bounds.
+//! The types of setting values, with their parsing, validation and formatting.
 
 use std::time::Duration;
 
 use crate::{Networks, Value, Version};
 
-/// What may stand in a setting. All of it fits 64 bits, except for [`Kind::Networks`].
+/// The type and valid range of a setting. Values fit into 64 bits, except for [`Kind::Networks`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {
-    /// On or off.
+    /// A boolean.
     Bool,
     /// An integer within bounds.
     Int {
-        /// The smallest.
+        /// The minimum value.
         min: i64,
-        /// The largest.
+        /// The maximum value.
         max: i64,
     },
-    /// A number that is not negative.
+    /// A non-negative float.
     Float,
     /// A duration.
     Duration {
-        /// The shortest.
+        /// The minimum value.
         min: Duration,
     },
-    /// A duration, or `-1` for one without end.
+    /// A duration, or `-1` for unlimited.
     Window,
     /// A number of bytes.
     ByteSize {
-        /// The smallest.
+        /// The minimum value.
         min: u64,
-        /// The largest.
+        /// The maximum value.
         max: u64,
     },
-    /// One of some words.
+    /// One of a fixed list of words.
     Enum(&'static [&'static str]),
-    /// The version of a cluster.
+    /// A cluster version.
     Version,
-    /// A list of IP networks. Its bits are always zero; the list is kept beside them.
+    /// A list of IP networks. Its bits are always zero; the list is stored separately.
     Networks {
-        /// The most entries.
+        /// The maximum number of entries.
         max: usize,
     },
 }
@@ -47,7 +47,7 @@ pub enum Kind {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ByteSize(pub u64);
 
-/// Why a text cannot stand in a setting.
+/// The error for an invalid setting value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ParseError(pub(crate) String);
 
@@ -83,7 +83,7 @@ impl Value for Duration {
     }
 }
 
-/// The bits of a [`Kind::Window`] without end.
+/// The bits of an unlimited [`Kind::Window`].
 const ENDLESS: u64 = u64::MAX;
 
 impl Value for Option<Duration> {
@@ -99,7 +99,7 @@ impl Value for ByteSize {
 }
 
 impl Kind {
-    /// The letter by which SHOW CLUSTER SETTINGS names the type.
+    /// The letter for this type in SHOW CLUSTER SETTINGS.
     #[must_use]
     pub fn letter(self) -> &'static str {
         match self {
@@ -114,7 +114,7 @@ impl Kind {
         }
     }
 
-    /// The form in which a text is stored and shown.
+    /// Validates `text` and returns the canonical form in which it is stored and shown.
     pub fn canonical(self, text: &str) -> Result<String, ParseError> {
         match self {
             Self::Networks { max } => Networks::parse(text, max).map(|list| list.text),
@@ -122,7 +122,7 @@ impl Kind {
         }
     }
 
-    /// The bits of a text, which must be within the setting's bounds.
+    /// Parses `text` into bits, and checks that it is within the setting's range.
     pub fn parse(self, text: &str) -> Result<u64, ParseError> {
         let text = text.trim();
         let not = |ty: &str| ParseError(format!("could not parse \"{text}\" as type {ty}"));
@@ -192,7 +192,7 @@ impl Kind {
         }
     }
 
-    /// The text of bits that [`Self::parse`] returned.
+    /// Formats bits that [`Self::parse`] returned.
     #[must_use]
     pub fn format(self, bits: u64) -> String {
         match self {
@@ -229,8 +229,8 @@ const UNITS: [(&str, u64); 13] = [
     ("seconds", 1_000_000_000),
 ];
 
-/// Reads `1m30s`, `1.5s`, `200ms`, `5 minutes`, `00:05:00` or `0`. None when it is no duration, or
-/// one longer than 64 bits of nanoseconds.
+/// Parses `1m30s`, `1.5s`, `200ms`, `5 minutes`, `00:05:00` or `0`. Returns `None` for invalid
+/// text, or if the nanoseconds overflow 64 bits.
 #[must_use]
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let text = text.trim();
@@ -255,7 +255,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     (!text.is_empty()).then(|| Duration::from_nanos(total))
 }
 
-/// A decimal number of units; none when it does not fit.
+/// Multiplies the decimal `number` by `unit`; `None` if it is invalid or overflows.
 fn scaled(number: &str, unit: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if whole.is_empty() && fraction.is_empty() {
@@ -263,7 +263,7 @@ fn scaled(number: &str, unit: u64) -> Option<u64> {
     }
     let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().ok()? };
     let (mut part, mut scale) = (0_u128, 1_u128);
-    // Digits beyond these are below a unit of anything.
+    // Further digits are too small to affect the result.
     for digit in fraction.chars().take(18) {
         part = part * 10 + u128::from(digit.to_digit(10)?);
         scale *= 10;
@@ -272,7 +272,7 @@ fn scaled(number: &str, unit: u64) -> Option<u64> {
     whole.checked_mul(unit)?.checked_add(part)
 }
 
-/// `hh:mm:ss[.fraction]`.
+/// Parses `hh:mm:ss[.fraction]`.
 fn parse_clock(text: &str) -> Option<Duration> {
     let mut parts = text.split(':');
     let (hours, minutes, seconds) = (parts.next()?, parts.next()?, parts.next()?);
@@ -285,7 +285,7 @@ fn parse_clock(text: &str) -> Option<Duration> {
     Some(Duration::from_nanos(whole.checked_add(scaled(seconds, 1_000_000_000)?)?))
 }
 
-/// The shortest spelling of a duration in the form `1h2m3.5s`; below a second `200ms`.
+/// Formats a duration like `1h2m3.5s`, or like `200ms` if it is below a second.
 #[must_use]
 pub fn format_duration(duration: Duration) -> String {
     let nanos = duration.as_nanos();
@@ -342,7 +342,7 @@ const BYTE_UNITS: [(&str, u64); 13] = [
     ("tb", 1_000_000_000_000),
 ];
 
-/// Reads `64`, `64KiB`, `1.5 MiB` or `10MB`.
+/// Parses `64`, `64KiB`, `1.5 MiB` or `10MB`.
 fn parse_bytes(text: &str) -> Option<u64> {
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(end);
@@ -351,8 +351,8 @@ fn parse_bytes(text: &str) -> Option<u64> {
     scaled(number, unit)
 }
 
-/// The number of bytes in the largest unit that is not larger, such as `512 KiB` or `4.0 MiB`;
-/// exact when that form is, otherwise in bytes.
+/// Formats a size in the largest unit in which it is exact, such as `512 KiB` or `4.0 MiB`, or else
+/// in bytes.
 #[must_use]
 pub fn format_bytes(bytes: u64) -> String {
     for (unit, name) in [(1_u64 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB")]
@@ -364,7 +364,7 @@ pub fn format_bytes(bytes: u64) -> String {
         if whole >= 10 && rest == 0 {
             return format!("{whole} {name}");
         }
-        // One digit behind the point, if that is all there is.
+        // Use one decimal place if that is exact.
         let tenths = u128::from(rest) * 10;
         if whole < 10 && tenths.is_multiple_of(u128::from(unit)) {
             return format!("{whole}.{} {name}", tenths / u128::from(unit));

@@ -1,25 +1,24 @@
-//! The version of a cluster: which formats its nodes may write.
+//! The cluster version, which determines the formats that nodes may write.
 //!
-//! What it is: an ordered number, the versions that this binary can run, and the cell that holds
-//! the one in force. What it is not: the version of a binary, of which several that run the same
-//! cluster versions may be mixed.
+//! It is not the version of a binary: different binaries that support the active cluster version
+//! can run together.
 //!
 //! ```text
 //! new binary on every node ─▶ SET CLUSTER SETTING version ─▶ replicated setting
-//!                                       (or by itself)              │ poll of every node
-//!                         STORE file names it ◀─────────────────────┘
-//!                                │ then
-//!                                ▼
-//!                    ActiveVersion::raise ─▶ new commands and records may be written
+//!                                 (or automatically)              │ polled by every node
+//!                      written to the STORE file ◀────────────────┘
+//!                             │ then
+//!                             ▼
+//!                   ActiveVersion::raise ─▶ new commands and records may be written
 //! ```
 //!
-//! A new kind of command, type of replica or form of a record gets a constant here, and is written
-//! only where [`ActiveVersion::has`] says so. It may be read by then on every node: the version is
-//! raised only once each node runs a binary that knows it.
+//! A new command, replica type or record format gets a constant here, and is written only if
+//! [`ActiveVersion::has`] that version. Every node can read it by then, because the version is
+//! raised only after all nodes run a binary that supports it.
 //!
 //! Invariants:
-//! 1. The version in force never goes back.
-//! 2. No node runs a cluster whose version is not between [`Version::OLDEST`] and
+//! 1. The active version never decreases.
+//! 2. A node runs only if the cluster version is between [`Version::OLDEST`] and
 //!    [`Version::NEWEST`] of its binary.
 //! 3. A store of any earlier version opens. One below [`Version::OLDEST`] is raised to it when its
 //!    node starts, which requires a full stop of the cluster.
@@ -30,7 +29,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::Value;
 
-/// The version of a cluster, written `0.1` or `0.1-3`: the third step from 0.1 to what follows it.
+/// A cluster version, such as `0.1`, or `0.1-3` for the third format change after 0.1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
     major: u16,
@@ -39,16 +38,16 @@ pub struct Version {
 }
 
 impl Version {
-    /// Of clusters that say nothing of a version.
+    /// The version of clusters that record no version.
     pub const FIRST: Self = Self::new(0, 1, 0);
 
-    /// Ranges keep statistics of what they hold, and count it where they do not know it.
+    /// Ranges maintain MVCC statistics, and recount them where they are missing.
     pub const RANGE_STATS: Self = Self::new(0, 1, 1);
 
-    /// Zone configurations are stored, and every node goes by them.
+    /// Zone configurations are stored, and every node applies them.
     pub const ZONE_CONFIGS: Self = Self::new(0, 1, 2);
 
-    /// Liveness records name store, process and generation of membership.
+    /// Liveness records include the store, the incarnation and the membership generation.
     pub const MEMBERSHIP: Self = Self::new(0, 1, 3);
 
     /// Ranges may have non-voting replicas, an even number of voters and lease preferences; zone
@@ -59,30 +58,30 @@ impl Version {
     /// collected.
     pub const CLEANUP: Self = Self::new(0, 1, 5);
 
-    /// The oldest that this binary can run, and so the oldest whose nodes it can run beside.
+    /// The oldest version that this binary supports, and so the oldest for a rolling upgrade.
     pub const OLDEST: Self = Self::MEMBERSHIP;
-    /// The newest that this binary can run; a new cluster begins with it.
+    /// The newest version that this binary supports. New clusters start at it.
     pub const NEWEST: Self = Self::CLEANUP;
 
-    /// The step `step` behind `major.minor`.
+    /// Creates the version `major.minor-step`.
     #[must_use]
     pub const fn new(major: u16, minor: u16, step: u32) -> Self {
         Self { major, minor, step }
     }
 
-    /// The version as one number, in the same order.
+    /// Packs the version into one number, preserving order.
     #[must_use]
     pub fn bits(self) -> u64 {
         u64::from(self.major) << 48 | u64::from(self.minor) << 32 | u64::from(self.step)
     }
 
-    /// The version that a peer or a record names; 0 stands for those from before there were any.
+    /// Unpacks a version from a message or record. 0, which predates versions, means the first.
     #[must_use]
     pub fn named(bits: u64) -> Self {
         if bits == 0 { Self::FIRST } else { Self::from_bits(bits) }
     }
 
-    /// Whether a binary that can run the versions from `oldest` to `newest` can run this one.
+    /// Checks that a binary that supports `oldest` to `newest` can run at this version.
     pub fn check(self, oldest: Self, newest: Self) -> Result<(), VersionError> {
         if self > newest {
             return Err(VersionError::BinaryTooOld { active: self, newest });
@@ -93,27 +92,27 @@ impl Version {
         Ok(())
     }
 
-    /// Whether this binary can run it.
+    /// Checks that this binary can run at this version.
     pub fn check_own(self) -> Result<(), VersionError> {
         self.check(Self::OLDEST, Self::NEWEST)
     }
 }
 
-/// A binary does not fit the version of a cluster.
+/// The error for a binary that does not support the cluster version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum VersionError {
-    /// The cluster went on without it.
+    /// The cluster version is newer than the binary supports.
     BinaryTooOld {
         /// Version of the cluster.
         active: Version,
-        /// The newest that the binary can run.
+        /// The newest version that the binary supports.
         newest: Version,
     },
     /// The cluster runs at a version that the binary only upgrades from after a full stop.
     BinaryTooNew {
         /// Version of the cluster.
         active: Version,
-        /// The oldest that the binary can run.
+        /// The oldest version that the binary supports.
         oldest: Version,
     },
 }
@@ -145,7 +144,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// A text is no version.
+/// The error for text that is not a valid version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NoVersion;
 
@@ -179,30 +178,30 @@ impl Value for Version {
     }
 }
 
-/// The version in force, as far as this node has heard. It only rises.
+/// The active cluster version as known to this node. It never decreases.
 #[derive(Debug)]
 pub struct ActiveVersion(AtomicU64);
 
 impl ActiveVersion {
-    /// Begins with `version`.
+    /// Starts at `version`.
     #[must_use]
     pub fn new(version: Version) -> Self {
         Self(AtomicU64::new(version.bits()))
     }
 
-    /// The version in force.
+    /// The active version.
     #[must_use]
     pub fn get(&self) -> Version {
         Version::from_bits(self.0.load(Ordering::Acquire))
     }
 
-    /// Whether what came with `version` may be written.
+    /// Whether the formats introduced with `version` may be written.
     #[must_use]
     pub fn has(&self, version: Version) -> bool {
         self.get() >= version
     }
 
-    /// Raises it to `version`, unless it is there.
+    /// Raises the active version to `version` if it is lower.
     pub fn raise(&self, version: Version) {
         self.0.fetch_max(version.bits(), Ordering::AcqRel);
     }

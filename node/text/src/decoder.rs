@@ -88,7 +88,7 @@ fn detect(head: &[u8], ended: bool) -> Option<(Kind, usize)> {
 enum State {
     /// The first bytes, while they are too few to decide.
     Detecting(Vec<u8>),
-    /// Passes bytes through; the error replaces any other.
+    /// Passes bytes through. If set, the error is reported in place of any other encoding error.
     Utf8(Option<EncodingError>),
     Utf16(Box<encoding_rs::Decoder>),
 }
