@@ -1,4 +1,4 @@
-//! The next step for a range.
+//! The allocator's input for one range, and the actions that it can return.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,16 +11,17 @@ use crate::balance::Settled;
 use crate::non_voters::NonVoters;
 use crate::{Relocation, SpanConfig, StoreInfo, StoreStatus, Weight, diversity};
 
-/// What the leaseholder knows about the replicas of its range.
+/// The leaseholder's view of its range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// Store of the leaseholder.
     pub leaseholder: StoreId,
-    /// Stores whose replica holds nearly the whole log and was heard from lately.
+    /// Stores whose replica has nearly the whole log and has responded recently.
     pub caught_up: BTreeSet<StoreId>,
-    /// Whether the range may begin to move a replica or its lease although nothing forces it to.
+    /// Whether the range may start an optional move of a replica or of its lease, for balance or
+    /// diversity.
     pub may_balance: bool,
-    /// A move that somebody asked for.
+    /// A manually requested move.
     pub relocation: Option<Relocation>,
     /// The load and the bytes of the range.
     pub weight: Weight,
@@ -29,13 +30,13 @@ pub struct Progress {
 /// One step towards the replicas a range should have.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
-    /// The range is as it should be.
+    /// The range needs no change.
     None,
-    /// It is not, and nothing can be done about that now.
+    /// The range needs a change that cannot be made now.
     Wait(Obstacle),
-    /// Add a learner on a store, or make its non-voter one.
+    /// Add a learner on a store, or turn the store's non-voter into a learner.
     AddLearner(StoreId),
-    /// Make learners voters and voters learners through a joint configuration.
+    /// Promote learners and demote voters atomically, through a joint configuration.
     Promote {
         /// Stores whose learner becomes a voter.
         promote: Vec<StoreId>,
@@ -50,23 +51,24 @@ pub enum Action {
     MakeNonVoter(StoreId),
     /// Remove the non-voter on a store.
     RemoveNonVoter(StoreId),
-    /// Give the lease to a store: a better one, or so that the leaseholder can be replaced.
+    /// Transfer the lease, either to a better store or so that the leaseholder's replica can be
+    /// replaced.
     TransferLease(StoreId),
 }
 
-/// What keeps a range from the next step.
+/// The reason why a range cannot take its next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// No other store may take a replica of it.
+    /// No other store is eligible for a replica.
     NoStore,
-    /// Replicas that have to carry the range afterwards do not have all of it yet, or do not
-    /// answer.
+    /// Replicas that the range will depend on are lagging or unresponsive.
     NotCaughtUp,
-    /// The lease has to leave its replica, and no voter that stays could take it.
+    /// The lease has to move, and no remaining voter can take it.
     NoHeir,
-    /// Other ranges of the store come first. Only the replicate queue says so.
+    /// Other ranges of the store have priority. Only the replicate queue reports this.
     Turn,
-    /// It holds keys of several configurations. Only the replicate queue says so.
+    /// The range holds keys of several configurations and must be split first. Only the replicate
+    /// queue reports this.
     Split,
 }
 
@@ -112,15 +114,17 @@ impl fmt::Display for Action {
     }
 }
 
-/// How many voters `range` should have among `stores`: as many as `config` asks for, or the largest
-/// odd number of nodes that may have one. A node counts, dead or alive, until it is decommissioned:
-/// a range waits for a dead one, or for its replacement, with the voters it has. Where a removal
-/// leaves two nodes it is two, also for a range that was about to get its second replica. But one
-/// that never had more than one grows to three only: two survive no failure more. Where constraints
-/// leave two nodes it is two in any case, since no third is expected.
+/// Returns the number of voters that `range` should have among `stores`: the configured number, or
+/// else the largest odd number of eligible nodes.
 ///
-/// The node of a replica that `stores` does not list counts as well: a node that just started has
-/// not heard of all nodes yet, and must not take those it has not heard of for gone.
+/// A node counts, dead or alive, until it is decommissioned, so a range keeps its voters while it
+/// waits for a dead node or its replacement. If decommissioning leaves two nodes, the target is
+/// two, also for a range that was about to get its second replica. But a range that never had more
+/// than one replica grows only to three, because two tolerate no more failures than one. If
+/// constraints leave two nodes, the target is always two, since no third is expected.
+///
+/// The node of a replica that `stores` does not list counts as well: a node that has just started
+/// does not know all others yet, and must not treat them as gone.
 #[must_use]
 pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
     let nodes = members(range, stores, |store| config.allows_voter(store));
@@ -131,15 +135,16 @@ pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &Sp
     }
 }
 
-/// With fewer live voters than this `range` counts as under-replicated: it has not what was asked
-/// for, also where there are not nodes enough for that. Only a cluster of one node lacks nothing.
+/// Returns the number of live voters below which `range` is under-replicated. It follows the
+/// configuration even if there are too few nodes to meet it, except in a single-node cluster.
 #[must_use]
 pub fn lacks_below(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
     let wanted = (config.lacks_below as usize).min(config.voters());
     if members(range, stores, |_| true) > 1 { wanted } else { 1 }
 }
 
-/// How many nodes stay in the cluster and are `allowed`.
+/// Counts the nodes that are `allowed` and not decommissioning, plus those of the range's replicas
+/// that `stores` does not list.
 pub(crate) fn members(
     range: &RangeDescriptor,
     stores: &[StoreInfo],
@@ -153,16 +158,16 @@ pub(crate) fn members(
     nodes.len()
 }
 
-/// How many voters a range should grow to where `nodes` nodes may have one: as many as `config`
-/// asks for, or else the largest odd number.
+/// Returns the number of voters that a range should grow to with `nodes` eligible nodes: the
+/// configured number, or else the largest odd number.
 #[must_use]
 pub fn voter_target(nodes: usize, config: &SpanConfig) -> usize {
     let target = nodes.min(config.voters()).max(1);
     if target < config.voters() && target.is_multiple_of(2) { target - 1 } else { target }
 }
 
-/// The next step for `range`, which should be like `config`: voters first, then non-voters, then
-/// the lease, and last what only levels the stores.
+/// Returns the next action that brings `range` closer to `config`. Voters come first, then
+/// non-voters, then the lease, and rebalancing last.
 #[must_use]
 pub fn next_action(
     range: &RangeDescriptor,
@@ -173,8 +178,8 @@ pub fn next_action(
     let non_voters = || NonVoters::of(range, stores, config);
     match voter_action(range, progress, stores, config) {
         Action::RemoveLearner(store) if non_voters().is_some_and(|it| it.keeps(store)) => {
-            // A learner counts against the limit of concurrent moves, so it stays one until it has
-            // its snapshot, unless that would hold up a repair.
+            // A learner counts against the limit of concurrent moves, so it stays a learner until
+            // it has its snapshot, unless that would delay a repair.
             let urgent = crate::priority(range, stores, config) > crate::Priority::Placement;
             if urgent || progress.caught_up.contains(&store) {
                 Action::MakeNonVoter(store)
@@ -192,7 +197,8 @@ pub fn next_action(
     }
 }
 
-/// The next step that the voters need. A store with a non-voter counts as free.
+/// Returns the next action that the voters need. A store with a non-voter is a candidate for a
+/// voter.
 fn voter_action(
     range: &RangeDescriptor,
     progress: &Progress,
@@ -242,7 +248,8 @@ fn voter_action(
             return Action::AddLearner(store);
         }
     }
-    // Where there are not stores for all, those there are take the places of voters that are there.
+    // If there are too few stores to replace every bad voter, replace as many as there are
+    // learners.
     let missing = if voters.len() < target { missing } else { missing.min(learners.len()) };
     let promote: Vec<_> = learners
         .iter()
@@ -255,18 +262,18 @@ fn voter_action(
         return Action::Wait(if arriving { Obstacle::NotCaughtUp } else { Obstacle::NoStore });
     }
     if bad.contains(&progress.leaseholder) && voters.len() + missing > target {
-        // The new voters come first, then the lease moves, then the old voter goes.
+        // Promote the new voters first, then transfer the lease, then demote the old voter.
         return transfer(progress, &good, find)
             .unwrap_or(Action::Promote { promote, demote: Vec::new() });
     }
-    // A voter that is only in the wrong place still protects the data, so it goes last.
+    // A voter that only violates a constraint still protects the data, so it is demoted last.
     bad.sort_by_key(|store| !find(*store).is_some_and(StoreInfo::is_bad));
     let excess = (voters.len() + missing).saturating_sub(target);
     Action::Promote { promote, demote: bad.into_iter().take(excess).collect() }
 }
 
-/// The step out of a joint configuration. A replica that became leader in it may be the very
-/// replica that it demotes: then the lease goes first to a voter that stays and is caught up.
+/// Returns the action that leaves a joint configuration. If the leaseholder is the replica being
+/// demoted, its lease first moves to a remaining voter that is caught up.
 fn leave_joint(range: &RangeDescriptor, progress: &Progress) -> Action {
     let leaves = range.replicas.iter().any(|replica| {
         replica.store_id == progress.leaseholder.get()
@@ -282,7 +289,8 @@ fn leave_joint(range: &RangeDescriptor, progress: &Progress) -> Action {
         .map_or(Action::LeaveJoint, Action::TransferLease)
 }
 
-/// The step that rids a range with enough good voters of what it has too much of.
+/// Returns the action that removes the bad and the surplus voters of a range that has enough good
+/// ones.
 fn shrink<'a>(
     progress: &Progress,
     good: &[StoreId],
@@ -298,8 +306,9 @@ fn shrink<'a>(
     let mut demote = bad.to_vec();
     let mut keep = good.to_vec();
     while keep.len() > target {
-        // The voter goes that the configuration needs least; among equals one that is down, then
-        // not the leaseholder, then the one that adds the least diversity, then the highest id.
+        // Remove the voter that the configuration needs least. Ties prefer one that is down, then
+        // one that is not the leaseholder, then the one that adds the least diversity, then the
+        // highest id.
         let worst = keep.iter().copied().min_by_key(|&store| {
             let others = keep.iter().filter(|other| **other != store);
             let others: Vec<_> = others.filter_map(|other| find(*other)).collect();
@@ -311,8 +320,8 @@ fn shrink<'a>(
         keep.retain(|store| *store != worst);
         demote.push(worst);
     }
-    // Those that stay must carry the range alone: what only the others have must not go. The
-    // removal of a dead or decommissioning voter does not wait for a minority that is down.
+    // The remaining voters must be caught up, or committed writes could be lost. But the removal of
+    // a dead or decommissioning voter does not wait for a minority that is down.
     let behind: Vec<_> = keep.iter().filter(|store| !progress.caught_up.contains(store)).collect();
     let forced = bad.iter().any(|store| find(*store).is_some_and(StoreInfo::is_bad));
     let whole = behind.len() * 2 < keep.len() && behind.iter().all(|it| forced && is_down(**it));
@@ -325,8 +334,8 @@ fn shrink<'a>(
     if demote.is_empty() { Action::None } else { Action::Promote { promote: Vec::new(), demote } }
 }
 
-/// The lease goes to one of the `good` voters that has the log and answers, rather to one that
-/// lives and stays up, the lowest store id among equals. From any other it would only come back.
+/// Transfers the lease to a caught-up voter among `good`, since a transfer to any other would fail.
+/// Prefers a live store that is not draining, then the lowest store id.
 fn transfer<'a>(
     progress: &Progress,
     good: &[StoreId],
@@ -345,8 +354,8 @@ fn is_joint(replica: &ReplicaDescriptor) -> bool {
     matches!(replica.r#type(), ReplicaType::VoterIncoming | ReplicaType::VoterOutgoing)
 }
 
-/// The best store for a new replica of `range`, which counts on those in `held`: one that meets
-/// what not enough of those do, then one far from them, then one with little on it.
+/// Returns the best store for a new replica of `range`, given its replicas on `held`. Stores are
+/// ranked by constraint violations, then by diversity, then by replica count.
 fn candidate(
     range: &RangeDescriptor,
     stores: &[StoreInfo],

@@ -1,9 +1,9 @@
-//! Moving replicas and leases between stores that are well.
+//! Rebalancing of replicas and leases between healthy stores.
 //!
-//! A range that has all it needs moves a replica where that meets more constraints, or spreads the
-//! range over more places, or levels the stores. The move begins with a learner on the new store.
-//! Nothing is remembered: the next look finds the learner, and asks which of all replicas the range
-//! can do without. That is the learner itself once the move no longer pays.
+//! A fully replicated range moves a replica if that satisfies more constraints, increases
+//! diversity, or balances the stores. A move begins by adding a learner on the new store. No state
+//! is kept: the next call finds the learner and decides which replica to drop. If the move is no
+//! longer worthwhile, that is the learner itself.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -18,18 +18,19 @@ use crate::{
     Action, Obstacle, Progress, Relocation, SpanConfig, StoreInfo, StoreStatus, diversity,
 };
 
-/// A move pays when a store has more replicas, or leases, than another by this share of the mean.
+/// The difference between two stores' replica or lease counts, as a percentage of the mean, above
+/// which rebalancing starts.
 const SLACK_PERCENT: u64 = 5;
 
-/// But not for a difference as small as this: a move would only turn it round, and what stores say
-/// of themselves is a second old.
+/// The largest difference in counts that never causes rebalancing. A move would only reverse it,
+/// and store statistics are a second old.
 const SLACK_MIN: u64 = 2;
 
-/// A store with no more leases than this gives none away: the first ranges of a small cluster stay
-/// where they began, so that transactions over them stay on one node.
+/// The lease count up to which a store gives none away. The first ranges of a small cluster thus
+/// stay together, and transactions across them stay on one node.
 const LEASES_FEW: u64 = 4;
 
-/// A range whose voters need no repair, or can get none.
+/// Plans the moves of a range whose voters need no repair, or cannot get one.
 pub(crate) struct Settled<'a> {
     progress: &'a Progress,
     stores: &'a [StoreInfo],
@@ -47,9 +48,9 @@ impl<'a> Settled<'a> {
         Self { progress, stores, config, voters: holders(range, stores, ReplicaDescriptor::votes) }
     }
 
-    /// The next step of the move that somebody asked for; `None` if there is none, or it is done or
-    /// cannot be. The store that holds the lease knows of it alone, so the lease leaves first where
-    /// it has to.
+    /// Returns the next action of a manual relocation; `None` if there is none, or if it is done or
+    /// impossible. If the leaseholder's own replica is to move, the lease moves first, and only the
+    /// leaseholder knows of the request.
     pub(crate) fn relocate(&self, learners: &BTreeSet<StoreId>) -> Option<Action> {
         let Relocation { from, to } = self.progress.relocation?;
         let holds = |store: StoreId| self.voters.iter().any(|voter| voter.store_id == store);
@@ -75,11 +76,12 @@ impl<'a> Settled<'a> {
         })
     }
 
-    /// Goes on with the learner on `new`, if the range is better off with it than with one of its
-    /// voters.
+    /// Continues a move that has a learner on `new`: swaps it for a voter if that improves the
+    /// range, and otherwise removes it.
     pub(crate) fn finish(&self, new: &StoreInfo) -> Action {
-        // The learner counts in what its store holds already, so the bar is lower than at the
-        // start. But there is one: the learner may also be what the last move left behind.
+        // The learner already counts in its store's totals, so the threshold is lower than at the
+        // start of a move. It is not zero, because the learner may be the voter that the last move
+        // demoted.
         let slack = self.replica_slack() / 2;
         let (scale, bytes) = (Scale::of_bytes(self.stores), self.progress.weight.bytes);
         let lightens = |old| scale.relieves(old, new, bytes, bytes.saturating_mul(3) / 2);
@@ -97,7 +99,7 @@ impl<'a> Settled<'a> {
             return Action::Wait(Obstacle::NotCaughtUp);
         }
         if self.voters.len() == 1 {
-            // Only a voter can take the lease, so the range has two for a moment.
+            // Only a voter can take the lease, so the range briefly has two.
             return Action::Promote { promote: vec![new.store_id], demote: Vec::new() };
         }
         if old.store_id == self.progress.leaseholder {
@@ -110,7 +112,7 @@ impl<'a> Settled<'a> {
         Action::Promote { promote: vec![new.store_id], demote: vec![old.store_id] }
     }
 
-    /// Begins a move that the configuration asks for, if there is one.
+    /// Starts a move that reduces the constraint violations, if there is one.
     pub(crate) fn conform(&self) -> Action {
         let now = self.config.misfit(&self.voters);
         if now == Misfit::default() {
@@ -119,7 +121,7 @@ impl<'a> Settled<'a> {
         self.move_replica(|worth, _, _| worth.fit > Reverse(now)).unwrap_or(Action::None)
     }
 
-    /// Gives the lease to a voter that the lease preferences rank higher, if one is up.
+    /// Transfers the lease to a live voter that the lease preferences rank higher, if there is one.
     pub(crate) fn prefer_lease(&self) -> Option<Action> {
         let rank = |voter| self.config.lease_rank(voter);
         let own = self.voters.iter().find(|it| it.store_id == self.progress.leaseholder)?;
@@ -136,10 +138,10 @@ impl<'a> Settled<'a> {
         })
     }
 
-    /// Begins a move that pays, if there is one.
+    /// Starts a move for diversity or balance, if one is worthwhile.
     pub(crate) fn start(&self) -> Action {
-        // To move a single voter takes two for a while, and the failure of either stops the range.
-        // Level stores are not worth that.
+        // Moving a sole voter needs two voters for a while, and the failure of either stops the
+        // range. Balance is not worth that risk.
         let single = self.voters.len() == 1;
         if single || self.voters.iter().any(|voter| voter.status != StoreStatus::Live) {
             return Action::None;
@@ -147,7 +149,7 @@ impl<'a> Settled<'a> {
         let (now, slack) = (self.worth(&self.voters), self.replica_slack());
         let (scale, bytes) = (Scale::of_bytes(self.stores), self.progress.weight.bytes);
         let pays = |worth, old: &StoreInfo, new: &StoreInfo| {
-            // The bars are higher than in `finish`, by the bytes that the learner will add.
+            // The thresholds are higher than in `finish`, by the bytes that the learner will add.
             let lightens = scale.relieves(old, new, bytes, bytes.saturating_mul(3));
             let fewer = old.replicas.saturating_sub(new.replicas) > slack;
             let levels = (lightens || fewer) && !scale.overloads(new, bytes, 2);
@@ -162,7 +164,8 @@ impl<'a> Settled<'a> {
         self.move_replica(|worth, _, _| worth > now).is_some()
     }
 
-    /// Begins the best move that `pays`, given the worth after it, the old store and the new one.
+    /// Starts the best move that `pays` accepts. It is called with the score after the move, the
+    /// old store and the new store.
     fn move_replica(&self, pays: impl Fn(Worth, &StoreInfo, &StoreInfo) -> bool) -> Option<Action> {
         let taken = |store: &StoreInfo| self.voters.iter().any(|it| it.node_id == store.node_id);
         let free = self.stores.iter().filter(|store| {
@@ -184,7 +187,7 @@ impl<'a> Settled<'a> {
         slack(self.stores.iter().map(|store| store.replicas))
     }
 
-    /// The lease goes where there is less load, or else where there are fewer.
+    /// Transfers the lease to a store with less load, or else to one with fewer leases.
     fn move_lease(&self) -> Option<Action> {
         let slack = slack(self.stores.iter().map(|store| store.leases));
         let own = self.voters.iter().find(|it| it.store_id == self.progress.leaseholder)?;
@@ -207,7 +210,7 @@ impl<'a> Settled<'a> {
             && self.progress.caught_up.contains(&voter.store_id)
     }
 
-    /// How good the range is with `new` in the place of `old`.
+    /// Returns the score of the voters with `old` replaced by `new`.
     fn worth_with(&self, old: &StoreInfo, new: &StoreInfo) -> Worth {
         let rest = self.voters.iter().copied().filter(|voter| voter.store_id != old.store_id);
         let with: Vec<&StoreInfo> = rest.chain([new]).collect();
@@ -219,30 +222,30 @@ impl<'a> Settled<'a> {
     }
 }
 
-/// Constraints come before distance.
+/// The quality of a set of voters; higher is better. Constraints take precedence over diversity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Worth {
     fit: Reverse<Misfit>,
     spread: u64,
 }
 
-/// By how many times the difference that counts as level those stores are apart which `action`
-/// levels: the further, the less does it matter that what they say of themselves is old. At least
-/// 1.
+/// Returns the imbalance that `action` reduces, as a multiple of the tolerated difference and at
+/// least 1. The larger it is, the less stale statistics matter, so the faster moves may follow each
+/// other.
 #[must_use]
 pub fn haste(action: &Action, stores: &[StoreInfo]) -> u32 {
     let load = |store: &StoreInfo| match action {
         Action::TransferLease(_) => store.leases,
         _ => store.replicas,
     };
-    // A store that left holds nothing, and would make the others seem far from level for ever.
+    // Ignore dead and decommissioned stores, which would make the cluster look imbalanced forever.
     let loads: Vec<u64> = stores.iter().filter(|store| !store.is_bad()).map(load).collect();
     let most = loads.iter().max().copied().unwrap_or_default();
     let apart = most - loads.iter().min().copied().unwrap_or_default();
     u32::try_from(apart / slack(loads.iter().copied())).unwrap_or(u32::MAX).max(1)
 }
 
-/// The difference up to which stores count as level.
+/// Returns the difference in counts up to which stores are considered balanced.
 fn slack(loads: impl ExactSizeIterator<Item = u64>) -> u64 {
     let stores = u64::try_from(loads.len()).unwrap_or(u64::MAX).max(1);
     let mean = loads.sum::<u64>() / stores;

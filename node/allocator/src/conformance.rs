@@ -1,7 +1,8 @@
-//! How a range differs from its configuration, and whether a cluster can satisfy one at all.
+//! Conformance of a range to its configuration, and whether a cluster can satisfy a configuration
+//! at all.
 //!
-//! Metrics and reports both ask here, and "is there work left" is answered by the allocator
-//! itself, so none of them can disagree with what the stores do.
+//! Metrics and reports both use this module, and it asks the allocator whether work is left, so
+//! neither can disagree with what the stores do.
 
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
@@ -14,12 +15,12 @@ use crate::{
     next_action,
 };
 
-/// How a range differs from its configuration.
+/// The differences between a range and its configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conformance {
     lacks_below: usize,
     lacks_non_voters: bool,
-    /// It has more voters or more non-voters than configured.
+    /// Whether the range has more voters or more non-voters than configured.
     pub over_replicated: bool,
     /// The constraints that its replicas violate.
     pub constraints: Vec<Conjunction>,
@@ -27,8 +28,8 @@ pub struct Conformance {
     pub voter_constraints: Vec<Conjunction>,
     /// The first lease preference, if the leaseholder meets none.
     pub lease_preference: Option<Conjunction>,
-    /// The allocator has a step to take, now or once a store is back. A move for diversity counts,
-    /// one that only balances the stores does not.
+    /// Whether the allocator has an action to take, now or once a store is back. A move for
+    /// diversity counts; one that only balances the stores does not.
     pub pending: bool,
 }
 
@@ -89,7 +90,8 @@ fn violated(sets: &[Conjunction], holders: &[&StoreInfo]) -> Vec<Conjunction> {
     sets.iter().filter(broken).cloned().collect()
 }
 
-/// Why the stores that stay in the cluster, dead or alive, cannot satisfy `config`.
+/// Returns the reason why the stores that are not decommissioning, dead or alive, cannot satisfy
+/// `config`, or `None` if they can.
 #[must_use]
 pub fn unsatisfiable(stores: &[StoreInfo], config: &SpanConfig) -> Option<String> {
     let members: Vec<_> = stores.iter().filter(|store| !store.decommissioning).collect();

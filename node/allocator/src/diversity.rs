@@ -1,11 +1,11 @@
-//! How far apart stores are.
+//! Locality diversity: the distance between stores, measured in locality tiers.
 
 use crate::StoreInfo;
 
 /// Distance of stores that share no tier.
 const FAR: u64 = 1000;
 
-/// How much `candidate` adds to the diversity of `others`: the sum of its distances to them.
+/// Returns the diversity that `candidate` adds to `others`: the sum of its distances to them.
 pub(crate) fn score<'a>(
     candidate: &StoreInfo,
     others: impl IntoIterator<Item = &'a StoreInfo>,
@@ -13,7 +13,8 @@ pub(crate) fn score<'a>(
     others.into_iter().map(|other| distance(candidate, other)).sum()
 }
 
-/// From 0 (same tiers throughout) to [`FAR`] (already the broadest tier differs).
+/// Returns the distance of two stores, from 0 (all tiers equal) to [`FAR`] (the broadest tier
+/// differs).
 fn distance(a: &StoreInfo, b: &StoreInfo) -> u64 {
     let tiers = a.locality.len().max(b.locality.len());
     let shared = a.locality.iter().zip(&b.locality).take_while(|(a, b)| a == b).count();

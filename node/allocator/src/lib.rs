@@ -1,20 +1,21 @@
-//! Chooses where the replicas of a range should live.
+//! The allocator, which decides where the replicas and the lease of a range should be.
 //!
-//! Pure: [`next_action`] looks at one range, what its leaseholder knows about it, and the list of
-//! stores, and names the next single step; the replicate queue executes that step and asks again
-//! with fresh knowledge. What it is not: it keeps nothing, and knows of no other range.
+//! [`next_action`] is a pure function of one range, its leaseholder's view of it, and the list of
+//! stores. It returns a single step; the replicate queue executes that step and asks again with
+//! fresh inputs. The allocator keeps no state and considers no other range.
 //!
-//! A missing voter is first added as a learner, gets a snapshot, and becomes a voter through a
-//! joint configuration in the same step that demotes the voter it replaces; all missing voters are
-//! promoted together, so that a range does not rest on an even number of voters unasked.
+//! A missing voter is first added as a learner and gets a snapshot. It then becomes a voter through
+//! a joint configuration, in the same step that demotes the voter it replaces. All missing voters
+//! are promoted together, so that a range does not end up with an even number of voters unless
+//! configured to.
 //!
 //! Invariants:
 //! 1. The leaseholder's own replica is never demoted or removed; the lease moves first.
-//! 2. A voter is demoted only when enough healthy voters stay.
-//! 3. Constraints come before lease preferences, these before diversity (distinct locality tiers),
-//!    and that before balance (replicas, bytes, leases and load). For a system range, surviving
-//!    the loss of a locality comes before diversity and before a fourth and fifth voter.
-//! 4. Same input, same output: ties break by lowest store id.
+//! 2. A voter is demoted only when enough healthy voters remain.
+//! 3. The order of precedence is constraints, lease preferences, diversity (distinct locality
+//!    tiers), and balance (replicas, bytes, leases and load). For a system range, surviving the
+//!    loss of a locality comes before diversity and before a fourth and fifth voter.
+//! 4. The same input gives the same output: ties break by lowest store id.
 //! 5. No replica is added on a store that the constraints exclude, not even to repair a range.
 
 mod action;

@@ -1,7 +1,8 @@
-//! Ranges that hold keys of several configurations, until they are split.
+//! Placement of ranges that hold keys of several configurations and are not split yet.
 //!
-//! Such a range is repaired by the configuration of its first key, but a new replica receives all
-//! of its keys. So it may only go to a store that every one of the configurations allows.
+//! Such a range is repaired according to the configuration of its first key, but a new replica
+//! receives all of its keys. So the replica may only go to a store that all of the configurations
+//! allow.
 
 use crdb_keys::{Span, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
@@ -9,8 +10,9 @@ use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 use crate::{Action, Obstacle, SpanConfigs, StoreInfo};
 
 impl Action {
-    /// This step, unless it would copy keys of `range` to a store that their constraints exclude.
-    /// Then the range waits for its split, and first gives up the learners that would block it.
+    /// Returns this action, unless it would copy keys of `range` to a store that their constraints
+    /// exclude. In that case the range removes its learners, which would block the split, and waits
+    /// for the split.
     #[must_use]
     pub fn confined(
         self,

@@ -1,7 +1,7 @@
-//! Where the non-voting replicas of a range go, given its voters.
+//! Placement of a range's non-voting replicas, given its voters.
 //!
-//! A non-voter begins as a learner, like every replica, and a voter ends as one. So one question
-//! covers additions and demotions: is a learner that the voters do not need worth keeping?
+//! Every new replica starts as a learner, and a demoted voter also becomes one. So one decision
+//! covers both additions and demotions: whether to keep a learner that the voters do not need.
 
 use std::cmp::Reverse;
 
@@ -12,19 +12,20 @@ use crate::span_config::shortfall;
 use crate::store::holders;
 use crate::{Action, SpanConfig, StoreInfo, diversity};
 
-/// The replicas of one range, by their stores.
+/// Plans the non-voters of one range.
 pub(crate) struct NonVoters<'a> {
     stores: &'a [StoreInfo],
     config: &'a SpanConfig,
     voters: Vec<&'a StoreInfo>,
     /// Non-voters that may stay.
     good: Vec<&'a StoreInfo>,
-    /// Those that are dead, leave the cluster, or are not allowed.
+    /// Non-voters on stores that are dead, decommissioning or excluded by constraints.
     bad: Vec<&'a StoreInfo>,
 }
 
 impl<'a> NonVoters<'a> {
-    /// `None` while the store of a replica is unknown: its locality could change every answer.
+    /// Returns `None` while the store of a replica is unknown, since its locality could change
+    /// every decision.
     pub(crate) fn of(
         range: &RangeDescriptor,
         stores: &'a [StoreInfo],
@@ -42,7 +43,8 @@ impl<'a> NonVoters<'a> {
         self.stores.iter().any(|it| it.store_id == store && self.wants(it))
     }
 
-    /// The next step, for a range without learners. A replacement comes before a removal.
+    /// Returns the next action for a range without learners. A replacement is added before a bad
+    /// non-voter is removed.
     pub(crate) fn step(&self) -> Option<Action> {
         if self.good.len() > self.config.non_voters as usize {
             let spare = self
@@ -58,7 +60,7 @@ impl<'a> NonVoters<'a> {
             .or_else(|| self.bad.first().map(|old| Action::RemoveNonVoter(old.store_id)))
     }
 
-    /// Whether a non-voter on `new` is missing, or better than one that the range has.
+    /// Whether a non-voter on `new` would fill a gap, or be better than an existing one.
     fn wants(&self, new: &StoreInfo) -> bool {
         let taken = self.voters.iter().chain(&self.good).any(|it| it.node_id == new.node_id);
         if taken || !new.is_candidate() || !self.config.allows(new) {
@@ -69,7 +71,8 @@ impl<'a> NonVoters<'a> {
         self.good.len() < wanted || (self.good.len() == wanted && self.good.iter().any(beats))
     }
 
-    /// How good the range is without `old` and with `new`: constraints come before distance.
+    /// Scores the replicas without `old` and with `new`; higher is better. Constraints take
+    /// precedence over diversity.
     fn worth(&self, old: Option<&StoreInfo>, new: Option<&StoreInfo>) -> (Reverse<usize>, u64) {
         let mut all: Vec<_> = self.voters.iter().chain(&self.good).copied().chain(new).collect();
         all.retain(|store| old.is_none_or(|old| old.store_id != store.store_id));

@@ -1,4 +1,4 @@
-//! A replica that somebody wants elsewhere, and which range comes first.
+//! Manual relocation of a replica, and the priority of a range in the replicate queue.
 
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
@@ -6,17 +6,18 @@ use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 use crate::action::replica_target;
 use crate::{SpanConfig, StoreInfo, StoreStatus};
 
-/// A replica that is to go from one store to another, whatever the stores hold. Repairs come first.
+/// A request to move a replica from one store to another, regardless of balance. Repairs take
+/// precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Relocation {
-    /// Store that the replica leaves.
+    /// The source store.
     pub from: StoreId,
-    /// Store that gets one.
+    /// The target store.
     pub to: StoreId,
 }
 
 impl Relocation {
-    /// Whether `range` has a voter on the one store, and none on the other.
+    /// Whether `range` has a voter on the target store and none on the source store.
     #[must_use]
     pub fn is_done(&self, range: &RangeDescriptor) -> bool {
         let has = |store: StoreId| {
@@ -30,7 +31,7 @@ impl Relocation {
             && has(self.to) == Some(ReplicaType::Voter)
     }
 
-    /// Refuses what will never happen, with the reason.
+    /// Checks that the relocation is possible, and returns the reason if it is not.
     pub fn check(
         &self,
         range: &RangeDescriptor,
@@ -65,20 +66,20 @@ impl Relocation {
     }
 }
 
-/// How soon a range gets its turn where not all can change their replicas at once.
+/// The urgency of a range's replica change, used when not all ranges can change concurrently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
-    /// It has all it needs, but in the wrong places.
+    /// The range has enough healthy voters, but in the wrong places.
     Placement,
-    /// A voter is on a store that leaves the cluster.
+    /// A voter is on a store that is being decommissioned.
     Leaving,
-    /// It has fewer voters than it should.
+    /// The range has too few voters.
     Missing,
     /// A voter is dead.
     Dead,
 }
 
-/// What `range` waits for its turn with.
+/// Returns the priority of `range` in the replicate queue.
 #[must_use]
 pub fn priority(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> Priority {
     let voters = range.replicas.iter().filter(|replica| replica.votes());

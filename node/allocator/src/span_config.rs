@@ -1,8 +1,8 @@
-//! What ranges should be like, by their keys: zone configurations, compiled to spans.
+//! Span configurations: zone configurations compiled to key spans.
 //!
-//! The layer that keeps zone configurations compiles them to [`SpanConfigs`] and hands those to
-//! every store; a range goes by the configuration of its first key. Where two neighbours differ,
-//! the range that holds both is split at [`SpanConfigs::boundary`].
+//! The layer that stores zone configurations compiles them to [`SpanConfigs`] and passes those to
+//! every store. A range follows the configuration of its first key. A range that holds keys of two
+//! different configurations is split at [`SpanConfigs::boundary`].
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,16 +17,16 @@ use crate::survival::Crowding;
 /// A condition on the stores that hold a replica, such as `+region=eu`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Constraint {
-    /// Only other stores may hold one.
+    /// Whether stores with this tier are excluded (`-`) rather than required (`+`).
     pub prohibited: bool,
-    /// A tier of the locality.
+    /// The key of a locality tier, such as `region`.
     pub key: String,
-    /// Its value.
+    /// The value of that tier, such as `eu`.
     pub value: String,
 }
 
 impl Constraint {
-    /// Whether a replica may be on `store`, as far as this condition goes.
+    /// Whether `store` satisfies this constraint.
     #[must_use]
     pub fn allows(&self, store: &StoreInfo) -> bool {
         let there = store.locality.iter().any(|(key, value)| {
@@ -48,7 +48,7 @@ impl fmt::Display for Constraint {
 pub struct Conjunction {
     /// How many replicas must meet all of `constraints`; `None` for all of them.
     pub replicas: Option<u32>,
-    /// What they must meet.
+    /// The constraints that each of these replicas must meet.
     pub constraints: Vec<Constraint>,
 }
 
@@ -59,7 +59,8 @@ impl Conjunction {
         self.constraints.iter().all(|constraint| constraint.allows(store))
     }
 
-    /// How many more of `stores` would have to meet it; 0 for conditions on all replicas.
+    /// Returns how many more replicas than those on `stores` must meet the constraints; 0 if they
+    /// apply to all replicas.
     #[must_use]
     pub fn shortfall(&self, stores: &[&StoreInfo]) -> usize {
         let met = stores.iter().filter(|store| self.allows(store)).count();
@@ -75,7 +76,7 @@ impl fmt::Display for Conjunction {
     }
 }
 
-/// Whether `sets` leave `store` a place among `replicas` replicas.
+/// Whether the constraints in `sets` allow one of `replicas` replicas on `store`.
 fn admit(sets: &[Conjunction], replicas: usize, store: &StoreInfo) -> bool {
     let mut of_some = sets.iter().filter(|set| set.replicas.is_some());
     let asked: usize = sets.iter().filter_map(|set| set.replicas).map(|n| n as usize).sum();
@@ -83,12 +84,12 @@ fn admit(sets: &[Conjunction], replicas: usize, store: &StoreInfo) -> bool {
         && (asked < replicas || of_some.any(|set| set.allows(store)))
 }
 
-/// How many replicas `sets` ask for beyond those on `stores`.
+/// Returns how many replicas `sets` require beyond those on `stores`.
 pub(crate) fn shortfall(sets: &[Conjunction], stores: &[&StoreInfo]) -> usize {
     sets.iter().map(|set| set.shortfall(stores)).sum()
 }
 
-/// How far a set of voters is from what a configuration asks, most important first; less is better.
+/// The violations of a configuration by a set of voters, most important first; less is better.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Misfit {
     voter_constraints: usize,
@@ -97,30 +98,30 @@ pub(crate) struct Misfit {
     crowding: Crowding,
 }
 
-/// What a range should be like.
+/// The replication, size and GC settings for a span of keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SpanConfig {
-    /// Replicas it should have where there are enough nodes.
+    /// The number of replicas, if there are enough nodes.
     pub replicas: u32,
-    /// How many of them do not vote.
+    /// The number of those replicas that do not vote.
     pub non_voters: u32,
-    /// With fewer live voters than this it counts as under-replicated. Less than `replicas` for
-    /// ranges that get more voters than anybody asked for.
+    /// The number of live voters below which a range is under-replicated. It is less than
+    /// `replicas` for system ranges that get extra voters by default.
     pub lacks_below: u32,
-    /// Whether the whole cluster depends on it, so that its voters must survive the loss of a
-    /// locality where they can.
+    /// Whether the whole cluster depends on the range, so that its voters must survive the loss of
+    /// a locality if possible.
     pub is_system: bool,
-    /// Where its replicas may be.
+    /// The constraints on all replicas.
     pub constraints: Vec<Conjunction>,
-    /// Where its voters may be, in addition.
+    /// Additional constraints on the voters.
     pub voter_constraints: Vec<Conjunction>,
-    /// Where its lease should be, best place first.
+    /// The preferred locations of the lease, best first.
     pub lease_preferences: Vec<Conjunction>,
-    /// Bytes below which it may be merged with a neighbour.
+    /// The size below which a range may be merged with a neighbour.
     pub range_min_bytes: u64,
-    /// Bytes above which it is split.
+    /// The size above which a range is split.
     pub range_max_bytes: u64,
-    /// How long versions are kept after they were overwritten.
+    /// The time for which overwritten versions are kept.
     pub gc_ttl: Duration,
 }
 
@@ -142,8 +143,8 @@ impl Default for SpanConfig {
 }
 
 impl SpanConfig {
-    /// Whether any replica may be on `store`: it meets what all must meet, and, where each replica
-    /// has conditions of its own, those of one of them.
+    /// Whether a replica may be on `store`. The store must meet the constraints on all replicas
+    /// and, if per-replica constraints account for every replica, one of those too.
     #[must_use]
     pub fn allows(&self, store: &StoreInfo) -> bool {
         admit(&self.constraints, self.replicas as usize, store)
@@ -155,7 +156,7 @@ impl SpanConfig {
         self.allows(store) && admit(&self.voter_constraints, self.voters(), store)
     }
 
-    /// Whether there can be a store that [`Self::allows`] refuses.
+    /// Whether the constraints can exclude a store entirely; see [`Self::allows`].
     #[must_use]
     pub fn confines(&self) -> bool {
         let bound = self.constraints.iter().map(|set| set.replicas.unwrap_or(self.replicas));
@@ -168,14 +169,15 @@ impl SpanConfig {
         self.replicas.saturating_sub(self.non_voters) as usize
     }
 
-    /// The index of the first lease preference that `store` meets, or their number.
+    /// Returns the index of the first lease preference that `store` meets, or the number of
+    /// preferences if it meets none.
     #[must_use]
     pub fn lease_rank(&self, store: &StoreInfo) -> usize {
         self.lease_preferences.iter().take_while(|set| !set.allows(store)).count()
     }
 
-    /// Judges `voters` alone. Non-voters are placed afterwards, and each can fill one place that
-    /// the constraints ask for.
+    /// Returns the violations of `voters`. Non-voters are placed afterwards, so each of them is
+    /// assumed to make up for one replica that the constraints require.
     pub(crate) fn misfit(&self, voters: &[&StoreInfo]) -> Misfit {
         let ranks = voters.iter().map(|voter| self.lease_rank(voter));
         Misfit {
@@ -191,15 +193,15 @@ impl SpanConfig {
 /// The configuration of every key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SpanConfigs {
-    /// That of keys before the first in `starts`.
+    /// The configuration of the keys before the first entry of `starts`.
     first: Arc<SpanConfig>,
-    /// By the first key from which on it holds.
+    /// The other configurations, each under the first key it applies to.
     starts: BTreeMap<Key, Arc<SpanConfig>>,
 }
 
 impl SpanConfigs {
-    /// `default` everywhere but in `spans`, which do not overlap. Neighbours of the same
-    /// configuration become one.
+    /// Builds a map with `default` everywhere except in `spans`, which must not overlap. Adjacent
+    /// spans with equal configurations are merged.
     #[must_use]
     pub fn new(default: SpanConfig, spans: impl IntoIterator<Item = (Span, SpanConfig)>) -> Self {
         let first = Arc::new(default);
@@ -235,7 +237,7 @@ impl SpanConfigs {
         std::iter::once(self.at(&span.start)).chain(inside.map(|(_, config)| config))
     }
 
-    /// The first key inside of `span` that has another configuration than the key before it.
+    /// Returns the first key inside `span` at which the configuration changes.
     #[must_use]
     pub fn boundary(&self, span: &Span) -> Option<&Key> {
         let inside = self.starts.range::<[u8], _>((

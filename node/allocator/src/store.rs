@@ -1,4 +1,4 @@
-//! What the allocator knows about a store.
+//! The allocator's view of a store.
 
 use std::fmt;
 
@@ -12,9 +12,9 @@ use crate::Weight;
 pub enum StoreStatus {
     /// Alive: keeps its replicas and may get more.
     Live,
-    /// Silent, but not for long: keeps its replicas, gets none.
+    /// Recently unreachable: keeps its replicas but gets no new ones.
     Suspect,
-    /// Silent for long: its replicas are replaced.
+    /// Unreachable for a long time: its replicas are replaced.
     Dead,
 }
 
@@ -31,36 +31,36 @@ impl fmt::Display for StoreStatus {
 /// One store of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreInfo {
-    /// The store.
+    /// The store's id.
     pub store_id: StoreId,
-    /// Its node.
+    /// The id of the store's node.
     pub node_id: NodeId,
     /// Tiers of the node's locality, broad to narrow, such as `region=eu`.
     pub locality: Vec<(String, String)>,
-    /// Whether it can be reached.
+    /// The store's liveness.
     pub status: StoreStatus,
-    /// It is about to stop: it keeps its replicas and gets none.
+    /// Whether the node is about to stop. It keeps its replicas but gets no new ones.
     pub draining: bool,
-    /// Its node leaves the cluster: its replicas are moved away.
+    /// Whether the node is being decommissioned. Its replicas are moved away.
     pub decommissioning: bool,
-    /// A replica could not be caught up there a moment ago: it keeps its replicas and gets none.
+    /// Whether a replica recently stalled on the store. It keeps its replicas but gets no new ones.
     pub in_backoff: bool,
-    /// Replicas it holds.
+    /// The number of replicas on the store.
     pub replicas: u64,
-    /// Leases it holds.
+    /// The number of leases on the store.
     pub leases: u64,
-    /// Bytes it uses.
+    /// Used disk space, in bytes.
     pub used_bytes: u64,
-    /// Bytes it can use; 0 if that is not known.
+    /// Disk capacity in bytes; 0 if unknown.
     pub capacity_bytes: u64,
-    /// Bytes of its capacity that no snapshot may use.
+    /// Bytes of the capacity that snapshots may not use.
     pub reserved_bytes: u64,
     /// The load of its leases and the bytes of its replicas.
     pub weight: Weight,
 }
 
 impl StoreInfo {
-    /// The live, empty store of a node that has no locality.
+    /// Returns a live, empty store without a locality.
     #[must_use]
     pub fn empty(node_id: NodeId) -> Self {
         Self {
@@ -87,7 +87,7 @@ impl StoreInfo {
         stays && !self.in_backoff && !self.is_nearly_full()
     }
 
-    /// Whether it is to placement what `other` is, but for how much there is on it.
+    /// Whether the two are equal for placement decisions, ignoring their counts and load.
     #[must_use]
     pub fn is_placed_like(&self, other: &Self) -> bool {
         let place = |store: &Self| {
@@ -98,8 +98,9 @@ impl StoreInfo {
             && self.locality == other.locality
     }
 
-    /// Whether it uses more than 92.5 % of what it can: what is left is for the replicas it has.
-    /// An almost empty store on a crowded disk is full too, because it refuses every snapshot.
+    /// Whether more than 92.5 % of the capacity is used; the rest is kept for the existing
+    /// replicas. A store with only its reserve left is full too, however small, because it rejects
+    /// every snapshot.
     fn is_nearly_full(&self) -> bool {
         let (used, capacity) = (u128::from(self.used_bytes), u128::from(self.capacity_bytes));
         let refuses = used + u128::from(self.reserved_bytes) >= capacity;
@@ -113,7 +114,8 @@ impl StoreInfo {
     }
 }
 
-/// The stores of the replicas of `range` that `which` selects, as far as `stores` lists them.
+/// Returns the stores of those replicas of `range` that `which` selects, omitting any that `stores`
+/// does not list.
 pub(crate) fn holders<'a>(
     range: &RangeDescriptor,
     stores: &'a [StoreInfo],

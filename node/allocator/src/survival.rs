@@ -1,12 +1,12 @@
 //! Failure domains: whether a range keeps its quorum when all nodes of one locality fail.
 //!
 //! A failure domain is a prefix of a locality, such as `region=eu` or `region=eu,zone=a`. A node
-//! without some tier shares no domain of that tier with another node.
+//! that lacks a tier shares no domain of that tier with another node.
 //!
-//! The whole cluster stops with its system ranges, so they take voters that survive the loss of any
-//! one domain of the broadest tier that allows it: [`Crowding`] spreads the voters evenly, and
-//! [`voter_count`] gives up voters that could only crowd one domain. For every range,
-//! [`critical_localities`] names the domains that it cannot lose.
+//! The whole cluster depends on the system ranges, so their voters are placed to survive the loss
+//! of any one domain, at the broadest tier where that is possible. [`Crowding`] spreads the voters
+//! evenly, and [`voter_count`] drops voters that could only be added to an already crowded domain.
+//! For any range, [`critical_localities`] lists the domains whose loss it would not survive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,8 +41,8 @@ fn domain_sizes(stores: &[&StoreInfo], depth: usize) -> impl Iterator<Item = usi
     sizes.into_values()
 }
 
-/// The number of voters for `range`, which has nodes for `most`. A system range takes fewer, but
-/// never so few that it is under-replicated, if it then survives the loss of a broader domain.
+/// Returns the number of voters for `range`, at most `most`. A system range takes fewer if it then
+/// survives the loss of a broader domain, but never so few that it is under-replicated.
 ///
 /// Dead nodes count, as they do for `most`, so an outage does not change the number.
 pub(crate) fn voter_count(
@@ -56,7 +56,7 @@ pub(crate) fn voter_count(
     }
     let stays = |store: &&StoreInfo| !store.decommissioning && config.allows_voter(store);
     let members: Vec<_> = stores.iter().filter(stays).collect();
-    // A node that has not been heard of yet may be in a domain of its own.
+    // An unknown node may be in a domain of its own.
     let unknown = range.replicas.len().saturating_sub(holders(range, stores, |_| true).len());
     let survives = |voters: usize, depth: usize| {
         let may_fail = (voters - 1) / 2;
@@ -67,8 +67,8 @@ pub(crate) fn voter_count(
     (1..=TIERS).find_map(|depth| counts().find(|voters| survives(*voters, depth))).unwrap_or(most)
 }
 
-/// The localities whose loss would take the quorum of some of `ranges`, by name, given the nodes
-/// that are down already. A range that has no quorum to lose does not count.
+/// Returns the localities whose loss would cost some of `ranges` their quorum, given the nodes that
+/// are already down, sorted by name. Ranges that have already lost their quorum are ignored.
 #[must_use]
 pub fn critical_localities<'a>(
     ranges: impl IntoIterator<Item = &'a RangeDescriptor>,

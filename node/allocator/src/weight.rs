@@ -1,13 +1,13 @@
-//! Balance by load and by bytes, for ranges that are not alike.
+//! Balancing by load and by bytes, for ranges of unequal weight.
 //!
 //! Counts treat a hot range like an idle one, and a full range like an empty one. A [`Scale`] adds
-//! two rules for one measure:
+//! two rules for one metric:
 //!
-//! 1. A store well above the mean gives away ranges that are heavier than its average range.
-//! 2. A move that only levels counts does not bring a heavy range to a store that would then be
+//! 1. A store well above the mean sheds ranges that are heavier than its average range.
+//! 2. A move that only balances counts does not bring a heavy range to a store that would then be
 //!    well above the mean.
 //!
-//! So heavy ranges leave, light ones come back to level the counts, and neither rule undoes the
+//! So heavy ranges leave, light ones come back to balance the counts, and neither rule undoes the
 //! other.
 
 use crate::{StoreInfo, StoreStatus};
@@ -15,26 +15,27 @@ use crate::{StoreInfo, StoreStatus};
 /// A store is overloaded when it exceeds the mean by this share.
 const EXCESS_PERCENT: u64 = 20;
 
-/// An excess of fewer batches a second is noise.
+/// The minimum excess load of an overloaded store, in batches per second. Less is noise.
 const LOAD_EXCESS_MIN: u64 = 100;
 
-/// An excess of fewer bytes is not worth the snapshots: two ranges of the default size.
+/// The minimum excess size of an overloaded store: two ranges of the default size. Less is not
+/// worth the snapshots.
 const BYTES_EXCESS_MIN: u64 = 1 << 30;
 
-/// How much a range, or all that a store has, weighs.
+/// The load and the size of a range, or of all ranges of a store.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Weight {
-    /// Batches a second, which count at the leaseholder.
+    /// Batches per second, charged to the leaseholder.
     pub load: u64,
-    /// Bytes of keys and values, which count at every replica.
+    /// Bytes of keys and values, charged to every replica.
     pub bytes: u64,
 }
 
-/// One measure of weight over the stores of a cluster.
+/// The distribution of one metric, load or bytes, over the stores of a cluster.
 pub(crate) struct Scale {
-    /// The weight of a store, and the number of ranges that make it up.
+    /// Returns a store's weight and the number of ranges that contribute to it.
     of: fn(&StoreInfo) -> (u64, u64),
-    /// A store with more is overloaded.
+    /// The weight above which a store is overloaded.
     limit: u64,
     /// The weight of the cluster's average range.
     average: u64,
@@ -62,16 +63,16 @@ impl Scale {
         Self { of, limit, average: total / ranges.max(1) }
     }
 
-    /// Rule 1: whether a range of `weight` should go from one store to another. The stores must be
-    /// `gap` apart at least, or the move would only turn the difference round.
+    /// Rule 1: whether a range of `weight` should move from one store to the other. The stores must
+    /// be at least `gap` apart, or the move would only reverse the difference.
     pub(crate) fn relieves(&self, from: &StoreInfo, to: &StoreInfo, weight: u64, gap: u64) -> bool {
         let ((own, ranges), (other, _)) = ((self.of)(from), (self.of)(to));
         let heavy = weight > 0 && weight >= own / ranges.max(1);
         heavy && own > self.limit && other < self.limit && own - other >= gap
     }
 
-    /// Rule 2: whether a range of `weight` is heavy, and a store has no room for so many `times`
-    /// that.
+    /// Rule 2: whether a range of `weight` is heavy, and `times` that weight would overload the
+    /// store `to`.
     pub(crate) fn overloads(&self, to: &StoreInfo, weight: u64, times: u64) -> bool {
         let after = (self.of)(to).0.saturating_add(weight.saturating_mul(times));
         weight > self.average && after > self.limit

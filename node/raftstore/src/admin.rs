@@ -1,15 +1,14 @@
-//! Requests about a range as a whole: split, unsplit, lease transfer, a look at its replicas,
-//! status.
+//! Evaluation of admin requests: split, unsplit, lease transfer, enqueue and range status.
 //!
-//! Each comes as the one request of its batch and is evaluated like any other, under the lease and
-//! its latches. A split and an unsplit hold the latch on the whole range, so nothing is served
-//! between the moment they fix, T, and the moment they are applied; what waits behind them looks
-//! at its bounds again. The others hold none.
+//! An admin request is alone in its batch and is evaluated like any other request, under the lease
+//! and its latches. A split or unsplit latches the whole range, so nothing is served between the
+//! timestamp T that it chooses and its application; requests that waited for the latch then check
+//! the range's bounds again. The other admin requests take no latches.
 //!
 //! Invariants:
-//! 1. What a request asks for and what is there already makes no command: repeating it is
-//!    harmless.
-//! 2. A command about the descriptor names the generation it builds on and is void on any other.
+//! 1. Admin requests are idempotent: one that asks for the current state proposes no command.
+//! 2. A command that changes the descriptor names the generation it is based on, and has no effect
+//!    on any other generation.
 
 use crdb_concurrency::{LatchGuard, Latches};
 use crdb_keys::pretty::Pretty;
@@ -28,16 +27,16 @@ use crate::io::{Effect, Look};
 use crate::limits::Limits;
 use crate::range_stats::{self, SplitStats};
 
-/// What comes of a request.
+/// The result of evaluating an admin request.
 #[derive(Debug)]
 pub(crate) enum Outcome {
-    /// To be brought about; then this is the answer.
+    /// Propose the effect, and return the response once it is applied.
     Propose(Effect, Box<Response>),
-    /// Nothing is to be done.
+    /// Return the result without proposing anything.
     Reply(Result<Box<Response>, Box<kv::Error>>),
 }
 
-/// The request of `batch`, if it is one about a range as a whole.
+/// Returns the admin request in `batch`, if that is the batch's only request.
 pub(crate) fn of(batch: &BatchRequest) -> Option<&Kind> {
     let [request] = batch.requests.as_slice() else { return None };
     request.kind.as_ref().filter(|kind| {
@@ -52,7 +51,7 @@ pub(crate) fn of(batch: &BatchRequest) -> Option<&Kind> {
     })
 }
 
-/// Queues up for what `request` must have to itself.
+/// Requests the latches that `request` needs.
 pub(crate) fn latch(request: &Kind, latches: &std::sync::Arc<Latches>) -> LatchGuard {
     match request {
         Kind::Split(_) | Kind::Unsplit(_) => latches.acquire_all(),
@@ -60,8 +59,8 @@ pub(crate) fn latch(request: &Kind, latches: &std::sync::Arc<Latches>) -> LatchG
     }
 }
 
-/// Evaluates `request` at `replica`, which holds the lease with the number `lease_sequence`; `at`
-/// is above all it served.
+/// Evaluates `request` at `replica`, which holds the lease `lease_sequence`. The timestamp `at` is
+/// above every timestamp that the replica has served.
 pub(crate) fn evaluate<E: Engine>(
     store: &StoreHandle<E>,
     replica: &ReplicaHandle,
@@ -73,7 +72,7 @@ pub(crate) fn evaluate<E: Engine>(
     let descriptor = replica.descriptor();
     match request {
         Kind::Split(request) if store.find(RangeId(request.new_range_id)).is_some() => {
-            // The range may be this one: then the answer is that it is there.
+            // If the existing range is this one, the request is a retry of a split that succeeded.
             if request.key == descriptor.start_key {
                 return stick(&descriptor, request);
             }
@@ -137,7 +136,7 @@ fn split<E: Engine>(
     Outcome::Propose(command(CommandKind::Split(Box::new(split))), response)
 }
 
-/// Prolongs the life of a split that is there.
+/// Extends the sticky expiration of an existing split.
 fn stick(descriptor: &RangeDescriptor, request: &kv::SplitRequest) -> Outcome {
     let until = |timestamp: Option<kv::Timestamp>| timestamp.map(Timestamp::from);
     if until(request.sticky_until) <= until(descriptor.sticky_until) {
@@ -153,7 +152,7 @@ fn stick(descriptor: &RangeDescriptor, request: &kv::SplitRequest) -> Outcome {
     Outcome::Propose(command(CommandKind::Describe(next)), response)
 }
 
-/// A command that writes no key.
+/// Builds the effect of a command that leaves the MVCC statistics unchanged.
 fn command(kind: CommandKind) -> Effect {
     Effect::Command(kind, Box::default())
 }
@@ -164,7 +163,7 @@ fn check_split(
     limits: &Limits,
 ) -> Result<(), Box<kv::Error>> {
     let key: &Key = &request.key;
-    // A request that looks a range up reads the meta range, and finds that without looking it up.
+    // Range lookups read the meta range, so its bounds must be known without a lookup.
     if *key < layout::meta_span().end {
         return Err(invalid("the meta range cannot be split"));
     }
@@ -224,7 +223,8 @@ fn transfer<E: Engine>(
     }
 }
 
-/// Adds to an error that sends its caller elsewhere what this store knows about the keys `spans`.
+/// Adds this store's descriptors for the keys in `spans` to a range mismatch error, so that the
+/// caller can reroute its request.
 pub(crate) fn add_known<E: Engine>(
     store: &StoreHandle<E>,
     spans: impl Iterator<Item = Key>,
@@ -239,7 +239,7 @@ pub(crate) fn add_known<E: Engine>(
     }
 }
 
-/// About how many bytes the range takes.
+/// Returns the engine's estimate of the range's size on disk, in bytes.
 pub(crate) fn approximate_bytes(
     engine: &impl Engine,
     descriptor: &RangeDescriptor,

@@ -1,37 +1,37 @@
-//! Which versions of a range were certainly written after a transaction began at this node.
+//! Observed timestamps, which shorten the uncertainty interval of a read at the leaseholder's node.
 //!
-//! A version above a read may have been acknowledged before the reader began, at a node whose clock
-//! is ahead; so a read has to look up to its uncertainty limit, the reader's clock at its begin
-//! plus the largest offset. Where the gateway of the reader is the leaseholder, both have one
-//! clock, and most of that is not in doubt. What this is not: it says nothing of intents, whose
-//! transaction may have committed at a timestamp that no clock here has reached; all up to the
-//! limit are in the way.
+//! A version above a read's timestamp may have been acknowledged before the reader began, by a node
+//! whose clock is ahead. So the read must treat versions as uncertain up to its uncertainty limit:
+//! the reader's clock at its start plus the maximum clock offset. If the reader's gateway is the
+//! leaseholder, both share one clock, which rules out most of that interval. This does not apply to
+//! intents: their transaction may have committed at a timestamp that this clock has not reached, so
+//! every intent up to the limit conflicts.
 //!
 //! ```text
-//!            read        observed: this clock, as the reader began         uncertainty limit
-//! ─────────────┼───────────────────┼───────────────────────────────────────────────┼──────▶
-//! visible      │     in doubt      │ of later, unless moved there or older than the │ of later
-//!              │                   │ lease: then in doubt                           │
+//!          read         observed (this clock at the reader's start)       uncertainty limit
+//!  ──────────┼─────────────┼──────────────────────────────────────────────────┼──────────▶
+//!   visible  │  uncertain  │ ignored, unless it predates the lease or was     │ ignored
+//!            │             │ committed above its intent: then uncertain       │
 //! ```
 //!
-//! Why. Let a version at `v` be acknowledged before the reader began. Either that was before the
-//! first look under the present lease: then some clock had reached `v`, and `v` is at most that of
-//! this node at the first look, plus the largest offset. Or all of it happened under this lease,
-//! here: the clock of this node was moved past the timestamp of each write, as version or intent,
-//! before anything was acknowledged, so `v` is at most what the reader observed; unless the version
-//! was an intent below `v` and committed higher than it was laid: then `v` was noted here before
-//! the version could be read. So `v` is at most the largest of the three.
+//! Proof. Let a version at `v` be acknowledged before the reader began. If that was before the
+//! first call into this module under the current lease, some clock had reached `v`, so `v` is at
+//! most this node's clock at that call plus the maximum offset. Otherwise the write happened here,
+//! under this lease. This node's clock is forwarded past every version and intent before the write
+//! is acknowledged, so `v` is at most the observed timestamp. The exception is an intent that was
+//! written below `v` and committed at `v`; then `v` was recorded here before the version became
+//! readable. So `v` is at most the largest of these three timestamps.
 //!
 //! Invariants:
-//! 1. What [`Certainty::noted`] is told is told under the latches of the key, before it is applied.
-//! 2. (I2) A version above what [`Certainty::above`] answers was not acknowledged before the reader
-//!    began, as long as clocks are within the largest offset.
+//! 1. [`Certainty::noted`] is called under the key's latches, before the resolution is applied.
+//! 2. (I2) A version above the result of [`Certainty::above`] was not acknowledged before the
+//!    reader began, provided that clocks are within the maximum offset.
 
 use crdb_keys::Timestamp;
 use crdb_keys::hlc::Clock;
 use parking_lot::Mutex;
 
-/// What is in doubt in one range whoever reads it.
+/// The lower limit for the observed timestamps of one range.
 #[derive(Debug, Default)]
 pub(crate) struct Certainty {
     state: Mutex<State>,
@@ -39,9 +39,9 @@ pub(crate) struct Certainty {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Sequence of the lease that `doubted` is about. No lease has zero.
+    /// The sequence of the lease that `doubted` applies to. No lease has sequence zero.
     lease: u64,
-    /// Up to here nothing is certain.
+    /// Versions up to this timestamp are uncertain for every reader.
     doubted: Timestamp,
 }
 
@@ -56,14 +56,15 @@ impl State {
 }
 
 impl Certainty {
-    /// Versions above this timestamp postdate a reader that `observed` this clock as it began.
+    /// Returns the timestamp above which versions postdate a reader that `observed` this clock at
+    /// its start.
     pub(crate) fn above(&self, observed: Timestamp, lease: u64, clock: &Clock) -> Timestamp {
         let mut state = self.state.lock();
         state.under(lease, clock);
         state.doubted.max(observed)
     }
 
-    /// An intent becomes a version at `committed`, above where it was laid.
+    /// Records that an intent is resolved at `committed`, above the timestamp it was written at.
     pub(crate) fn noted(&self, committed: Timestamp, lease: u64, clock: &Clock) {
         let mut state = self.state.lock();
         state.under(lease, clock);
@@ -96,11 +97,11 @@ mod tests {
         certainty.noted(at(2_300), 3, &clock);
         assert_eq!(certainty.above(at(1_900), 3, &clock), at(2_300));
         assert_eq!(certainty.above(at(2_400), 3, &clock), at(2_400));
-        // The lease comes back after another one had it.
+        // The lease returns after another replica held it.
         wall.set(3_000);
         let again = certainty.above(at(2_900), 5, &clock);
         assert!(again >= at(3_500) && again < at(3_501), "{again}");
-        // Also if the first thing that happens under it is a commit.
+        // The same holds if the first call under the lease records a commit.
         let fresh = Certainty::default();
         fresh.noted(at(2_800), 5, &clock);
         assert!(fresh.above(at(2_900), 5, &clock) >= at(3_500));

@@ -1,8 +1,9 @@
-//! Up to which timestamp the past of a range is settled, and from which on it is kept.
+//! The closed timestamp and the garbage collection threshold of a range.
 //!
-//! A *closed* timestamp is the leaseholder's promise that no version appears at or below it any
-//! more. A replica that has applied what went before the promise can serve reads there without a
-//! lease. The *threshold* of garbage collection is the other end: below it versions may be gone.
+//! A *closed* timestamp is the leaseholder's guarantee that no new version will be written at or
+//! below it. A replica that has applied all commands preceding the guarantee can serve reads up to
+//! that timestamp without a lease. The *GC threshold* is the lower limit for reads: versions below
+//! it may have been removed.
 //!
 //! ```text
 //! leaseholder   closed = min(now - 3 s, just below the oldest write under way)
@@ -11,15 +12,15 @@
 //! follower      counts once that lease index is applied under that lease
 //! ```
 //!
-//! A leaseholder closes only what its lease covers, and a new lease starts above the bounds of all
-//! leases before: so it starts above all they closed. With a handover it takes over what they
-//! closed, since then it may write below its start.
+//! A leaseholder closes only timestamps that its lease covers. A new lease starts above the bounds
+//! of all earlier leases, and thus above everything they closed. After a handover the new
+//! leaseholder may write below its lease's start, so it inherits the closed timestamp.
 //!
 //! Invariants:
-//! 1. What is published as closed is applied here, all of it.
-//! 2. The threshold is published before the versions below it go. A reader that looks at it after
-//!    taking a snapshot of the engine misses nothing that the snapshot lacks.
-//! 3. While a snapshot replaces the replica's data, nothing counts as closed.
+//! 1. A timestamp is published as closed only once all writes at or below it are applied here.
+//! 2. The threshold is published before the versions below it are removed. So a reader that checks
+//!    the threshold after taking an engine snapshot notices if the snapshot may lack versions.
+//! 3. While a raft snapshot replaces the replica's data, no timestamp is closed.
 
 use crdb_keys::{RangeId, Timestamp};
 use crdb_proto::{kv, peer};
@@ -28,7 +29,7 @@ use parking_lot::Mutex;
 
 use crate::handle::StoreHandle;
 
-/// The timestamps at which a replica may serve reads.
+/// The interval in which a replica may serve reads: from the GC threshold to the closed timestamp.
 #[derive(Debug, Default)]
 pub(crate) struct History {
     bounds: Mutex<Bounds>,
@@ -41,49 +42,49 @@ struct Bounds {
     suspensions: u64,
 }
 
-/// Proof that a timestamp was closed at some moment, for [`History::still_holds`].
+/// Proof that a timestamp was closed, to be validated by [`History::still_holds`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClosedToken {
     suspensions: u64,
 }
 
 impl History {
-    /// Up to where reads need no lease.
+    /// Returns the closed timestamp, up to which reads need no lease.
     pub(crate) fn closed(&self) -> Timestamp {
         self.bounds.lock().closed
     }
 
-    /// Publishes that everything up to `closed` is applied here.
+    /// Raises the closed timestamp. All writes up to `closed` must be applied here.
     pub(crate) fn close(&self, closed: Timestamp) {
         let bounds = &mut *self.bounds.lock();
         bounds.closed = bounds.closed.max(closed);
     }
 
-    /// Nothing counts as closed until [`Self::close`] says so again.
+    /// Resets the closed timestamp to zero until the next call of [`Self::close`].
     pub(crate) fn suspend(&self) {
         let bounds = &mut *self.bounds.lock();
         bounds.closed = Timestamp::ZERO;
         bounds.suspensions += 1;
     }
 
-    /// A token, if `timestamp` is closed.
+    /// Returns a token if `timestamp` is closed.
     pub(crate) fn token_for(&self, timestamp: Timestamp) -> Option<ClosedToken> {
         let Bounds { closed, suspensions, .. } = *self.bounds.lock();
         (timestamp <= closed).then_some(ClosedToken { suspensions })
     }
 
-    /// Whether the data has been in place ever since `token` was given. That the timestamp is
-    /// closed again does not show it: a snapshot may have cleared and replaced the data in between.
+    /// Whether the data has stayed in place since `token` was issued. Checking the closed timestamp
+    /// again is not enough: a snapshot may have cleared and replaced the data in between.
     pub(crate) fn still_holds(&self, token: ClosedToken) -> bool {
         self.bounds.lock().suspensions == token.suspensions
     }
 
-    /// Reads below may miss versions.
+    /// Returns the GC threshold. Reads below it may miss versions.
     pub(crate) fn threshold(&self) -> Timestamp {
         self.bounds.lock().threshold
     }
 
-    /// Publishes a threshold, before versions below it go.
+    /// Raises the GC threshold. Must be called before the versions below it are removed.
     pub(crate) fn raise_threshold(&self, threshold: Timestamp) {
         let bounds = &mut *self.bounds.lock();
         bounds.threshold = bounds.threshold.max(threshold);
@@ -91,14 +92,14 @@ impl History {
 }
 
 impl<E: Engine> StoreHandle<E> {
-    /// Up to where the replica of `range` here serves reads without a lease.
+    /// Returns the closed timestamp of this store's replica of `range`.
     #[must_use]
     pub fn closed_of(&self, range: RangeId) -> Option<Timestamp> {
         Some(self.find(range)?.history.closed())
     }
 }
 
-/// A promise that came without a command.
+/// A closed timestamp sent over the side transport, outside of the raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SideClosed {
     pub(crate) lease_sequence: u64,
@@ -124,12 +125,13 @@ impl SideClosed {
         }
     }
 
-    /// Whether it is no older than the promise that is `known`.
+    /// Whether this update is at least as new as `known`.
     pub(crate) fn replaces(&self, known: Option<Self>) -> bool {
         known.is_none_or(|it| (it.lease_sequence, it.closed) <= (self.lease_sequence, self.closed))
     }
 
-    /// Whether a replica that applied this much under this lease has all that the promise covers.
+    /// Whether a replica that has applied `lease_index` under `lease_sequence` has all the writes
+    /// that this update covers.
     pub(crate) fn counts(&self, lease_sequence: u64, lease_index: u64) -> bool {
         self.lease_sequence == lease_sequence && self.lease_index <= lease_index
     }

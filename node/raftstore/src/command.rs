@@ -1,4 +1,4 @@
-//! What the entries of a range's log say.
+//! The commands that are stored in the entries of a range's raft log.
 
 use bytes::Bytes;
 use crdb_keys::Timestamp;
@@ -10,12 +10,12 @@ use crate::handover::Handover;
 use crate::lease::Bound;
 use crate::range_stats::{Recount, SplitStats};
 
-/// One command of the log.
+/// A command in the raft log.
 ///
-/// But for a lease, a command takes effect only if its lease sequence is that of the lease in
-/// force, its entry is of the lease's term, the lease has not ended, and its lease index is above
-/// all applied before. Thus a command evaluated under one lease never takes effect under another,
-/// and none takes effect twice.
+/// Except for a lease acquisition, a command takes effect only if its lease sequence is that of the
+/// current lease, its entry has the lease's term, the lease has not ended, and its lease index is
+/// above all that were applied before. So a command evaluated under one lease never takes effect
+/// under another, and none takes effect twice.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
     #[prost(uint64, tag = "1")]
@@ -24,41 +24,43 @@ pub(crate) struct Command {
     pub(crate) lease_index: u64,
     #[prost(oneof = "Kind", tags = "3, 4, 5, 6, 7, 8, 9, 11, 13")]
     pub(crate) kind: Option<Kind>,
-    /// No command behind this one writes at or below.
+    /// The closed timestamp: no later command writes at or below it.
     #[prost(message, optional, tag = "10")]
     pub(crate) closed: Option<kv::Timestamp>,
-    /// What its writes change in the statistics of the range. Absent from versions that kept none.
+    /// The change that the command makes to the range's MVCC statistics. Absent if a version
+    /// without statistics proposed it.
     #[prost(message, optional, tag = "12")]
     pub(crate) stats: Option<MvccStats>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(crate) enum Kind {
-    /// An encoded write batch, the effect of a request.
+    /// An encoded write batch, the result of evaluating a request.
     #[prost(bytes = "bytes", tag = "3")]
     Write(Bytes),
-    /// The leader of the entry's term takes the lease.
+    /// Acquires the lease for the leader of the entry's term.
     #[prost(message, tag = "4")]
     AcquireLease(AcquireLease),
-    /// The leaseholder served nothing at or above this timestamp and gives the lease up.
+    /// Ends the current lease so that it can be transferred.
     #[prost(message, tag = "5")]
     EndLease(EndLease),
-    /// The log up to and with this index may go.
+    /// Truncates the log up to and including this index.
     #[prost(uint64, tag = "6")]
     Truncate(u64),
-    /// The replicas change; goes with a change of the raft configuration.
+    /// Changes the replicas; carried by a raft configuration change.
     #[prost(message, tag = "7")]
     ChangeReplicas(kv::RangeDescriptor),
-    /// The range gives its upper keys to a new one.
+    /// Splits the upper keys off into a new range.
     #[prost(message, boxed, tag = "8")]
     Split(Box<Split>),
-    /// The descriptor changes in what is neither its span nor its replicas.
+    /// Updates the descriptor without changing its span or its replicas.
     #[prost(message, tag = "9")]
     Describe(kv::RangeDescriptor),
-    /// Versions go that no read at or above a threshold sees.
+    /// Removes versions that no read at or above the GC threshold can see.
     #[prost(message, tag = "11")]
     Gc(Gc),
-    /// A count of the range begins or ends; since [`Version::RANGE_STATS`](crdb_settings::Version).
+    /// Begins or ends a recount of the range's statistics; since
+    /// [`Version::RANGE_STATS`](crdb_settings::Version).
     #[prost(message, tag = "13")]
     Recount(Recount),
 }
@@ -87,21 +89,21 @@ impl CheckKnown for Command {
     }
 }
 
-/// How a lease ends that its holder gives up.
+/// The command by which a leaseholder relinquishes its lease.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct EndLease {
-    /// No timestamp at or above it was served.
+    /// The end of the lease. No timestamp at or above it was served.
     #[prost(message, required, tag = "1")]
     pub(crate) end: kv::Timestamp,
-    /// For the next leaseholder.
+    /// The state that the next leaseholder inherits.
     #[prost(message, required, tag = "2")]
     pub(crate) handover: Handover,
 }
 
-/// A piece of garbage collection.
+/// The command for one batch of garbage collection.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Gc {
-    /// Reads below fail from here on.
+    /// The new GC threshold. Reads below it fail once the command is applied.
     #[prost(message, required, tag = "1")]
     pub(crate) threshold: kv::Timestamp,
     /// An encoded write batch that removes versions.
@@ -109,34 +111,34 @@ pub(crate) struct Gc {
     pub(crate) batch: Bytes,
 }
 
-/// How a range splits in two. The latch on the whole range is held until it is applied.
+/// The command that splits a range in two. The whole range is latched until it is applied.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Split {
-    /// What the range is from then on.
+    /// The descriptor of the existing range after the split.
     #[prost(message, required, tag = "1")]
     pub(crate) left: kv::RangeDescriptor,
-    /// The new range, with the same replicas.
+    /// The descriptor of the new range, which has the same replicas.
     #[prost(message, required, tag = "2")]
     pub(crate) right: kv::RangeDescriptor,
-    /// No timestamp at or above it was served of the keys that go to the new range.
+    /// The split's timestamp. The new range's keys were never served at or above it.
     #[prost(message, required, tag = "3")]
     pub(crate) at: kv::Timestamp,
-    /// For the first leaseholder of the new range.
+    /// The state that the new range's first leaseholder inherits.
     #[prost(message, required, tag = "4")]
     pub(crate) handover: Handover,
-    /// How the statistics divide. Absent from versions that kept none.
+    /// The MVCC statistics of one side. Absent if a version without statistics proposed the split.
     #[prost(message, optional, tag = "5")]
     pub(crate) stats: Option<SplitStats>,
 }
 
-/// What a new leader says about its lease.
+/// The command by which a new leader acquires the lease.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AcquireLease {
     #[prost(uint64, tag = "1")]
     pub(crate) replica_id: u64,
     #[prost(message, required, tag = "2")]
     pub(crate) now: kv::Timestamp,
-    /// The bounds of the replicas that voted for it, and its own.
+    /// The support bounds of the leader and of the replicas that voted for it.
     #[prost(message, repeated, tag = "3")]
     pub(crate) bounds: Vec<Bound>,
 }

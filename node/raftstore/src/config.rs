@@ -1,4 +1,4 @@
-//! What a store is told when it starts: who it is, its timing, its limits.
+//! The configuration of a store: identity, timing, limits and planted bugs.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,8 +9,8 @@ use crdb_keys::{NodeId, StoreId, nanos};
 use crate::limits::Limits;
 use crate::settings::StoreSettings;
 
-/// A reading of a monotonic clock that also runs while the machine sleeps, in nanoseconds from an
-/// arbitrary origin that is the same for the life of a process.
+/// A reading of a monotonic clock that keeps running while the machine is suspended, in
+/// nanoseconds. The origin is arbitrary, but fixed for the life of a process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Mono(pub u64);
 
@@ -18,13 +18,13 @@ impl Mono {
     /// A deadline that never comes.
     pub const NEVER: Self = Self(u64::MAX);
 
-    /// This reading moved by `by`; saturates.
+    /// Returns this reading plus `by`, saturating.
     #[must_use]
     pub fn after(self, by: Duration) -> Self {
         Self(self.0.saturating_add(nanos(by)))
     }
 
-    /// How long ago `earlier` was; zero if it lies ahead.
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is in the future.
     #[must_use]
     pub fn since(self, earlier: Self) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
@@ -44,7 +44,7 @@ pub struct Timing {
     pub tick: Duration,
     /// Ticks between two heartbeats of a leader.
     pub heartbeat_ticks: usize,
-    /// Ticks of silence after which a follower of the first rank campaigns.
+    /// Ticks without a message from the leader after which the first-ranked follower campaigns.
     pub election_ticks: usize,
 }
 
@@ -61,41 +61,41 @@ impl Timing {
         self.tick.saturating_mul(u32::try_from(self.election_ticks).unwrap_or(u32::MAX))
     }
 
-    /// How long a lease lasts after the heartbeat that a quorum echoed: 0.8 E.
+    /// Returns how long a lease lasts after the heartbeat that a quorum acknowledged: 0.8 E.
     #[must_use]
     pub fn lease_duration(&self) -> Duration {
         self.election_timeout() / 10 * 8
     }
 
-    /// How long a replica keeps its promise not to vote after an acknowledgement: 0.9 E.
+    /// Returns how long a replica refuses to vote after it has acknowledged a leader: 0.9 E.
     #[must_use]
     pub fn promise_duration(&self) -> Duration {
         self.election_timeout() / 10 * 9
     }
 }
 
-/// Everything that configures a [`Store`](crate::Store).
+/// The configuration of a [`Store`](crate::Store).
 #[derive(Clone, Debug)]
 pub struct StoreConfig {
     /// Node the store belongs to.
     pub node_id: NodeId,
-    /// The store itself.
+    /// The store's id.
     pub store_id: StoreId,
-    /// Random number of this process; acknowledgements of an earlier one do not count.
+    /// A random id of this process. Acknowledgements addressed to an earlier process are ignored.
     pub incarnation: u64,
     /// Timing of elections and leases.
     pub timing: Timing,
-    /// Sizes, and how long it waits.
+    /// Size limits and timeouts.
     pub limits: Limits,
-    /// Bounds of the evaluation of one batch.
+    /// Limits for the evaluation of one batch.
     pub storage: crdb_storage::Limits,
-    /// What its ranges remember of requests and transactions.
+    /// Limits of each range's latches, lock table and timestamp cache.
     pub concurrency: crdb_concurrency::Limits,
     /// Seed of the random part of election timeouts.
     pub seed: u64,
-    /// Whether the store changes the replicas of the ranges it leads on its own.
+    /// Whether the replicate queue runs, which adds and removes replicas of the ranges led here.
     pub replicate_queue: bool,
-    /// What can be changed while the store runs; the server keeps a clone.
+    /// The settings that can change at run time. The server keeps a clone.
     pub settings: Arc<StoreSettings>,
     /// A bug planted on purpose, to prove that the simulator finds it.
     #[cfg(feature = "planted-bugs")]
@@ -103,7 +103,7 @@ pub struct StoreConfig {
 }
 
 impl StoreConfig {
-    /// The defaults for store `store_id` of node `node_id`, started as process `incarnation`.
+    /// Returns the default configuration for the given store, node and process.
     #[must_use]
     pub fn new(node_id: NodeId, store_id: StoreId, incarnation: u64) -> Self {
         Self {
@@ -122,13 +122,13 @@ impl StoreConfig {
         }
     }
 
-    /// Whether `bug` is planted; never, unless built for the simulator.
+    /// Whether `bug` is planted.
     #[cfg(feature = "planted-bugs")]
     pub(crate) fn has(&self, bug: PlantedBug) -> bool {
         self.planted == Some(bug)
     }
 
-    /// Whether `bug` is planted; never, unless built for the simulator.
+    /// Whether `bug` is planted; always false without the feature `planted-bugs`.
     #[cfg(not(feature = "planted-bugs"))]
     #[expect(clippy::unused_self, reason = "same signature as with planted bugs")]
     pub(crate) fn has(&self, _bug: PlantedBug) -> bool {
@@ -136,40 +136,40 @@ impl StoreConfig {
     }
 }
 
-/// Bugs that can be planted to prove that the simulator finds their like.
+/// Bugs that can be planted to prove that the simulator finds bugs of their kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PlantedBug {
-    /// Votes and append acknowledgements leave before what they acknowledge is durable.
+    /// Votes and append acknowledgements are sent before the log is synced.
     AckBeforeSync,
-    /// A former leaseholder serves on without looking at its lease.
+    /// A former leaseholder keeps serving without checking its lease.
     SkipLeaseCheck,
     /// The log is written without a sync.
     SkipSync,
-    /// A restarted replica votes at once, although it may have promised not to.
+    /// A restarted replica votes at once, although it may still be supporting a leader.
     VoteAfterRestart,
-    /// A lease acknowledgement counts for the newest heartbeat sent, not for the one echoed.
+    /// A lease acknowledgement is credited to the newest heartbeat, not to the one it names.
     AckCreditsNewest,
-    /// A promise ends when a higher term is seen.
+    /// A replica withdraws its support for a leader when it sees a higher term.
     PromiseClearedByTerm,
-    /// A new lease ignores the bound of the promises its holder gave itself as the leader before.
+    /// A new lease ignores the support bound that its holder recorded as an earlier leader.
     LeaseForgetsOwnBound,
-    /// A new leaseholder lets transactions write below what was read under the leases before.
+    /// A new leaseholder lets transactions write below reads served under earlier leases.
     LeaseForgetsReads,
-    /// A leaseholder that was handed the lease takes nothing for read.
+    /// The target of a lease transfer does not import the timestamp cache.
     SkipTscacheOnTransfer,
-    /// A replica without the lease serves reads above what is closed.
+    /// A follower serves reads above the closed timestamp.
     FollowerReadAboveClosed,
-    /// A restarted store takes the data of its snapshots for taken in.
+    /// A restarted store skips the pending ingestion of a snapshot.
     SnapshotForgotten,
-    /// A split leaves the statistics of the range as they are.
+    /// A split does not divide the range's statistics.
     SplitForgetsStats,
-    /// A learner votes before it has what the range holds.
+    /// A learner is promoted before it has the range's data.
     PromoteEarly,
     /// A new replica gets the id of the one added before it.
     ReplicaIdReused,
-    /// A replica that hears of its removal stays.
+    /// A replica that learns of its removal is not destroyed.
     OrphanStays,
-    /// A leaseholder that gave its lease up serves on until somebody else leads.
+    /// A leaseholder keeps serving after it ended its lease, until another replica leads.
     LeaseServesAfterEnd,
     /// The acknowledgement of a learner counts in the quorum of a lease.
     LearnerInQuorum,
@@ -181,14 +181,14 @@ pub enum PlantedBug {
     LagInEntries,
     /// The timeout of a lease transfer ignores the distance of its target.
     FixedTransferTimeout,
-    /// The voters change on the strength of answers from before the change was planned.
+    /// The voters change based on acknowledgements from before the change was planned.
     SkipQuorumCheck,
     /// A replica that cannot be caught up is never replaced.
     WaitsForStalledReplica,
 }
 
 impl PlantedBug {
-    /// All of them.
+    /// Every bug that can be planted.
     pub const ALL: [Self; 23] = [
         Self::AckBeforeSync,
         Self::SkipLeaseCheck,

@@ -1,11 +1,11 @@
-//! Vote requests and heartbeats for ranges that are not here yet.
+//! A buffer of vote requests and heartbeats for ranges that this store does not have yet.
 //!
-//! When a range splits, the store that leads it campaigns for the right side at once, and its
-//! request may come before this store has applied the split. A vote lost costs an election
-//! timeout, so it waits here as long; then the candidate has asked again.
+//! When a range splits, its leader campaigns for the right side at once, and the vote request may
+//! arrive before this store has applied the split. Dropping the request would cost an election
+//! timeout, so it is buffered for that long; by then the candidate has sent another.
 //!
-//! A leader sends a silent replica nothing until it answers a heartbeat. If that were lost too, a
-//! store that is behind by a chain of splits would learn of only one split for each heartbeat.
+//! A leader sends nothing to an unresponsive replica until that answers a heartbeat. If heartbeats
+//! were dropped, a store that lags by a chain of splits would apply only one split per heartbeat.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +33,7 @@ impl EarlyMessages {
         }
     }
 
-    /// Keeps `request` until `until`.
+    /// Buffers `request` until the deadline `until`, unless the buffer is full.
     pub(crate) fn hold(&mut self, until: Mono, range: RangeId, meta: BatchMeta, request: Message) {
         if self.ranges.len() >= self.ranges_max && !self.ranges.contains_key(&range) {
             return;
@@ -49,12 +49,12 @@ impl EarlyMessages {
         }
     }
 
-    /// The requests held for `range`.
+    /// Removes and returns the messages buffered for `range`.
     pub(crate) fn take(&mut self, range: RangeId) -> Vec<(BatchMeta, Message)> {
         self.ranges.remove(&range).map(|(_, held)| held).unwrap_or_default()
     }
 
-    /// Drops what has waited long enough.
+    /// Drops the messages whose deadline has passed.
     pub(crate) fn expire(&mut self, now: Mono) {
         self.ranges.retain(|_, (deadline, _)| now < *deadline);
     }

@@ -1,17 +1,19 @@
-//! Reads of the settled past, at a replica without the lease.
+//! Follower reads: reads at or below the closed timestamp, served without the lease.
 //!
 //! ```text
 //! closed ≥ timestamp? ─ snapshot ─ evaluate ─ never suspended? still here? ─▶ answer
 //! ```
 //!
-//! The timestamp must be closed up to the end of the uncertainty interval too: what was written
-//! there may not have come here. Everything at or below is applied here when it is published as
-//! closed, so a snapshot taken afterwards has it; and what could take data away, a snapshot of the
-//! range or the removal of the replica, withdraws that before it does. The leaseholder need not
-//! know of the read: nobody writes there any more. An intent in the way sends the reader to the
-//! leaseholder, which can ask how its transaction ended.
+//! The whole uncertainty interval must be closed, since writes in it may not have been replicated
+//! here yet. All writes at or below a timestamp are applied before it is published as closed, so an
+//! engine snapshot taken afterwards has them. A raft snapshot or the removal of the replica can
+//! take data away, but each is published first, and the read checks for both at its end. The
+//! leaseholder need not learn of the read, since nothing can be written at a closed timestamp. A
+//! conflicting intent redirects the reader to the leaseholder, which can find out how its
+//! transaction ended.
 //!
-//! The reader has written nothing that it must see: intents of its own may not have come here.
+//! The reader must not depend on its own writes, because its intents may not have been replicated
+//! here.
 
 use crdb_keys::Timestamp;
 use crdb_proto::kv::request::Kind;
@@ -22,10 +24,10 @@ use crdb_storage::evaluate::{self, BatchTimestamps, EvalArgs, EvalError};
 use crate::config::PlantedBug;
 use crate::handle::{ReplicaHandle, StoreHandle};
 
-/// What a read was answered, and as of when.
+/// The timestamp and the result of a follower read.
 pub(crate) type Answer = (Timestamp, Result<Vec<Response>, Box<kv::Error>>);
 
-/// Answers `request` from `replica` without a lease; `None` if only the leaseholder can.
+/// Serves `request` as a follower read. Returns `None` if only the leaseholder can serve it.
 pub(crate) fn read<E: Engine>(
     store: &StoreHandle<E>,
     replica: &ReplicaHandle,
@@ -59,7 +61,8 @@ pub(crate) fn read<E: Engine>(
             return None;
         }
     };
-    // In this order: what narrows the replica shows its bounds before anything is closed again.
+    // The order matters: a snapshot that narrows the replica publishes the new bounds before any
+    // timestamp is closed again.
     let still = replica.history.still_holds(token)
         && !replica.is_removed()
         && !store.is_stopped()

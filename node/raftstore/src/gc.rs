@@ -1,9 +1,10 @@
-//! Garbage collection of versions, as a command of the range.
+//! MVCC garbage collection as a replicated command.
 //!
-//! What goes is decided by the evaluation of the request, from the leaseholder's state, and
-//! replicated as a write; with it goes the threshold, which is published before the versions are
-//! removed. A threshold lies below what is closed: no version may appear at or below it any more,
-//! or one could come back to light once the deletion above it is gone.
+//! The leaseholder evaluates the request to decide which versions to remove, and replicates the
+//! removal as a write batch. The command also carries the new GC threshold, which is published
+//! before the versions are removed. The threshold may not exceed the closed timestamp: otherwise a
+//! version could be written below a deletion tombstone and reappear once that tombstone is
+//! collected.
 
 use bytes::Bytes;
 use crdb_keys::{Access, Key, Span};
@@ -15,7 +16,7 @@ use crdb_storage::evaluate::kv_error;
 use crate::command::{Gc, Kind as CommandKind};
 use crate::handle::ReplicaHandle;
 
-/// The request to collect garbage that `batch` is.
+/// Returns the GC request in `batch`, if that is the batch's only request.
 fn of(batch: &BatchRequest) -> Option<&GcRequest> {
     let [request] = batch.requests.as_slice() else { return None };
     match &request.kind {
@@ -29,17 +30,17 @@ pub(crate) fn collects(batch: &BatchRequest) -> bool {
     of(batch).is_some()
 }
 
-/// The latches of a collection whose request names `spans`.
+/// Returns the latches for a GC request that declares `spans`.
 ///
-/// One keeps the collections of a range apart, so that no version counts as removed twice; it is on
-/// a key that no range holds. The read latch on the first key is left out: a collection resumes at
-/// a key with many versions, whose writes would wait for every command.
+/// A latch on the empty key, which no range holds, serializes the GC requests of a range, so that
+/// no version is subtracted from the statistics twice. The read latch on the first key is omitted:
+/// GC resumes at a key with many versions, whose writers would wait for every GC command.
 pub(crate) fn latches(spans: &[(Span, Access)]) -> Vec<(Span, Access)> {
     let removed = spans.iter().filter(|(_, access)| *access == Access::Write).cloned();
     removed.chain([(Span::point(Key::new()), Access::Write)]).collect()
 }
 
-/// What is wrong with `batch` if it collects garbage.
+/// Validates the GC request in `batch`, if there is one, and returns the error if it is invalid.
 pub(crate) fn check(replica: &ReplicaHandle, batch: &BatchRequest) -> Option<Box<kv::Error>> {
     let invalid =
         |message: &str| Some(Box::new(kv_error(ErrorKind::Invalid(kv::Invalid {}), message)));
@@ -63,7 +64,7 @@ pub(crate) fn check(replica: &ReplicaHandle, batch: &BatchRequest) -> Option<Box
     None
 }
 
-/// The command with the effect `effect` of `batch`.
+/// Wraps the encoded write batch `effect` in a GC command or a plain write, according to `batch`.
 pub(crate) fn command(batch: &BatchRequest, effect: Bytes) -> CommandKind {
     match of(batch).and_then(|gc| gc.threshold) {
         Some(threshold) => CommandKind::Gc(Gc { threshold, batch: effect }),

@@ -1,15 +1,16 @@
-//! The view of a store that threads other than its scheduler share.
+//! The state of a store that its scheduler thread shares with other threads.
 //!
-//! What it is: which ranges are here, what may be served (the lease cell), latches and
-//! locks, what was read up to when, and what status commands show. The scheduler writes it, callers
-//! that evaluate requests read it. What it is not: it never touches raft.
+//! It holds the index of ranges and, for each replica, the lease cell, latches, lock table,
+//! timestamp cache and status. The scheduler writes it, and the threads that evaluate requests read
+//! it. It never touches raft.
 //!
 //! Invariants:
-//! 1. A latch is released when its guard is dropped: by the evaluation for reads, by the scheduler
-//!    for proposals, once they are applied or can no longer be.
-//! 2. Locks and reads known here are those of the lease in force or of the one before; what a lease
-//!    serves is never judged by those of an earlier one.
-//! 3. A completion slot is filled exactly once; one that is dropped unfilled says ambiguous.
+//! 1. A latch is released when its guard is dropped: by the evaluation for a read, and by the
+//!    scheduler for a proposal, once that is applied or can no longer be.
+//! 2. The lock table and the timestamp cache belong to the current lease or to the previous one.
+//!    They are reset before a new lease serves anything.
+//! 3. A completion slot is filled exactly once; a completion that is dropped unused reports an
+//!    ambiguous result.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +35,7 @@ use crate::io::ProposalResult;
 use crate::lease::{LeaseCell, Serving};
 use crate::replica::Tally;
 
-/// Where a proposal's outcome arrives.
+/// A one-shot slot for the result of a proposal.
 #[derive(Debug, Default)]
 pub(crate) struct CompletionSlot {
     state: Mutex<(Option<ProposalResult>, Option<Waker>)>,
@@ -55,7 +56,7 @@ impl CompletionSlot {
         }
     }
 
-    /// The result, or else `waker` is woken when it is there.
+    /// Returns the result, or registers `waker` to be woken when it arrives.
     pub(crate) fn poll(&self, waker: &Waker) -> Option<ProposalResult> {
         let mut state = self.state.lock();
         if state.0.is_none() {
@@ -65,8 +66,8 @@ impl CompletionSlot {
     }
 }
 
-/// The end of a [`CompletionSlot`] that fills it. The task that drops it without an outcome does
-/// not know one: the slot then says ambiguous.
+/// The sending end of a [`CompletionSlot`]. Dropping it without a result reports
+/// [`ProposalResult::Ambiguous`].
 #[derive(Debug)]
 pub(crate) struct Completion(Arc<CompletionSlot>);
 
@@ -88,12 +89,12 @@ impl Drop for Completion {
     }
 }
 
-/// Which replica leads a range, as far as this replica knows.
+/// A replica's view of the raft leadership of its range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RoleView {
     /// Whether this replica is the raft leader.
     pub(crate) is_leader: bool,
-    /// Whether the lease is on its way to another replica.
+    /// Whether the lease is being transferred to another replica.
     pub(crate) transferring: bool,
     /// Replica id of the leader; 0 when unknown.
     pub(crate) leader: u64,
@@ -105,27 +106,27 @@ pub(crate) struct ReplicaHandle {
     pub(crate) range_id: RangeId,
     descriptor: RwLock<Arc<RangeDescriptor>>,
     pub(crate) lease: LeaseCell,
-    /// What was served last, kept for the planted bug that goes on serving it.
+    /// The last valid lease, kept for the planted bug that goes on serving under it.
     #[cfg(feature = "planted-bugs")]
     pub(crate) served_last: Mutex<Option<Serving>>,
     role: Mutex<RoleView>,
     pub(crate) latches: Arc<Latches>,
-    /// Which transaction holds which key, as far as known. Outlives the lease, until the next one
-    /// begins, so that a transfer can hand it over.
+    /// The lock table. It is kept after the lease ends, until the next one begins, so that a
+    /// transfer can hand it over.
     pub(crate) locks: Arc<Locks>,
-    /// Up to when each key was read.
+    /// The timestamp cache: the highest timestamp at which each key was read.
     pub(crate) reads: Mutex<TimestampCache>,
     /// Writes that have a timestamp and are not applied yet.
     pub(crate) writes: Arc<WriteTracker>,
-    /// Which versions were certainly written after a reader began.
+    /// The lower limit for the observed timestamps of readers.
     pub(crate) certainty: Certainty,
-    /// What is closed, and what was collected.
+    /// The closed timestamp and the GC threshold.
     pub(crate) history: History,
-    /// Batches that began to be evaluated under a lease of this replica.
+    /// The number of batches whose evaluation began under a lease of this replica.
     pub(crate) served: AtomicU64,
-    /// Sequence of the lease that `locks` and `reads` are about.
+    /// The sequence of the lease that `locks` and `reads` belong to.
     lease_begun: AtomicU64,
-    /// A bug planted on purpose: a new lease counts nothing as read before.
+    /// Whether [`PlantedBug::LeaseForgetsReads`] is planted.
     forgets_reads: bool,
     lease_waiters: Mutex<Vec<Waker>>,
     removed: AtomicBool,
@@ -166,7 +167,8 @@ impl ReplicaHandle {
         let new_end = descriptor.end_key.clone();
         let before = std::mem::replace(&mut *self.descriptor.write(), Arc::new(descriptor));
         if new_end < before.end_key {
-            // A request that waits there is sent to the range that has the keys now.
+            // The range has split. Waiters on the keys it lost are woken and redirected to the new
+            // range.
             self.locks.clear(Some(&Span::new(new_end, before.end_key.clone())));
         }
     }
@@ -179,7 +181,7 @@ impl ReplicaHandle {
         *self.role.lock() = role;
     }
 
-    /// Replaces what may be served and wakes the requests that wait for a lease.
+    /// Updates the lease cell and wakes the requests that wait for a lease.
     pub(crate) fn set_serving(&self, serving: Option<Serving>) {
         #[cfg(feature = "planted-bugs")]
         if serving.is_some() {
@@ -197,9 +199,9 @@ impl ReplicaHandle {
         }
     }
 
-    /// Forgets what was known under the lease before, when the one with the number `sequence`
-    /// begins, and takes over what its holder handed on. Without a handover everything counts as
-    /// read up to the `start`. Called before anything is served; once more does nothing.
+    /// Resets the lock table and the timestamp cache for the lease `sequence`, and imports the
+    /// handover if there is one. Without one, all keys count as read at `start`. Must be called
+    /// before the lease serves anything; a second call for the same lease does nothing.
     pub(crate) fn begin_lease(&self, sequence: u64, start: Timestamp, handed: Option<Handed<'_>>) {
         if self.lease_begun.swap(sequence, Ordering::AcqRel) == sequence {
             return;
@@ -221,7 +223,7 @@ impl ReplicaHandle {
         waiters.into_iter().for_each(Waker::wake);
     }
 
-    /// Ends the replica: nothing is served, the requests that wait find out.
+    /// Marks the replica as removed, stops serving and wakes the waiting requests.
     pub(crate) fn remove(&self) {
         self.removed.store(true, Ordering::Release);
         self.set_serving(None);
@@ -237,8 +239,8 @@ impl ReplicaHandle {
         *self.status.lock() = status;
     }
 
-    /// At the leader: why its replicas are not as they should be, since when, and how many voters
-    /// answer.
+    /// Returns the reason and start time of the replicate queue's wait, and the number of live
+    /// voters. Both are set only at the leader.
     pub(crate) fn upkeep(&self) -> (Option<(Obstacle, Mono)>, usize) {
         let status = self.status.lock();
         (status.waits, status.live_voters)
@@ -251,63 +253,62 @@ impl ReplicaHandle {
     }
 }
 
-/// What a store knows about one of its ranges, for status commands and placement.
+/// The status of a range on one store, for status commands and placement.
 #[derive(Clone, Debug, Default)]
 pub struct RangeStatus {
     /// The range's descriptor as applied here.
     pub descriptor: Arc<RangeDescriptor>,
-    /// Replica of this store.
+    /// The id of this store's replica.
     pub replica_id: ReplicaId,
     /// Raft term.
     pub term: u64,
     /// Whether this replica is the raft leader.
     pub is_leader: bool,
-    /// Whether this replica may serve.
+    /// Whether this replica holds a valid lease.
     pub is_leaseholder: bool,
-    /// Whether this replica is giving its lease to another: it serves no more, but nobody else can
-    /// before it is done.
+    /// Whether this replica is transferring its lease. No replica serves until the transfer ends.
     pub transferring: bool,
     /// Store of the leader, if known.
     pub leader: Option<StoreId>,
-    /// Last index applied; 0 while the data of a snapshot comes in.
+    /// The last applied index; 0 while a snapshot is being ingested.
     pub applied_index: u64,
     /// Last index of the log.
     pub last_index: u64,
     /// Bytes of the log.
     pub log_bytes: u64,
-    /// At the leader: fewer voters respond than the range should have, one needs a snapshot and has
-    /// not caught up since, or a change of them is half done.
+    /// At the leader: whether too few voters respond, a voter needs a snapshot and has not caught
+    /// up yet, or the configuration is joint.
     pub under_replicated: bool,
     /// At the leader: the range has more replicas than configured.
     pub over_replicated: bool,
     /// At the leader: its replicas violate a constraint.
     pub violates_constraints: bool,
-    /// At the leader: why the replicas of the range are not as they should be, and since when.
+    /// At the leader: the reason why the replicate queue cannot make progress, and since when.
     pub waits: Option<(Obstacle, Mono)>,
-    /// Nobody is known to serve the range.
+    /// Whether the range has no leaseholder, as far as this replica knows.
     pub unavailable: bool,
-    /// Voters that responded lately, at the leader.
+    /// At the leader: the number of voters that responded recently.
     pub live_voters: usize,
-    /// Batches a second, at the leader.
+    /// At the leader: batches served per second.
     pub load: u64,
-    /// What the range holds.
+    /// The range's MVCC statistics.
     pub stats: MvccStats,
-    /// It is only about right, until the range has been counted.
+    /// Whether `stats` is an estimate that awaits a recount.
     pub estimated: bool,
 }
 
-/// What a leaseholder may serve.
+/// A valid lease, as the simulator and tests see it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LeaseView {
-    /// Counts the leases of the range.
+    /// The lease's sequence number, which grows with each lease of the range.
     pub sequence: u64,
     /// Raft term of the leader.
     pub term: u64,
-    /// Timestamps chosen under the lease are above.
+    /// The exclusive lower limit of the timestamps chosen under the lease.
     pub start: Timestamp,
-    /// Nothing is served from then on.
+    /// The time at which the lease expires.
     pub expires: Mono,
-    /// Timestamps served are below.
+    /// The exclusive upper limit of the timestamps served under the lease.
     pub bound: Timestamp,
 }
 
@@ -318,9 +319,9 @@ pub struct StoreCounts {
     pub replicas: u64,
     /// Ranges whose raft leader is here.
     pub leaders: u64,
-    /// Ranges whose lease is here, or on its way from here to another store.
+    /// Ranges whose lease is here, including those that are being transferred away.
     pub leases: u64,
-    /// Batches a second that these leases serve.
+    /// Batches per second served under these leases.
     pub load: u64,
     /// Ranges led from here that miss a voter.
     pub under_replicated: u64,
@@ -328,27 +329,27 @@ pub struct StoreCounts {
     pub over_replicated: u64,
     /// Ranges led from here that violate a constraint.
     pub violating: u64,
-    /// Ranges with a replica here that nobody serves.
+    /// Ranges with a replica here and no known leaseholder.
     pub unavailable: u64,
-    /// What they hold.
+    /// The sum of the MVCC statistics of the replicas here.
     pub stats: MvccStats,
     /// Bytes of the raft logs here.
     pub log_bytes: u64,
-    /// Bytes of the longest of them.
+    /// Bytes of the longest raft log here.
     pub log_bytes_longest: u64,
     /// Commands that leaders here appended to their logs since the store was opened.
     pub proposals: u64,
-    /// Writes of the log that waited for the disk since the store was opened.
+    /// Synced log writes since the store was opened.
     pub log_syncs: u64,
-    /// How often the replicate queue looked at a range since the store was opened.
+    /// Checks of a range by the replicate queue since the store was opened.
     pub queue_looks: u64,
-    /// Ticks that replicas took the long way, as they were not idle, since the store was opened.
+    /// Ticks of replicas that were not idle since the store was opened.
     pub busy_ticks: u64,
     /// Learners that the replicate queue added since the store was opened.
     pub replicas_added: u64,
 }
 
-/// What the store did since it was opened, for people who count.
+/// Counters of a store's activity since it was opened, for metrics and tests.
 #[derive(Debug, Default)]
 pub(crate) struct Done {
     pub(crate) proposals: AtomicU64,
@@ -368,14 +369,14 @@ pub(crate) struct Shared<E: Engine> {
     pub(crate) engine: E,
     pub(crate) clock: Clock,
     pub(crate) config: StoreConfig,
-    /// Which transactions wait for which, by the pushes that came here.
+    /// The wait-for graph of transactions, built from the pushes that this store served.
     pub(crate) txn_waits: Mutex<TxnWaits>,
     pub(crate) done: Done,
-    /// Bytes of the commands of all ranges that wait for their turn.
+    /// Bytes of the bulk proposals of all ranges that are queued for log space.
     pub(crate) waiting: Tally,
-    /// The id of the next files that a snapshot is written to.
+    /// The id for the files of the next incoming snapshot.
     pub(crate) next_files: AtomicU64,
-    /// Cloned for each range that is being counted.
+    /// Cloned by each running recount, so that its reference count limits their number.
     pub(crate) counts: Arc<()>,
     ranges: RwLock<Ranges>,
     stopped: AtomicBool,
@@ -440,7 +441,7 @@ impl<E: Engine> StoreHandle<E> {
         &self.shared.config
     }
 
-    /// What the store knows about each of its ranges, as of the last tick, in the order of ids.
+    /// Returns the status of each range as of the last tick, ordered by id.
     #[must_use]
     pub fn ranges(&self) -> Vec<RangeStatus> {
         let ranges = self.shared.ranges.read();
@@ -453,7 +454,8 @@ impl<E: Engine> StoreHandle<E> {
         self.find(range).map(|replica| replica.status.lock().clone())
     }
 
-    /// The ids and keys of the ranges with data here at this moment, in the order of their keys.
+    /// Returns the descriptors, without replicas, of the ranges that have data here, in key order.
+    /// Unlike [`Self::ranges`], it does not wait for a tick.
     #[must_use]
     pub fn spans(&self) -> Vec<RangeDescriptor> {
         let ranges = self.shared.ranges.read();
@@ -504,7 +506,7 @@ impl<E: Engine> StoreHandle<E> {
             .is_some_and(|serving| now < serving.expires)
     }
 
-    /// What this store may serve of `range` at `now`, for the checks of tests.
+    /// Returns this store's lease of `range` if it is valid at `now`. Used by tests.
     #[must_use]
     pub fn lease_of(&self, range: RangeId, now: Mono) -> Option<LeaseView> {
         let serving = self.find(range)?.lease.get()?;
@@ -531,7 +533,7 @@ impl<E: Engine> StoreHandle<E> {
         inside.then(|| Arc::clone(replica))
     }
 
-    /// A range other than that of `descriptor` that holds some of its keys here.
+    /// Returns another range on this store whose span overlaps that of `descriptor`.
     pub(crate) fn overlapping(&self, descriptor: &RangeDescriptor) -> Option<RangeId> {
         let ranges = self.shared.ranges.read();
         let mut others = ranges.by_id.values().filter(|r| r.range_id.get() != descriptor.range_id);
@@ -564,7 +566,7 @@ impl<E: Engine> StoreHandle<E> {
         self.shared.stopped.load(Ordering::Acquire)
     }
 
-    /// Stops serving on every range, for good.
+    /// Permanently stops serving all ranges.
     pub(crate) fn stop(&self) {
         self.shared.stopped.store(true, Ordering::Release);
         let ranges = self.shared.ranges.read();

@@ -1,19 +1,19 @@
-//! What one leaseholder hands to the next: its reads, its locks, what it has closed.
+//! The state that a lease transfer passes on: timestamp cache, locks and closed timestamp.
 //!
 //! ```text
 //! old   all latched ─ EndLease{T, handover} ─▶ log
 //! new                                          └▶ AcquireLease ─ import ─▶ serves
 //! ```
 //!
-//! Without a handover a new lease must take everything for read up to its start, and a request that
-//! writes is pushed above it. With one, writes that began before the transfer keep their
-//! timestamps where nobody read above them. Locks are advice: one that is lost costs a retry.
+//! Without a handover, a new lease must treat all keys as read at its start, which pushes every
+//! write above that timestamp. With one, transactions that began before the transfer keep their
+//! write timestamps unless their keys were read at a later one. Locks are advisory: losing one
+//! costs a retry.
 //!
 //! Invariants:
-//! 1. A handover is used by the first lease that begins after it was made, or by none: one that
-//!    does not come with the end of a lease does not exist.
-//! 2. Nothing is served between the moment it is made and the end of the lease that makes it.
-//! 3. What the old leaseholder closed, the new one does not write below.
+//! 1. A handover exists only together with the end of a lease, and only the next lease uses it.
+//! 2. Nothing is served between the creation of a handover and the end of its lease.
+//! 3. The new leaseholder does not write below the old one's closed timestamp.
 
 use crdb_concurrency::ReadSummary;
 use crdb_keys::{Span, Timestamp};
@@ -24,23 +24,23 @@ use crate::config::{Mono, PlantedBug, StoreConfig};
 use crate::handle::ReplicaHandle;
 use crate::limits::Limits;
 
-/// What a leaseholder leaves to the next.
+/// The state that a leaseholder passes to its successor.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Handover {
-    /// What was read, and up to when everything may have been.
+    /// A summary of the timestamp cache, with its low-water mark.
     #[prost(message, required, tag = "1")]
     pub(crate) reads: ReadSummary,
     /// Unreplicated locks.
     #[prost(message, repeated, tag = "2")]
     pub(crate) locks: Vec<kv::LockInfo>,
-    /// Nothing is written at or below any more.
+    /// The closed timestamp.
     #[prost(message, required, tag = "3")]
     pub(crate) closed: kv::Timestamp,
 }
 
 impl ReplicaHandle {
-    /// What the next leaseholder of `span`, or of the whole range, must know. The caller has the
-    /// latch on the whole range. What is too much for the log is covered by a low-water mark.
+    /// Builds the handover for `span`, or for the whole range. The caller must have latched the
+    /// whole range. Reads beyond the size limits are covered by a low-water mark.
     pub(crate) fn hand_over(&self, span: Option<&Span>, limits: &Limits, now: Mono) -> Handover {
         let bytes_max = limits.handover_bytes_max;
         let (reads_max, locks_max) = (limits.handover_reads_max, limits.handover_locks_max);
@@ -52,7 +52,7 @@ impl ReplicaHandle {
     }
 }
 
-/// A handover as the store of the next leaseholder receives it.
+/// A handover, with the time and the configuration of the store that imports it.
 #[derive(Debug)]
 pub(crate) struct Handed<'a> {
     pub(crate) handover: &'a Handover,
@@ -61,7 +61,7 @@ pub(crate) struct Handed<'a> {
 }
 
 impl Handed<'_> {
-    /// Puts the handover in place of what `replica` knew.
+    /// Replaces the timestamp cache and the locks with those of the handover.
     pub(crate) fn take_over(&self, replica: &ReplicaHandle) {
         replica.writes.forward(self.handover.closed.into());
         let reads = &mut *replica.reads.lock();

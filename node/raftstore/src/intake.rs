@@ -1,11 +1,10 @@
-//! What a store does with each input: finds the replica, creates or destroys one, counts
-//! acknowledgements.
+//! Handling of a store's inputs: routing them to replicas, and creating and destroying replicas.
 //!
-//! A replica is created when a message for it arrives with a descriptor that lists it, and
-//! destroyed when it applied its own removal or a later descriptor proves it: one of a peer, or,
-//! where none of them has the range any more, one that the range was asked for through the meta
-//! range. A tombstone keeps an older replica of the range from coming back by a late message: an id
-//! is never used twice, so a replica that was removed cannot vote again.
+//! A replica is created when a message for it arrives with a descriptor that lists it. It is
+//! destroyed when it applies its own removal, or when a newer descriptor proves the removal. That
+//! descriptor comes from a peer or, if no known peer has the range any more, from a lookup through
+//! the meta range. A tombstone keeps a late message from recreating the replica. Replica ids are
+//! never reused, so a removed replica cannot vote again.
 
 use crdb_keys::layout::RangeLocal;
 use crdb_keys::{RangeId, ReplicaId, StoreId, Timestamp};
@@ -26,7 +25,7 @@ use crate::snapshot::{self, ReceivedSnapshot};
 use crate::store::Store;
 
 impl<E: Engine> Store<E> {
-    /// Takes one input in.
+    /// Handles one input.
     pub(crate) fn take_in(&mut self, now: Mono, input: Input) -> Result<(), StoreError> {
         match input {
             Input::Raft { from, batch } => self.take_batch(now, from, batch)?,
@@ -40,7 +39,8 @@ impl<E: Engine> Store<E> {
                     }
                 });
                 if let Some(proposal) = proposal {
-                    // The replica is gone since; the command never reached a log.
+                    // The replica was removed after the evaluation; the command never reached a
+                    // log.
                     proposal.slot.complete(crate::ProposalResult::NotLeaseholder);
                 }
             }
@@ -171,7 +171,8 @@ impl<E: Engine> Store<E> {
         Ok(())
     }
 
-    /// Takes the heartbeats and their answers out of `batch` that idle replicas deal with.
+    /// Lets idle replicas handle their heartbeats and heartbeat responses, and removes those from
+    /// `batch`.
     fn take_idle_signals(&mut self, now: Mono, meta: &BatchMeta, batch: &mut RaftBatch) {
         batch.heartbeats.retain(|heartbeat| {
             let range = RangeId(heartbeat.range_id);
@@ -227,7 +228,8 @@ impl<E: Engine> Store<E> {
         }
         if !self.admit(range, to, envelope.descriptor)? {
             let kind = message.get_msg_type();
-            // A heartbeat to a replica that has acknowledged nothing says nothing about its log.
+            // A heartbeat with commit index 0 is safe to deliver later: it assumes nothing about
+            // the replica's log.
             let greets = kind == MessageType::MsgHeartbeat && message.commit == 0;
             if !self.replicas.contains_key(&range) && (is_vote_request(kind) || greets) {
                 let until = now.after(self.config().timing.election_timeout());
@@ -243,8 +245,8 @@ impl<E: Engine> Store<E> {
         note_refusal(range, meta.from, result)
     }
 
-    /// Whether the replica here may take a message for `to`; creates it if the message came with
-    /// a descriptor that lists it.
+    /// Whether this store has the replica `to` and can deliver a message to it. Creates the replica
+    /// if the message came with a descriptor that lists it.
     fn admit(
         &mut self,
         range: RangeId,
@@ -264,20 +266,20 @@ impl<E: Engine> Store<E> {
             return Ok(false);
         };
         if self.replicas.contains_key(&range) {
-            // This store was removed and added again while it was away.
+            // This store's replica was removed and a new one added while the store was unreachable.
             if !self.take_removal(range, &descriptor) {
                 return Ok(false);
             }
             self.destroy(range);
         }
         if self.overlaps(range, &descriptor) {
-            // The split that made it is not applied here yet.
+            // The split that created the range is not applied here yet.
             return Ok(false);
         }
         self.create(range, to)
     }
 
-    /// Makes an empty replica, unless a tombstone forbids it.
+    /// Creates an uninitialized replica, unless a tombstone forbids it.
     fn create(&mut self, range: RangeId, to: ReplicaId) -> Result<bool, StoreError> {
         let store = self.config().store_id;
         let tombstone: Option<Tombstone> =
@@ -288,8 +290,8 @@ impl<E: Engine> Store<E> {
         if to.get() < floor.max(buried) {
             return Ok(false);
         }
-        // The state of an earlier replica may still be on its way out in the log batch, which the
-        // engine does not show yet; one message later is soon enough.
+        // The deletion of an earlier replica is still in the unwritten log batch, so the engine
+        // would return its old state. The next message creates the replica.
         if self.buried.contains_key(&range) {
             return Ok(false);
         }
@@ -310,7 +312,8 @@ impl<E: Engine> Store<E> {
         Ok(true)
     }
 
-    /// Makes the replica of the range `right` that split off from `left`; its state is on disk.
+    /// Creates the replica of the range `right`, which split off from `left`. Its state is already
+    /// on disk.
     pub(crate) fn create_right(
         &mut self,
         now: Mono,
@@ -322,7 +325,7 @@ impl<E: Engine> Store<E> {
             return Ok(());
         };
         tracing::info!(range = %left, right = %range, "splits");
-        // A replica that was waiting for its first snapshot may have made a promise.
+        // An uninitialized replica of the right side may already be supporting a leader.
         let promise = self.remove(range).map(|old| old.into_promise()).unwrap_or_default();
         let replica = Replica::load(&self.handle, range, replica_id, |_, _| promise)?;
         self.replicas.insert(range, Box::new(replica));
@@ -347,7 +350,8 @@ impl<E: Engine> Store<E> {
         Ok(())
     }
 
-    /// Until when replicas of this process hold votes, because they may have promised before.
+    /// Returns the time until which new replicas defer votes, because the previous process may have
+    /// supported a leader.
     pub(crate) fn hold_until(&self) -> Mono {
         if self.restart_bound.is_zero() || self.config().has(PlantedBug::VoteAfterRestart) {
             return Mono::default();
@@ -375,7 +379,7 @@ impl<E: Engine> Store<E> {
         Ok(())
     }
 
-    /// Goes on with a replica whose data is in the engine.
+    /// Resumes a replica whose snapshot data has been ingested.
     fn take_ingested(
         &mut self,
         now: Mono,
@@ -388,7 +392,7 @@ impl<E: Engine> Store<E> {
         let mut batch = std::mem::take(&mut self.log_batch);
         self.on_range(now, range, |replica, ctx| replica.ingested(ctx, files, &mut batch));
         self.log_batch = batch;
-        // The files must outlive the record of them.
+        // The removal of the record must be durable before the files are deleted.
         self.sync_needed = true;
         self.ingested.push(files);
         Ok(())
@@ -396,7 +400,7 @@ impl<E: Engine> Store<E> {
 
     /// Whether a range other than `range` here holds keys of `descriptor`.
     fn overlaps(&self, range: RangeId, descriptor: &RangeDescriptor) -> bool {
-        // The usual case, a split that is not applied here yet, needs no look at all replicas.
+        // Fast path for the usual case, a split that is not applied here yet.
         if self.handle.find_by_key(&descriptor.start_key).is_some_and(|it| it.range_id != range) {
             return true;
         }
@@ -420,7 +424,7 @@ impl<E: Engine> Store<E> {
         }
     }
 
-    /// Whether the replica `from` of `range` was removed, as far as is applied here.
+    /// Whether the descriptor applied here shows that the replica `from` of `range` was removed.
     fn sender_is_gone(&self, range: RangeId, from: u64) -> bool {
         let here = self.replicas.get(&range).and_then(|here| here.descriptor());
         here.is_some_and(|descriptor| {
@@ -453,8 +457,9 @@ impl<E: Engine> Store<E> {
         }
     }
 
-    /// Whether `descriptor`, applied by a peer, proves that the replica here was removed, and it
-    /// can go. One whose data is still coming in goes later: it hears of its removal again.
+    /// Whether `descriptor`, applied by a peer, proves that this store's replica was removed and
+    /// can be destroyed. A replica that is ingesting a snapshot stays, and learns of its removal
+    /// again later.
     fn take_removal(&self, range: RangeId, descriptor: &RangeDescriptor) -> bool {
         let here = self.replicas.get(&range).filter(|here| !here.is_ingesting());
         let Some(here) = here.filter(|_| !self.config().has(PlantedBug::OrphanStays)) else {
@@ -478,7 +483,7 @@ impl<E: Engine> Store<E> {
         }
     }
 
-    /// Takes a replica out of the store, whole.
+    /// Removes a replica from the store's in-memory state and returns it, woken if it was idle.
     fn remove(&mut self, range: RangeId) -> Option<Box<Replica<E>>> {
         let mut replica = self.replicas.remove(&range)?;
         if let Some(idle) = self.idle.remove(&range) {
@@ -490,7 +495,7 @@ impl<E: Engine> Store<E> {
         Some(replica)
     }
 
-    /// Removes a replica and all it holds, leaving a tombstone.
+    /// Deletes a replica and all its data, and writes a tombstone.
     fn destroy(&mut self, range: RangeId) {
         let Some(mut replica) = self.remove(range) else { return };
         tracing::info!(%range, replica = %replica.replica_id, "destroys a replica");
@@ -522,7 +527,7 @@ fn lists(descriptor: &RangeDescriptor, store: StoreId, replica: ReplicaId) -> bo
         .any(|listed| listed.store_id == store.get() && listed.replica_id == replica.get())
 }
 
-/// Drops a malformed message with a warning; passes on what must stop the store.
+/// Logs a warning for a malformed message, and returns an error that must stop the store.
 fn note_refusal(
     range: RangeId,
     from: StoreId,

@@ -1,4 +1,4 @@
-//! What goes into one step of a store and what comes out of it.
+//! The inputs of a store's step.
 
 use std::fmt;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::snapshot::{
     ReceivedSnapshot, SnapshotId, SnapshotOutcome, SnapshotRequest, SnapshotWork,
 };
 
-/// One thing for [`Store::begin`](crate::Store::begin) to take in.
+/// An input for [`Store::begin`](crate::Store::begin).
 #[derive(Debug)]
 pub enum Input {
     /// A batch that another store sent.
@@ -30,18 +30,18 @@ pub enum Input {
     },
     /// A write that was evaluated and is to be replicated.
     Propose(Proposal),
-    /// A whole snapshot was received, and written down.
+    /// A snapshot was received completely and written to files.
     Snapshot(Box<ReceivedSnapshot>),
-    /// The data of a snapshot that was taken over is in the engine, or will never be.
+    /// The ingestion of a snapshot's files has finished or failed.
     SnapshotIngested {
         /// Range of the snapshot.
         range_id: RangeId,
-        /// The files it came from.
+        /// The id of the files.
         files: u64,
-        /// An error stops the store.
+        /// The result of the ingestion. An error stops the store.
         result: Result<(), crdb_storage::Error>,
     },
-    /// The end of a snapshot request.
+    /// An outgoing snapshot was delivered, failed or was deferred.
     SnapshotReport {
         /// The request.
         id: SnapshotId,
@@ -50,45 +50,47 @@ pub enum Input {
     },
     /// Messages to a store were lost, or its connection broke.
     Unreachable(StoreId),
-    /// The stores there are, for placement. Replaces the list given before.
+    /// The stores of the cluster, for the allocator. Replaces the previous list.
     Stores(Vec<StoreInfo>),
-    /// What ranges should be like. Replaces what was given before.
+    /// The span configurations. Replaces the previous ones.
     SpanConfigs(Arc<SpanConfigs>),
-    /// Give the lease of a range to another store. Ignored unless this store leads the range.
+    /// Transfer the lease of a range to another store. Ignored unless this store leads the range.
     TransferLease {
         /// Range whose lease moves.
         range_id: RangeId,
-        /// Where to; `None` lets the leader pick its most caught-up voter.
+        /// The target store; `None` lets the leader pick its most caught-up voter.
         target: Option<StoreId>,
     },
     /// Change the replicas of a range that this store leads.
     ChangeReplicas {
         /// Range to change.
         range_id: RangeId,
-        /// What to change.
+        /// The change to make.
         change: ReplicaChange,
     },
-    /// What a range says of itself, after a [`Lookup`].
+    /// A range's current descriptor, in response to a [`Lookup`].
     Descriptor(RangeDescriptor),
-    /// A [`RangeCount`] came to its end.
+    /// A [`RangeCount`] has finished.
     Counted {
         /// Range that was counted.
         range_id: RangeId,
         /// Index of the command that began the count.
         began: u64,
-        /// What was found, less what had changed by then.
+        /// The counted statistics, minus the changes between the start of the recount and its
+        /// engine snapshot.
         base: MvccStats,
     },
-    /// While draining, the store gives every lease away as soon as there is somebody to take it.
+    /// Whether the store is draining. If so, it transfers each lease as soon as there is a target.
     Drain(bool),
-    /// The same while the store ails, as when its disk hangs.
+    /// Whether the store is unhealthy, for example after disk stalls. If so, it sheds its leases as
+    /// if it were draining.
     Ails(bool),
 }
 
 /// One change of the replicas of a range.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicaChange {
-    /// Add a learner on a store, or make its non-voter one.
+    /// Add a learner on a store, or turn the store's non-voter into a learner.
     AddLearner(StoreId),
     /// Make the learners on `promote` voters and the voters on `demote` learners, in one step.
     Promote {
@@ -128,13 +130,13 @@ impl fmt::Display for ReplicaChange {
     }
 }
 
-/// An evaluated write on its way into the log.
+/// An evaluated request that is to be appended to the raft log.
 #[derive(Debug)]
 pub struct Proposal {
     pub(crate) range_id: RangeId,
     pub(crate) lease_sequence: u64,
     pub(crate) effect: Effect,
-    /// Whether others wait for what it brings about.
+    /// Whether other requests wait for this command, such as a commit or an intent resolution.
     pub(crate) vital: bool,
     /// Held until the command is applied or can no longer be.
     pub(crate) held: Option<Box<Held>>,
@@ -159,51 +161,54 @@ impl Proposal {
     }
 }
 
-/// What a proposal asks the store to bring about.
+/// The action that a proposal requests from the store.
 #[derive(Debug)]
 pub(crate) enum Effect {
-    /// Replicate this, and what it changes in the statistics.
+    /// Replicate this command, with its change to the MVCC statistics.
     Command(Kind, Box<MvccStats>),
-    /// Give the lease to this store.
+    /// Transfer the lease to this store.
     TransferLease(StoreId),
-    /// Look at the replicas now.
+    /// Run the replicate queue on the range at once.
     Enqueue(Look),
 }
 
-/// Why somebody has the replicas of a range looked at.
+/// The options of a manual run of the replicate queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Look {
-    /// A replica is to go from one node to another.
+    /// A replica to move from the first node to the second.
     pub(crate) relocation: Option<(NodeId, NodeId)>,
-    /// What only levels the stores is done at once.
+    /// Whether to rebalance at once, ignoring the rate limit.
     pub(crate) level: bool,
 }
 
-/// What became of a proposal.
+/// The outcome of a proposal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProposalResult {
-    /// It was applied.
+    /// The command was applied.
     Applied,
-    /// It was never applied and never will be: the lease is elsewhere.
+    /// The command will never be applied, because the lease is elsewhere.
     NotLeaseholder,
-    /// It was never applied and never will be: the range takes no more at the moment.
+    /// The command will never be applied, because the range accepts no more writes at the moment.
     Refused,
-    /// It was never applied and never will be, for this reason.
+    /// The command will never be applied, for the given reason. A retry may succeed.
     Failed(&'static str),
-    /// The same, and asking again would not help.
+    /// The command will never be applied, for the given reason. A retry would fail too.
     Invalid(&'static str),
-    /// It may or may not have been applied.
+    /// The command may or may not have been applied.
     Ambiguous,
 }
 
-/// A replica has heard nothing of its range for long, and none of the replicas it knows has an
-/// answer. The range may have moved away from all of them: who holds `key` now is asked, and the
-/// store told by [`Input::Descriptor`]. Without an answer it asks again.
+/// A request to look up the descriptor of a range whose replica here may have been removed.
+///
+/// The replica has had no leader for a long time, and none of its known peers has reported its
+/// removal; the range may have moved away from all of them. The driver asks the range that holds
+/// `key` and passes the result in as [`Input::Descriptor`]. Without a result, the store repeats the
+/// request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lookup {
     /// The range.
     pub range_id: RangeId,
-    /// Its first key, which it never gives away.
+    /// The range's start key, which no split changes.
     pub key: Key,
 }
 
@@ -212,27 +217,27 @@ pub struct Lookup {
 pub struct DescriptorChange {
     /// The new descriptor.
     pub descriptor: RangeDescriptor,
-    /// Whether this store leads the range and so is the one to update the meta entry.
+    /// Whether this store leads the range, and so must update the meta entry.
     pub leader: bool,
 }
 
-/// What [`Store::begin`](crate::Store::begin) or [`Store::finish`](crate::Store::finish) asks of
-/// its driver.
+/// The work that [`Store::begin`](crate::Store::begin) or [`Store::finish`](crate::Store::finish)
+/// hands to its driver.
 #[derive(Debug)]
 pub struct Outputs<E: Engine> {
-    /// Batches to send; those to one store in this order, if it can be.
+    /// Batches to send. Those for the same store should be sent in this order.
     pub messages: Vec<(StoreId, RaftBatch)>,
-    /// Snapshots to send when there is room.
+    /// Snapshots to queue for sending.
     pub snapshots: Vec<SnapshotRequest>,
-    /// What a worker has to do for snapshots that arrived.
+    /// Background work on the files of received snapshots.
     pub work: Vec<SnapshotWork<E>>,
-    /// Ranges to ask for their descriptors.
+    /// Ranges whose descriptors are to be looked up.
     pub lookups: Vec<Lookup>,
-    /// Ranges to count, one after the other.
+    /// Recounts of range statistics, to be run one at a time.
     pub counts: Vec<RangeCount<E>>,
     /// Descriptors that changed.
     pub descriptors: Vec<DescriptorChange>,
-    /// When the store wants to be stepped again, at the latest.
+    /// The latest time for the next step.
     pub next_deadline: Mono,
 }
 
@@ -250,7 +255,7 @@ impl<E: Engine> Default for Outputs<E> {
     }
 }
 
-/// The store cannot go on; the process must stop.
+/// A fatal error of a store. The process must stop.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// Writing or reading the data directory failed. After a failed sync nothing is known about
@@ -259,10 +264,10 @@ pub enum StoreError {
     Storage {
         /// Store concerned.
         store: StoreId,
-        /// What failed.
+        /// The engine's error.
         source: crdb_storage::Error,
     },
-    /// What was read back is not what was written.
+    /// A stored record is corrupt.
     #[error(
         "{what} in the data directory of {store} is damaged: {detail}; restore this node from \
              its peers: remove it from the cluster and start it with an empty directory"
@@ -270,27 +275,27 @@ pub enum StoreError {
     Corrupt {
         /// Store concerned.
         store: StoreId,
-        /// Which record.
+        /// The name of the record.
         what: String,
-        /// What is wrong with it.
+        /// A description of the damage.
         detail: String,
     },
-    /// The consensus library refused something it never should.
+    /// The raft library returned an error that can only be caused by a bug.
     #[error("{range_id} on {store} stopped: {detail}; this is a bug, please report it")]
     Raft {
         /// Store concerned.
         store: StoreId,
         /// Range concerned.
         range_id: RangeId,
-        /// What happened.
+        /// A description of the error.
         detail: String,
     },
-    /// A check within the store or the consensus library failed.
+    /// An assertion in the store or in the raft library failed.
     #[error("{store} stopped at a check that failed: {detail}; this is a bug, please report it")]
     Panicked {
         /// Store concerned.
         store: StoreId,
-        /// What the check says.
+        /// The panic message.
         detail: String,
     },
     /// The store stopped earlier because of one of the other errors.

@@ -1,9 +1,9 @@
 //! Leases: which replica may serve a range, until when, and up to which timestamp.
 //!
 //! The leaseholder is the raft leader. A [`Lease`] record, replicated as the first command of its
-//! term, fixes from which timestamp on the leader serves; a [`LeaseTracker`] derives from the
-//! acknowledgements of its heartbeats until when; the [`LeaseCell`] carries the result to the
-//! threads that evaluate requests.
+//! term, fixes the timestamp from which the leader serves. A [`LeaseTracker`] derives the
+//! expiration from the acknowledgements of the leader's heartbeats. The [`LeaseCell`] publishes the
+//! result to the threads that evaluate requests.
 //!
 //! ```text
 //! leader      M0,T0 ──heartbeat seq 7──▶ voter: promises until now + 0.9 E, bound T0 + 0.8 E
@@ -12,11 +12,11 @@
 //! ```
 //!
 //! Invariants:
-//! 1. An acknowledgement counts for the heartbeat it echoes, in the term and the process that
-//!    sent it, and for nothing newer.
-//! 2. The start of a lease lies above the start and the end of the lease before it and above every
-//!    bound under which the lease before may have served.
-//! 3. The cell is empty before anybody can learn that the leader is none any more.
+//! 1. An acknowledgement counts only for the heartbeat that it names, and only in the term and the
+//!    process that sent that heartbeat.
+//! 2. A lease starts above the start and the end of the previous lease, and above every bound up to
+//!    which the previous lease may have served.
+//! 3. The cell is cleared before any other replica can learn that the leader has stepped down.
 
 use crdb_keys::{ReplicaId, Timestamp, nanos};
 use crdb_proto::kv;
@@ -25,10 +25,10 @@ use smallvec::SmallVec;
 
 use crate::config::{Mono, PlantedBug, StoreConfig, Timing};
 
-/// The right to serve a range, as replicated.
+/// The replicated record of a range's lease.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Lease {
-    /// Counts the leases of the range.
+    /// The sequence number, which grows with each lease of the range.
     #[prost(uint64, tag = "1")]
     pub(crate) sequence: u64,
     /// Raft term of the leader that holds it.
@@ -37,21 +37,21 @@ pub(crate) struct Lease {
     /// The holder.
     #[prost(uint64, tag = "3")]
     pub(crate) replica_id: u64,
-    /// Every timestamp served under the lease is above.
+    /// The exclusive lower limit of the timestamps served under the lease.
     #[prost(message, optional, tag = "4")]
     start: Option<kv::Timestamp>,
-    /// Set once the holder gave the lease up: no timestamp at or above it was served.
+    /// Set once the holder has relinquished the lease. No timestamp at or above it was served.
     #[prost(message, optional, tag = "5")]
     end: Option<kv::Timestamp>,
 }
 
-/// A promise under which the lease before may have served.
+/// A support bound: the limit of what a leader may have served with one voter's support.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Bound {
-    /// No timestamp at or above it was served on the strength of the promise.
+    /// The exclusive upper limit of the timestamps served with that support.
     #[prost(message, optional, tag = "1")]
     bound: Option<kv::Timestamp>,
-    /// Term of the leader the promise was given to.
+    /// The term of the supported leader.
     #[prost(uint64, tag = "2")]
     term: u64,
 }
@@ -75,8 +75,8 @@ impl Lease {
         self.end.map(Into::into)
     }
 
-    /// The lease that follows this one, for the leader of `term`, which proposed it at `now` with
-    /// the `bounds` of its voters and its own.
+    /// Returns the next lease, for the leader of `term`. That leader proposed it at `now`, with its
+    /// own support bound and those of its voters in `bounds`.
     pub(crate) fn successor(
         &self,
         term: u64,
@@ -89,8 +89,8 @@ impl Lease {
             floor = floor.max(end);
         }
         for bound in bounds {
-            // Promises to leaders before the previous lease are below its start already; those to
-            // its own holder ended when it gave the lease up.
+            // Bounds for terms before this lease are already below its start. Bounds for its own
+            // term are obsolete if its holder relinquished it.
             let settled = bound.term < self.term || (bound.term == self.term && self.end.is_some());
             if !settled {
                 floor = floor.max(bound.timestamp());
@@ -105,19 +105,19 @@ impl Lease {
         }
     }
 
-    /// The lease of a new range that was part of another, whose holder served nothing of it at or
-    /// above `end`. Nobody holds it, and no promise to anybody before `term` counts.
+    /// Returns the initial lease of the right side of a split, whose keys were never served at or
+    /// above `end`. It has no holder, and support bounds for terms before `term` do not count.
     pub(crate) fn of_split(term: u64, start: Timestamp, end: Timestamp) -> Self {
         Self { sequence: 0, term, replica_id: 0, start: Some(start.into()), end: Some(end.into()) }
     }
 
-    /// This lease, given up at `end`.
+    /// Returns this lease as relinquished at `end`.
     pub(crate) fn ended(&self, end: Timestamp) -> Self {
         Self { end: Some(end.into()), ..self.clone() }
     }
 }
 
-/// When a heartbeat that was echoed had been sent, on both clocks of the leader.
+/// The time at which a batch was sent, on the sender's monotonic and hybrid clocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SentAt {
     pub(crate) mono: Mono,
@@ -127,17 +127,17 @@ pub(crate) struct SentAt {
 /// The acknowledgements a leader has collected in its term.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseTracker {
-    /// By replica; those of a range of three need no memory of their own.
+    /// The newest acknowledgement of each replica. With three replicas this needs no allocation.
     acks: SmallVec<[(u64, SentAt); 2]>,
 }
 
 impl LeaseTracker {
-    /// Forgets everything, for a new term.
+    /// Discards all acknowledgements, for a new term.
     pub(crate) fn clear(&mut self) {
         self.acks.clear();
     }
 
-    /// Counts an acknowledgement of `replica` for what was sent at `sent`.
+    /// Records that `replica` acknowledged the batch sent at `sent`.
     pub(crate) fn credit_among(
         &mut self,
         voters: &[u64],
@@ -161,13 +161,13 @@ impl LeaseTracker {
         }
     }
 
-    /// When the newest message that `replica` has acknowledged was sent.
+    /// Returns the send time of the newest batch that `replica` has acknowledged.
     pub(crate) fn acknowledged(&self, replica: u64) -> Option<Mono> {
         self.acks.iter().find(|(id, _)| *id == replica).map(|(_, sent)| sent.mono)
     }
 
-    /// The newest instant that a majority of each set of `voters` has acknowledged, the leader
-    /// `own` counting with `own_sent`.
+    /// Returns the newest send time that a majority of each set of `voters` has acknowledged. The
+    /// leader `own` counts as having acknowledged `own_sent`.
     pub(crate) fn quorum<'a>(
         &self,
         own: u64,
@@ -193,7 +193,8 @@ impl LeaseTracker {
             }
             monos.sort_unstable();
             timestamps.sort_unstable();
-            // A majority of n is n/2 + 1; ascending, the value it reaches stands at (n-1)/2.
+            // A majority of n is n/2 + 1. In ascending order, the value that a majority has reached
+            // is at index (n-1)/2.
             let at = (set.len() - 1) / 2;
             let sent = SentAt {
                 mono: monos.get(at).copied().unwrap_or_default(),
@@ -208,23 +209,24 @@ impl LeaseTracker {
     }
 }
 
-/// What a leaseholder may do right now.
+/// A lease together with the expiration and the timestamp bound that a quorum currently supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Serving {
     /// Sequence of its lease; commands carry it.
     pub(crate) sequence: u64,
     /// Raft term of its lease.
     pub(crate) term: u64,
-    /// Timestamps served are above.
+    /// The exclusive lower limit of the timestamps served.
     pub(crate) start: Timestamp,
-    /// It serves until then.
+    /// The time at which the lease expires.
     pub(crate) expires: Mono,
-    /// Timestamps served are below.
+    /// The exclusive upper limit of the timestamps served.
     pub(crate) bound: Timestamp,
 }
 
 impl Serving {
-    /// The right to serve that follows from `lease` and a quorum's acknowledgement.
+    /// Derives the expiration and the bound of `lease` from the send time that a quorum
+    /// acknowledged.
     pub(crate) fn new(lease: &Lease, quorum: SentAt, timing: &Timing) -> Self {
         Self {
             sequence: lease.sequence,
@@ -241,19 +243,17 @@ impl Serving {
     }
 }
 
-/// Carries the right to serve from the scheduler to the threads that evaluate.
+/// The cell through which the scheduler publishes the active lease to the threads that evaluate.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseCell {
     serving: Mutex<Option<Serving>>,
 }
 
 impl LeaseCell {
-    /// What may be served.
     pub(crate) fn get(&self) -> Option<Serving> {
         *self.serving.lock()
     }
 
-    /// Replaces what may be served.
     pub(crate) fn set(&self, serving: Option<Serving>) {
         *self.serving.lock() = serving;
     }
@@ -275,11 +275,11 @@ mod tests {
     fn a_lease_starts_above_the_bounds_of_its_predecessor() {
         let first = Lease::default().successor(5, ReplicaId(1), at(10), &[]);
         assert_eq!((first.sequence, first.start()), (1, at(10).next()));
-        // Promises to term 5 count, those to term 4 were settled by the first lease.
+        // Bounds for term 5 count; those for term 4 are covered by the first lease.
         let bounds = [Bound::new((at(12), 5)), Bound::new((at(99), 4))];
         let second = first.successor(7, ReplicaId(2), at(11), &bounds);
         assert_eq!((second.sequence, second.start()), (2, at(12).next()));
-        // Once ended, the promises to its own term are settled as well, later ones are not.
+        // Once a lease has ended, bounds for its own term are obsolete too, but later ones are not.
         let ended = second.ended(at(13));
         let bounds = [Bound::new((at(20), 7)), Bound::new((at(14), 8))];
         let third = ended.successor(9, ReplicaId(3), at(13), &bounds);
@@ -295,7 +295,7 @@ mod tests {
         tracker.credit(2, sent(5));
         assert_eq!(tracker.quorum(1, sent(9), [voters]), Some(sent(5)));
         tracker.credit(3, sent(7));
-        // Late and doubled acknowledgements change nothing.
+        // Late and duplicate acknowledgements change nothing.
         tracker.credit(3, sent(4));
         assert_eq!(tracker.quorum(1, sent(9), [voters]), Some(sent(7)));
         // Joint: the majority of the other set is 1 and 4, and 4 is silent.
@@ -303,7 +303,7 @@ mod tests {
         assert_eq!(tracker.quorum(1, sent(9), [voters, joint]), None);
         tracker.credit(4, sent(6));
         assert_eq!(tracker.quorum(1, sent(9), [voters, joint]), Some(sent(6)));
-        // A sole voter rests on itself.
+        // A sole voter is its own quorum.
         assert_eq!(tracker.quorum(1, sent(9), [&[1_u64][..], &[]]), Some(sent(9)));
     }
 

@@ -1,18 +1,17 @@
 //! The replicated store: ranges, their raft logs, their leases, and the evaluation of requests.
 //!
-//! What it is: everything between a [`BatchRequest`](crdb_proto::kv::BatchRequest) at the store
-//! that holds the range and the engine's bytes on every replica. What it is not: it opens no
-//! socket, starts no thread, reads no clock by itself and draws no random number but from its
-//! seed; the server drives it, and the simulator drives the same code.
+//! The crate covers everything between a [`BatchRequest`](crdb_proto::kv::BatchRequest) that
+//! reaches a range's store and the bytes in each replica's engine. It opens no socket, starts no
+//! thread, reads no system clock and draws random numbers only from its seed, so the server and the
+//! simulator drive the same code.
 //!
-//! Two ways in:
+//! There are two entry points:
 //!
-//! * [`Store`] belongs to one thread, the scheduler: [`Store::begin`] and [`Store::finish`] take
-//!   in messages, proposals and the time, and give back messages to send. One log batch and one
-//!   sync serve all ranges.
-//! * [`StoreHandle`] is shared: [`StoreHandle::evaluate`] runs a request on the caller's thread as
-//!   an [`Evaluation`], which reads under the range's lease and hands writes over as a
-//!   [`Proposal`].
+//! * [`Store`] belongs to one thread, the scheduler. [`Store::begin`] and [`Store::finish`] take
+//!   messages, proposals and the time, and return messages to send. All ranges share one log batch
+//!   and one sync.
+//! * [`StoreHandle`] is shared. [`StoreHandle::evaluate`] runs a request on the caller's thread as
+//!   an [`Evaluation`], which reads under the range's lease and submits writes as a [`Proposal`].
 //!
 //! ```text
 //! caller:    evaluate ─ latch ─ locks ─ lease ─ snapshot ─ effect ─▶ Proposal ┐  ┌▶ response
@@ -21,20 +20,20 @@
 //!            finish: sync ─▶ acks ─ committed ─ apply, locks and latches go ────▶┘
 //! ```
 //!
-//! The leaseholder of a range is its raft leader; the rules of leases are in the modules `lease`
-//! and `promise`, what one leaseholder hands to the next in `handover`. A range splits by a command
-//! of its own (`admin`, `replica::split`). What is settled is closed (`closed`), so that any
-//! replica serves it (`follower`), and collected when nobody may read it any more (`gc`). Only this
-//! crate names the consensus library, and none of its types is public.
+//! The leaseholder of a range is its raft leader. The lease rules are in `lease` and
+//! `leader_support`, and the state that a transfer passes on is in `handover`. A split is a
+//! replicated command (`admin`, `replica::split`). Old timestamps are closed (`closed`), so that
+//! any replica can serve reads at them (`follower`), and expired versions are removed (`gc`). Only
+//! this crate depends on the raft library, and it exposes none of its types.
 //!
 //! Invariants:
 //! 1. An acknowledged write is in the synced logs of a majority.
-//! 2. A command takes effect under the lease it was evaluated under, once, or never.
+//! 2. A command takes effect at most once, and only under the lease it was evaluated under.
 //! 3. No two stores serve a range at overlapping timestamps, and no read misses a write that was
 //!    acknowledged before it began.
-//! 4. No write appears at or below a closed timestamp, and no read is served below the threshold of
-//!    garbage collection.
-//! 5. Same inputs, same clock readings, same seed: same outputs.
+//! 4. No write appears at or below a closed timestamp, and no read is served below the GC
+//!    threshold.
+//! 5. The same inputs, clock readings and seed produce the same outputs.
 
 mod admin;
 mod certainty;

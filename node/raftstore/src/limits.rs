@@ -1,154 +1,156 @@
-//! The bounds of a store: sizes at which it refuses, cuts or splits its work, and how long it
-//! waits.
+//! The size limits and timeouts of a store.
 //!
-//! What is not here is what the safety of leases rests on: the timing of elections, see
-//! [`Timing`](crate::Timing), and the validity of the wall stamp, which a later process must know.
+//! Values on which the safety of leases depends are not limits: the election timing is in
+//! [`Timing`](crate::Timing), and the validity of the wall stamp is a constant because a later
+//! process must know it.
 
 use std::time::Duration;
 
 crdb_settings::limits! {
-    /// Bounds of a store and its ranges.
+    /// Limits of a store and its ranges.
     pub struct Limits {
-        /// Bytes of proposed and not yet committed commands of one range; more wait for their turn.
-        /// One command is taken whatever its size.
+        /// Maximum bytes of a range's proposed but uncommitted commands; further commands are
+        /// queued. A single command may exceed it.
         pub uncommitted_bytes_max: u64 = 8 << 20, min 1;
-        /// Bytes beyond that for small commands, which pass those that wait for their turn: one
-        /// half for those that others wait for, one for the rest. One of each is taken whatever its
-        /// size.
+        /// Additional uncommitted bytes for small commands, which overtake queued ones: half for
+        /// commands that unblock other requests, half for the rest. A single command may exceed
+        /// either half.
         pub reserved_bytes: usize = 1 << 20, min 0;
-        /// Bytes of the largest command that passes others.
+        /// Maximum size of a small command, which may overtake larger ones.
         pub small_command_bytes_max: usize = 64 << 10, min 0;
-        /// Bytes of the commands of one range that wait for their turn; more are refused. One waits
-        /// whatever its size.
+        /// Maximum bytes of a range's queued bulk commands; further commands are rejected. A single
+        /// command may exceed it.
         pub waiting_bytes_max: usize = 256 << 20, min 1;
-        /// Bytes of such commands of all ranges of a store; more are refused, but for one of each
-        /// range.
+        /// Maximum bytes of the queued bulk commands of all ranges of a store. Beyond it, each
+        /// range can queue only one.
         pub store_waiting_bytes_max: usize = 512 << 20, min 1;
-        /// Bytes of the small commands of one range that wait although they pass others; more are
-        /// refused. One waits whatever its size.
+        /// Maximum bytes of a range's queued small commands; further commands are rejected. A
+        /// single command may exceed it.
         pub waiting_small_bytes_max: usize = 16 << 20, min 1;
-        /// Bytes of the largest command; what writes more is refused. Above the largest row by
-        /// far, and below what a message may be.
+        /// Maximum size of a command; a batch that writes more is rejected. Far above the largest
+        /// row, and below the maximum message size.
         pub command_bytes_max: usize = 40 << 20, min 40 << 20;
-        /// Log bytes applied by every replica beyond which the log is truncated.
+        /// Log size at which the entries that every replica has are truncated.
         pub log_bytes_stale: u64 = 64 << 10, min 1;
-        /// Log bytes beyond which the log is truncated although a replica that is away lacks some
-        /// of it, which then needs a snapshot.
+        /// Log size at which the log is truncated even if an unresponsive replica lacks entries.
+        /// That replica then needs a snapshot.
         pub log_bytes_max: u64 = 16 << 20, min 500;
-        /// Log bytes beyond which the log is truncated although a replica that answers lags, or one
-        /// that gets a snapshot needs what follows it.
+        /// Log size at which the log is truncated even if a responsive replica lags, or the
+        /// receiver of a snapshot still needs the entries after it.
         pub log_bytes_lag_max: u64 = 256 << 20, min 500;
-        /// The log behind a snapshot is kept beyond that, up to so many times the bytes of the
-        /// snapshot: a large one takes long, and what is written meanwhile is needed.
+        /// The log after a snapshot is kept beyond `log_bytes_lag_max`, up to this multiple of the
+        /// snapshot's size. A large snapshot takes long, and its receiver needs all that is written
+        /// meanwhile.
         pub snapshot_log_ratio: u64 = 4, min 0;
-        /// Entries cut off the log by one command: each replica removes them in one step.
+        /// Maximum entries truncated by one command, since each replica deletes them in one step.
         pub truncated_entries_max: u64 = 10_000, min 100;
-        /// Bytes of such entries; one goes whatever its size.
+        /// Maximum bytes truncated by one command. A single entry may exceed it.
         pub truncated_bytes_max: u64 = 64 << 20, min 1;
         /// Bytes of recent log entries kept in memory for each range.
         pub entry_cache_bytes: usize = 4 << 20, min 1;
-        /// Key and value bytes of one snapshot chunk; one entry is taken whatever its size.
+        /// Maximum key and value bytes in a snapshot chunk. A single entry may exceed it.
         pub snapshot_chunk_bytes: usize = 256 << 10, min 1;
-        /// Bytes of the largest range whose snapshots pass those of larger ones.
+        /// Maximum size of a range whose snapshots overtake those of larger ranges.
         pub small_snapshot_bytes: u64 = 8 << 20, min 0;
-        /// Bytes of entries sent to a replica in one go; one entry is taken whatever its size.
+        /// Maximum bytes of entries in one append message. A single entry may exceed it.
         pub append_bytes_max: u64 = 64 << 10, min 1;
-        /// Appends sent to a replica and not yet acknowledged.
+        /// Maximum unacknowledged appends per replica.
         pub appends_in_flight_max: usize = 128, min 1;
-        /// Bytes of a batch of messages to another store, beyond which the next begins; one message
-        /// is taken whatever its size.
+        /// Maximum bytes in a batch of messages to another store. A single message may exceed it.
         pub batch_bytes_max: usize = 1 << 20, min 1;
-        /// Heartbeats, acknowledgements and closed timestamps in such a batch, about 40 bytes each.
+        /// Maximum heartbeats, acknowledgements and closed timestamps in a batch of messages; each
+        /// takes about 40 bytes.
         pub batch_signals_max: usize = 8_192, min 64;
-        /// Bytes of entries that are sent past what is larger, unless the replica still lacks that.
+        /// Maximum bytes of entries in an append that uses the prompt lane. It uses the bulk lane
+        /// anyway while the replica has unacknowledged bulk appends.
         pub prompt_bytes_max: usize = 16 << 10, min 0;
-        /// Bytes of committed entries of one range applied in one step; one is taken whatever its
-        /// size.
+        /// Maximum bytes of committed entries that one range applies in one step. A single entry
+        /// may exceed it.
         pub applied_bytes_max: u64 = 1 << 20, min 1;
-        /// Entries that a replica may be behind to count as caught up.
+        /// Number of entries by which a replica may lag and still count as caught up.
         pub caught_up_entries: u64 = 64, min 1;
-        /// A replica that is further behind counts as caught up if it has what was committed this
-        /// long ago.
+        /// A replica that lags by more entries still counts as caught up if it has all that was
+        /// committed this long ago.
         pub caught_up_lag: Duration = Duration::from_secs(1), min Duration::from_secs(1);
-        /// Timeout after which a learner that is behind and does not advance is replaced, and so is
-        /// a replica without a vote whose snapshots keep failing.
+        /// Timeout for replacing a learner that lags without progress, or a non-voting replica
+        /// whose snapshots keep failing.
         pub catch_up_timeout: Duration = Duration::from_secs(20), min Duration::from_secs(5);
-        /// Timeout after which a voter whose snapshots keep failing is replaced. One that missed a
-        /// split refuses them until the snapshot of the left side has come.
+        /// Timeout for replacing a voter whose snapshots keep failing. It is long because a voter
+        /// that missed a split rejects snapshots until it has received that of the left side.
         pub voter_catch_up_timeout: Duration = Duration::from_secs(300), min Duration::from_secs(5);
-        /// Snapshots in a row that must have failed to catch a replica up before it is replaced.
+        /// Number of consecutive snapshots that must fail to catch a replica up before it is
+        /// replaced.
         pub snapshot_attempts: u32 = 3, min 2;
-        /// Backoff in which a store gets no new replicas from this one after one stalled there.
+        /// Time for which this store adds no replicas to a store on which a replica has stalled.
         pub stalled_store_backoff: Duration = Duration::from_secs(30), min Duration::from_secs(1);
-        /// Time for which such a store is the last choice for a new replica.
+        /// Time for which a store on which a replica has stalled is the last choice for new
+        /// replicas.
         pub stalled_store_memory: Duration = Duration::from_secs(600), min Duration::from_secs(60);
-        /// Ticks between two looks of a leader at the replicas and the log.
+        /// Ticks between a leader's periodic checks for log truncation and pending replica changes.
         pub queue_ticks: u64 = 5, min 1;
-        /// Idle replicas whose heartbeats take the short way; those beyond take the long one, which
-        /// costs about ten times as much.
+        /// Maximum number of replicas on the idle fast path. Heartbeats of the others cost about
+        /// ten times as much.
         pub idle_replicas_max: usize = 1 << 20, min 0;
-        /// How long a leader leaves the replicas of a range alone while it hears of no reason to
-        /// look at them.
+        /// Maximum interval between two checks of a range by the replicate queue when nothing
+        /// triggers one.
         pub queue_scan: Duration = Duration::from_secs(10), min Duration::from_millis(100);
-        /// Ranges led by a store that change their replicas at a time.
+        /// Maximum number of ranges led by a store that change their replicas concurrently.
         pub moves_max: usize = 16, min 1;
-        /// Such ranges beyond which none begins to move a replica only to level the stores; 0: none
-        /// ever does, and no lease moves for that either.
+        /// Rebalancing starts only while fewer ranges than this are changing their replicas. Zero
+        /// disables the rebalancing of both replicas and leases.
         pub balance_moves_max: usize = 2, min 0;
-        /// The time between two such moves that a store begins while the stores are nearly level:
-        /// those after the first go by what the stores say of themselves since. The further they
-        /// are apart, the shorter it is.
+        /// Interval between a store's rebalancing moves in a nearly balanced cluster, so that each
+        /// move is based on fresh store statistics. It shrinks as the imbalance grows.
         pub balance_pause: Duration = Duration::from_secs(2), min Duration::from_millis(100);
-        /// The time between two samples of the load of a range.
+        /// Interval between two samples of a range's load.
         pub load_sample: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// How long a leader remembers that somebody wants a replica elsewhere.
+        /// Time after which a leader forgets a manual relocation request.
         pub relocation_wait: Duration = Duration::from_secs(30), min Duration::from_secs(1);
-        /// Ticks without a leader after which a replica asks whether it was removed, and between
-        /// asking.
+        /// Ticks without a leader after which a replica asks its peers whether it was removed; also
+        /// the interval at which it asks again.
         pub probe_ticks: u32 = 50, min 10;
-        /// Reads handed over to the next leaseholder one by one; those before are covered by a
+        /// Maximum timestamp cache entries in a lease handover. Older ones are covered by a
         /// low-water mark.
         pub handover_reads_max: usize = 1_000, min 1;
-        /// Locks handed over to the next leaseholder, the newest; the others are forgotten.
+        /// Maximum locks in a lease handover. The newest are kept and the others dropped.
         pub handover_locks_max: usize = 1_000, min 1;
-        /// Bytes of reads handed over, and as many again of locks.
+        /// Maximum bytes of timestamp cache entries in a lease handover, and separately of locks.
         pub handover_bytes_max: usize = 1 << 20, min 1;
-        /// Locks shown by one request. The caller that shows them asks for so many at a time, and
-        /// takes fewer for the end.
+        /// Maximum locks returned by one `QueryLocks` request. Callers use the same page size, and
+        /// treat a shorter page as the last.
         pub locks_shown_max: usize = 1_000, min 1_000;
-        /// Bytes of the longest key at which a range may start: meta keys hold it.
+        /// Maximum size of a split key, which becomes part of a meta key.
         pub split_key_bytes_max: usize = 4 << 10, min 1 << 10;
-        /// Entries counted on either side of a split while the range waits; where both sides have
-        /// more, they are counted afterwards.
+        /// Maximum entries counted on each side of a split while the range is latched. If both
+        /// sides have more, the statistics are estimated and recounted later.
         pub split_counted_max: u64 = 20_000, min 1;
-        /// Ranges of a store counted at a time: each keeps the engine from forgetting what it
-        /// froze.
+        /// Maximum concurrent recounts per store. Each pins an engine snapshot.
         pub counts_max: usize = 2, min 1;
-        /// Entries that a count reads in one go.
+        /// Entries that a recount reads per page.
         pub count_page: u64 = 10_000, min 1;
-        /// Ranges that are not here yet for which messages are held at a time; a vote that is lost
+        /// Maximum number of unknown ranges for which messages are buffered. A dropped vote request
         /// costs an election timeout.
         pub early_ranges_max: usize = 1_024, min 1;
-        /// Replicas of such a range whose messages are held.
+        /// Maximum senders per unknown range whose messages are buffered.
         pub early_senders_max: usize = 16, min 1;
-        /// How long a message may be acknowledged to count for a lease.
+        /// Time after sending a batch within which its acknowledgement counts for a lease.
         pub acknowledge_within: Duration = Duration::from_secs(2), min Duration::from_secs(1);
-        /// How long a request waits for a leader to gain its lease.
+        /// Timeout for a request that waits for the leader to acquire its lease.
         pub lease_wait: Duration = Duration::from_secs(2), min Duration::from_millis(100);
-        /// Timeout for the lease of a new leader that a quorum supports; then it steps down. The
-        /// time that a snapshot for a voter takes does not count.
+        /// Timeout for a new leader with a quorum's support to commit its lease; then it steps
+        /// down. Time spent on a snapshot for a voter does not count.
         pub lease_commit_timeout: Duration = Duration::from_secs(60), min Duration::from_secs(10);
-        /// How long a transfer of the lease waits for the writes under way before it is given up.
+        /// Timeout for a lease transfer to latch the range, which waits for in-flight writes.
         pub transfer_latch_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
-        /// Timeout for handing leadership over once the lease has ended, beside the round trips to
-        /// the target.
+        /// Timeout for transferring leadership once the lease has ended, in addition to three round
+        /// trips to the target.
         pub transfer_wait: Duration = Duration::from_millis(300), min Duration::from_millis(100);
-        /// How long the caller that asked for a transfer waits to hear that the lease is elsewhere.
+        /// Timeout for a transfer request to learn that another replica has acquired the lease.
         pub transfer_answer: Duration = Duration::from_secs(5), min Duration::from_secs(1);
-        /// After this long without an end, a count of a range begins again.
+        /// Timeout after which an unfinished recount is restarted.
         pub count_wait: Duration = Duration::from_secs(3600), min Duration::from_secs(5);
-        /// How long the log behind a snapshot is kept for a replica that has it and gets no
-        /// further.
+        /// Time for which the log after a delivered snapshot is kept while its receiver makes no
+        /// progress.
         pub snapshot_adopt_wait: Duration = Duration::from_secs(60), min Duration::from_secs(1);
     }
 }

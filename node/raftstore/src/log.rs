@@ -1,26 +1,29 @@
-//! The raft log of one replica on the engine, with the newest entries in memory.
+//! The raft log of one replica, stored in the engine, with a cache of the newest entries.
 //!
-//! Writes are collected into the store's batches, never written here: one batch and one sync serve
-//! all ranges. Between collecting and writing, the entries are answered from memory, as the
-//! consensus library requires.
+//! This module only adds writes to the store's batches, so that all ranges share one write and one
+//! sync. Until a batch is written, its entries are served from the cache, as the raft library
+//! requires.
 //!
 //! Invariants:
 //! 1. The cache holds a suffix of the log, contiguous up to its last index.
-//! 2. An entry at or below the truncated index is never read; its term is kept.
-//! 3. `applied` is set only after the engine holds what was applied.
-//! 4. `sizes` has one number for each entry behind the truncated index.
-//! 5. On a disk that has a change of the members, the one before it counts as committed.
+//! 2. An entry at or below the truncated index is never read; the term at that index is kept.
+//! 3. `applied` is set only after the engine holds the applied state.
+//! 4. `sizes` has one element for each entry after the truncated index.
+//! 5. If the log on disk has a configuration change, the commit index on disk covers the previous
+//!    one.
 //!
-//! Why the last. A replica campaigns, and counts votes, by the members that it has applied. Raft
-//! holds as long as these are at most one change behind what may be committed: the majorities of
-//! two members lists in a row meet, those of the first and the third need not, and two leaders
-//! could each commit. A leader proposes a change only once the one before it is applied, and says
-//! with each append how far it knows the log to be committed; so a replica that gets a change hears
-//! with it that the one before is committed, and raft lets nobody campaign who knows of a committed
-//! change and has not applied it. A crash must not undo that. It is also what brings a range back
-//! whose old members are gone: they go once the change that removes them is committed, so a
-//! majority of the new members has that one, and knows by it who they are; one of them is left,
-//! campaigns, and its requests for votes tell the others what is committed.
+//! The reason for invariant 5: a replica campaigns and counts votes using its applied
+//! configuration. Raft is safe as long as that is at most one change behind what may be committed.
+//! The majorities of two consecutive configurations intersect, but those of the first and the third
+//! need not, so two leaders could both commit. A leader proposes a change only after the previous
+//! one is applied, and each append carries its commit index. So a replica that receives a change
+//! also learns that the previous one is committed, and raft does not let a replica campaign with a
+//! committed change unapplied. A crash must not undo that.
+//!
+//! The invariant also lets a range recover after its old members are gone. They are destroyed once
+//! their removal commits, so a majority of the new members has that entry and thereby knows the new
+//! configuration. One of them survives and campaigns, and its vote requests tell the others the
+//! commit index.
 
 use std::collections::VecDeque;
 
@@ -46,12 +49,12 @@ pub(crate) struct LogStore<E: Engine> {
     cache: VecDeque<Entry>,
     cache_bytes: usize,
     cache_bytes_max: usize,
-    /// What was applied at the last [`Self::expire_cache`].
+    /// The applied index at the last call of [`Self::expire_cache`].
     applied_before: u64,
-    /// Encoded bytes of each entry behind the truncated index: the leader that cuts the log must
-    /// not have to read it.
+    /// The encoded size of each entry after the truncated index, so that planning a truncation need
+    /// not read the log.
     sizes: VecDeque<u32>,
-    /// Their sum.
+    /// The sum of `sizes`.
     bytes: u64,
 }
 
@@ -83,7 +86,7 @@ impl<E: Engine> LogStore<E> {
             sizes.push_back(stored(value.len()));
             Ok(std::ops::ControlFlow::Continue(()))
         })?;
-        // The commit index there is old; what was applied had been committed.
+        // The stored commit index may be stale, but every applied entry was committed.
         hard_state.commit = hard_state.commit.max(applied.0);
         if hard_state.commit > last.0 {
             return Err(RecordError::corrupt(
@@ -130,9 +133,9 @@ impl<E: Engine> LogStore<E> {
         self.bytes
     }
 
-    /// Takes on `state`, and adds it to `batch` if there is more to it than a commit index, or if
-    /// the entries in the batch change the members. A commit index alone is not worth a write: what
-    /// was applied had been committed, and the rest a replica hears again from its leader.
+    /// Updates the hard state, and adds it to `batch` if the term or the vote changed or if the
+    /// batch has a configuration change. A new commit index alone is not worth a write: the applied
+    /// index implies most of it, and the leader resends the rest.
     pub(crate) fn set_hard_state(
         &mut self,
         state: HardState,
@@ -146,7 +149,7 @@ impl<E: Engine> LogStore<E> {
         self.hard_state = state;
     }
 
-    /// Adds `entries` to `batch`, in place of what the log held from the first one's index on.
+    /// Adds `entries` to `batch`, replacing any entries from the first one's index on.
     pub(crate) fn append(
         &mut self,
         entries: &[Entry],
@@ -178,7 +181,7 @@ impl<E: Engine> LogStore<E> {
         Ok(())
     }
 
-    /// Drops from memory what the entry at `index` and those behind it hold.
+    /// Drops the cached entries and sizes from `index` on.
     fn cut_from(&mut self, index: u64) {
         for _ in index..=self.last.0 {
             let size = self.sizes.pop_back().unwrap_or_default();
@@ -191,8 +194,8 @@ impl<E: Engine> LogStore<E> {
         }
     }
 
-    /// The last of the entries, from the first one on and up to `index`, that together have at most
-    /// `bytes_max` bytes; the first one whatever its size.
+    /// Returns the highest index, up to `index`, at which a truncation removes at most `bytes_max`
+    /// bytes. The first entry is always included.
     pub(crate) fn cut_within(&self, index: u64, bytes_max: u64) -> u64 {
         let mut total = 0;
         let sizes = (self.truncated.index + 1..=index).zip(&self.sizes);
@@ -203,8 +206,8 @@ impl<E: Engine> LogStore<E> {
         within.last().map_or(self.truncated.index, |(at, _)| at)
     }
 
-    /// Adds to `batch` the truncation of the log up to and with `index`, and returns whether there
-    /// was anything to truncate. The caller makes sure that `index` is applied.
+    /// Adds the truncation of the log up to and including `index` to `batch`, and returns whether
+    /// there was anything to truncate. `index` must be applied.
     pub(crate) fn truncate(
         &mut self,
         index: u64,
@@ -251,13 +254,13 @@ impl<E: Engine> LogStore<E> {
         record::write(batch, self.range, RangeLocal::TruncatedState, &self.truncated);
     }
 
-    /// No snapshot can be taken until [`Self::set_applied`] says that the engine has the data.
+    /// Blocks outgoing snapshots until [`Self::set_applied`] reports that the engine has the data.
     pub(crate) fn hold_snapshots(&mut self) {
         self.applied = (0, 0);
     }
 
-    /// Notes what the engine now holds as applied, and lets go of cached entries nobody is likely
-    /// to ask for.
+    /// Records the applied position that the engine holds, and evicts applied entries while the
+    /// cache is over its limit.
     pub(crate) fn set_applied(&mut self, applied: (u64, u64), conf: &ConfState) {
         self.applied = applied;
         if self.conf != *conf {
@@ -270,8 +273,8 @@ impl<E: Engine> LogStore<E> {
         }
     }
 
-    /// Lets go of the cached entries that were already applied at the last call. While a replica is
-    /// away no log is truncated, and every range would otherwise keep a full cache.
+    /// Evicts the entries that were already applied at the previous call. Logs are not truncated
+    /// while a replica is down, so every range would otherwise keep a full cache.
     pub(crate) fn expire_cache(&mut self) {
         let expired = std::mem::replace(&mut self.applied_before, self.applied.0);
         while self.cache.front().is_some_and(|entry| entry.index <= expired) {
@@ -328,7 +331,7 @@ fn decode(bytes: &[u8]) -> Result<Entry, crdb_storage::Error> {
         .map_err(|error| crdb_storage::Error::corrupt("a raft log entry", error.to_string()))
 }
 
-/// The size of a stored entry; far below the most that this can say.
+/// Converts an entry's size to `u32`. Real entries are far too small to saturate it.
 fn stored(bytes: usize) -> u32 {
     u32::try_from(bytes).unwrap_or(u32::MAX)
 }
@@ -394,8 +397,8 @@ impl<E: Engine> Storage for LogStore<E> {
         Ok(self.last.0)
     }
 
-    /// Names what a snapshot taken now would hold. The data is read from the engine when the
-    /// message leaves, see [`crate::snapshot`].
+    /// Returns the metadata of a snapshot at the applied index. The data is read from the engine
+    /// when the snapshot is sent; see [`crate::snapshot`].
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
         if self.applied.0 < request_index || self.applied.0 == 0 {
             return Err(raft::Error::Store(StorageError::SnapshotTemporarilyUnavailable));

@@ -1,4 +1,4 @@
-//! Passes the log lines of the consensus library on to `tracing`.
+//! An adapter from the raft library's `slog` output to `tracing`.
 
 use std::fmt::{self, Write as _};
 
@@ -16,8 +16,8 @@ impl Drain for TracingDrain {
     type Err = slog::Never;
 
     fn log(&self, record: &Record<'_>, values: &OwnedKVList) -> Result<(), slog::Never> {
-        // Formatting costs more than the consensus itself, so ask first whether anybody listens.
-        // The library is chatty at info: an election makes a dozen lines.
+        // Formatting costs more than consensus itself, so check first whether the level is enabled.
+        // Info maps to debug, because one election logs a dozen lines.
         macro_rules! forward {
             ($level:ident) => {
                 if tracing::enabled!(target: "raft", tracing::Level::$level) {

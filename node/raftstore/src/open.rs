@@ -1,4 +1,4 @@
-//! Making a store and opening it again.
+//! Bootstrapping a store and opening an existing one.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -26,8 +26,8 @@ use crate::store::Store;
 use crate::{promise, record};
 
 impl<E: Engine> Store<E> {
-    /// Writes the ranges of a new cluster into an empty store, each with its one replica here, the
-    /// meta entries that describe them, and `initial` values, all at the clock's present.
+    /// Writes the initial state of a new cluster into an empty store, at the current time: the
+    /// first ranges with one replica each, their meta entries, and the `initial` values.
     pub fn bootstrap(
         engine: &E,
         clock: &Clock,
@@ -58,7 +58,8 @@ impl<E: Engine> Store<E> {
             mvcc::put(&mut data, key, now, Some(value));
         }
         let fail = |source| StoreError::Storage { store: store_id, source };
-        // Counted before it is written, so that the store is either empty or whole.
+        // Compute the statistics in a scratch engine, so that one atomic write creates the whole
+        // store.
         let counted = MemoryEngine::new();
         counted.write(&data, Durability::Buffered).map_err(fail)?;
         let mut batch = WriteBatch::new();
@@ -81,7 +82,7 @@ impl<E: Engine> Store<E> {
         let fail = |error| fatal(store_id, error);
         let stamp = record::read_stamp(&engine).map_err(fail)?.map(Timestamp::from);
         let restart_bound = match stamp {
-            // Without a stamp the store never acknowledged anything.
+            // A store without a stamp has never acknowledged anything.
             None => Timestamp::ZERO,
             Some(stamp) => {
                 warn_of_clock(store_id, clock.wall_nanos(), stamp);
@@ -109,13 +110,13 @@ impl<E: Engine> Store<E> {
         }
         remove_stale_files(&handle, &replicas).map_err(fail)?;
         tracing::info!(store = %store_id, replicas = replicas.len(), "opened the store");
-        // The stamp found covers what the process before acknowledged; this one writes its own
-        // before it acknowledges anything.
+        // The stored stamp covers only the previous process. This one writes its own before it
+        // acknowledges anything.
         Ok(Self::assemble(handle, replicas, None, restart_bound, now))
     }
 }
 
-/// Removes the files of snapshots that no replica took over, which a crash left behind.
+/// Removes snapshot files that a crash left behind and that no replica is ingesting.
 fn remove_stale_files<E: Engine>(
     handle: &StoreHandle<E>,
     replicas: &BTreeMap<RangeId, Box<Replica<E>>>,
@@ -130,8 +131,8 @@ fn remove_stale_files<E: Engine>(
     Ok(())
 }
 
-/// Says so when the wall clock stands behind what this store has seen: leases begin above that, so
-/// nothing is served before the clock has caught up.
+/// Warns if the wall clock is behind the stored stamp. Leases start above the stamp, so nothing is
+/// served until the clock has caught up.
 fn warn_of_clock(store: StoreId, wall_nanos: u64, stamp: Timestamp) {
     let behind = Duration::from_nanos(stamp.wall_nanos.saturating_sub(wall_nanos));
     if behind > Duration::from_secs(1) {
@@ -143,7 +144,7 @@ fn warn_of_clock(store: StoreId, wall_nanos: u64, stamp: Timestamp) {
     }
 }
 
-/// The replicas a store holds.
+/// Lists the replicas stored in `engine`.
 fn replicas_on(engine: &impl Engine) -> Result<Vec<(RangeId, ReplicaId)>, RecordError> {
     let span = layout::all_range_local_span();
     let mut found = Vec::new();

@@ -1,29 +1,28 @@
-//! What leaves for other stores at the end of a step, in batches of a bounded size: one that no
-//! connection takes would be lost with all that is in it, again and again.
+//! Batching of a step's outgoing messages. Batches are limited in size, because one that the
+//! transport rejects would be lost with all its messages on every retry.
 //!
-//! Each batch carries a sequence number, and the outbox remembers for a while when each was built.
-//! A lease acknowledgement names the batch it answers, so a late, doubled or reordered one can
-//! never count for more than it proves.
+//! Each batch has a sequence number, and the outbox remembers its send time for a while. A lease
+//! acknowledgement names the batch it answers, so a late, duplicated or reordered one never extends
+//! a lease too far.
 //!
-//! Heartbeats, their answers, lease acknowledgements and closed timestamps are *signals*: every
-//! range sends them in the same tick. They have a bound of their own, by number. If they were cut
-//! as finely as entries may be, one tick would overflow the queue of a link, and the queue would
-//! drop the signals of the same ranges every time.
+//! Heartbeats, their responses, lease acknowledgements and closed timestamps are *signals*, which
+//! all ranges send in the same tick. They have a separate limit, by count. If the byte limit split
+//! them as finely as entries, one tick would overflow a connection's queue, which would drop the
+//! signals of the same ranges every time.
 //!
-//! There are two lanes: large entries have batches of their own, so that heartbeats, votes and
-//! acknowledgements never stand behind megabytes of them. A busy store would look like one that is
-//! gone. So what is prompt may overtake bulk that was sent before, which is safe:
+//! There are two lanes. Large entries use the bulk lane, so that heartbeats, votes and
+//! acknowledgements on the prompt lane never queue behind megabytes of data; a busy store would
+//! otherwise appear dead. Prompt batches may thus overtake bulk ones, which is safe:
 //!
-//! 1. Raft takes messages in any order, as networks deliver them. A heartbeat says no more is
-//!    committed than its receiver has acknowledged, and so has on its disk; a replica is told to
-//!    campaign only once it has acknowledged the whole log.
-//! 2. A lease acknowledgement names the newest batch that arrived, whichever lane it took. The
-//!    promise that it stands for counts from the moment of arrival, so what arrives later only
-//!    prolongs it.
-//! 3. A closed timestamp names the command behind which it counts, and waits for it.
-//! 4. Appends of one range to one replica do not overtake each other, see `Leadership::lane`: that
-//!    would lose nothing, but the replica would refuse what comes too early, and be sent all of it
-//!    again.
+//! 1. Raft tolerates reordering. A heartbeat's commit index never exceeds what its receiver has
+//!    acknowledged and thus has on disk, and a replica is told to campaign only once it has
+//!    acknowledged the whole log.
+//! 2. A lease acknowledgement names the newest batch received on either lane. Leader support counts
+//!    from the time of arrival, so a batch that arrives later only extends it.
+//! 3. A closed timestamp names the lease index that must be applied before it takes effect.
+//! 4. Appends of one range to one replica keep their order; see `Leadership::lane`. Reordering
+//!    would be safe, but the replica would reject the early append, and the leader would resend
+//!    everything.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -38,15 +37,15 @@ use crate::config::Mono;
 use crate::lease::SentAt;
 use crate::limits::Limits;
 
-/// About the bytes of a message's envelope.
+/// The approximate size of a message's envelope.
 const FIXED_BYTES: usize = 40;
 
-/// Which way a message takes.
+/// The priority class of a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
-    /// Past all bulk.
+    /// For small messages, which may overtake bulk batches.
     Prompt,
-    /// In the order of what is large.
+    /// For large appends and the appends that must follow them.
     Bulk,
 }
 
@@ -60,20 +59,19 @@ struct Peer {
     bulk: Batches,
 }
 
-/// What is collected for one lane.
+/// The batches collected for one lane.
 #[derive(Debug, Default)]
 struct Batches {
     /// Batches that are full.
     full: Vec<RaftBatch>,
-    /// The one that is being filled, about the bytes of its messages, and the number of its
-    /// signals.
+    /// The open batch, the approximate size of its messages, and the number of its signals.
     batch: RaftBatch,
     bytes: usize,
     signals: usize,
 }
 
 impl Batches {
-    /// The batch that takes something of about `bytes` bytes.
+    /// Returns a batch with room for about `bytes` more bytes, starting a new one if needed.
     fn with_room(&mut self, bytes: usize, bytes_max: usize) -> &mut RaftBatch {
         if self.bytes > 0 && self.bytes + bytes > bytes_max {
             self.close();
@@ -82,7 +80,7 @@ impl Batches {
         &mut self.batch
     }
 
-    /// The batch that takes one more signal.
+    /// Returns a batch with room for one more signal, starting a new one if needed.
     fn with_room_for_signal(&mut self, signals_max: usize) -> &mut RaftBatch {
         if self.signals >= signals_max {
             self.close();
@@ -101,7 +99,7 @@ impl Batches {
         (held > 0).then(|| std::mem::take(&mut self.batch))
     }
 
-    /// All of them, in the order in which they were filled.
+    /// Takes all batches, in the order in which they were filled.
     fn take(&mut self) -> impl Iterator<Item = RaftBatch> + use<> {
         std::mem::take(&mut self.full).into_iter().chain(self.take_open())
     }
@@ -113,7 +111,7 @@ pub(crate) struct Outbox {
     incarnation: u64,
     bytes_max: usize,
     signals_max: usize,
-    /// How long a batch may be acknowledged.
+    /// The time for which a sent batch can be acknowledged, in nanoseconds.
     ring_nanos: u64,
     peers: BTreeMap<StoreId, Peer>,
 }
@@ -125,7 +123,7 @@ impl Outbox {
         Self { incarnation, bytes_max, signals_max, ring_nanos, peers: BTreeMap::new() }
     }
 
-    /// The prompt batch that takes one more signal.
+    /// Returns a prompt batch for `to` with room for one more signal.
     fn signal(&mut self, to: StoreId) -> &mut RaftBatch {
         self.peers.entry(to).or_default().prompt.with_room_for_signal(self.signals_max)
     }
@@ -167,8 +165,8 @@ impl Outbox {
         prompt.with_room(gone.encoded_len(), self.bytes_max).gone.push(gone);
     }
 
-    /// Takes what was collected, as batches sent at `sent`: to each store what is prompt, then the
-    /// rest.
+    /// Takes all collected batches and stamps them as sent at `sent`. Each store's prompt batches
+    /// precede its bulk ones.
     pub(crate) fn flush(&mut self, sent: SentAt) -> Vec<(StoreId, RaftBatch)> {
         let oldest = sent.mono.0.saturating_sub(self.ring_nanos);
         let mut batches = Vec::new();
@@ -189,15 +187,14 @@ impl Outbox {
         batches
     }
 
-    /// When batch `sequence` to `to` was sent, if that is not too long ago.
+    /// Returns the send time of batch `sequence` to `to`, if it can still be acknowledged.
     pub(crate) fn sent(&self, to: StoreId, sequence: u64) -> Option<SentAt> {
         let ring = &self.peers.get(&to)?.ring;
         let at = ring.binary_search_by_key(&sequence, |(sequence, _)| *sequence).ok()?;
         ring.get(at).map(|(_, sent)| *sent)
     }
 
-    /// Takes the acknowledgement `ack`, which came from `from` at `now`, as a sample of the round
-    /// trip.
+    /// Updates the round-trip estimate for `from` with `ack`, which arrived at `now`.
     pub(crate) fn sample_round_trip(&mut self, from: StoreId, ack: &LeaseAck, now: Mono) {
         let sent = self.sent(from, ack.sequence).filter(|_| ack.incarnation == self.incarnation);
         if let (Some(sent), Some(peer)) = (sent, self.peers.get_mut(&from)) {
@@ -206,12 +203,12 @@ impl Outbox {
         }
     }
 
-    /// The round trip to a store; zero before it has acknowledged anything.
+    /// Returns the estimated round-trip time to a store; zero before its first acknowledgement.
     pub(crate) fn round_trip(&self, to: StoreId) -> Duration {
         self.peers.get(&to).and_then(|peer| peer.round_trip).unwrap_or_default()
     }
 
-    /// When the newest batch to `to` was sent: only the planted bug asks.
+    /// Returns the send time of the newest batch to `to`. Only a planted bug uses it.
     pub(crate) fn newest_sent(&self, to: StoreId) -> Option<SentAt> {
         self.peers.get(&to)?.ring.back().map(|(_, sent)| *sent)
     }
@@ -245,7 +242,7 @@ mod tests {
                 (batch.sequence, sizes, batch.heartbeats.len())
             })
             .collect();
-        // What is larger than a batch goes alone.
+        // A message larger than the limit gets a batch of its own.
         let wanted = [
             (1, vec![400, 400], 0),
             (2, vec![400], 0),

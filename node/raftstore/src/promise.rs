@@ -1,20 +1,20 @@
-//! The promise of a voter not to help depose the leader it acknowledged.
+//! Leader support: a voter's promise not to help elect another leader for a while after it has
+//! acknowledged the current one.
 //!
-//! A leader serves reads from its own disk while a quorum has promised not to elect another. The
-//! promise lives here, as a deadline on a clock that does not stop, and not in the consensus
-//! library, which forgets its leader whenever a higher term arrives. It filters votes before the
-//! library sees them and keeps the replica itself from campaigning.
+//! A leader serves reads locally while a quorum supports it. The support is tracked here, as a
+//! deadline on a clock that never stops, because the raft library forgets its leader whenever it
+//! sees a higher term. Until the deadline, the replica defers vote requests before raft sees them,
+//! and does not campaign.
 //!
-//! With the deadline goes a bound: no lease that rests on this promise serves a timestamp at or
-//! above it. A voter hands its bound to the candidate it votes for, and the next lease starts
-//! above all of them, so that timestamps served by two leases never overlap even when clocks
-//! differ.
+//! The deadline comes with a *support bound*: no lease that relies on this support serves a
+//! timestamp at or above it. A voter sends its bound with its vote, and the next lease starts above
+//! all these bounds. So the timestamps served by two leases never overlap, even if clocks differ.
 //!
 //! Invariants:
-//! 1. Neither a term nor a change of role clears deadline or bound.
-//! 2. The bound only grows, and its term with it. Labelling an old bound with a later term is the
-//!    careful direction: it is excluded later.
-//! 3. A held vote request is kept, the newest of each candidate; nothing is lost but time.
+//! 1. Neither a new term nor a change of role clears the deadline or the bound.
+//! 2. The bound and its term only grow. Labelling an old bound with a later term is conservative:
+//!    new leases respect it for longer.
+//! 3. The newest deferred vote request of each candidate is kept, so deferring only costs time.
 
 use std::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ use raft::eraftpb::Message;
 
 use crate::config::{Mono, PlantedBug, StoreConfig, Timing};
 
-/// Deadline and bound of one replica, and the vote requests that wait for the deadline.
+/// One replica's support deadline and bound, and the vote requests deferred until the deadline.
 #[derive(Debug, Default)]
 pub(crate) struct Promise {
     deadline: Mono,
@@ -33,21 +33,21 @@ pub(crate) struct Promise {
 }
 
 impl Promise {
-    /// The promise of a replica after a start: it may have supported anybody until `bound`, and
-    /// votes nobody before `deadline`.
+    /// Returns the state after a restart: the previous process may have supported a leader up to
+    /// `bound`, so the replica does not vote before `deadline`.
     pub(crate) fn after_start(deadline: Mono, bound: Timestamp, term: u64) -> Self {
         Self { deadline, bound, bound_term: term, held: BTreeMap::new() }
     }
 
-    /// Extends the promise to the leader of `term`, whose message was sent at `sent_at` and is
+    /// Extends the support for the leader of `term`, whose message was sent at `sent_at` and is
     /// being acknowledged at `now`.
     pub(crate) fn support(&mut self, now: Mono, sent_at: Timestamp, term: u64, timing: &Timing) {
         self.deadline = self.deadline.max(now.after(timing.promise_duration()));
         self.record_bound(sent_at, term, timing);
     }
 
-    /// Records that this replica, as the leader of `term`, sent `sent_at`: its own vote counts in
-    /// the quorum that its lease rests on.
+    /// Raises the bound for a message that this replica sent at `sent_at` as the leader of `term`.
+    /// The leader itself is part of the quorum that supports its lease.
     pub(crate) fn support_self(&mut self, sent_at: Timestamp, term: u64, config: &StoreConfig) {
         if !config.has(PlantedBug::LeaseForgetsOwnBound) {
             self.record_bound(sent_at, term, &config.timing);
@@ -59,7 +59,7 @@ impl Promise {
         self.bound_term = self.bound_term.max(term);
     }
 
-    /// Bound and term to hand to a candidate with a vote.
+    /// Returns the bound and its term, which are sent with a vote.
     pub(crate) fn bound(&self) -> (Timestamp, u64) {
         (self.bound, self.bound_term)
     }
@@ -69,12 +69,12 @@ impl Promise {
         now < self.deadline
     }
 
-    /// When the promise ends.
+    /// Returns the time at which the support ends.
     pub(crate) fn deadline(&self) -> Mono {
         self.deadline
     }
 
-    /// Keeps a vote request of `candidate` until the promise ends.
+    /// Defers a vote request until the support ends.
     pub(crate) fn hold(&mut self, from: StoreId, request: Message) {
         let newest = self.held.get(&request.from).map_or(0, |(_, held)| held.term);
         if request.term >= newest {
@@ -82,25 +82,25 @@ impl Promise {
         }
     }
 
-    /// Whether vote requests wait.
+    /// Whether any vote request is deferred.
     pub(crate) fn has_held(&self) -> bool {
         !self.held.is_empty()
     }
 
-    /// The vote requests that waited, by candidate.
+    /// Takes the deferred vote requests, ordered by candidate.
     pub(crate) fn take_held(&mut self) -> Vec<(StoreId, Message)> {
         std::mem::take(&mut self.held).into_values().collect()
     }
 
-    /// Forgets what was promised: only the planted bug does.
+    /// Resets the deadline and the bound. Only a planted bug calls it.
     pub(crate) fn clear_for_planted_bug(&mut self) {
         *self = Self { held: std::mem::take(&mut self.held), ..Self::default() };
     }
 }
 
-/// The bound that covers every promise given before a crash: what the store acknowledged is below
-/// the wall stamp it had persisted, plus the longest time a stamp is used, plus the offset by
-/// which the acknowledged clock may have led, plus the length of a lease.
+/// Returns a bound that covers all support given before a crash. It is the persisted wall stamp
+/// plus the stamp's validity, or `now` if that is later, plus the maximum offset by which a
+/// leader's clock may have been ahead, plus the lease duration.
 pub(crate) fn bound_after_restart(
     now: Timestamp,
     stamp: Timestamp,
@@ -112,15 +112,16 @@ pub(crate) fn bound_after_restart(
         .add_nanos(max_offset_nanos)
 }
 
-/// Below this a sole voter serves while `stamp` is its wall stamp on disk. After a restart it need
-/// wait no longer than until then, and not for the promises that it gave nobody but itself.
+/// Returns the timestamp below which a sole voter may serve while `stamp` is its persisted wall
+/// stamp. After a restart it only has to wait for this bound, because it supported no other
+/// replica.
 pub(crate) fn sole_voter_bound(stamp: Timestamp) -> Timestamp {
     stamp.add_nanos(nanos(STAMP_VALIDITY))
 }
 
-/// How long a persisted wall stamp covers acknowledgements.
+/// The time for which a persisted wall stamp covers acknowledgements.
 pub(crate) const STAMP_VALIDITY: std::time::Duration = std::time::Duration::from_millis(500);
-/// How old a wall stamp may get before a new one is persisted.
+/// The age at which the wall stamp is persisted again.
 pub(crate) const STAMP_INTERVAL: std::time::Duration = std::time::Duration::from_millis(300);
 
 #[cfg(test)]

@@ -1,22 +1,21 @@
-//! What a range holds, in counts and bytes, kept with its applied state.
+//! A range's MVCC statistics, which are part of its applied state.
 //!
-//! What it is: sums that every replica changes alike, by what each command says of itself, so that
-//! sizes are known without reading. What it is not: the count itself, see
-//! [`crdb_storage::MvccStats`].
+//! Each command carries its change to the statistics and every replica applies it, so a range's
+//! size is known without a scan. [`crdb_storage::MvccStats`] defines what is counted.
 //!
-//! A new range knows its sums, and goes on knowing them. A replica that does not know any more,
-//! because it split where neither side is small, or was written by a version that kept none,
-//! counts:
+//! The statistics of a new range are exact, and commands keep them exact. They become estimates
+//! when a range splits into two large halves, or when a version without statistics writes to it.
+//! The leader then has them recounted:
 //!
 //! ```text
-//! leader     Recount{began: 0} ─▶ log: each replica sums up from here on what changes
-//! driver     reads a frozen state, page by page, while the range serves
-//! leader     Recount{began, base} ─▶ log: what was read, and what changed since, are the sums
+//! leader     Recount{began: 0} ─▶ log: each replica sums up the changes from here on
+//! driver     scans an engine snapshot, page by page, while the range serves
+//! leader     Recount{began, base} ─▶ log: statistics = scan result + changes since
 //! ```
 //!
 //! Invariants:
-//! 1. Sums that are not marked as estimated are those that a count of the applied state finds.
-//! 2. Equal replicas have equal sums.
+//! 1. Statistics that are marked as exact equal the result of a scan of the applied state.
+//! 2. Replicas at the same applied index have equal statistics.
 
 use std::sync::Arc;
 
@@ -34,29 +33,30 @@ use crate::limits::Limits;
 use crate::record::{AppliedState, RecordError};
 use crate::{admin, record};
 
-/// The sums of a range.
+/// The MVCC statistics of a range, and the state of a running recount.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct AppliedStats {
     #[prost(message, required, tag = "1")]
     pub(crate) sums: MvccStats,
-    /// The sums are exact, not only about right.
+    /// Whether `sums` is exact rather than estimated.
     #[prost(bool, tag = "2")]
     pub(crate) exact: bool,
-    /// Index of the command that began the count under way; 0 if there is none.
+    /// The index of the command that began the running recount; 0 if there is none.
     #[prost(uint64, tag = "3")]
     pub(crate) count_began: u64,
-    /// What changed since.
+    /// The changes since the recount began.
     #[prost(message, required, tag = "4")]
     pub(crate) since: MvccStats,
 }
 
 impl AppliedStats {
-    /// Sums that were counted.
+    /// Wraps statistics that are known to be exact.
     pub(crate) fn exact(sums: MvccStats) -> Self {
         Self { sums, exact: true, ..Self::default() }
     }
 
-    /// Takes in what a command changes; a version that kept no sums does not say.
+    /// Applies a command's change. `None`, from a version without statistics, turns them into an
+    /// estimate.
     pub(crate) fn change(&mut self, change: Option<MvccStats>) {
         match change {
             Some(change) => {
@@ -69,7 +69,7 @@ impl AppliedStats {
         }
     }
 
-    /// Begins a count, or ends it.
+    /// Applies a command that begins or ends a recount.
     pub(crate) fn recount(&mut self, recount: &Recount, index: u64) {
         if recount.began == 0 {
             (self.count_began, self.since) = (index, MvccStats::default());
@@ -78,7 +78,8 @@ impl AppliedStats {
         }
     }
 
-    /// Gives away the part of the upper keys.
+    /// Divides the statistics at a split: keeps those of the left side and returns those of the
+    /// right.
     pub(crate) fn split(&mut self, part: Option<&SplitStats>) -> Self {
         let Some(part) = part else {
             *self = Self { sums: self.sums, ..Self::default() };
@@ -86,7 +87,7 @@ impl AppliedStats {
         };
         let rest = self.sums - part.sums;
         let (left, right) = if part.is_left { (part.sums, rest) } else { (rest, part.sums) };
-        // One side was counted; the other is known if the whole was.
+        // One side was counted. The other is exact only if the total was.
         let (counted, known) = (!part.estimated, !part.estimated && self.exact);
         let exact = if part.is_left { (counted, known) } else { (known, counted) };
         *self = Self { sums: left, exact: exact.0, ..Self::default() };
@@ -94,31 +95,32 @@ impl AppliedStats {
     }
 }
 
-/// A step of a count.
+/// The command that begins or ends a recount.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct Recount {
-    /// The count that ends, by the index of the command that began it; 0 begins one.
+    /// Zero to begin a recount; otherwise the index of the command that began the recount to end.
     #[prost(uint64, tag = "1")]
     pub(crate) began: u64,
-    /// What was read, less what had changed by then.
+    /// The scan's result, minus the changes between the start of the recount and the scan's engine
+    /// snapshot.
     #[prost(message, required, tag = "2")]
     pub(crate) base: MvccStats,
 }
 
-/// The sums of one side of a split.
+/// The statistics of one side of a split.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct SplitStats {
     #[prost(message, required, tag = "1")]
     pub(crate) sums: MvccStats,
-    /// They are those of the lower keys.
+    /// Whether `sums` belongs to the left side.
     #[prost(bool, tag = "2")]
     pub(crate) is_left: bool,
     #[prost(bool, tag = "3")]
     pub(crate) estimated: bool,
 }
 
-/// Counts the smaller side of a split, if it is small: nobody is served meanwhile. Otherwise it
-/// estimates the right one by its bytes on disk.
+/// Computes the statistics for a split. The range is latched meanwhile, so it counts only a side
+/// that is small. If neither is, it estimates the right side from the sizes on disk.
 pub(crate) fn divide<E: Engine>(
     engine: &E,
     snapshot: &E::Snapshot,
@@ -142,23 +144,23 @@ fn span_of(descriptor: &RangeDescriptor) -> Span {
     Span::new(descriptor.start_key.clone(), descriptor.end_key.clone())
 }
 
-/// The sums of a range in a state of the engine.
+/// Reads the stored statistics of a range.
 fn applied(reader: &impl Reader, range: RangeId) -> Result<AppliedStats, RecordError> {
     let state: Option<AppliedState> = record::read(reader, range, RangeLocal::AppliedState)?;
     Ok(state.and_then(|state| state.stats).unwrap_or_default())
 }
 
-/// A count to be made. Reading does not disturb the store, so a worker can take its time; one that
-/// is given up begins again after a while.
+/// A scan that recounts a range's statistics. It reads an engine snapshot, so a worker can run it
+/// at any pace. If it is dropped, the leader restarts the recount after a timeout.
 pub struct RangeCount<E: Engine> {
     range_id: RangeId,
     began: u64,
     snapshot: E::Snapshot,
-    /// What had changed since it began, when the state was frozen.
+    /// The changes between the start of the recount and the engine snapshot.
     since: MvccStats,
     count: SpanCount,
     page: u64,
-    /// One of those that the store makes at a time.
+    /// Counts this scan against the store's limit of concurrent recounts.
     _place: Arc<()>,
 }
 
@@ -186,7 +188,8 @@ impl<E: Engine> RangeCount<E> {
         }
     }
 
-    /// Reads on; at the end returns what the store is to be told.
+    /// Scans the next page. After the last one, returns the input that reports the result to the
+    /// store.
     pub fn advance(&mut self) -> Result<Option<Input>, crdb_storage::Error> {
         let found = self.count.advance(&self.snapshot, self.page)?;
         Ok(found.map(|sums| Input::Counted {
@@ -197,7 +200,7 @@ impl<E: Engine> RangeCount<E> {
     }
 }
 
-/// The answer to a status request.
+/// Builds the response to a range status request.
 pub(crate) fn status<E: Engine>(
     store: &StoreHandle<E>,
     replica: &ReplicaHandle,
@@ -211,7 +214,7 @@ pub(crate) fn status<E: Engine>(
     let (waits, live_voters) = replica.upkeep();
     let waiting = waits.map(|(_, since)| now.since(since));
     let probe_end = (&request.probe_end).min(&descriptor.end_key);
-    // A count of no entries comes to its end only where there are none.
+    // A count with a budget of zero entries finishes only if the span is empty.
     let probe =
         || SpanCount::new(&Span::new(request.key.clone(), probe_end.clone())).advance(snapshot, 0);
     let probe_empty = request.key < *probe_end && probe()?.is_some();
@@ -230,9 +233,8 @@ pub(crate) fn status<E: Engine>(
     })
 }
 
-/// Looks whether the sums of a range in a state of an engine are those that a count finds; for
-/// tests. Returns whether they are exact, or `None` if there is no such range; an error says what
-/// differs.
+/// Checks a range's stored statistics against a scan; for tests. Returns whether they are marked as
+/// exact, `None` if there is no such range, or an error that describes the mismatch.
 pub fn check_stats(reader: &impl Reader, range: RangeId) -> Result<Option<bool>, String> {
     let descriptor: Option<RangeDescriptor> =
         record::read(reader, range, RangeLocal::Descriptor).map_err(|error| error.to_string())?;
@@ -262,14 +264,15 @@ mod tests {
         stats.change(Some(sums(1)));
         stats.recount(&Recount::default(), 50);
         stats.change(Some(sums(10)));
-        // Frozen here: 100 are read, 10 of them came since it began.
+        // The engine snapshot is taken here: it has 100, of which 10 were written since the recount
+        // began.
         let end = Recount { began: 50, base: sums(100) - sums(10) };
         stats.change(Some(sums(5)));
         assert!(!stats.exact);
         let mut other = stats;
         stats.recount(&end, 60);
         assert_eq!(stats, AppliedStats::exact(sums(105)));
-        // Another one began, or a command wrote without statistics.
+        // Another recount began, or a command wrote without statistics.
         let mut again = other;
         again.recount(&Recount::default(), 55);
         again.recount(&end, 60);

@@ -1,16 +1,16 @@
-//! What a store keeps about its replicas, and how it is encoded.
+//! The records that a store persists for its replicas, and their encoding.
 //!
 //! | key | family | written | holds |
 //! |---|---|---|---|
 //! | log entry | raft | with the log, synced | one encoded entry |
-//! | hard state | raft | with the log, synced, if term or vote changed or the members do | term, vote, commit |
-//! | truncated state | raft | with the applied truncation | last index and term cut off |
-//! | applied state | local | with what was applied | index, term, lease index, lease, voters, statistics |
-//! | descriptor | local | with the change applied | span and replicas |
-//! | replica | local | when the replica is created | its id |
-//! | snapshot files | local | with the state of a snapshot, until its data is in | where that is |
-//! | tombstone | local | when the replica is destroyed | smallest id that may come back |
-//! | wall stamp | local | every 0.3 s with the log | the clock |
+//! | hard state | raft | with the log, synced, on a new term, vote or configuration | term, vote, commit |
+//! | truncated state | raft | when a truncation is applied | last truncated index and term |
+//! | applied state | local | with each apply batch | index, term, lease index, lease, voters, statistics |
+//! | descriptor | local | when a change is applied | span and replicas |
+//! | replica | local | when the replica is created | replica id |
+//! | snapshot files | local | with a snapshot's state, until its data is ingested | id of the files |
+//! | tombstone | local | when the replica is destroyed | lowest replica id that may be created |
+//! | wall stamp | local | every 0.3 s with the log | a reading of the clock |
 
 use bytes::Bytes;
 use crdb_keys::layout::{RangeLocal, range_local_key, store_wall_stamp_key};
@@ -24,13 +24,13 @@ use crate::handover::Handover;
 use crate::lease::Lease;
 use crate::range_stats::AppliedStats;
 
-/// Raft term and index at which a range begins. Above zero, so that a new replica always gets a
-/// snapshot and never the log from its first entry.
+/// The raft index at which a range begins. It is above zero so that a new replica always gets a
+/// snapshot instead of the log from its first entry.
 pub(crate) const INITIAL_INDEX: u64 = 10;
-/// See [`INITIAL_INDEX`].
+/// The raft term at which a range begins.
 pub(crate) const INITIAL_TERM: u64 = 5;
 
-/// A record could not be read.
+/// The error for a record that cannot be read or decoded.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RecordError {
     #[error(transparent)]
@@ -77,30 +77,30 @@ pub(crate) struct ConfState {
     pub(crate) auto_leave: bool,
 }
 
-/// The replicated state of a range but for its data and its descriptor.
+/// The replicated state of a range, except for its data and its descriptor.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct AppliedState {
     #[prost(uint64, tag = "1")]
     pub(crate) index: u64,
     #[prost(uint64, tag = "2")]
     pub(crate) term: u64,
-    /// The largest lease index applied; a command at or below it was applied before.
+    /// The highest lease index applied. A command at or below it is a duplicate.
     #[prost(uint64, tag = "3")]
     pub(crate) lease_index: u64,
     #[prost(message, required, tag = "4")]
     pub(crate) lease: Lease,
     #[prost(message, required, tag = "5")]
     pub(crate) conf: ConfState,
-    /// No version appears at or below it any more.
+    /// The closed timestamp.
     #[prost(message, optional, tag = "6")]
     pub(crate) closed: Option<kv::Timestamp>,
-    /// Versions below it may have been collected.
+    /// The GC threshold. Versions below it may have been removed.
     #[prost(message, optional, tag = "7")]
     pub(crate) gc_threshold: Option<kv::Timestamp>,
-    /// What the holder of the lease that ended left to the next.
+    /// The handover of a lease that has ended, until the next lease begins.
     #[prost(message, optional, tag = "8")]
     pub(crate) handover: Option<Handover>,
-    /// What the range holds. Absent from versions that did not keep it.
+    /// The range's MVCC statistics. Absent if a version without statistics wrote the record.
     #[prost(message, optional, tag = "9")]
     pub(crate) stats: Option<AppliedStats>,
 }
@@ -122,7 +122,7 @@ pub(crate) struct SnapshotState {
     pub(crate) applied: AppliedState,
 }
 
-/// Where the data of a replica is that took a snapshot over and has not got all of it in yet.
+/// The id of the files from which a replica has yet to ingest the data of an accepted snapshot.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct SnapshotFiles {
     #[prost(uint64, tag = "1")]
@@ -156,8 +156,8 @@ impl HardState {
     }
 }
 
-/// Adds to `batch` the state of a range's replica at its beginning: an empty log, and `applied`.
-/// A term and a vote that the replica gave before it had a state are kept.
+/// Adds the initial state of a replica to `batch`: an empty log, and `applied`. The term and the
+/// vote of an uninitialized replica, passed as `voted`, are preserved.
 pub(crate) fn write_initial(
     batch: &mut WriteBatch,
     descriptor: &kv::RangeDescriptor,
@@ -181,7 +181,7 @@ pub(crate) fn write_initial(
 }
 
 impl ConfState {
-    /// Ascending, whatever order the library's sets are in: the records of replicas are equal.
+    /// Converts raft's configuration, with sorted ids so that all replicas store identical records.
     pub(crate) fn from_raft(state: &eraftpb::ConfState) -> Self {
         let sorted = |replicas: &[u64]| {
             let mut replicas = replicas.to_vec();
@@ -208,8 +208,8 @@ impl ConfState {
         }
     }
 
-    /// Whether a change of the voters is half done: majorities of the old and of the new are
-    /// needed.
+    /// Whether the configuration is joint, so that majorities of both the old and the new voters
+    /// are needed.
     pub(crate) fn is_joint(&self) -> bool {
         !self.voters_outgoing.is_empty()
     }

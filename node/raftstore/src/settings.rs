@@ -1,7 +1,7 @@
-//! What of a store's behaviour can be changed while it runs.
+//! The store settings that can change at run time.
 //!
-//! The server keeps the cell and sets it from the cluster settings; the store reads it where it
-//! acts, so a change takes effect with the next thing it does.
+//! The server updates them from the cluster settings. The store reads each one where it is used, so
+//! a change takes effect immediately.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
@@ -26,7 +26,7 @@ impl Default for StoreSettings {
 }
 
 impl StoreSettings {
-    /// The defaults, in a cluster of this version.
+    /// Returns the default settings for a cluster at `version`.
     #[must_use]
     pub fn new(version: Version) -> Self {
         Self {
@@ -37,13 +37,13 @@ impl StoreSettings {
         }
     }
 
-    /// The version of the cluster: what came with a later one is not written.
+    /// Returns the active cluster version. Formats of later versions are not written.
     #[must_use]
     pub fn version(&self) -> &ActiveVersion {
         &self.version
     }
 
-    /// How far behind the present a range closes timestamps.
+    /// Returns how far the closed timestamp trails the current time.
     #[must_use]
     pub fn closed_target(&self) -> Duration {
         Duration::from_nanos(self.closed_target.load(Relaxed))
@@ -54,7 +54,8 @@ impl StoreSettings {
         self.closed_target.store(nanos(target), Relaxed);
     }
 
-    /// How often a leaseholder tells its followers what it has closed; zero: only with commands.
+    /// Returns the interval at which leaseholders send closed timestamps to followers. If it is
+    /// zero, only commands carry them.
     #[must_use]
     pub fn side_transport_interval(&self) -> Duration {
         Duration::from_nanos(self.side_transport_interval.load(Relaxed))
@@ -65,7 +66,7 @@ impl StoreSettings {
         self.side_transport_interval.store(nanos(interval), Relaxed);
     }
 
-    /// Whether a replica without the lease serves reads below what is closed.
+    /// Whether followers serve reads at or below the closed timestamp.
     #[must_use]
     pub fn follower_reads(&self) -> bool {
         self.follower_reads.load(Relaxed)

@@ -1,4 +1,4 @@
-//! Snapshots of a range: reading one for another store, and writing a received one down.
+//! Raft snapshots: streaming a range from the sender's engine into files at the receiver.
 //!
 //! ```text
 //! leader                                     receiver
@@ -11,17 +11,16 @@
 //!                                         Input::SnapshotIngested: the record of the files goes
 //! ```
 //!
-//! A snapshot is read from a frozen state of the engine, so a worker can send it at its own pace.
-//! Index, term, lease and descriptor are read from that same frozen state: what the consensus
-//! library named when it asked for the snapshot is only a lower limit. Neither side has more than a
-//! chunk in memory.
+//! The data is read from an engine snapshot, so a worker can send it at its own pace. Index, term,
+//! lease and descriptor come from the same engine snapshot; the index that raft requested is only a
+//! lower limit. Neither side holds more than one chunk in memory.
 //!
 //! Invariants:
-//! 1. After a crash either the old state is there, or the record of files from which the data of
-//!    the new one is taken in again. Until it is in, nothing of the range is read, applied or
-//!    removed.
+//! 1. After a crash, a replica has either its old state or the new state with a record of the
+//!    files, whose ingestion is then repeated. Until that finishes, the range's data is not read,
+//!    changed or removed.
 //! 2. Files that no record names are removed when the store opens.
-//! 3. A snapshot that waits for its turn keeps neither a frozen engine nor the log.
+//! 3. A queued snapshot pins neither an engine snapshot nor the log.
 
 mod receive;
 mod send;
@@ -39,21 +38,21 @@ pub use self::send::{SnapshotId, SnapshotOutcome, SnapshotRequest, SnapshotSend,
 pub use self::work::SnapshotWork;
 use crate::record::RecordError;
 
-/// The families that hold replicated data, in the order in which a snapshot has them and in which
-/// they come in: a reader of the past that sees the new versions with the old locks meets a lock
-/// that is no more; the other way round it would miss what became of it.
+/// The column families with replicated data, in the order in which they are sent and ingested. With
+/// this order, a historical read between the two ingestions at worst meets a stale intent. With the
+/// reverse order it could miss the version that the intent became.
 const DATA_FAMILIES: [Family; 2] = [Family::State, Family::Lock];
 
-/// Why a snapshot is not sent, or not taken.
+/// The error for a snapshot that cannot be sent or received.
 #[derive(Debug, thiserror::Error)]
 pub enum SnapshotError {
     /// Reading the range, or writing the files, failed.
     #[error(transparent)]
     Storage(#[from] crdb_storage::Error),
-    /// The replica that was to send it leads no more, or sends another one.
+    /// The sender is no longer the leader, or has superseded the snapshot.
     #[error("nobody waits for the snapshot any more")]
     Abandoned,
-    /// What came is not what a replica sends, or has no place here.
+    /// The snapshot is invalid, or overlaps another range on this store.
     #[error("the snapshot is refused: {0}")]
     Refused(String),
 }
@@ -67,7 +66,8 @@ impl From<RecordError> for SnapshotError {
     }
 }
 
-/// The checksum of all entries up to these: so a frame that is missing is noticed as well.
+/// Extends the running checksum `before` with `entries`. Because it covers all earlier frames, it
+/// also detects a missing one.
 fn checksum(before: u32, entries: &[SnapshotEntry]) -> u32 {
     let mut hasher = crc32fast::Hasher::new_with_initial(before);
     for entry in entries {
@@ -92,7 +92,7 @@ pub(crate) fn clear_data(batch: &mut WriteBatch, descriptor: &RangeDescriptor) {
     }
 }
 
-/// Where the data of a range is.
+/// Returns the engine spans that hold a range's data.
 fn data_spans(descriptor: &RangeDescriptor) -> Vec<FamilySpan> {
     let span = Span::new(descriptor.start_key.clone(), descriptor.end_key.clone());
     let (start, end) = mvcc::engine_span(&span);

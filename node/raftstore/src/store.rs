@@ -7,14 +7,14 @@
 //!                      └▶ answers, lease renewals, the rest of the messages
 //! ```
 //!
-//! Between the two halves the driver sends what `begin` returned, so that the followers write
-//! while the leader does. A driver without such concerns calls [`Store::step`].
+//! Between the two halves the driver sends the messages that `begin` returned, so that followers
+//! write their logs concurrently with the leader. [`Store::step`] runs both halves at once.
 //!
-//! The store has no clock of its own: the monotonic reading is an argument, the hybrid clock was
-//! given to it. `now` must have been read after the inputs were received: a promise that starts
-//! too early ends too early.
+//! The store has no clock of its own: the monotonic time is an argument, and the hybrid clock is
+//! injected. `now` must have been read after the inputs were received, because leader support that
+//! starts too early also ends too early.
 //!
-//! A driver is a loop on a thread of its own:
+//! A driver is a loop on a dedicated thread:
 //!
 //! ```text
 //! loop {
@@ -27,11 +27,11 @@
 //! ```
 //!
 //! Invariants:
-//! 1. No vote, acknowledgement of entries, or lease acknowledgement leaves before what it promises
-//!    is durable.
-//! 2. No lease acknowledgement leaves on a wall stamp older than half a second, and a leader's
-//!    heartbeats count for itself only under such a stamp as well.
-//! 3. After the first error nothing is taken in, written or served.
+//! 1. No vote, append acknowledgement or lease acknowledgement is sent before the state that it
+//!    depends on is durable.
+//! 2. No lease acknowledgement is sent while the persisted wall stamp is older than half a second.
+//!    A leader's support for itself needs such a stamp too.
+//! 3. After the first error, the store accepts, writes and serves nothing.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,44 +61,46 @@ pub struct Store<E: Engine> {
     pub(crate) handle: StoreHandle<E>,
     /// Boxed, so that the tree stays small enough for the processor's cache.
     pub(crate) replicas: BTreeMap<RangeId, Box<Replica<E>>>,
-    /// Those of them that do nothing but exchange heartbeats.
+    /// The fast-path state of the replicas that only exchange heartbeats.
     pub(crate) idle: BTreeMap<RangeId, Idle>,
     /// Idle leaders whose leases the second half of the step renews.
     pub(crate) renewing: Vec<RangeId>,
-    /// Answers of idle followers, which leave with the second half as those of raft do.
+    /// Heartbeat responses of idle followers. Like raft's, they are sent in the second half of the
+    /// step.
     pub(crate) responses: Vec<(StoreId, RangeHeartbeat)>,
     pub(crate) outbox: Outbox,
-    /// Replicas that may have something ready.
+    /// Replicas that may have a raft `Ready`.
     pub(crate) dirty: BTreeSet<RangeId>,
-    /// Replicas that each step looks at although nothing arrived for them: a step must not cost
-    /// more for every range that the store has.
+    /// Replicas that every step checks even without input. The set keeps a step's cost independent
+    /// of the number of ranges.
     pub(crate) watched: BTreeSet<RangeId>,
-    /// Replicas that owe their leader a lease acknowledgement.
+    /// Replicas with a pending lease acknowledgement.
     pub(crate) owing: Vec<RangeId>,
     pub(crate) stores: Vec<StoreInfo>,
     pub(crate) span_configs: Arc<SpanConfigs>,
-    /// Counts the changes of the stores for which each range has to be looked at.
+    /// A counter of the changes to `stores` that require the replicate queue to check every range.
     pub(crate) placement: u64,
     /// Ranges led from here that are changing their replicas.
     pub(crate) moving: BTreeSet<RangeId>,
-    /// Those that wait for their turn to do so.
+    /// Ranges that wait for permission to change their replicas, by priority.
     pub(crate) turns: BTreeSet<(Priority, RangeId)>,
-    /// When a range may next move only to level the stores.
+    /// The earliest time for the next rebalancing move.
     balance_at: Mono,
-    /// When a stalled replica was last removed from each store.
+    /// For each store, the time at which a stalled replica was last removed from it.
     stalled_at: BTreeMap<StoreId, Mono>,
     pub(crate) draining: bool,
-    /// Its disk hangs: it gives its leases away as if it drained.
+    /// Whether the store sheds its leases because its disk stalls.
     pub(crate) ails: bool,
     pub(crate) log_batch: WriteBatch,
-    /// Replicas whose removal is in the log batch: the smallest id that may come back.
+    /// The tombstones in the unwritten log batch: for each range, the lowest replica id that may be
+    /// created.
     pub(crate) buried: BTreeMap<RangeId, u64>,
-    /// Files whose data is in the engine, and the record of which goes with the log batch.
+    /// Ingested snapshot files, to be deleted once the log batch has removed their record.
     pub(crate) ingested: Vec<u64>,
     /// Messages for ranges that are not here yet.
     pub(crate) early_messages: EarlyMessages,
     pub(crate) sync_needed: bool,
-    /// A sync put off to the next write: only by the planted bug.
+    /// Whether a sync was postponed to the next write, which only a planted bug does.
     sync_owed: bool,
     pub(crate) outputs: Outputs<E>,
     /// The wall stamp on disk, and the one in the log batch.
@@ -107,7 +109,7 @@ pub struct Store<E: Engine> {
     pub(crate) sent: SentAt,
     next_tick: Mono,
     ticks: u64,
-    /// When the other stores were last told what is closed.
+    /// The time at which closed timestamps were last sent over the side transport.
     closed_aside_at: Mono,
     started: bool,
     failed: bool,
@@ -116,7 +118,7 @@ pub struct Store<E: Engine> {
     pub(crate) restart_bound: Timestamp,
 }
 
-/// What [`Store::parts`] lends.
+/// The disjoint borrows that [`Store::parts`] returns.
 type Parts<'a, E> =
     (Ctx<'a, E>, &'a mut BTreeMap<RangeId, Box<Replica<E>>>, &'a mut BTreeMap<RangeId, Idle>);
 
@@ -182,7 +184,7 @@ impl<E: Engine> Store<E> {
         self.handle.clone()
     }
 
-    /// Both halves of a step in one.
+    /// Runs both halves of a step.
     pub fn step(&mut self, now: Mono, inputs: &mut Vec<Input>) -> Result<Outputs<E>, StoreError> {
         let mut early = self.begin(now, inputs)?;
         let late = self.finish(now)?;
@@ -196,19 +198,20 @@ impl<E: Engine> Store<E> {
         Ok(early)
     }
 
-    /// The first half of a step: takes `inputs` in. What it returns can be sent at once.
+    /// Runs the first half of a step, which handles `inputs`. The returned messages can be sent at
+    /// once.
     pub fn begin(&mut self, now: Mono, inputs: &mut Vec<Input>) -> Result<Outputs<E>, StoreError> {
         self.guarded(|store| store.begin_inner(now, inputs))
     }
 
-    /// The second half: makes durable what the first half took in, and goes on from there.
+    /// Runs the second half of a step: syncs the log, applies committed entries and renews leases.
     pub fn finish(&mut self, now: Mono) -> Result<Outputs<E>, StoreError> {
         self.guarded(|store| store.finish_inner(now))
     }
 
-    /// Does half a step, unless the store has failed. The first failure is the last: also a panic,
-    /// which the consensus library answers to what contradicts its invariants, stops the store and
-    /// tells every request that waits, instead of leaving a process behind that only seems to live.
+    /// Runs half a step, unless the store has failed. Any error stops the store and fails all
+    /// waiting requests. So does a panic, the raft library's reaction to a violated invariant; the
+    /// process would otherwise look alive but serve nothing.
     fn guarded<T>(
         &mut self,
         work: impl FnOnce(&mut Self) -> Result<T, StoreError>,
@@ -217,7 +220,7 @@ impl<E: Engine> Store<E> {
         if self.failed {
             return Err(StoreError::Stopped { store });
         }
-        // Nothing of the state that a panic may leave half changed is looked at again.
+        // Unwind safety: state that a panic leaves inconsistent is never used again.
         let result = catch_unwind(AssertUnwindSafe(|| work(self)))
             .unwrap_or_else(|panic| Err(StoreError::Panicked { store, detail: text_of(&*panic) }));
         if let Err(error) = &result {
@@ -227,7 +230,7 @@ impl<E: Engine> Store<E> {
         result
     }
 
-    /// Stops serving, for good. Proposals under way are answered as ambiguous.
+    /// Stops serving permanently. In-flight proposals end as ambiguous.
     pub fn stop(&mut self) {
         self.failed = true;
         self.handle.stop();
@@ -261,22 +264,22 @@ impl<E: Engine> Store<E> {
         self.for_watched(now, Replica::advance_transfer);
         self.collect(now)?;
         let mut early = self.take_outputs();
-        // Otherwise they wait for the new stamp, which the second half makes durable.
+        // Otherwise the messages wait for the new stamp, which the second half makes durable.
         if self.stamp_covers() {
             early.messages = self.outbox.flush(self.sent);
         }
         Ok(early)
     }
 
-    /// Sets the next tick, and says what this one is for.
+    /// Schedules the next tick, and returns the periodic work that is due in this one.
     fn count_tick(&mut self, now: Mono) -> Tick {
         let length = self.config().timing.tick;
-        // Missed ticks are dropped: a store that was stopped for long must not campaign before it
-        // has read what it was sent meanwhile.
+        // Missed ticks are dropped: a store that was paused must not campaign before it has read
+        // the messages sent meanwhile.
         self.next_tick = self.next_tick.after(length).max(Mono(now.0 + 1));
         self.ticks += 1;
         let interval = self.config().settings.side_transport_interval();
-        // A tick that comes a little early is one.
+        // Allow half a tick of slack, so that a slightly early tick does not skip an interval.
         let since = now.after(length / 2).since(self.closed_aside_at);
         let closes = !interval.is_zero() && since >= interval;
         if closes {
@@ -292,7 +295,7 @@ impl<E: Engine> Store<E> {
         self.stalled_at.retain(|_, at| now.since(*at) < memory);
         let (mut ctx, replicas, idle) = self.parts(now);
         let (mut busy, mut beaten) = (Vec::new(), Vec::new());
-        // Both are in the order of ids, and each idle replica is among the replicas.
+        // Both maps are ordered by id, and `idle` is a subset of `replicas`.
         let mut idle = idle.iter_mut().peekable();
         for range in replicas.keys() {
             let found = idle.next_if(|(id, _)| *id == range);
@@ -315,13 +318,15 @@ impl<E: Engine> Store<E> {
         }
     }
 
-    /// Renews the leases of the idle leaders that sent or heard something in this step.
+    /// Renews the leases of the idle leaders that sent heartbeats or received acknowledgements in
+    /// this step.
     fn renew_idle(&mut self, now: Mono) {
         let mut ranges = std::mem::take(&mut self.renewing);
         ranges.sort_unstable();
         ranges.dedup();
         let (ctx, _, idle) = self.parts(now);
-        // The replica itself sees to the others: it was woken meanwhile, or lost its lease.
+        // The remaining replicas were woken meanwhile or lost their lease, and take the normal
+        // path.
         ranges.retain(|range| !idle.get_mut(range).is_some_and(|idle| idle.renew(&ctx)));
         self.dirty.extend(ranges);
     }
@@ -338,7 +343,7 @@ impl<E: Engine> Store<E> {
         }
     }
 
-    /// Whether the stamp on disk covers what is sent now.
+    /// Whether the persisted stamp is recent enough for the messages of this step.
     fn stamp_covers(&self) -> bool {
         self.stamp.is_some_and(|stamp| {
             self.sent.timestamp.wall_nanos.saturating_sub(stamp.wall_nanos) <= nanos(STAMP_VALIDITY)
@@ -367,7 +372,7 @@ impl<E: Engine> Store<E> {
 
     fn finish_inner(&mut self, now: Mono) -> Result<Outputs<E>, StoreError> {
         self.write_log()?;
-        // The clock is read again: what leaves now may claim no more than that it left now.
+        // Read the clock again, since the messages of this half need their own send time.
         self.sent = SentAt { mono: now, timestamp: self.clock().now() };
         self.renew_idle(now);
         for (to, response) in self.responses.drain(..) {
@@ -386,8 +391,8 @@ impl<E: Engine> Store<E> {
             }
         }
         if !batch.is_empty() {
-            // A replica that may vote must not be forgotten: a sole voter that forgot that it no
-            // longer is one would elect itself at once.
+            // Sync descriptor changes: a former sole voter that lost one in a crash would elect
+            // itself at once.
             let voters = applied.iter().any(|(_, effects)| effects.changes_descriptor());
             self.write(&batch, if voters { Durability::Synced } else { Durability::Buffered })?;
         }
@@ -414,7 +419,7 @@ impl<E: Engine> Store<E> {
         Ok(outputs)
     }
 
-    /// The one write and sync of a step.
+    /// Writes the step's log batch, and syncs it if needed.
     fn write_log(&mut self) -> Result<(), StoreError> {
         if self.log_batch.is_empty() {
             self.sync_needed = false;
@@ -442,7 +447,7 @@ impl<E: Engine> Store<E> {
         Ok(())
     }
 
-    /// Has the files of a snapshot removed, which no record names.
+    /// Requests the deletion of snapshot files that no record names.
     pub(crate) fn remove_files(&mut self, files: u64) {
         let work = SnapshotWork::remove(&self.handle.shared.engine, files);
         self.outputs.work.push(work);
@@ -500,7 +505,7 @@ impl<E: Engine> Store<E> {
         &self.handle.shared.clock
     }
 
-    /// What a replica may use of the store, beside the replicas and those of them that are idle.
+    /// Splits the store into the context for replicas, the replicas, and their idle states.
     pub(crate) fn parts(&mut self, now: Mono) -> Parts<'_, E> {
         let stamp_covers = self.stamp_covers();
         let shared = &self.handle.shared;
@@ -525,7 +530,8 @@ impl<E: Engine> Store<E> {
         (ctx, &mut self.replicas, &mut self.idle)
     }
 
-    /// Runs `work` on one replica, which is idle no more.
+    /// Runs `work` on one replica, after waking it if it is idle, and updates the store's indexes
+    /// of replicas.
     pub(crate) fn with<T>(
         &mut self,
         now: Mono,
@@ -591,7 +597,8 @@ impl<E: Engine> Store<E> {
         }
     }
 
-    /// Whether `batch` may be credited with a lease acknowledgement: its clock is near ours.
+    /// Whether `batch` may get a lease acknowledgement: its sender's clock is at most the maximum
+    /// offset ahead.
     pub(crate) fn creditable(&self, batch: &RaftBatch) -> bool {
         let sent_at = batch.sent_at.map(Timestamp::from).unwrap_or_default();
         let clock = self.clock();
@@ -600,7 +607,7 @@ impl<E: Engine> Store<E> {
     }
 }
 
-/// What a panic said.
+/// Returns the message of a panic.
 fn text_of(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| panic.downcast_ref::<&str>().copied());

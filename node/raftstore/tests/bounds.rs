@@ -1,4 +1,4 @@
-//! What a store does at its bounds: it cuts, waits or refuses, and loses nothing.
+//! Tests that a store at its limits splits, queues or rejects work, and loses nothing.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -16,7 +16,7 @@ use prost::Message as _;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-/// Notes the sizes of the batches that leave from now on.
+/// Records the size of every batch sent from now on.
 fn sizes(cluster: &mut Cluster) -> Rc<RefCell<Vec<usize>>> {
     let sizes = Rc::<RefCell<Vec<usize>>>::default();
     let noted = Rc::clone(&sizes);
@@ -85,7 +85,7 @@ fn what_waits_for_its_turn_is_refused_for_certain_when_the_lease_goes() {
         cluster.run(Duration::from_secs(if lost { 4 } else { 0 }));
         cluster.cut.clear();
         cluster.run(Duration::from_secs(4));
-        // The one in the log may have been applied or not; no log ever had the others.
+        // The first write is in the log and may have been applied; the others never reached a log.
         let end = |call: &u64| outcome(&cluster.responses[call]);
         let refused: Vec<bool> =
             calls.iter().map(|(_, call)| end(call).starts_with("not leaseholder")).collect();
@@ -96,7 +96,8 @@ fn what_waits_for_its_turn_is_refused_for_certain_when_the_lease_goes() {
     }
 }
 
-/// How many of 30 writes of 500 bytes at once are done; the others are refused.
+/// Starts 30 concurrent writes of 500 bytes and returns how many succeed. The others must be
+/// rejected.
 fn done_of_thirty(configure: fn(&mut StoreConfig)) -> usize {
     let mut cluster = Cluster::three(configure);
     let holder = cluster.leaseholder(4).unwrap();
@@ -237,7 +238,7 @@ fn a_lease_is_handed_over_with_as_many_reads_as_fit() {
     assert_eq!(cluster.leaseholder(4), Some(target));
 }
 
-/// A batch that writes an intent as low as at `at`.
+/// Builds a batch that writes an intent at `at` or above.
 fn intent(name: &str, range: u64, at: Timestamp) -> BatchRequest {
     let txn = TxnMeta {
         id: b"a txn, 16 bytes.".to_vec().into(),
@@ -260,7 +261,7 @@ fn nothing_is_written_on_the_right_of_a_split_below_what_its_own_command_closes(
         config.settings.set_side_transport_interval(Duration::ZERO);
     });
     assert_eq!(outcome(&cluster.routed("x", &put("x", "1"))), "ok");
-    // Nothing closes anything for a while.
+    // Without commands, the closed timestamp does not advance during this second.
     cluster.run(Duration::from_secs(1));
     assert_eq!(outcome(&cluster.routed("m", &split("m", 5, None))), "ok");
     cluster.wait("a leaseholder", |cluster| cluster.leaseholder(5).is_some());
@@ -275,15 +276,15 @@ fn nothing_is_written_on_the_right_of_a_split_below_what_its_own_command_closes(
     assert!(wrote > highest, "{wrote} is not above {highest}, which is closed");
 }
 
-/// What a run counts: increments that were acknowledged, and those of which nobody knows.
+/// The numbers of acknowledged and of ambiguous increments of a row.
 #[derive(Default)]
 struct Counts {
     done: i64,
     unknown: i64,
 }
 
-/// Increments rows while leases move, ranges split and nodes crash, with bounds drawn by the seed;
-/// returns how often that was acknowledged.
+/// Increments rows during lease transfers, splits and crashes, with limits drawn from `seed`.
+/// Returns the number of acknowledged increments.
 fn increments(seed: u64) -> i64 {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut cluster = Cluster::of_three();

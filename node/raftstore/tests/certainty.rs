@@ -1,5 +1,5 @@
-//! What a leaseholder takes for later than the begin of a transaction of its own gateway, while
-//! the clock of another node is ahead.
+//! Tests of observed timestamps: which versions a leaseholder treats as uncertain for a transaction
+//! of its own gateway, while another node's clock is ahead.
 
 mod cluster;
 
@@ -11,7 +11,7 @@ use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchHeader, BatchResponse, ResolveIntentRequest, TxnMeta, TxnStatus};
 
-/// The offset between clocks that the stores tolerate.
+/// The maximum clock offset that the stores are configured with.
 const MAX_OFFSET_NANOS: u64 = 500_000_000;
 
 /// A transaction of `node` that began at `began`.
@@ -27,7 +27,7 @@ fn txn(node: u32, began: Timestamp) -> TxnMeta {
     }
 }
 
-/// Reads `a` at `node` for a transaction of its own that saw `observed` as it began.
+/// Reads `a` at `node`, for a transaction that began at that node at `observed`.
 fn read(cluster: &mut Cluster, node: u32, observed: Timestamp) -> BatchResponse {
     let limit = observed.add_nanos(MAX_OFFSET_NANOS);
     let mut batch = get("a");
@@ -48,7 +48,8 @@ fn is_uncertain(response: &BatchResponse) -> bool {
     matches!(error, Some(ErrorKind::ReadUncertain(_)))
 }
 
-/// Three nodes; the first to have the lease is 400 ms ahead. Answers it and another one.
+/// Starts three nodes and sets the leaseholder's clock 400 ms ahead. Returns the cluster, that
+/// node, and a node with a correct clock.
 fn one_ahead() -> (Cluster, u32, u32) {
     let mut cluster = Cluster::of_three();
     cluster.wait("a leaseholder", |cluster| cluster.leaseholder(4).is_some());
@@ -69,15 +70,15 @@ fn a_value_from_under_another_lease_is_in_doubt() {
     let (mut cluster, ahead, right) = one_ahead();
     let written = cluster.request(ahead, put("a", "1"));
     assert_eq!(outcome(&written), "ok");
-    // It begins after that was acknowledged, by the third node, and before it heard of it: its
-    // clock is still behind.
+    // The reader begins after the write was acknowledged, at a node that has not seen the write yet
+    // and whose clock is still behind it.
     let observed = Timestamp::new(cluster.wall_nanos(), 0);
     assert!(observed < written.write_timestamp.unwrap().into(), "the clocks are not apart");
     give_lease(&mut cluster, ahead, right);
     let response = read(&mut cluster, right, observed);
     assert!(is_uncertain(&response), "{response:?}");
 
-    // A while later, only what was written since the begin lies above it.
+    // Later, a version above the observed timestamp can only postdate the reader, so it is ignored.
     cluster.run(Duration::from_secs(2));
     let observed = cluster.handle(right).clock().now();
     assert_eq!(outcome(&cluster.request(right, put("a", "2"))), "ok");
@@ -88,11 +89,11 @@ fn a_value_from_under_another_lease_is_in_doubt() {
 fn a_commit_above_its_intent_is_in_doubt() {
     let (mut cluster, ahead, right) = one_ahead();
     give_lease(&mut cluster, ahead, right);
-    // The first look under the lease.
+    // The first read under the new lease fixes the lower limit for observed timestamps.
     let now = cluster.handle(right).clock().now();
     assert_eq!(read(&mut cluster, right, now).error, None);
     cluster.run(Duration::from_secs(2));
-    // An intent here, whose transaction commits higher, as the node that is ahead has it.
+    // An intent is written here, and its transaction commits at the higher time of the fast clock.
     let mut intent = put("a", "1");
     let laid = cluster.handle(right).clock().now();
     intent.header.get_or_insert_default().txn = Some(txn(ahead, laid));

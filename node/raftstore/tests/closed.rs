@@ -1,4 +1,4 @@
-//! Closed timestamps: reads of the past by replicas without the lease.
+//! Tests of closed timestamps and follower reads.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -16,13 +16,13 @@ fn closes_early(config: &mut StoreConfig) {
     config.settings.set_side_transport_interval(Duration::from_millis(100));
 }
 
-/// A read of a follower: row, timestamp, what it found.
+/// A follower read: row, timestamp and result.
 type Answered = (&'static str, Timestamp, Option<String>);
 
 const NAMES: [&str; 4] = ["a", "h", "p", "x"];
 
-/// Writes, splits, moves leases and lets nodes die at random, and reads at followers meanwhile, at
-/// what they have closed plus `beyond`.
+/// Writes, splits, transfers leases and crashes nodes at random. Meanwhile reads at followers, at
+/// their closed timestamp plus `beyond`.
 fn run(seed: u64, configure: fn(&mut StoreConfig), beyond: u64) -> (Cluster, Vec<Answered>) {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut cluster = Cluster::of_three();
@@ -30,7 +30,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig), beyond: u64) -> (Cluster, Vec
         cluster.crash(id, usize::MAX);
     }
     cluster.configure = configure;
-    // Every other run with bounds that it draws.
+    // Every other run uses random limits.
     cluster.limits_seed = Some(seed).filter(|seed| seed.is_multiple_of(2));
     for id in 1..=3 {
         cluster.start(id);
@@ -98,7 +98,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig), beyond: u64) -> (Cluster, Vec
     (cluster, answered)
 }
 
-/// How many of the answers the leaseholder contradicts.
+/// Counts the follower reads whose result differs from the leaseholder's.
 fn contradicted(cluster: &mut Cluster, answered: &[Answered]) -> usize {
     let differs = |(name, read, value): &&Answered| {
         let mut request = get(name);

@@ -1,4 +1,4 @@
-//! What a cluster of stores promises, on engines in memory.
+//! Tests of a cluster's basic guarantees: durability, replication, failover and draining.
 
 mod cluster;
 
@@ -43,7 +43,7 @@ fn a_sole_voter_serves_again_half_a_second_after_a_crash() {
     assert_eq!(outcome(&cluster.put(1, "a", "1")), "ok");
     let gap = cluster.now.since(crashed);
     assert!(gap < Duration::from_millis(700), "{gap:?}");
-    // What is written now is above what was read before.
+    // A write after the restart is above the reads before it.
     let written = cluster.put(1, "a", "2").write_timestamp.unwrap();
     assert!(crdb_keys::Timestamp::from(written) > crdb_keys::Timestamp::from(read));
 }

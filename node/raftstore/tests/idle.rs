@@ -1,4 +1,4 @@
-//! Idle replicas: their short way changes nothing that anybody can see, and they do take it.
+//! Tests that idle replicas take the fast path, and that it has no observable effect.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -16,7 +16,7 @@ use rand::{Rng as _, SeedableRng as _};
 
 const NAMES: [&str; 4] = ["a", "h", "p", "x"];
 
-/// Does one thing to the cluster, or nothing.
+/// Applies one random request or fault to the cluster, or nothing.
 fn disturb(cluster: &mut Cluster, rng: &mut StdRng, round: u64) {
     let name = NAMES[rng.random_range(0..NAMES.len())];
     let (node, other) = (rng.random_range(1..=4), rng.random_range(1..=4));
@@ -41,7 +41,7 @@ fn disturb(cluster: &mut Cluster, rng: &mut StdRng, round: u64) {
             cluster.dead = [node].into();
             return cluster.tell_stores();
         }
-        // Beyond the largest offset, heartbeats are answered but not acknowledged.
+        // Beyond the maximum offset, heartbeats get a response but no lease acknowledgement.
         21 => {
             return cluster.nodes.get_mut(&node).unwrap().skew =
                 rng.random_range(0..7) * 100_000_000;
@@ -54,7 +54,7 @@ fn disturb(cluster: &mut Cluster, rng: &mut StdRng, round: u64) {
     }
 }
 
-/// A batch as text. The order of the signals of different ranges in it means nothing.
+/// Formats a batch, with its signals sorted by range because their order has no meaning.
 fn describe(from: u32, to: u32, batch: &RaftBatch) -> String {
     let mut batch = batch.clone();
     batch.heartbeats.sort_by_key(|it| it.range_id);
@@ -67,7 +67,8 @@ fn describe(from: u32, to: u32, batch: &RaftBatch) -> String {
     format!("n{from} to n{to}: {batch:?}")
 }
 
-/// Everything that the stores of a troubled cluster send and show, and their busy ticks.
+/// Runs a cluster under random faults. Returns a log of all messages and statuses, and the number
+/// of ticks off the fast path.
 fn run(seed: u64, configure: fn(&mut StoreConfig)) -> (Vec<String>, u64) {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut cluster = Cluster::of_three();
@@ -107,8 +108,8 @@ fn run(seed: u64, configure: fn(&mut StoreConfig)) -> (Vec<String>, u64) {
 
 fn allow_idle(config: &mut StoreConfig, replicas: usize) {
     config.limits.idle_replicas_max = replicas;
-    // Idle replicas answer first, so a step's signals would be divided differently among batches
-    // that are cut behind every small message.
+    // Idle replicas respond first, so tiny batches would divide a step's signals differently in the
+    // two runs.
     config.limits.batch_bytes_max = config.limits.batch_bytes_max.max(64 << 10);
 }
 

@@ -1,4 +1,4 @@
-//! How long the log gets: it is kept for a follower that needs it, and not for ever.
+//! Tests of log truncation: the log is kept for a follower that needs it, but only up to a limit.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -11,7 +11,8 @@ use cluster::{Cluster, outcome, put, puts, transfer};
 use crdb_keys::StoreId;
 use crdb_raftstore::{Input, StoreConfig};
 
-/// Writes while n3 gets no appends and answers heartbeats; the bytes of the leaseholder's log then.
+/// Writes while one follower answers heartbeats but gets no appends. Returns the size of the
+/// leaseholder's log afterwards.
 fn log_of_who_lags(lag_max: fn(&mut StoreConfig)) -> u64 {
     let mut cluster = Cluster::three(lag_max);
     let holder = cluster.leaseholder(4).unwrap();
@@ -51,7 +52,7 @@ fn who_answers_and_lags_is_not_cut_off_unless_it_lags_by_far() {
     assert!(cut < 12_000, "{cut} bytes are left");
 }
 
-/// A log of 80 writes is cut at each tick by at most `most` bytes, until it is short.
+/// Checks that a log of 80 writes shrinks by less than `most` bytes per tick until it is short.
 fn is_cut_by(most: u64, configure: fn(&mut StoreConfig)) {
     let mut cluster = Cluster::three(configure);
     let holder = cluster.leaseholder(4).unwrap();
@@ -93,7 +94,7 @@ fn short_logs(config: &mut StoreConfig) {
     config.limits.log_bytes_max = 5_000;
 }
 
-/// Writes some 600 bytes `count` times, over so many times 30 ms.
+/// Makes `count` writes of about 600 log bytes, 30 ms apart.
 fn write_on(cluster: &mut Cluster, count: usize) {
     for n in 0..count {
         assert_eq!(outcome(&cluster.routed("a", &put("a", &"y".repeat(500)))), "ok", "{n}");
@@ -153,7 +154,7 @@ fn what_follows_a_large_snapshot_is_kept_for_longer() {
     cluster.snapshots_sent = 0;
     cluster.wait("a snapshot", |cluster| cluster.snapshots_sent > 0);
     write_on(&mut cluster, 50);
-    // The range has as many bytes as there were writes.
+    // The snapshot is as large as all earlier writes, so several times that much log is kept.
     let kept = log_bytes(&cluster);
     assert!(kept > 25_000, "{kept} bytes are left of what follows it");
 }
@@ -189,7 +190,7 @@ fn who_is_silent_while_it_writes_a_snapshot_down_needs_no_other() {
             *batch = crdb_proto::peer::RaftBatch::default();
         }
     }));
-    // Longer than the silence after which a replica counts as away.
+    // Longer than the time after which a replica counts as unresponsive.
     write_on(&mut cluster, 150);
     cluster.filter = None;
     cluster.wait("n3 has it all", |cluster| has_all(cluster, 3));
@@ -224,7 +225,7 @@ fn a_new_leader_does_not_cut_off_whom_it_has_not_heard_yet() {
     }));
     write_on(&mut cluster, 40);
     assert!(log_bytes(&cluster) > 20_000);
-    // Nothing of it is heard at first.
+    // At first the new leader receives nothing from the lagging replica.
     cluster.cut.insert((lagging, target));
     assert_eq!(outcome(&cluster.request(holder, transfer("a", target))), "ok");
     cluster.run(Duration::from_secs(1));
@@ -244,7 +245,7 @@ fn large_entries_that_may_arrive_yet_are_not_sent_with_each_heartbeat() {
     let slow = holder % 3 + 1;
     let copies = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&copies);
-    // What is large stays on its way.
+    // Drop large appends, as if they were still in flight.
     cluster.filter = Some(Box::new(move |_, to, batch| {
         if to == slow {
             batch.messages.retain(|sent| {

@@ -1,4 +1,4 @@
-//! Changes of the members, and crashes in the middle of them.
+//! Tests of crashes during replica changes.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -20,7 +20,7 @@ fn has_replica(cluster: &Cluster, id: u32) -> bool {
     cluster.nodes[&id].engine.get(Family::Local, &record).unwrap().is_some()
 }
 
-/// A cluster of three, its leaseholder of r4, and the other two.
+/// Returns a cluster of three, the leaseholder of r4, and the other two nodes.
 fn three() -> (Cluster, u32, [u32; 2]) {
     let mut cluster = Cluster::three(no_queue);
     assert_eq!(outcome(&cluster.routed("x", &put("x", "1"))), "ok");
@@ -39,7 +39,7 @@ fn who_has_the_log_knows_after_a_crash_who_the_members_are() {
     for id in 1..=4 {
         cluster.cut.extend([(absent, id), (id, absent)]);
     }
-    // n4 writes the log and votes, but applies nothing: the data of its snapshot is not in yet.
+    // n4 writes the log and votes, but applies nothing, because its snapshot is not ingested yet.
     cluster.work_parts = 0;
     change(&mut cluster, 4, ReplicaChange::AddLearner(StoreId(4)));
     cluster.run(Duration::from_secs(1));
@@ -48,9 +48,9 @@ fn who_has_the_log_knows_after_a_crash_who_the_members_are() {
     change(&mut cluster, 4, ReplicaChange::LeaveJoint);
     change(&mut cluster, 4, ReplicaChange::RemoveLearner(StoreId(leaver)));
     cluster.wait("the old member to go", |cluster| !has_replica(cluster, leaver));
-    // One of three members is lost, and the others have all that was written.
+    // One of the three members is lost. The other two have all committed writes.
     cluster.crash(holder, usize::MAX);
-    // What is on its way arrives before.
+    // Let the messages in flight arrive first.
     cluster.run(Duration::from_millis(10));
     cluster.crash(4, 0);
     cluster.work_parts = usize::MAX;

@@ -1,4 +1,4 @@
-//! A replica whose range moved away from every store that it knows.
+//! Tests the removal of a replica whose range has left every store that the replica knows.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -52,7 +52,7 @@ fn an_orphan_finds_out_by_the_meta_range_and_makes_room_for_its_successor() {
     cluster.wait("the others to go", |cluster| {
         !has_replica(cluster, holder, 4) && !has_replica(cluster, second, 4)
     });
-    // No replica that it knows has the range any more.
+    // None of the orphan's known peers has the range any more.
     assert!(has_replica(&cluster, orphan, 4));
     cluster.cut.clear();
     assert_eq!(outcome(&cluster.routed("m", &split("m", 5, None))), "ok");

@@ -1,4 +1,4 @@
-//! One test for each trap that the consensus library, or the lease on top of it, sets.
+//! Tests of the pitfalls of the raft library and of the lease protocol on top of it.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -16,7 +16,7 @@ use crdb_storage::{Durability, Engine as _, Family, Reader as _, WriteBatch};
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
-/// Gives `to` a raft message of replica `from` (of the store with the same number) of r4.
+/// Delivers a raft message for r4 to the node `to`. The sender's store id is its replica id.
 fn inject(cluster: &mut Cluster, to: u32, mut message: Message) {
     let from = u32::try_from(message.from).unwrap();
     message.to = u64::from(to);
@@ -107,13 +107,14 @@ fn a_store_that_lost_what_it_acknowledged_stops() {
     let mut inputs = vec![Input::Raft { from: StoreId(1), batch }];
     let error = store.step(now, &mut inputs).unwrap_err();
     assert!(matches!(error, StoreError::Corrupt { .. }), "{error}");
-    // It takes nothing in any more, and serves nothing.
+    // The store accepts no more input and serves nothing.
     let error = store.step(now, &mut Vec::new()).unwrap_err();
     assert!(matches!(error, StoreError::Stopped { .. }), "{error}");
     assert!(store.handle().is_stopped());
 }
 
-/// Puts `command` into the log of n2 as its leader would, committed; returns what becomes of n2.
+/// Appends and commits `command` at n2 as its leader would. Returns the error that stops n2, if
+/// any.
 fn commit_at_follower(command: Vec<u8>) -> Option<StoreError> {
     let mut cluster = Cluster::of_three();
     let status = cluster.status(2, 4).unwrap();
@@ -141,12 +142,12 @@ fn commit_at_follower(command: Vec<u8>) -> Option<StoreError> {
 
 #[test]
 fn a_command_of_a_newer_version_stops_the_store_and_says_so() {
-    // To cut the log, which every version knows: field 6.
+    // Field 6, a log truncation, which every version knows.
     assert!(commit_at_follower(vec![0x30, 0x01]).is_none());
-    // Field 90, of whatever meaning.
+    // Field 90, which this version does not know.
     let error = commit_at_follower(vec![0xd2, 0x05, 0x00]).unwrap().to_string();
     assert!(error.contains("a newer version wrote it, use that"), "{error}");
-    // Field 9: a descriptor with a replica (4) of type (4) 9.
+    // Field 9, a descriptor, with a replica (field 4) whose type (field 4) has the unknown value 9.
     let descriptor = vec![0x4a, 0x04, 0x22, 0x02, 0x20, 0x09];
     let error = commit_at_follower(descriptor).unwrap().to_string();
     assert!(error.contains("the type of replica 9 is not known"), "{error}");
@@ -190,7 +191,7 @@ fn a_joint_configuration_is_left_by_the_next_leader() {
         cluster.start(id);
     }
     cluster.tell_stores();
-    // The leader's command to leave the joint configuration is lost, and then the leader is.
+    // The command that leaves the joint configuration is lost, and then the leader crashes.
     cluster.filter = Some(Box::new(|from, _, batch: &mut RaftBatch| {
         if from == 1 {
             batch.messages.retain(|message| !leaves_joint(message));
@@ -253,7 +254,7 @@ fn a_removed_replica_does_not_come_back_by_a_late_message() {
     cluster.start(4);
     let descriptor = cluster.status(1, 4).unwrap().descriptor;
     let old = cluster.status(1, 4).unwrap().term;
-    // s3 is away while it is replaced, and destroys its replica when it comes back.
+    // s3 is replaced while it is down, and destroys its replica when it returns.
     cluster.crash(3, 0);
     cluster.dead.insert(3);
     cluster.tell_stores();
@@ -278,7 +279,7 @@ fn a_removed_replica_does_not_come_back_by_a_late_message() {
     cluster.input(3, Input::Raft { from: StoreId(1), batch });
     cluster.run(Duration::from_secs(1));
     assert!(cluster.status(3, 4).is_none());
-    // Nor after a restart, and nothing of its data is left.
+    // The replica does not return after a restart either, and none of its data is left.
     cluster.crash(3, usize::MAX);
     cluster.start(3);
     cluster.run(Duration::from_secs(1));
@@ -305,7 +306,7 @@ fn latches_of_a_write_are_held_although_its_caller_left() {
     let call = cluster.calls.remove(&abandoned).unwrap();
     assert!(call.evaluation.is_proposed());
     assert_eq!(outcome(&call.evaluation.abandon("the client left")), "ambiguous");
-    // A read of the same key waits for the write's fate; one of another key does not.
+    // A read of the same key waits for the write's outcome; a read of another key does not.
     let behind = cluster.call(1, get("a"));
     let beside = cluster.call(1, get("b"));
     cluster.settle();
@@ -331,7 +332,7 @@ fn nothing_is_served_or_written_after_the_deadline() {
         assert!(matches!(error.kind, Some(kv::error::Kind::DeadlineExceeded(_))), "{error:?}");
     }
     assert_eq!(cluster.get(1, "a").unwrap().as_deref(), Some("1"));
-    // A deadline ahead does no harm.
+    // A deadline in the future has no effect.
     let mut fine = get("a");
     let ahead = Timestamp::from(past).add_nanos(60_000_000_000);
     fine.header.as_mut().unwrap().deadline = Some(ahead.into());
@@ -373,7 +374,7 @@ fn keys_outside_of_the_range_are_told_where_to_go() {
     let mut request = batch(vec![meta]);
     let error = cluster.request(1, request.clone()).error.unwrap();
     let Some(kv::error::Kind::RangeMismatch(_)) = error.kind else { panic!("{error:?}") };
-    // Without a range in the header the store finds it.
+    // Without a range id in the header, the store finds the range by key.
     request.header = Some(BatchHeader::default());
     assert_eq!(outcome(&cluster.request(1, request.clone())), "ok");
     request.header = Some(BatchHeader { range_id: 99, ..BatchHeader::default() });
@@ -414,14 +415,14 @@ fn messages_that_would_stop_raft_are_dropped() {
     assert_eq!(outcome(&cluster.put(1, "a", "1")), "ok");
     let now = term(&cluster, 1);
     let last = cluster.status(1, 4).unwrap().last_index;
-    // Term 0 is what raft answers for an index beyond its log, so these would seem to fit.
+    // Raft reports term 0 for an index beyond its log, so these appends would appear to match.
     let mut beyond = message(MessageType::MsgAppend, 1, now);
     (beyond.index, beyond.commit) = (last + 50, last + 50);
     inject(&mut cluster, 2, beyond.clone());
     let entry = Entry { index: last + 51, term: now, ..Entry::default() };
     beyond.set_entries(vec![entry].into());
     inject(&mut cluster, 2, beyond);
-    // Acknowledgements of what the leader does not have.
+    // Acknowledgements of entries that the leader does not have.
     let mut ack = message(MessageType::MsgAppendResponse, 2, now);
     for index in [last + 50, u64::MAX] {
         ack.index = index;
@@ -429,7 +430,7 @@ fn messages_that_would_stop_raft_are_dropped() {
     }
     (ack.index, ack.reject, ack.reject_hint, ack.log_term) = (last, true, u64::MAX, now);
     inject(&mut cluster, 1, ack);
-    // A term behind which there is none.
+    // A term that cannot be incremented.
     for kind in [MessageType::MsgRequestPreVote, MessageType::MsgAppend, MessageType::MsgHeartbeat]
     {
         inject(&mut cluster, 2, message(kind, 1, u64::MAX));
@@ -444,7 +445,7 @@ fn messages_that_would_stop_raft_are_dropped() {
     });
 }
 
-/// Whether every node knows four replicas of the tables' range or more that are of `kind`.
+/// Whether every node's descriptor of the table range has at least four replicas of `kind`.
 fn has_four(cluster: &Cluster, kind: kv::ReplicaType) -> bool {
     cluster.nodes.keys().all(|id| {
         let status = cluster.status(*id, 4).unwrap();
@@ -480,7 +481,7 @@ fn a_late_vote_does_not_displace_the_bounds_of_the_others() {
     change(&mut cluster, "five voters", ReplicaChange::LeaveJoint, |cluster| {
         has_four(cluster, kv::ReplicaType::Voter)
     });
-    // s4 is alone and would lead.
+    // Only s4 stays up, and campaigns.
     for id in [1, 2, 3, 5] {
         cluster.crash(id, usize::MAX);
     }
@@ -536,7 +537,7 @@ fn a_proposal_that_nobody_takes_is_ambiguous() {
         panic!("the fate of the proposal is known")
     };
     assert_eq!(outcome(&response), "ambiguous");
-    // Its latches are free again.
+    // The dropped proposal has released its latches.
     assert_eq!(outcome(&cluster.put(1, "a", "2")), "ok");
 }
 
@@ -549,7 +550,7 @@ fn a_failed_check_stops_the_store() {
     for value in ["1", "2", "3"] {
         assert_eq!(outcome(&cluster.put(1, "a", value)), "ok");
     }
-    // The leader reads from its disk what s3 misses, and it is not there.
+    // Delete an entry that s3 needs from the leader's disk, after a restart has emptied the cache.
     cluster.crash(1, usize::MAX);
     cluster.crash(2, usize::MAX);
     cluster.start(1);

@@ -1,4 +1,5 @@
-//! The replicate queue with replicas that are far away, have just crashed, or cannot be caught up.
+//! Tests of the replicate queue with replicas that are distant, have just crashed, or cannot be
+//! caught up.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -9,7 +10,7 @@ use cluster::{Cluster, outcome, split, transfer};
 
 const TICK: Duration = Duration::from_millis(100);
 
-/// Three nodes with all replicas, which stay where they are, and empty nodes up to `last`.
+/// Starts three nodes that hold all replicas, and empty nodes up to `last`. Rebalancing is off.
 fn with_nodes(last: u32) -> Cluster {
     let mut cluster = Cluster::three(|config| {
         config.limits.balance_moves_max = 0;
@@ -89,7 +90,7 @@ fn no_voter_is_removed_in_favour_of_one_that_has_just_crashed() {
     }
 }
 
-/// Crashes n3 and has it count as dead.
+/// Crashes n3, marks it as dead, and waits for a learner on n4.
 fn lose_n3(cluster: &mut Cluster) {
     cluster.crash(3, usize::MAX);
     cluster.dead.insert(3);

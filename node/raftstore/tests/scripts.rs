@@ -23,7 +23,7 @@ fn run_script(path: &Path) {
 struct World {
     cluster: Cluster,
     began: u64,
-    /// The range that commands are about.
+    /// The range that the script's commands address.
     range: u64,
 }
 
@@ -34,7 +34,7 @@ impl Default for World {
 }
 
 impl World {
-    /// Runs for `by` and tells which replica holds the lease of the range whenever that changes.
+    /// Runs for `by`, and prints every change of the range's leaseholder.
     fn run_for(&mut self, by: Duration, out: &mut String) -> std::fmt::Result {
         let end = self.cluster.now.after(by);
         let mut before = self.holder();
@@ -68,7 +68,7 @@ fn node(text: Option<&str>) -> Result<u32, Box<dyn Error>> {
     Ok(text.and_then(|text| text.strip_prefix('n')).ok_or("nodes are written n1")?.parse()?)
 }
 
-/// The name in a key of the tables' range, or where the span ends otherwise.
+/// Returns the row name in a table key, or `first` or `last` for a bound outside of the table.
 fn name_of(key: &[u8]) -> String {
     match key.strip_prefix(cluster::key("").as_ref()) {
         Some(name) => String::from_utf8_lossy(name).into_owned(),
@@ -86,7 +86,7 @@ fn duration(text: Option<&str>) -> Result<Duration, Box<dyn Error>> {
 }
 
 impl World {
-    /// A request as one about the range of the moment.
+    /// Addresses `request` to the current range.
     fn about(&self, mut request: BatchRequest) -> BatchRequest {
         request.header.get_or_insert_default().range_id = self.range;
         request
@@ -226,7 +226,7 @@ impl World {
                 let response = self.ask(id, cluster::get_nearest(&name, read));
                 writeln!(out, "{}", found(&response))?;
             }
-            // gc n1 4s: what only reads further in the past could see goes
+            // gc n1 4s: garbage collection with a threshold that far in the past
             "gc" => {
                 let id = node(args.next_pos())?;
                 let ago = duration(args.next_pos())?;
@@ -242,7 +242,7 @@ impl World {
                 let response = self.ask(id, increment(key, 1));
                 writeln!(out, "{}", outcome(&response))?;
             }
-            // begin n1 put a=1: a request whose response is looked at later
+            // begin n1 a=1: starts a put; `response` prints its result later
             "begin" => {
                 let id = node(args.next_pos())?;
                 let (key, value) = args.next_key().ok_or("what?")?;
@@ -262,7 +262,7 @@ impl World {
         Ok(true)
     }
 
-    /// Commands about ranges as a whole.
+    /// Commands that send admin requests.
     fn run_ranges(
         &mut self,
         name: &str,
@@ -270,7 +270,7 @@ impl World {
         out: &mut String,
     ) -> Result<bool, Box<dyn Error>> {
         let request = match name {
-            // on r5: commands are about that range from here on; r0: whichever has the key
+            // on r5: later commands address that range; r0 means the range that holds the key
             "on" => {
                 let range = args.next_pos().and_then(|id| id.strip_prefix('r'));
                 self.range = range.ok_or("ranges are written r5")?.parse()?;
@@ -310,7 +310,7 @@ impl World {
     fn run_shows(&mut self, name: &str, out: &mut String) -> Result<bool, Box<dyn Error>> {
         match name {
             "status" => out.push_str(&self.cluster.describe()),
-            // how far behind the present each node has the range closed
+            // closed: the age of the range's closed timestamp on each node
             "closed" => {
                 let now = self.cluster.wall_nanos();
                 for id in self.cluster.members.clone() {
@@ -327,7 +327,7 @@ impl World {
                     }
                 }
             }
-            // the ranges of tables as each node has them
+            // ranges: the table ranges on each node
             "ranges" => {
                 for id in self.cluster.members.clone() {
                     if !self.cluster.is_up(id) {
@@ -382,7 +382,7 @@ impl World {
     }
 }
 
-/// What a read found.
+/// Formats the result of a read.
 fn found(response: &BatchResponse) -> String {
     match response.error {
         None => cluster::value_of(response).unwrap_or_else(|| "none".into()),
@@ -390,7 +390,7 @@ fn found(response: &BatchResponse) -> String {
     }
 }
 
-/// The answer to a request about a range as a whole.
+/// Formats the response to an admin request.
 fn ranges_outcome(response: &BatchResponse) -> String {
     let kind = response.responses.first().and_then(|response| response.kind.as_ref());
     match kind {

@@ -1,4 +1,4 @@
-//! A replica is caught up by a snapshot, whatever happens meanwhile.
+//! Tests that snapshots catch a replica up despite crashes, splits and leader changes.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -45,7 +45,7 @@ fn three() -> Cluster {
     cluster
 }
 
-/// What a node holds of the range of tables.
+/// Returns a node's data in the table range.
 fn data(cluster: &Cluster, id: u32) -> Vec<(Bytes, Bytes)> {
     let mut all = Vec::new();
     for family in [Family::State, Family::Lock] {
@@ -59,7 +59,7 @@ fn data(cluster: &Cluster, id: u32) -> Vec<(Bytes, Bytes)> {
     all
 }
 
-/// Whether n3 has all that the leaseholder has, and no files are left.
+/// Whether n3 has caught up with the leaseholder and has no snapshot files left.
 fn is_whole(cluster: &Cluster) -> bool {
     let applied = |id| cluster.status(id, 4).map(|status| status.applied_index);
     cluster.leaseholder(4).is_some_and(|holder| {
@@ -93,7 +93,7 @@ fn a_crash_between_any_two_steps_leaves_the_old_state_or_the_new() {
         cluster.tell_stores();
         wait_whole(&mut cluster, &format!("after a crash {steps} steps behind the snapshot"));
     }
-    // Before there were files, with files and no record of them, and with both.
+    // Crashes must have hit all three stages: no files, files without their record, and both.
     assert!(caught.iter().all(|count| *count > 0), "{caught:?}");
 }
 
@@ -112,12 +112,12 @@ fn while_its_data_comes_in_a_replica_follows_and_serves_nothing() {
     assert!(cluster.status(3, 4).unwrap().last_index >= last + 18);
     assert_eq!(data(&cluster, 3), old);
     assert_eq!(cluster.handle(3).closed_of(RangeId(4)), Some(Timestamp::ZERO));
-    // One of the two families is in.
+    // Ingest one of the two column families.
     cluster.work_parts = 1;
     cluster.run(Duration::from_secs(1));
     assert_ne!(data(&cluster, 3), old);
     assert_eq!(cluster.status(3, 4).unwrap().applied_index, 0);
-    // With the others gone it does not lead, and the range waits for it.
+    // n3 does not become the leader while it is ingesting, even if the leaseholder crashes.
     let holder = cluster.leaseholder(4).unwrap();
     cluster.crash(holder, usize::MAX);
     cluster.run(Duration::from_secs(5));
@@ -172,7 +172,7 @@ fn who_needs_a_snapshot_gets_no_lease() {
     assert_eq!(cluster.leaseholder(4), Some(3));
 }
 
-/// n3 was away for the split, whose command it will never see: its log is cut.
+/// n3 is down during the split and never sees its command, because the log is truncated.
 #[test]
 fn who_missed_a_split_elects_a_leader_of_the_new_range() {
     let mut cluster = three();
@@ -208,7 +208,7 @@ fn a_replica_that_is_removed_while_its_data_comes_in_leaves_nothing_behind() {
             cluster.status(holder, 4).unwrap().descriptor.generation > generation
         });
     }
-    // Long enough to hear of it.
+    // Long enough for n3 to learn of its removal.
     cluster.run(Duration::from_secs(12));
     assert!(cluster.status(3, 4).is_some());
     cluster.work_parts = usize::MAX;
@@ -261,7 +261,7 @@ fn a_new_leader_waits_for_the_snapshot_that_its_quorum_needs() {
     // The status is published with the next tick.
     cluster.run(Duration::from_millis(100));
     let term = cluster.status(leader, 4).unwrap().term;
-    // Longer than the leader waits for anything else.
+    // Longer than any of the leader's timeouts.
     cluster.run(Duration::from_secs(90));
     let status = cluster.status(leader, 4).unwrap();
     assert!(status.is_leader && status.unavailable, "{status:?}");

@@ -1,4 +1,4 @@
-//! A range splits while nodes and messages get lost.
+//! Tests of splits under crashes and message loss.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -13,7 +13,7 @@ use crdb_proto::kv::{RangeDescriptor, request};
 use crdb_raftstore::{ReplicaChange, StoreConfig};
 use crdb_storage::{Family, Reader as _, mvcc};
 
-/// What a node's engine holds of the keys of `range`.
+/// Returns a node's data in the span of `range`.
 fn data(cluster: &Cluster, id: u32, range: &RangeDescriptor) -> Vec<(Vec<u8>, Vec<u8>)> {
     let (start, end) =
         mvcc::engine_span(&Span::new(range.start_key.clone(), range.end_key.clone()));
@@ -101,7 +101,7 @@ fn a_split_survives_the_crash_of_any_node_at_any_point() {
     }
 }
 
-/// Whether a node has a replica of a range, be it an empty one.
+/// Whether a node has a replica of a range, even an uninitialized one.
 fn has_replica(cluster: &Cluster, id: u32, range: u64) -> bool {
     let record = range_local_key(RangeId(range), RangeLocal::Replica);
     cluster.nodes[&id].engine.get(Family::Local, &record).unwrap().is_some()
@@ -137,7 +137,7 @@ fn a_follower_that_missed_a_split_and_its_log_gets_a_snapshot_of_each_side() {
     assert_eq!(ranges(&cluster, 3).len(), 2);
 }
 
-/// Keeps all messages about r4 from reaching n3: it does not learn of the split.
+/// Drops all messages of r4 to n3, so that n3 does not learn of the split.
 fn starve_left(cluster: &mut Cluster) {
     cluster.filter = Some(Box::new(|_, to, batch| {
         if to == 3 {
@@ -184,7 +184,7 @@ fn replace_right_on_third() -> Cluster {
     cluster.start(4);
     cluster.tell_stores();
     assert_eq!(outcome(&cluster.routed("x", &put("x", "1"))), "ok");
-    // Until a heartbeat told the followers that it is committed.
+    // Wait until a heartbeat has told the followers that the write is committed.
     cluster.run(Duration::from_millis(300));
     starve_left(&mut cluster);
     assert_eq!(outcome(&cluster.routed("m", &split("m", 5, None))), "ok");
@@ -206,7 +206,7 @@ fn a_right_side_that_moved_on_without_this_store_is_given_up() {
     cluster.wait("the split applied on n3", |cluster| {
         ranges(cluster, 3).first().is_some_and(|left| left.end_key == key("m"))
     });
-    // It made the replica that the split made, and was told that it is gone.
+    // n3 created the right side's replica at the split, and then learns that it was removed.
     cluster.wait("the replica to go", |cluster| !has_replica(cluster, 3, 5));
     let right = cluster.status(4, 5).unwrap().descriptor;
     assert!(data(&cluster, 3, &right).is_empty());

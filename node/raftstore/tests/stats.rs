@@ -1,4 +1,4 @@
-//! Ranges know what they hold, whatever happens to them.
+//! Tests that MVCC statistics stay correct through writes, splits, garbage collection and crashes.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;
@@ -11,7 +11,7 @@ use crdb_proto::kv::{self, RangeStats, request, response};
 use crdb_raftstore::StoreConfig;
 use crdb_settings::Version;
 
-/// What the leaseholder of a row's range says that the range holds.
+/// Returns the statistics of the range with the row `name`, from its leaseholder.
 fn stats(cluster: &mut Cluster, name: &str) -> RangeStats {
     let mut answer = cluster.routed(name, &range_status(name));
     assert_eq!(outcome(&answer), "ok");
@@ -25,7 +25,7 @@ fn delete(name: &str) -> kv::BatchRequest {
     batch(vec![request::Kind::Delete(kv::DeleteRequest { key: key(name) })])
 }
 
-/// Collects all garbage of the range of a row, as the loop of a node does.
+/// Collects all garbage in the range with the row `name`, as a node's GC queue does.
 fn collect(cluster: &mut Cluster, name: &str) {
     cluster.run(Duration::from_secs(5));
     let (range, _) = cluster.owner(name).unwrap();
@@ -86,7 +86,7 @@ fn a_range_whose_split_counted_neither_side_is_counted_while_it_serves() {
     assert_eq!(outcome(&cluster.routed("10", &split("10", 5, None))), "ok");
     assert!(stats(&mut cluster, "00").estimated && stats(&mut cluster, "10").estimated);
     cluster.wait("exact statistics", |cluster| {
-        // Whatever is exact is right.
+        // This also verifies all statistics that are marked as exact.
         cluster.check_stats() == (15, 0)
     });
     assert_eq!(stats(&mut cluster, "00").key_count, 10);

@@ -1,6 +1,6 @@
-//! Runs golden scripts about transactions at one range: locks, intents, timestamps, pushes.
+//! Runs golden scripts about transactions on one range: locks, intents, timestamps and pushes.
 //!
-//! Nothing waits for locks here but the evaluation itself: pushes are commands of the scripts.
+//! Blocked requests do not push here; the scripts send every push explicitly.
 
 mod cluster;
 
@@ -30,19 +30,21 @@ fn run_script(path: &Path) {
     goldenscript::run(&mut World::default(), path).expect("script failed");
 }
 
-/// * `bootstrap`, `three`, `run 50ms`, `transfer n2`, `split KEY` drive the cluster;
-/// * `txn NAME [priority=high]` begins a transaction, `nobody` stands for none;
-/// * `get TXN KEY`, `scan TXN FROM-TO`, with `lock=x|s`, `wait=error|skip`, `at=TXN` (its read
-///   timestamp), `timeout=MS`, `range=N` for another than the one there was before a split, 9;
-/// * `put TXN KEY=VALUE...` writes intents, or versions for `nobody`; `one_phase` does so at once,
-///   after `validate=KEY` since the begin, or that of `since=TXN`, with `exact` at the
-///   transaction's timestamp;
-/// * `end TXN commit|stage|abort`, `resolve TXN KEY commit|abort`, `heartbeat TXN`;
-/// * `push TXN by=TXN [force] [dependents=TXN]`, `query TXN`, `prevent TXN KEY`;
-/// * `release TXN FROM-TO [ended]`, `locks FROM-TO` ask the lock table.
+/// The runner of the scripts. Its commands:
 ///
-/// A command with `call=NAME` goes on in the background; `look` tells what became of all of those,
-/// `drop NAME` gives one up. Timestamps are shown in milliseconds since the start.
+/// * `bootstrap`, `three`, `run 50ms`, `transfer n2` and `split KEY` drive the cluster.
+/// * `txn NAME [priority=high]` begins a transaction. The name `nobody` means no transaction.
+/// * `get TXN KEY` and `scan TXN FROM-TO` read, with the options `lock=x|s`, `wait=error|skip`,
+///   `at=TXN` (that transaction's timestamp), `timeout=MS` and `range=N` (a split creates range 9).
+/// * `put TXN KEY=VALUE...` writes intents, or versions for `nobody`. `one_phase` writes and
+///   commits at once. It takes `validate=KEY`, which checks the key since the start of the
+///   transaction or of `since=TXN`, and `exact`, which commits at the transaction's timestamp.
+/// * `end TXN commit|stage|abort`, `resolve TXN KEY commit|abort`, `heartbeat TXN`.
+/// * `push TXN by=TXN [force] [dependents=TXN]`, `query TXN`, `prevent TXN KEY`.
+/// * `release TXN FROM-TO [ended]` and `locks FROM-TO` address the lock table.
+///
+/// A command with `call=NAME` runs in the background. `look` prints the state of all such calls,
+/// and `drop NAME` cancels one. Timestamps are shown in milliseconds since the start.
 #[derive(Default)]
 struct World {
     cluster: Cluster,
@@ -242,7 +244,8 @@ impl World {
         format!("{}ms{part}", nanos / 1_000_000)
     }
 
-    /// A response in one line. Takes over what it says about the timestamp of the transaction.
+    /// Formats a response in one line, and forwards the transaction's write timestamp to the
+    /// response's.
     fn show(&mut self, name: &str, response: &BatchResponse) -> String {
         if let Some(error) = &response.error {
             return self.show_error(error);
@@ -472,8 +475,8 @@ impl goldenscript::Runner for World {
     }
 }
 
-/// Many transactions that began at once add to one row. Each fails at most once, because the row
-/// was written while it waited; a request that failed has the lock and is the next.
+/// Many concurrent transactions increment one row. Each fails at most once, when the row is written
+/// while it waits: the failed read keeps the lock, so its retry is next.
 #[test]
 fn a_hot_row_costs_each_transaction_two_reads() {
     const TXNS: usize = 20;

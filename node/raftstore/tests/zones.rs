@@ -1,4 +1,4 @@
-//! Stores under zone configurations: non-voters, and what a change costs.
+//! Tests of stores under zone configurations: non-voters, and the cost of a configuration change.
 #![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
 
 mod cluster;

@@ -1,8 +1,7 @@
-//! Clients of single keys: each does one operation after the other on few keys, through the gateway
-//! it is connected to.
+//! Non-transactional clients, which run one single-key operation at a time through a gateway.
 //!
-//! The gateway is a node's: it dies with the node, and what it cannot know it reports as unknown.
-//! So does a client that loses its connection or its patience.
+//! A gateway crashes with its node, and reports an outcome that it cannot know as ambiguous. A
+//! client does the same when it loses its connection or times out.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,13 +20,13 @@ use crate::node::{EPOCH, node_id};
 use crate::plan::MS;
 use crate::world::{Fate, Phase, Seen, World};
 
-/// One client.
+/// The state of a non-transactional client.
 #[derive(Debug)]
 pub(crate) struct Client {
     current: Option<Current>,
-    /// The node it is connected to.
+    /// The node that the client is connected to.
     gateway: Option<usize>,
-    /// The value of a key it saw last.
+    /// The last value that the client saw for each key.
     known: BTreeMap<usize, Value>,
     /// Operations that succeeded since the faults ended.
     pub(crate) done_since_heal: u64,
@@ -38,10 +37,10 @@ struct Current {
     id: u64,
     key: usize,
     action: Action,
-    /// Timestamp of a read that names one.
+    /// The read timestamp, if the client chose one.
     timed: Option<Timestamp>,
     invoked: u64,
-    /// What works on it at the gateway.
+    /// The task that runs the operation at the gateway.
     task: u64,
     gateway: usize,
 }
@@ -67,9 +66,9 @@ impl World {
         self.clients.get_mut(index).expect("clients are numbered from zero")
     }
 
-    /// A node that a client may connect to; most often the one it is connected to.
+    /// Picks a live node for a client to connect to; usually its previous gateway, `before`.
     pub(crate) fn pick_gateway(&mut self, before: Option<usize>) -> Option<usize> {
-        // Half of the clients are where the favourite is, the others are not.
+        // While there is a preferred gateway, half of the clients use it and the others avoid it.
         let liked = self.favourite.filter(|(_, until)| self.now < *until).map(|(liked, _)| liked);
         if let Some(liked) = liked
             && self.node(liked).is_up()
@@ -93,7 +92,7 @@ impl World {
             return;
         }
         let key = self.rng.index(self.keys.len());
-        // Keep some room of each history for the end, and for the clients that wait longest then.
+        // Reserve part of each key's history for the operations after the faults have ended.
         let room = if self.phase == Phase::Faulty { MAX_OPS - 30 } else { MAX_OPS };
         let done = self.client(index).done_since_heal >= 2;
         let full = done || self.histories.get(key).is_none_or(|ops| ops.len() >= room);
@@ -112,7 +111,8 @@ impl World {
         };
         let timed = matches!(action, Action::Get(_)) && self.rng.chance(self.plan.timed_reads);
         let timed = timed.then(|| {
-            // From the past to the present, or as far in the future as clocks may differ.
+            // Up to a second in the past or, with `future_reads`, up to the maximum clock offset in
+            // the future.
             let longest = if self.plan.future_reads { 1_500 * MS } else { 1_000 * MS };
             let lead = self.rng.within(0..longest);
             let wall = (EPOCH + self.now + lead).saturating_sub(1_000 * MS);
@@ -158,7 +158,7 @@ impl World {
             BatchHeader { read_timestamp: timed.map(Into::into), ..BatchHeader::default() };
         let batch =
             BatchRequest { header: Some(header), requests: vec![Request { kind: Some(kind) }] };
-        // A gateway that believes something wrong must still do right.
+        // Sometimes corrupt the leaseholder cache: a wrong entry must not affect correctness.
         let stray = self.rng.chance(self.plan.stray).then(|| self.rng.index(self.nodes.len()));
         let hub = Arc::clone(&self.hub);
         let gateway_of = self.node(gateway).gateway.as_ref().expect("the node is up");
@@ -175,7 +175,7 @@ impl World {
         self.spawn(gateway, None, work)
     }
 
-    /// The gateway is done with an operation.
+    /// Records the result of an operation that the gateway has finished.
     pub(crate) fn op_done(
         &mut self,
         index: usize,
@@ -212,7 +212,7 @@ impl World {
                 self.trace(|| format!("s{} does not serve: {message}", gateway + 1));
                 Ending::Refused
             }
-            // Its clock and the store's differ by more than that one takes.
+            // The gateway's clock is ahead of the store's by more than the maximum offset.
             Err(SendError::Invalid { message }) if message.contains("maximum offset") => {
                 Ending::Refused
             }
@@ -222,7 +222,7 @@ impl World {
         Ok(())
     }
 
-    /// A client walks away from its operation.
+    /// Cancels an operation whose client has timed out.
     pub(crate) fn give_up(&mut self, index: usize, op: u64) {
         let Some(current) = &self.client(index).current else { return };
         if current.id != op {
@@ -233,7 +233,7 @@ impl World {
         self.lose_op(index);
     }
 
-    /// The connections to a gateway break.
+    /// Ends the operations of all clients of a gateway that crashed.
     pub(crate) fn disconnect(&mut self, gateway: usize) {
         for index in 0..self.clients.len() {
             if self.client(index).current.as_ref().is_some_and(|op| op.gateway == gateway) {
@@ -274,7 +274,7 @@ impl World {
                 }
                 client.done_since_heal += u64::from(healed);
                 let fate = written.map_or(Fate::Refused, Fate::Written);
-                // A read at a timestamp of its own says nothing about the present.
+                // A read at a chosen timestamp is not part of the linearizable history.
                 (current.timed.is_none().then(|| op(action, false)), fate)
             }
             Ending::Refused => (None, Fate::Refused),
@@ -317,7 +317,7 @@ fn value_of(answer: &crdb_proto::kv::Response) -> Result<Value, String> {
     }
 }
 
-/// The number that a client wrote.
+/// Parses a value that a client wrote.
 pub(crate) fn parse(bytes: &[u8]) -> Result<u64, String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
     text.parse().map_err(|_| format!("nobody wrote the value {text:?}"))

@@ -1,4 +1,4 @@
-//! What can happen, and in which order.
+//! The events of the simulation, and their order.
 
 use std::cmp::Ordering;
 use std::sync::Weak;
@@ -13,7 +13,7 @@ use crdb_storage::MemoryEngine;
 use crate::exec::{Answer, Caller, Slot};
 use crate::snapshot::Transfer;
 
-/// Something that happens at a moment of the simulated time.
+/// An event at one point of simulated time.
 pub(crate) enum Event {
     Step {
         node: usize,
@@ -30,13 +30,13 @@ pub(crate) enum Event {
     Timer {
         slot: Weak<Slot<()>>,
     },
-    /// A call reaches the node it is meant for.
+    /// A KV request reaches its destination node.
     Call {
         to: usize,
         batch: Box<BatchRequest>,
         caller: Caller,
     },
-    /// The answer to a call comes back, or the news that there will be none.
+    /// A KV response, or a transport error, reaches the caller.
     Answer {
         answer: Box<Answer>,
         caller: Caller,
@@ -48,7 +48,7 @@ pub(crate) enum Event {
     },
     /// The next frame of a snapshot is due.
     Snapshot(Box<Transfer>),
-    /// A worker does a part of what a store needs done for a snapshot.
+    /// A worker does the next part of ingesting or deleting a snapshot's files.
     Work {
         node: usize,
         process: u64,
@@ -78,7 +78,7 @@ pub(crate) enum Event {
     Restart {
         node: usize,
     },
-    /// Time for what is done now and then.
+    /// The periodic gossip and checks are due.
     Watch,
     CrashNow {
         node: usize,
@@ -95,23 +95,23 @@ pub(crate) enum Event {
     },
 }
 
-/// What a task has to tell.
+/// A report from a task to the world.
 pub(crate) enum Note {
-    /// The gateway is done with an operation of a client of single keys.
+    /// The gateway has finished an operation of a non-transactional client.
     OpDone { client: usize, op: u64, result: Box<Result<BatchResponse, SendError>> },
     /// A transaction is about to commit.
     Committing { client: usize, op: u64, gateway: usize },
-    /// A transaction takes its time before it commits its write of a key.
+    /// A transaction that wrote `key` pauses before its commit.
     Dawdling { key: Key },
-    /// A transaction ended; `wrong` tells that the database broke a promise.
+    /// A transaction ended. `wrong` describes a violated guarantee, if any.
     TxnDone { client: usize, op: u64, committed: bool, wrong: Option<String> },
-    /// A sweep of all keys is tried again.
+    /// An attempt of the final sweep failed and will be retried.
     SweepFailed(String),
-    /// The sweep of all keys is over.
+    /// The final sweep of all keys has finished.
     Swept { wrong: Option<String> },
 }
 
-/// An event and its place in the order of all.
+/// An event with its position in the total order: time, seeded tie-breaker, sequence number.
 pub(crate) struct Scheduled {
     pub(crate) at: u64,
     pub(crate) tie: u64,

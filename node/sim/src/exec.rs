@@ -1,19 +1,19 @@
-//! Runs the asynchronous code of a node in simulated time: one thread, in an order that the seed
-//! decides.
+//! A single-threaded executor that runs the nodes' async code in simulated time, in an order
+//! determined by the seed.
 //!
-//! A task belongs to a process and dies with it, wherever it stands. What a task wants from the
-//! world (time, the network, the store) goes into the [`Hub`], which the world empties after each
-//! poll; what the world has for a task arrives in a slot the task waits for.
+//! A task belongs to a process, and is dropped at its current await when that crashes. A task's
+//! requests to the world (timers, network, store inputs) are queued in the [`Hub`], which the world
+//! drains after each poll. Results arrive in a slot that the task awaits.
 //!
 //! ```text
-//! world: pop event ─ poll task ─▶ future: sleep, send, give ─▶ hub ─▶ world: events to come
-//!                       ▲                                                     │
-//!                       └────────────── wake ◀── slot: timer, answer ◀────────┘
+//! world: pop event ─ poll task ─▶ future: sleep, send ─▶ runtime ─▶ world: new events
+//!                       ▲                                                   │
+//!                       └─────────── wake ◀── slot: timer, response ◀───────┘
 //! ```
 //!
 //! Invariants:
-//! 1. A task that was woken is polled once, a seeded moment later, and not while its node pauses.
-//! 2. Nothing here reads real time or draws a number that the seed did not give.
+//! 1. A woken task is polled once, after a seeded delay, and not while its node is paused.
+//! 2. Nothing here reads real time or draws a random number that does not derive from the seed.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -32,10 +32,10 @@ use crate::event::Note;
 use crate::rng::Rng;
 use crate::serve::Served;
 
-/// What a call comes back with.
+/// The result of a KV call between nodes.
 pub(crate) type Answer = Result<BatchResponse, TransportError>;
 
-/// A value that arrives once, and who waits for it.
+/// A one-shot value, with the waker of the task that awaits it.
 #[derive(Debug)]
 pub(crate) struct Slot<T>(Mutex<(Option<T>, Option<Waker>)>);
 
@@ -70,7 +70,7 @@ impl<T> Slot<T> {
     }
 }
 
-/// Waits for a slot.
+/// The future that awaits the value of a [`Slot`].
 pub(crate) struct Arrival<T>(Arc<Slot<T>>);
 
 impl<T> Future for Arrival<T> {
@@ -81,33 +81,34 @@ impl<T> Future for Arrival<T> {
     }
 }
 
-/// Something a task wants from the world.
+/// A request from a task to the world.
 pub(crate) enum Want {
     /// Fill `slot` at `at`.
     Timer { at: u64, slot: Weak<Slot<()>> },
-    /// Carry a batch to the store of `to`.
+    /// Send a batch to the store of `to`.
     Call { from: usize, to: usize, batch: Box<BatchRequest>, reply: Weak<Slot<Answer>> },
-    /// Carry the response to a call back.
+    /// Send the response to a call back to its caller.
     Answer { from: usize, to: usize, response: Box<BatchResponse>, reply: Weak<Slot<Answer>> },
     /// Hand an input to the store of a node.
     Give { node: usize, input: Box<Input> },
     /// Run another task on a node.
     Spawn { node: usize, future: BoxFuture<'static, ()> },
-    /// Print a line, if that is asked for.
+    /// Print a line of the trace.
     Trace(String),
-    /// Look at what a store served.
+    /// Check a served request against the lease oracle.
     Served(Box<Served>),
-    /// Tell the world.
+    /// Report an event of the workload.
     Note(Box<Note>),
 }
 
-/// What tasks and world share.
+/// The state shared by tasks and the world: time, randomness, and the queues of requests and
+/// wake-ups.
 pub(crate) struct Hub {
     now: AtomicU64,
     numbers: AtomicU64,
-    /// No faults happen any more: nobody lingers.
+    /// Whether the faults have ended, after which evaluations no longer pause for long.
     calm: AtomicBool,
-    /// Whether lines are wanted.
+    /// Whether tracing is enabled.
     pub(crate) traces: bool,
     rng: Mutex<Rng>,
     wants: Mutex<Vec<Want>>,
@@ -131,7 +132,7 @@ impl Hub {
         self.now.store(now, Ordering::Relaxed);
     }
 
-    /// From now on nobody lingers.
+    /// Disables the long pauses of evaluations.
     pub(crate) fn calm_down(&self) {
         self.calm.store(true, Ordering::Relaxed);
     }
@@ -145,12 +146,12 @@ impl Hub {
         self.now.load(Ordering::Relaxed)
     }
 
-    /// A number that was not given before.
+    /// Returns a number that is unique within the run.
     pub(crate) fn fresh(&self) -> u64 {
         self.numbers.fetch_add(1, Ordering::Relaxed) + 1
     }
 
-    /// Draws from the randomness of the tasks.
+    /// Calls `draw` with the random number generator of the tasks.
     pub(crate) fn draw<T>(&self, draw: impl FnOnce(&mut Rng) -> T) -> T {
         draw(&mut self.rng.lock())
     }
@@ -159,7 +160,7 @@ impl Hub {
         self.wants.lock().push(want);
     }
 
-    /// Says something for the trace.
+    /// Adds a line to the trace, if tracing is enabled.
     pub(crate) fn trace(&self, line: impl FnOnce() -> String) {
         if self.traces {
             self.want(Want::Trace(line()));
@@ -206,7 +207,7 @@ impl Wake for TaskWaker {
     }
 }
 
-/// A caller that waits for the answer of a task, and its place.
+/// The node that awaits the response to a call, and the slot for that response.
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     pub(crate) node: usize,
@@ -218,7 +219,7 @@ struct Task {
     future: BoxFuture<'static, ()>,
     waker: Waker,
     caller: Option<Caller>,
-    /// A poll is on its way.
+    /// Whether a poll is already scheduled.
     scheduled: bool,
 }
 
@@ -230,7 +231,7 @@ pub(crate) struct Tasks {
 }
 
 impl Tasks {
-    /// Takes in a task of `node`; it must be polled once to start.
+    /// Adds a task of `node`. It must be polled once to start.
     pub(crate) fn add(
         &mut self,
         hub: &Arc<Hub>,
@@ -245,7 +246,7 @@ impl Tasks {
         task
     }
 
-    /// Whether a poll of a task that was woken has to be scheduled; not if one is on its way.
+    /// Marks a woken task as scheduled, and returns whether the caller must schedule its poll.
     pub(crate) fn is_due(&mut self, task: u64) -> bool {
         self.tasks.get_mut(&task).is_some_and(|task| !std::mem::replace(&mut task.scheduled, true))
     }
@@ -255,7 +256,7 @@ impl Tasks {
         self.tasks.get(&task).map(|task| task.node)
     }
 
-    /// Polls a task; one that ends is gone.
+    /// Polls a task, and removes it if it has finished.
     pub(crate) fn poll(&mut self, id: u64) {
         let Some(task) = self.tasks.get_mut(&id) else { return };
         task.scheduled = false;
@@ -266,12 +267,12 @@ impl Tasks {
         }
     }
 
-    /// Drops a task wherever it stands.
+    /// Drops a task at its current await.
     pub(crate) fn cancel(&mut self, id: u64) {
         self.tasks.remove(&id);
     }
 
-    /// Drops all tasks of a process that ended; returns who waits for answers of them.
+    /// Drops all tasks of a crashed node, and returns the callers that await their responses.
     pub(crate) fn kill(&mut self, node: usize) -> Vec<Caller> {
         let dead: Vec<u64> =
             self.tasks.iter().filter(|(_, task)| task.node == node).map(|(id, _)| *id).collect();

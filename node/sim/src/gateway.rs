@@ -1,4 +1,4 @@
-//! The gateway of a node: what its clients speak to, over the simulated network.
+//! A node's gateway: its `DistSender` and transaction client, over the simulated network.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ use crate::exec::{Hub, Want};
 use crate::node::{index_of_node, node_id};
 use crate::plan::MS;
 
-/// The way from one node to all stores.
+/// The simulated transport from one node to all stores.
 pub(crate) struct Port {
     pub(crate) hub: Arc<Hub>,
     pub(crate) node: usize,
@@ -54,7 +54,7 @@ impl Transport for Port {
             }
             let response = self.hub.call(self.node, to, batch).await?;
             if let Some(now) = response.now {
-                // A clock that is too far ahead is not followed, as by a node.
+                // Like a real node, ignore a clock that is too far ahead.
                 self.clock.update(now.into()).ok();
             }
             Ok(response)
@@ -77,12 +77,13 @@ pub(crate) struct Gateway {
     pub(crate) clock: Clock,
     hub: Arc<Hub>,
     node: usize,
-    /// Newest generation of each range whose meta entry is, or was, to be written.
+    /// For each range, the newest descriptor generation for which a meta update was started.
     newest: Arc<Mutex<BTreeMap<u64, u64>>>,
 }
 
 impl Gateway {
-    /// A gateway that knows what its store knows, and what the process before it heard.
+    /// Creates a gateway whose range cache holds `heard`, the cache of the previous process, and
+    /// the store's own descriptors.
     pub(crate) fn new(
         port: Port,
         store: &StoreHandle<MemoryEngine>,
@@ -118,7 +119,7 @@ impl Gateway {
         Self { sender, txns, clock, hub, node, newest: Arc::default() }
     }
 
-    /// Has the process clean up after transactions and say that the others are alive.
+    /// Spawns the task that cleans up finished transactions and sends heartbeats for running ones.
     pub(crate) fn work(&self) {
         let (txns, hub) = (self.txns.clone(), Arc::clone(&self.hub));
         let sleep: Sleep = Arc::new(move |duration| Box::pin(hub.sleep(nanos(duration))));
@@ -132,8 +133,8 @@ impl Gateway {
         self.sender.cache()
     }
 
-    /// Learns of a changed descriptor; the leader that leads the range writes its meta entry, and
-    /// tries until it is written or there is a newer one.
+    /// Caches a changed descriptor. If this store leads the range, also writes its meta entry,
+    /// retrying until that succeeds or a newer descriptor exists.
     pub(crate) fn descriptor_changed(&self, descriptor: RangeDescriptor, leader: bool) {
         self.cache().insert(descriptor.clone());
         if !leader {
@@ -154,7 +155,7 @@ impl Gateway {
         self.hub.want(Want::Spawn { node: self.node, future: Box::pin(update) });
     }
 
-    /// Asks a range for its descriptor, on behalf of a replica that hears nothing.
+    /// Fetches a range's descriptor for a replica that may have been removed.
     pub(crate) fn look_up(&self, lookup: Lookup) {
         let (sender, hub, node) = (Arc::clone(&self.sender), Arc::clone(&self.hub), self.node);
         let ask = async move {

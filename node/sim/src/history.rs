@@ -1,18 +1,18 @@
-//! Histories of single keys, and whether they are linearizable.
+//! The linearizability checker for the history of a single key.
 //!
-//! The search is Wing and Gong's with Lowe's memory of visited states. Every written value is
-//! unique, which makes a write with an unknown outcome easy: if nobody saw its value it can be left
-//! out, for leaving it out changes nothing that anybody saw; if somebody did, it took effect.
+//! It uses Wing and Gong's search with Lowe's cache of visited states. Every written value is
+//! unique, which simplifies writes with an ambiguous outcome: if the value was read, the write took
+//! effect; if not, the write can be omitted without changing any observation.
 
 use std::collections::{BTreeSet, HashSet};
 
-/// Most operations of one key in a run.
+/// The maximum number of operations on one key in a run.
 pub(crate) const MAX_OPS: usize = 120;
 
-/// A value of a key; `None` where there is no key.
+/// The value of a key; `None` if the key does not exist.
 pub(crate) type Value = Option<u64>;
 
-/// What an operation did, as far as its client knows.
+/// The effect of an operation, as its client saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
     /// Wrote a value.
@@ -21,7 +21,7 @@ pub(crate) enum Action {
     Get(Value),
     /// Replaced one value by another.
     Cas(Value, u64),
-    /// Found another value than the one it would have replaced.
+    /// A compare-and-set failed and returned the actual value.
     CasFailed(Value),
 }
 
@@ -40,7 +40,7 @@ impl Action {
         }
     }
 
-    /// The value after the operation, if it can happen at `value`.
+    /// Returns the value after the operation, or `None` if the operation is impossible at `value`.
     fn apply(self, value: Value) -> Option<Value> {
         match self.sees() {
             Some(seen) if seen != value => None,
@@ -54,14 +54,15 @@ impl Action {
 pub(crate) struct Op {
     pub(crate) client: usize,
     pub(crate) invoked: u64,
-    /// When its outcome was known; `u64::MAX` while it is not.
+    /// The time at which the operation returned; `u64::MAX` if it never did.
     pub(crate) returned: u64,
     pub(crate) action: Action,
-    /// The client never learned whether it took effect.
+    /// Whether the client never learned if the operation took effect.
     pub(crate) ambiguous: bool,
 }
 
-/// Leaves out writes of unknown outcome that nobody saw; the others are certain.
+/// Drops the ambiguous writes whose values were never read. The remaining ones certainly took
+/// effect.
 fn settle(ops: &[Op]) -> Vec<Op> {
     let mut seen: BTreeSet<u64> = BTreeSet::new();
     let mut settled: Vec<Op> = ops.iter().filter(|op| !op.ambiguous).copied().collect();
@@ -81,13 +82,13 @@ fn settle(ops: &[Op]) -> Vec<Op> {
     }
 }
 
-/// Checks one key's history; an error describes it.
+/// Checks that one key's history is linearizable. The error lists the history.
 pub(crate) fn check(ops: &[Op]) -> Result<(), String> {
     let mut ops = settle(ops);
     ops.sort_by_key(|op| (op.invoked, op.returned));
     assert!(ops.len() <= 128, "a history of one key is bounded");
     let all = if ops.len() == 128 { u128::MAX } else { (1 << ops.len()) - 1 };
-    // Those of unknown return need not be last: they are done once all others are.
+    // An operation that never returned may be linearized at any point after its invocation.
     let mut visited: HashSet<(u128, Value)> = HashSet::new();
     let mut stack: Vec<(u128, Value)> = vec![(0, None)];
     let mut furthest = 0;
@@ -172,7 +173,7 @@ mod tests {
         check(&[write, op(2, 3, Action::Get(None)), op(4, 5, Action::Get(Some(1)))]).unwrap();
         let gone = [write, op(2, 3, Action::Get(Some(1))), op(4, 5, Action::Get(None))];
         check(&gone).unwrap_err();
-        // Through a chain of writes whose outcome is unknown as well.
+        // A write can also be observed through a chain of other ambiguous writes.
         let chain = [write, unknown(1, Action::Cas(Some(1), 2)), op(4, 5, Action::Get(Some(2)))];
         check(&chain).unwrap();
         check(&[op(2, 3, Action::Get(Some(1))), unknown(4, Action::Put(1))]).unwrap_err();

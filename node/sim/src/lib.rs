@@ -1,37 +1,38 @@
-//! A cluster of stores in one thread, under a seed: the same replication, lease and evaluation
-//! code that a node runs, on disks that lose unsynced writes, clocks that differ and a network that
-//! delays, drops, doubles and reorders.
+//! A deterministic simulator: a cluster of stores in one thread, driven by a seed.
 //!
-//! What it is: a search for histories that break a promise of the database. What it is not: no
-//! sockets, no threads, no SQL.
+//! It runs a node's real replication, lease and evaluation code on disks that lose unsynced writes,
+//! with skewed clocks, over a network that delays, drops, duplicates and reorders messages. It
+//! searches for histories that violate the database's guarantees. A run uses no sockets, no threads
+//! and no SQL.
 //!
 //! ```text
 //! world: event heap by (time, seeded tie)
 //!   ├─ node: Store::begin ─ disk delay ─ Store::finish, evaluations polled at each yield point
 //!   │    └─ gateway: DistSender over the network, as tasks of a small executor
-//!   ├─ network: links with cuts, delays, losses          ├─ nemesis: what goes wrong, and when
+//!   ├─ network: links with cuts, delays, losses          ├─ nemesis: fault injection
 //!   ├─ clients: put, get, compare-and-set on few keys    └─ checks: history, oracle, txn::check
-//!   └─ clients of transactions: programs over several keys, cut short at any point
+//!   └─ transaction clients: programs over several keys, cancelled at any point
 //! ```
 //!
-//! A run has parts: the cluster forms, faults happen while clients work, everything heals, one last
-//! transaction locks and writes every key. In the end it must serve again, and these must hold:
+//! A run has phases: the cluster forms, faults are injected while clients work, all faults heal,
+//! and a final transaction locks and writes every key. In the end the cluster must serve again, and
+//! these properties must hold:
 //!
-//! 1. Each acknowledged write is in the final state at its timestamp, on every replica, once; each
-//!    write reported as failed is not.
-//! 2. Each key's history is linearizable; writes with an unknown outcome may or may not be in it.
+//! 1. Each acknowledged write is in the final state exactly once, at its timestamp and on every
+//!    replica. Each write reported as failed is absent.
+//! 2. Each key's history is linearizable; ambiguous writes may or may not be in it.
 //! 3. No two stores hold the lease of a range at the same moment, and the timestamps that two
 //!    leases served do not overlap.
-//! 4. Each read, also one at a timestamp of its own choice, agrees with the final state at its
-//!    timestamp: nothing was written below it afterwards.
-//! 5. The replicas of a range are equal whenever they have applied the same commands: data, lease,
-//!    configuration, and statistics, which are those that a count of the data finds.
-//! 6. Transactions are serializable in the order of their timestamps, all or nothing, and see what
-//!    was known before they began; nothing of those that were left alone stays in the way.
+//! 4. Each read, including one at a chosen timestamp, agrees with the final state at its timestamp:
+//!    nothing was written below it afterwards.
+//! 5. Replicas that have applied the same commands have the same data, lease, configuration and
+//!    statistics, and the statistics match a scan of the data.
+//! 6. Transactions are atomic, are serializable in timestamp order, and see everything that was
+//!    known before they began. Abandoned transactions leave no intents behind.
 //! 7. The same seed gives the same run.
 //!
-//! In every fourth run the faults are few and last (`outage`), and the cluster must serve and
-//! repair itself before they end (`liveness`).
+//! Every fourth run has a few long-lasting faults instead (`outage`), and the cluster must serve
+//! and repair itself before they end (`liveness`).
 
 mod client;
 mod event;

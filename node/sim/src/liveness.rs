@@ -1,12 +1,12 @@
 //! The liveness check, which runs while the faults of an outage persist.
 //!
-//! Counted from the last fault or command:
-//! 1. A range whose majority of voters is up and connected serves: it has a leaseholder whose log
-//!    advances. The bound follows the time of a snapshot.
-//! 2. Such a range is repaired: it has three voters with its data, or one on each store that may
-//!    have one and has room, and no learner.
-//! 3. A lease that is asked for arrives.
-//! 4. No change of voters needs a node that had failed before the change was planned.
+//! Each deadline counts from the last fault or command:
+//! 1. A range with a connected majority of voters serves: it has a leaseholder whose log advances.
+//!    The deadline grows with the duration of a snapshot.
+//! 2. Such a range is repaired: it has no learner, and three voters with its data, or one on each
+//!    eligible store that has room.
+//! 3. A requested lease transfer completes.
+//! 4. No change of voters depends on a node that had failed before the change was planned.
 
 use std::collections::BTreeMap;
 
@@ -19,16 +19,17 @@ use crate::outage::{BUSY, Outage};
 use crate::plan::MS;
 use crate::world::World;
 
-/// The time for elections, some of which split, and for the ingestion of a snapshot.
+/// The time allowed for elections, including split votes, and for the ingestion of a snapshot.
 const FAILOVER: u64 = 8_000 * MS;
 
-/// The time for giving up a stalled learner, the leases that move meanwhile, and all other steps.
+/// The time allowed for removing a stalled learner, for the lease transfers meanwhile, and for all
+/// other steps of a repair.
 const REPAIR: u64 = 25_000 * MS;
 
-/// The least time for which an outage lasts, so that a wrong step is taken before it ends.
+/// The minimum duration of an outage, so that a wrong action has time to occur.
 const SHORTEST: u64 = 3_000 * MS;
 
-/// The state of the check.
+/// The state of the liveness check.
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
     /// The time of the last fault or command.
@@ -37,7 +38,7 @@ pub(crate) struct Liveness {
     /// The newest descriptor of each range, and when it was first applied.
     descriptors: BTreeMap<RangeId, (RangeDescriptor, u64)>,
     pub(crate) decommissioned_at: u64,
-    /// The node that is to get the lease of the busy range, until it has it.
+    /// The target of a pending lease transfer of the busy range.
     pub(crate) lease_wanted_at: Option<usize>,
 }
 
@@ -48,13 +49,13 @@ struct Progress {
     applied_at_fault: u64,
     /// The last index of the leaseholder when it was last seen to serve.
     awaited: u64,
-    /// When it last served, or had no majority.
+    /// The last time at which the range served or had no majority.
     excused_at: u64,
     repaired: bool,
 }
 
 impl World {
-    /// Starts all bounds anew, after a fault or a command.
+    /// Restarts all deadlines, after a fault or a command.
     pub(crate) fn restart_liveness(&mut self) {
         self.liveness.since = self.now;
         for range in &self.ranges {
@@ -66,13 +67,13 @@ impl World {
         }
     }
 
-    /// Fails if a bound has passed; returns whether the outage may end.
+    /// Fails if a deadline has passed; otherwise returns whether the outage may end.
     pub(crate) fn check_liveness(&mut self) -> Result<bool, String> {
         let since = self.liveness.since.max(self.phase_started);
         let elapsed = self.now - since;
         // A store that missed a split needs the snapshot of the left side before that of the right.
         let serve_within = FAILOVER + 2 * self.plan.snapshot_time;
-        // Each move of the lease begins the snapshot again.
+        // Each lease transfer restarts the snapshot.
         let repair_within = self.plan.dead_after + REPAIR + 4 * self.plan.snapshot_time;
         let mut done = self.outage.as_ref().is_some_and(Outage::is_complete) && elapsed > SHORTEST;
         for range in self.ranges.clone() {
@@ -102,7 +103,8 @@ impl World {
         Ok(self.check_wanted_lease(elapsed)? && done)
     }
 
-    /// Asks for the lease again, if one is wanted; returns whether none is any more.
+    /// Retries the pending lease transfer, if there is one, and returns whether none is pending any
+    /// more.
     fn check_wanted_lease(&mut self, elapsed: u64) -> Result<bool, String> {
         let Some(target) = self.liveness.lease_wanted_at else { return Ok(true) };
         let status = self.node(target).status(BUSY);
@@ -121,7 +123,8 @@ impl World {
         Ok(false)
     }
 
-    /// Follows the descriptors, and fails if a new quorum needs a node that cannot have answered.
+    /// Records a new descriptor, and fails if its quorum depends on a node that cannot have
+    /// responded.
     pub(crate) fn check_new_quorum(&mut self, new: &RangeDescriptor) -> Result<(), String> {
         let range = RangeId(new.range_id);
         let known = self.liveness.descriptors.get(&range);
@@ -157,8 +160,8 @@ impl World {
         replicas.any(|it| it.r#type() == ReplicaType::Voter && self.node_of(it).index == node)
     }
 
-    /// Whether the nodes that `count` are a majority of the voters on one `side` of a joint
-    /// configuration, or of all voters of another one.
+    /// Whether the nodes that `counts` accepts are a majority of the voters. In a joint
+    /// configuration, `side` selects the incoming or the outgoing voters.
     fn is_majority(
         &self,
         range: &RangeDescriptor,
@@ -170,8 +173,8 @@ impl World {
         voters.clone().filter(|it| counts(self.node_of(it))).count() > voters.count() / 2
     }
 
-    /// Whether a majority of the voters is up and connected: by the newest descriptor, and by the
-    /// newest that the survivors have, which is all that they can go by.
+    /// Whether a majority of the voters is up and connected, both by the newest descriptor and by
+    /// the newest one that the surviving nodes know.
     fn has_majority(&self, range: RangeId) -> bool {
         let reachable = self.nodes.iter().filter(|node| node.is_reachable());
         let known = reachable.filter_map(|node| node.status(range)).map(|it| it.descriptor);

@@ -1,8 +1,8 @@
-//! What goes wrong during a run, and when.
+//! Fault injection.
 //!
-//! Besides single faults there are short plays: sequences that bring a cluster to the edge where a
-//! lease must not be given although a candidate is ready to take it. Random faults alone get there
-//! too seldom.
+//! Besides single faults there are scripted sequences, which bring a cluster to a state in which a
+//! candidate is ready to take a lease that it must not get yet. Random faults alone reach such
+//! states too rarely.
 
 use crdb_keys::{Key, RangeId, Timestamp};
 use crdb_proto::kv::{
@@ -68,14 +68,14 @@ impl World {
         self.next_fault(|_| {});
     }
 
-    /// Does the harm, and sees to the next.
+    /// Injects the fault `harm` and schedules the next one.
     fn next_fault(&mut self, harm: impl FnOnce(&mut Self)) {
         harm(self);
         let gap = self.rng.within(0..self.plan.fault_gap * 2);
         self.after(gap, Event::Fault);
     }
 
-    /// One node gets the leases of most ranges; then it hears late of what happens elsewhere.
+    /// Alternates between moving most leases to one node and delaying the messages to that node.
     fn late_news(&mut self, first: usize) {
         if let Some(listener) = self.listener.take() {
             let until = self.now + self.rng.within(600 * MS..1_500 * MS);
@@ -97,7 +97,7 @@ impl World {
         self.hub.calm_down();
         for index in 0..self.nodes.len() {
             let now = self.now;
-            // Beyond what the nodes tolerate nothing needs to work.
+            // The cluster need not recover while clock offsets exceed the maximum.
             let node = self.node(index);
             node.offset = node.offset.min(TOLERABLE);
             node.paused_until = now;
@@ -132,7 +132,7 @@ impl World {
         self.rng.pick(&ranges)
     }
 
-    /// The store that leads a range picked at random, and the range's other stores.
+    /// Picks a random range, and returns its leader and its other stores.
     fn some_leader(&mut self) -> Option<(usize, Vec<usize>)> {
         let range = self.some_range()?;
         for node in &self.nodes {
@@ -219,18 +219,18 @@ impl World {
         }
     }
 
-    /// Has a gateway send a request of an operator.
+    /// Sends an admin request through a random gateway.
     fn administer(&mut self, kind: request::Kind) {
         let Some(gateway) = self.pick_gateway(None) else { return };
         self.trace(|| format!("s{} asks for {kind:?}", gateway + 1));
         let of = self.node(gateway).gateway.as_ref().expect("the node is up");
         let requests = vec![Request { kind: Some(kind) }];
-        // Whatever comes of it: it may be asked for in vain.
+        // The result is ignored, since the request may legitimately fail.
         let work = of.send(BatchRequest { header: None, requests }, drop);
         self.spawn(gateway, None, work);
     }
 
-    /// A key that clients work on, or one right behind it.
+    /// Picks a key that clients use, or its immediate successor.
     fn some_key(&mut self) -> Option<Key> {
         let keys: Vec<Key> = self.keys.iter().chain(&self.txn_keys.all).cloned().collect();
         let key = self.rng.pick(&keys)?;
@@ -249,7 +249,7 @@ impl World {
         self.administer(request::Kind::Unsplit(UnsplitRequest { key }));
     }
 
-    /// The lease of a key that is about to be written goes elsewhere.
+    /// Requests a lease transfer for the range of `key`, which is about to be written.
     pub(crate) fn transfer_under(&mut self, key: Key) {
         let target = self.rng.index(self.nodes.len());
         let to_node = crate::node::node_id(target).get();
@@ -262,7 +262,7 @@ impl World {
         self.administer(request::Kind::TransferLease(TransferLeaseRequest { key, to_node }));
     }
 
-    /// A graceful stop: the leases are given away, then the process ends, or it stays after all.
+    /// Drains a node, and then either restarts it or cancels the drain.
     fn drain(&mut self, victim: usize, after: u64) {
         self.trace(|| format!("s{} drains for {} ms", victim + 1, after / MS));
         let tell = |draining| {
@@ -284,8 +284,8 @@ impl World {
         self.node(victim).offset = offset;
     }
 
-    /// Has a node leave the cluster, or takes it back. Of three nodes ranges go on with two
-    /// replicas.
+    /// Starts or cancels the decommissioning of a node. In a cluster of three, ranges continue with
+    /// two replicas.
     fn move_replicas(&mut self, victim: usize) {
         let alone = self.nodes.len() - usize::from(self.nodes.iter().any(|node| node.lost)) < 3;
         for index in 0..self.nodes.len() {
@@ -294,8 +294,8 @@ impl World {
         }
     }
 
-    /// A disk breaks for good. Each range has three voters where there are nodes enough, of which
-    /// it may lose one; only one is lost in a run.
+    /// Destroys a node's disk permanently. This happens at most once per run, and only with more
+    /// than three nodes, so that every range keeps a majority and can be repaired.
     fn lose(&mut self, victim: usize) {
         if self.nodes.len() <= 3 || self.nodes.iter().any(|node| node.lost) {
             return;
@@ -306,7 +306,8 @@ impl World {
         self.seen_replicas.forget(victim);
     }
 
-    /// A leader L, a follower A that supports it and a follower B that would replace it.
+    /// Runs a scripted fault sequence on a leader L, a follower A that supports it, and a follower
+    /// B that would replace it.
     fn play(&mut self) {
         let Some((leader, mut others)) = self.some_leader() else { return };
         if self.rng.chance(50) {
@@ -317,22 +318,22 @@ impl World {
         };
         let until = self.now + self.rng.within(1_500 * MS..3_500 * MS);
         let ripe = self.rng.within(900 * MS..1_700 * MS);
-        // Clocks that differ by more than they tolerate are a matter of the whole run.
+        // Sequence 3 exceeds the maximum clock offset, which only some runs allow.
         let play = match self.rng.index(6) {
             3 if !self.skewed => 5,
             play => play,
         };
         self.trace(|| format!("play {play}: L s{}, A s{}, B s{}", leader + 1, a + 1, b + 1));
         match play {
-            // B hears nothing from L and wants to lead; A restarts just after it supported L.
+            // B is cut off from L and campaigns; A restarts just after it supported L.
             0 => {
                 self.cut_both(leader, b, until);
                 self.after(ripe, Event::CrashNow { node: a, restart_after: MS });
                 self.after(ripe, Event::CutNow { from: leader, to: a, until });
                 self.after(ripe, Event::CutNow { from: a, to: leader, until });
             }
-            // L sleeps until both want to lead, then A supports it again while B's campaign of a
-            // higher term goes on.
+            // L pauses until both followers campaign. Then A supports L again while B's campaign
+            // for a higher term continues.
             1 => {
                 self.cut_both(leader, b, until);
                 self.pause(leader, ripe);
@@ -340,7 +341,7 @@ impl World {
                 let cut = ripe + self.rng.within(50 * MS..400 * MS);
                 self.after(cut, Event::CutNow { from: leader, to: a, until });
             }
-            // Answers to L are late, and L cannot reach anybody any more.
+            // Responses to L are delayed, and then L can no longer reach its followers.
             2 => {
                 let late = self.rng.within(300 * MS..900 * MS);
                 for follower in [a, b] {
@@ -349,8 +350,8 @@ impl World {
                     self.after(cut, Event::CutNow { from: leader, to: follower, until });
                 }
             }
-            // L is supported by A alone, whose clock lies between those of L and B. Then A dies,
-            // the clock of L falls back, and L helps B to lead.
+            // Only A supports L, and A's clock is between those of L and B. Then A crashes, L's
+            // clock jumps back, and L votes for B.
             3 => {
                 for (node, offset) in [(leader, 900 * MS), (a, 450 * MS), (b, 0)] {
                     self.node(node).offset = offset;
@@ -359,8 +360,8 @@ impl World {
                 self.after(ripe, Event::CrashNow { node: a, restart_after: 2_500 * MS });
                 self.after(ripe, Event::SetOffset { node: leader, offset: 0 });
             }
-            // The disk of A stalls while B misses what L writes. Then L and A lose power, and A and
-            // B go on without L: whatever A said before its sync is found out.
+            // A's disk stalls while B misses L's writes. Then L and A lose power, and A and B
+            // continue without L. This exposes anything that A acknowledged before its sync.
             4 => {
                 let power = self.rng.within(40 * MS..200 * MS);
                 self.cut_both(leader, b, self.now + power);
@@ -368,7 +369,7 @@ impl World {
                 self.after(power, Event::CrashNow { node: a, restart_after: MS });
                 self.after(power, Event::CrashNow { node: leader, restart_after: 2_500 * MS });
             }
-            // L serves alone for as long as its lease lasts.
+            // L is partitioned and keeps serving until its lease expires.
             _ => {
                 let cut = self.rng.within(0..300 * MS);
                 for follower in [a, b] {
@@ -379,8 +380,8 @@ impl World {
         }
     }
 
-    /// All that goes to L, which serves something, is late, and its clock is behind all others: it
-    /// does not know what happened elsewhere until it asks.
+    /// Delays all messages to a leader and sets its clock behind all others, so that it learns late
+    /// of writes elsewhere.
     fn play_late(&mut self, until: u64) {
         if let Some((leader, _)) = self.some_leader() {
             self.hear_late(leader, until);
@@ -401,7 +402,7 @@ impl World {
         self.favourite = Some((listener, until));
     }
 
-    /// Connections break now and then.
+    /// Makes every link lossy until `until`.
     fn flake(&mut self, until: u64) {
         for from in 0..self.nodes.len() {
             for to in 0..self.nodes.len() {

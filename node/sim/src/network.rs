@@ -1,4 +1,4 @@
-//! The links between stores, each direction by itself.
+//! The simulated network: one link for each direction between two stores.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ pub(crate) struct Network {
 }
 
 impl Network {
-    /// Loses everything from `from` to `to` until `until`.
+    /// Drops all messages from `from` to `to` until `until`.
     pub(crate) fn cut(&mut self, from: usize, to: usize, until: u64) {
         let link = self.links.entry((from, to)).or_default();
         link.cut_until = link.cut_until.max(until);
@@ -33,7 +33,7 @@ impl Network {
         (link.extra, link.slow_until) = (extra, until);
     }
 
-    /// Loses `percent` of what goes from `from` to `to` until `until`.
+    /// Drops `percent` of the messages from `from` to `to` until `until`.
     pub(crate) fn lose(&mut self, from: usize, to: usize, percent: u32, until: u64) {
         let link = self.links.entry((from, to)).or_default();
         (link.loss, link.lossy_until) = (percent, until);
@@ -54,7 +54,8 @@ impl Network {
         self.links.clear();
     }
 
-    /// When the copies of a message sent at `now` arrive: none if it is lost.
+    /// Returns the arrival times of a message sent at `now`: none if it is lost, two if it is
+    /// duplicated.
     pub(crate) fn arrivals(
         &self,
         rng: &mut Rng,

@@ -1,4 +1,4 @@
-//! One store with its disk and its clocks.
+//! A simulated node: its store, disk, clocks and gateway.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::gateway::{Gateway, Port};
 use crate::plan::{Bug, MS, Options, Plan};
 use crate::serve::Desk;
 
-/// The offset between clocks that the stores tolerate.
+/// The maximum clock offset that the stores are configured with.
 pub(crate) const MAX_OFFSET: Duration = Duration::from_millis(500);
 
-/// The largest lead of a wall clock with which everything has to work.
+/// The largest clock offset at which the cluster must make progress.
 pub(crate) const TOLERABLE: u64 = 400 * MS;
 
 /// Wall time when a run starts.
@@ -28,40 +28,41 @@ pub(crate) const EPOCH: u64 = 1_700_000_000_000_000_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Disk {
     Roomy,
-    /// It refuses snapshots, and the other stores know.
+    /// The store rejects snapshots, and reports that it is full.
     Full,
-    /// It refuses snapshots although it reports room, as when the range is larger than that.
+    /// The store rejects snapshots although it reports free space, as when the range is larger than
+    /// that space.
     NearlyFull,
 }
 
-/// One store and its surroundings. Numbered from 0; its store id is one more.
+/// A simulated node. Its index starts at 0, and its store id is the index plus one.
 pub(crate) struct Node {
     pub(crate) index: usize,
     pub(crate) engine: MemoryEngine,
     pub(crate) wall: Arc<ManualClock>,
-    /// By how much the wall clock leads the true time.
+    /// The lead of the wall clock over the true time.
     pub(crate) offset: u64,
-    /// Reading of the monotonic clock at time zero; another one in each process.
+    /// The monotonic clock's reading at time zero; different in each process.
     mono_origin: u64,
     pub(crate) store: Option<Store<MemoryEngine>>,
     pub(crate) handle: Option<StoreHandle<MemoryEngine>>,
     pub(crate) inputs: Vec<Input>,
-    /// Process number: events of an earlier one are void.
+    /// The number of the current process. Events for an earlier one are ignored.
     pub(crate) process: u64,
-    /// Between the two halves of a step.
+    /// Whether the store is between the two halves of a step.
     pub(crate) busy: bool,
-    /// When the next step is due.
+    /// The time of the next step.
     pub(crate) wake_at: u64,
     pub(crate) paused_until: u64,
     pub(crate) slow_disk_until: u64,
     pub(crate) down_since: u64,
     pub(crate) decommissioning: bool,
-    /// It runs, but is cut off from all others for so long that it counts as down.
+    /// Whether the node runs but is partitioned from all others for so long that it counts as down.
     pub(crate) isolated: bool,
     pub(crate) disk: Disk,
-    /// Its disk is gone, and it never comes back.
+    /// Whether the node's disk is destroyed, so that it never restarts.
     pub(crate) lost: bool,
-    /// Where ranges were, as the last process heard.
+    /// The range cache of the previous process.
     heard: Vec<RangeDescriptor>,
     pub(crate) desk: Option<Desk>,
     pub(crate) gateway: Option<Gateway>,
@@ -116,7 +117,7 @@ impl Node {
         ranges.into_iter().find(|status| status.descriptor.range_id == range.get())
     }
 
-    /// Sets the wall clock for what happens at `now`, and reads the monotonic one.
+    /// Sets the wall clock to match `now`, and returns the monotonic time.
     pub(crate) fn tell_time(&self, now: u64) -> Mono {
         self.wall.set(EPOCH + now + self.offset);
         self.mono(now)
@@ -127,12 +128,12 @@ impl Node {
         Mono(self.mono_origin + now)
     }
 
-    /// A new clock over the node's wall clock, as a new process has.
+    /// Returns a fresh hybrid clock over the node's wall clock, as a new process has.
     pub(crate) fn clock(&self) -> Clock {
         Clock::new(Arc::clone(&self.wall) as _, MAX_OFFSET)
     }
 
-    /// Starts a process on the disk as it is.
+    /// Starts a process on the existing disk.
     pub(crate) fn start(
         &mut self,
         now: u64,
@@ -148,7 +149,7 @@ impl Node {
         config.planted = options.bug.and_then(Bug::of_store);
         config.limits = plan.limits;
         config.storage = plan.storage;
-        // A gateway gives up later than the store does.
+        // The store must time out before the gateway does.
         config.limits.lease_wait = Duration::from_millis(700);
         let clock = self.clock();
         let store = Store::open(self.engine.clone(), clock.clone(), config, mono)?;
@@ -175,14 +176,14 @@ impl Node {
         Ok(())
     }
 
-    /// Takes the disk away from a node that is down.
+    /// Destroys the disk of a node that is down.
     pub(crate) fn lose(&mut self) {
         self.lost = true;
         self.engine = MemoryEngine::new();
         self.heard.clear();
     }
 
-    /// Ends the process; the disk keeps what was synced and `keep` batches more.
+    /// Crashes the process. The disk keeps all synced batches and `keep` unsynced ones.
     pub(crate) fn crash(&mut self, now: u64, keep: usize) {
         self.inputs.clear();
         if let Some(gateway) = self.gateway.take() {
@@ -212,7 +213,7 @@ pub(crate) fn index_of_node(node: NodeId) -> usize {
     index_of(StoreId(node.get()))
 }
 
-/// The node of a store.
+/// The node index of a store.
 pub(crate) fn index_of(store: StoreId) -> usize {
     (store.get() as usize).saturating_sub(1)
 }

@@ -1,4 +1,4 @@
-//! What was served under which lease.
+//! The lease oracle, which checks that the timestamps of different leases do not overlap.
 
 use std::collections::BTreeMap;
 
@@ -8,13 +8,13 @@ use crdb_keys::{RangeId, Timestamp};
 #[derive(Clone, Copy, Debug)]
 struct Served {
     node: usize,
-    /// Of reads and writes at the leaseholder's present.
+    /// The lowest timestamp that the leaseholder chose from its clock.
     min: Timestamp,
-    /// Of all.
+    /// The highest timestamp of any request.
     max: Timestamp,
 }
 
-/// Watches leases from outside.
+/// A record of the leases of all ranges, and of the timestamps served under them.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
     leases: BTreeMap<RangeId, BTreeMap<u64, Served>>,
@@ -23,8 +23,8 @@ pub(crate) struct Oracle {
 }
 
 impl Oracle {
-    /// Records a request served on `node` under lease `sequence` at `timestamp`. `present` tells
-    /// that the leaseholder chose it.
+    /// Records a request served on `node` under lease `sequence` at `timestamp`. `present` is true
+    /// if the leaseholder chose the timestamp.
     pub(crate) fn served(
         &mut self,
         range: RangeId,
@@ -65,9 +65,9 @@ impl Oracle {
         Ok(())
     }
 
-    /// Records that a lease is held which may serve the timestamps between `start` and `bound`.
-    /// Only where no lease is ever given up early: of those, what they could have served at most
-    /// says nothing.
+    /// Records a lease that may serve the timestamps between `start` and `bound`. Valid only in
+    /// runs without lease transfers, because the next lease may start below the bound of one that
+    /// ended early.
     pub(crate) fn held(
         &mut self,
         range: RangeId,
@@ -85,7 +85,7 @@ impl Oracle {
                 std::cmp::Ordering::Equal => continue,
                 std::cmp::Ordering::Greater => (own, *interval),
             };
-            // All that is served lies below the bound and above the start.
+            // Both limits are exclusive.
             if first.1 > second.0.next() {
                 return Err(format!(
                     "{range} may be served up to {} under lease {} and from {} under lease {}",
@@ -99,7 +99,7 @@ impl Oracle {
         Ok(())
     }
 
-    /// How many leases served something.
+    /// Returns the number of leases that served a request.
     pub(crate) fn leases(&self) -> usize {
         self.leases.values().map(BTreeMap::len).sum()
     }

@@ -1,9 +1,9 @@
-//! Outages: a few faults and membership commands in quick succession, which then last.
+//! Outages: a few faults and membership commands in quick succession, whose effects persist.
 //!
 //! The random faults of other runs are over within seconds, so a range that is stuck until the next
-//! fault or the final healing goes unnoticed there. An outage ends only once `liveness` is content.
-//! A steady load keeps the range of tables busy, so that an absent replica soon needs a snapshot
-//! and a distant one is always behind.
+//! fault or the final healing goes unnoticed there. An outage ends only once the `liveness` check
+//! passes. A steady load keeps the table range busy, so that an absent replica soon needs a
+//! snapshot and a distant one always lags.
 
 use std::collections::VecDeque;
 
@@ -24,14 +24,14 @@ pub(crate) const BUSY: RangeId = RangeId(4);
 /// The time between two writes of the load.
 const LOAD_INTERVAL: u64 = 40 * MS;
 
-/// A sequence of faults. Its nodes, times and conditions are drawn.
+/// A sequence of faults, with randomly drawn nodes, times and conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Scenario {
-    /// A voter is away, and returns just as another goes.
+    /// A voter is down, and returns just as another fails.
     SecondFailure,
-    /// A voter is away, and the lease moves there and back while it catches up.
+    /// A voter is down, and the lease moves away and back while it catches up.
     LeaseBounce,
-    /// A voter goes, and another is decommissioned at once.
+    /// A voter fails, and another is decommissioned at once.
     DecommissionAfterFailure,
     /// A voter has to be replaced, and one of the spare stores is full.
     FullSpare,
@@ -39,7 +39,7 @@ enum Scenario {
     FullVoter,
     /// A voter is decommissioned, and the only spare store is far away.
     DistantSpare,
-    /// The lease is to go to a voter that is far away.
+    /// The lease is transferred to a distant voter.
     DistantLease,
 }
 
@@ -63,13 +63,13 @@ enum Step {
     Decommission(usize),
     Fill(usize, Disk),
     Split,
-    /// Asks once for the lease of the busy range to go to a node.
+    /// Requests one transfer of the busy range's lease to a node.
     MoveLease(usize),
-    /// Asks for that until it is there.
+    /// Repeats the transfer request until the node has the lease.
     DemandLease(usize),
 }
 
-/// The nodes by their part in the busy range when the outage begins.
+/// The roles of the nodes in the busy range when the outage begins.
 struct Roles {
     leader: usize,
     /// The other voters, in random order.
@@ -152,7 +152,7 @@ impl World {
         let any = if rng.chance(30) { leader } else { first };
         let fail = if rng.chance(70) { Step::Crash } else { Step::Isolate };
         let full = if rng.chance(75) { Disk::NearlyFull } else { Disk::Full };
-        // Long enough for the leader to cut its log.
+        // Long enough for the leader to truncate its log.
         let away = rng.within(3_000 * MS..5_000 * MS);
         let soon = rng.within(0..1_500 * MS);
         let far = |node| Distance { round_trip: 0, node: Some(node) };
@@ -230,7 +230,7 @@ impl World {
         self.after(pause, Event::Fault);
     }
 
-    /// Asks the leader of the busy range, whichever it is, to give its lease to `target`.
+    /// Asks the current leader of the busy range to transfer its lease to `target`.
     pub(crate) fn move_busy_lease(&mut self, target: usize) {
         for node in (0..self.nodes.len()).filter(|node| *node != target) {
             self.give(
@@ -240,7 +240,7 @@ impl World {
         }
     }
 
-    /// Writes a new key into the busy range, without waiting for the write before.
+    /// Writes a new key into the busy range, without waiting for the previous write.
     pub(crate) fn write_load(&mut self) {
         if !self.is_in_outage() {
             return;
@@ -248,7 +248,7 @@ impl World {
         self.after(LOAD_INTERVAL, Event::Load);
         let Some(node) = self.nodes.iter().find(|node| node.is_reachable()) else { return };
         let Some(gateway) = &node.gateway else { return };
-        // Before all keys of the clients, so that it stays in the range when that splits.
+        // The key sorts before all client keys, so it stays in the busy range when that splits.
         let key = Bytes::from(format!("\x05a{}", self.now / LOAD_INTERVAL));
         let put = request::Kind::Put(PutRequest { key, value: Bytes::from_static(b"0") });
         let batch = BatchRequest { header: None, requests: vec![Request { kind: Some(put) }] };

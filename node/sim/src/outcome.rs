@@ -1,22 +1,22 @@
 //! The result of a run.
 
-/// How a run went.
+/// The result of running one seed.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Its seed.
+    /// The run's seed.
     pub seed: u64,
-    /// A number made of everything that happened: equal for equal runs.
+    /// A hash of the sequence of events; equal for identical runs.
     pub digest: u64,
-    /// What happened, in numbers.
+    /// The run's counters.
     pub stats: Stats,
-    /// Which promise was broken, if one was.
+    /// A description of the violated guarantee, if the run failed.
     pub failure: Option<String>,
 }
 
-/// What happened in a run.
+/// The counters of a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Events.
+    /// Events processed.
     pub events: u64,
     /// Reads that returned a value or its absence.
     pub reads: u64,

@@ -1,4 +1,4 @@
-//! What a seed decides before a run starts.
+//! The parameters of a run, which are drawn from its seed before it starts.
 
 use std::fmt;
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub enum Bug {
 }
 
 impl Bug {
-    /// All of them.
+    /// Returns every bug that can be planted.
     pub fn all() -> impl Iterator<Item = Self> {
         let stores = PlantedBug::ALL.into_iter().map(Self::Store);
         stores.chain(PlantedTxnBug::ALL.into_iter().map(Self::Gateway))
@@ -52,35 +52,35 @@ impl fmt::Display for Bug {
     }
 }
 
-/// How to run a seed.
+/// The options for running a seed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Options {
     /// A bug to plant in every node.
     pub bug: Option<Bug>,
-    /// Whether to print what happens.
+    /// Whether to print a trace of the run.
     pub trace: bool,
 }
 
-/// What goes wrong most of the time.
+/// The kind of fault that a run concentrates on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Flavour {
-    /// Anything.
+    /// All kinds of faults.
     Mixed,
-    /// Leases are handed over again and again under transactions that take their time.
+    /// Repeated lease transfers under slow transactions.
     Handovers,
-    /// A node hears late of what happens elsewhere, and its clock is behind.
+    /// Delayed messages to a node whose clock is behind.
     LateNews,
-    /// Clients do not wait for the end of what takes long, and go back to a savepoint.
+    /// Clients cancel slow statements and roll back to a savepoint.
     GivingUp,
-    /// A few faults that last, while the ranges must serve and be repaired: see `outage`.
+    /// A few persistent faults, during which the ranges must serve and be repaired; see `outage`.
     Outage,
 }
 
-/// The distances between the nodes while faults happen.
+/// The network latency between nodes during the fault phase.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Distance {
     pub(crate) round_trip: u64,
-    /// The one node that is so far from the others; without it all are from each other.
+    /// The only distant node. If `None`, all nodes are distant from each other.
     pub(crate) node: Option<usize>,
 }
 
@@ -97,57 +97,59 @@ impl Distance {
     }
 }
 
-/// The shape of a run.
+/// The parameters of a run. Times are in nanoseconds.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) flavour: Flavour,
     pub(crate) stores: usize,
     pub(crate) clients: usize,
     pub(crate) keys_per_range: usize,
-    /// Longest pause of a client between two operations.
+    /// The maximum pause of a client between two operations.
     pub(crate) think: u64,
-    /// Shortest and longest way of a message.
+    /// The minimum and maximum delay of a message.
     pub(crate) delay: (u64, u64),
     pub(crate) distance: Distance,
     /// The time that a snapshot takes while faults happen, as if its range were large.
     pub(crate) snapshot_time: u64,
-    /// How long a store is away before it counts as dead.
+    /// The downtime after which a store counts as dead.
     pub(crate) dead_after: u64,
-    /// Messages lost and doubled, of 100.
+    /// The percentages of messages that are dropped and duplicated.
     pub(crate) drop: u32,
     pub(crate) duplicate: u32,
-    /// Longest sync of a disk.
+    /// The maximum duration of a disk sync.
     pub(crate) sync: u64,
     /// Largest lead of one wall clock over another.
     pub(crate) offset: u64,
     /// Longest pause between two faults.
     pub(crate) fault_gap: u64,
-    /// How long faults happen.
+    /// The duration of the fault phase.
     pub(crate) faulty: u64,
-    /// Longest stay of an evaluation at a yield point, when it is not quick.
+    /// The maximum duration of an evaluation's occasional long pause at a yield point.
     pub(crate) linger: u64,
-    /// Reads at a timestamp of their own, of 100.
+    /// The percentage of reads at a timestamp chosen by the client.
     pub(crate) timed_reads: u32,
-    /// Leases are never handed over on purpose, so what each may serve can be told from outside.
+    /// Whether the run has no lease transfers, so that the oracle can compare the leases'
+    /// intervals.
     pub(crate) steady: bool,
-    /// Requests whose gateway believes the lease to be at any store, of 100.
+    /// The percentage of requests for which the gateway's cached leaseholder is set to a random
+    /// store.
     pub(crate) stray: u32,
-    /// Timestamps that clients name may lie ahead of every clock, which moves the clocks.
+    /// Whether clients may read at timestamps ahead of every clock, which forwards the clocks.
     pub(crate) future_reads: bool,
-    /// Clients of transactions, and what they work on.
+    /// The number of transaction clients, their keys and accounts, and their workload.
     pub(crate) txn_clients: usize,
     pub(crate) txn_keys: usize,
     pub(crate) accounts: usize,
     pub(crate) habits: Habits,
-    /// Longest time a client waits for a transaction before it walks away.
+    /// The maximum timeout after which a client abandons a transaction.
     pub(crate) txn_patience: u64,
-    /// How long a gateway tries to get an answer from a range.
+    /// The timeout for a gateway's request to a range, including retries.
     pub(crate) call_timeout: u64,
-    /// Longest time a client waits for an operation before it walks away.
+    /// The maximum timeout after which a client abandons an operation.
     pub(crate) patience: u64,
-    /// Sizes at which the stores cut their logs.
+    /// The limits of the stores.
     pub(crate) limits: Limits,
-    /// Bounds of evaluations, and of gateways.
+    /// The limits of evaluations and of gateways.
     pub(crate) storage: crdb_storage::Limits,
     pub(crate) kv: crdb_kv::Limits,
 }
@@ -155,7 +157,7 @@ pub(crate) struct Plan {
 impl Plan {
     pub(crate) fn new(rng: &mut Rng) -> Self {
         let rough = rng.chance(30);
-        // As far as the nodes tolerate, closer, or further than they do.
+        // Clock offsets of zero, below the maximum, at the maximum, or beyond it.
         let offset = match rng.index(4) {
             0 => 0,
             1 => 250 * MS,
@@ -206,13 +208,13 @@ impl Plan {
                 Self { habits: Habits { give_up, ..mixed.habits }, ..mixed }
             }
         };
-        // To level the stores, leases are handed over as well.
+        // Rebalancing transfers leases too.
         let balance_moves_max = if plan.steady { 0 } else { plan.limits.balance_moves_max };
         Self { limits: Limits { balance_moves_max, ..plan.limits }, ..plan }
     }
 
-    /// The plan of a run with an outage on `stores` stores. Nothing else goes wrong in it, so that
-    /// a range has no excuse for not serving.
+    /// Adapts the plan to an outage on `stores` stores. There are no other faults, so that nothing
+    /// else can explain an unavailable range.
     pub(crate) fn with_outage(self, rng: &mut Rng, stores: usize) -> Self {
         let limits = Limits {
             log_bytes_lag_max: Limits::default().log_bytes_lag_max,
@@ -242,26 +244,27 @@ impl Plan {
         }
     }
 
-    /// Distant nodes and slow snapshots among all other faults.
+    /// Adds distant nodes and slow snapshots to the other faults.
     fn far_and_slow(self, rng: &mut Rng) -> Self {
         let distance = Distance::draw(rng, self.stores);
         Self { distance, snapshot_time: rng.within(0..3_000 * MS), ..self }
     }
 
-    /// With bounds drawn at random, often so small that a run of short values reaches them.
+    /// Draws the storage and gateway limits at random, often so small that a run with short values
+    /// reaches them.
     fn bounded(self, rng: &mut Rng) -> Self {
         let mut below = |number: u64| rng.within(0..number);
         let storage = crdb_storage::Limits::draw(&mut below);
         Self { storage, kv: crdb_kv::Limits::draw(&mut below), ..self }
     }
 
-    /// Transactions that write to many keys.
+    /// Makes transactions write many keys.
     fn with_many_keys(self, rng: &mut Rng) -> Self {
         let habits = Habits { steps: 20 + rng.index(40), ..self.habits };
         Self { habits, txn_keys: 20 + rng.index(40), think: 10 * MS, ..self }
     }
 
-    /// Many transactions on few keys, without much else to disturb them.
+    /// Runs many transactions on few keys, with few other disturbances.
     fn busy(self) -> Self {
         Self {
             clients: 1,
@@ -293,7 +296,7 @@ impl Plan {
         let fault_gap = rng.within(500 * MS..1_200 * MS);
         let offset = 500 * MS;
         let plan = Self { flavour: Flavour::LateNews, offset, fault_gap, ..self }.busy();
-        // Writes that are over soon, and many reads that wait for nobody.
+        // Short writes, and many reads that take no locks.
         let habits = Habits {
             read_only: 60,
             as_of: 0,
@@ -309,7 +312,7 @@ impl Plan {
 
     fn with_giving_up(self) -> Self {
         let plan = Self { flavour: Flavour::GivingUp, ..self }.busy();
-        // Writes that wait for locks, sent before the commit.
+        // Writes that are flushed before the commit and wait for locks.
         let habits = Habits {
             read_committed: 0,
             read_only: 0,
@@ -348,8 +351,8 @@ fn habits(rng: &mut Rng) -> Habits {
     }
 }
 
-/// So small that the few commands of a run fill them: a node that was away for a while finds the
-/// log cut and needs a snapshot, and the entries sent come from the disk.
+/// Returns log limits that the few commands of a run reach. A node that was down for a while then
+/// needs a snapshot, and appends are read from disk instead of the cache.
 fn short_logs() -> Limits {
     Limits {
         log_bytes_stale: 200,

@@ -1,11 +1,11 @@
-//! The one source of randomness of a run.
+//! The seeded random number generator, a run's only source of randomness.
 
 use std::ops::Range;
 
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-/// Random numbers under a seed.
+/// A seeded random number generator.
 #[derive(Debug)]
 pub(crate) struct Rng(StdRng);
 
@@ -14,22 +14,22 @@ impl Rng {
         Self(StdRng::seed_from_u64(seed))
     }
 
-    /// True in about `percent` of 100 cases.
+    /// Returns true with a probability of `percent` percent.
     pub(crate) fn chance(&mut self, percent: u32) -> bool {
         self.0.random_range(0..100) < percent
     }
 
-    /// A number of `range`; its start if it is empty.
+    /// Returns a random number in `range`, or its start if it is empty.
     pub(crate) fn within(&mut self, range: Range<u64>) -> u64 {
         if range.is_empty() { range.start } else { self.0.random_range(range) }
     }
 
-    /// A small number of `range`.
+    /// Returns a random index below `count`, or 0 if `count` is 0.
     pub(crate) fn index(&mut self, count: usize) -> usize {
         if count == 0 { 0 } else { self.0.random_range(0..count) }
     }
 
-    /// One of `items`.
+    /// Returns a random element of `items`.
     pub(crate) fn pick<T: Clone>(&mut self, items: &[T]) -> Option<T> {
         items.get(self.index(items.len())).cloned()
     }

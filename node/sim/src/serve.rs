@@ -1,4 +1,4 @@
-//! Requests at a store: driven from one yield point to the next, and watched when they are served.
+//! Serving KV requests at a store, with seeded pauses at each yield point of their evaluation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,32 +23,32 @@ use crate::world::World;
 pub(crate) struct Served {
     node: usize,
     range: RangeId,
-    /// Lease that the request was checked under last.
+    /// The sequence of the lease under which the request was last checked.
     lease: Option<u64>,
-    /// The timestamp it was served at, and whether it lies above the start of the lease: that of
-    /// every write, and of reads whose sender named none.
+    /// The timestamp it was served at, and whether the leaseholder chose that timestamp, which must
+    /// then be above the start of the lease.
     timestamp: Timestamp,
     present: bool,
-    /// Whether any replica may have served it that has all of the past it asked for.
+    /// Whether the request allowed a follower read.
     nearest: bool,
 }
 
-/// Where a process serves requests.
+/// The handles with which a process serves KV requests.
 #[derive(Clone)]
 pub(crate) struct Desk {
     pub(crate) hub: Arc<Hub>,
     pub(crate) node: usize,
     pub(crate) store: StoreHandle<MemoryEngine>,
-    /// The way to the records of transactions.
+    /// The sender for pushing and querying other transactions.
     pub(crate) sender: Arc<dyn Sender>,
     pub(crate) mono_origin: u64,
-    /// Longest stay at a yield point, when it is not quick.
+    /// The maximum duration of an occasional long pause at a yield point.
     pub(crate) linger: u64,
     pub(crate) bug: Option<PlantedTxnBug>,
 }
 
 impl Desk {
-    /// Serves one batch and hands the response over.
+    /// Serves one batch, reports it to the oracle, and sends the response.
     async fn serve(self, batch: BatchRequest, caller: Caller) {
         let kind = ServedAs::of(&batch);
         let nearest = batch.header.as_ref().is_some_and(|h| h.routing() == Routing::Nearest);
@@ -68,7 +68,7 @@ impl Desk {
             ServedAs::Read { timed } => Some((at(response.read_timestamp), !timed)),
             ServedAs::Other => None,
         };
-        // A write without effect says nothing.
+        // A write without effect has no timestamp to check.
         let served = served.filter(|(timestamp, _)| !timestamp.is_zero());
         if let Some((timestamp, present)) = served {
             desk.hub.want(Want::Served(Box::new(Served {
@@ -127,30 +127,31 @@ fn show_answer(response: &kv::BatchResponse) -> String {
     format!("read {read}, write {write}: {}", kinds.join(", "))
 }
 
-/// The last digits of an id, which tell the transactions of a process apart.
+/// Formats a transaction id in hexadecimal.
 fn show_id(id: &[u8]) -> String {
     id.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// A timestamp as milliseconds since the start of the run.
+/// Formats a timestamp as milliseconds since the start of the run.
 fn show_at(at: Timestamp) -> String {
     let nanos = at.wall_nanos.saturating_sub(crate::node::EPOCH);
     format!("{}.{:06},{}", nanos / MS, nanos % MS, at.logical)
 }
 
-/// What a batch is to the lease it is served under.
+/// The classification of a batch for the lease oracle.
 #[derive(Clone, Copy, Debug)]
 enum ServedAs {
     Write {
-        /// It lies above the start of the lease. An intent may have been there before, and after a
-        /// handover the timestamp of a transaction may be lower.
+        /// Whether the timestamp must be above the start of the lease. That of an intent need not
+        /// be: the intent may predate the lease, and after a handover a transaction may write
+        /// lower.
         present: bool,
     },
     Read {
-        /// The sender named the timestamp.
+        /// Whether the sender chose the timestamp.
         timed: bool,
     },
-    /// It is about records, locks or the range as a whole.
+    /// A request on transaction records or locks, or an admin request.
     Other,
 }
 
@@ -170,10 +171,10 @@ impl ServedAs {
     }
 }
 
-/// Where one request is driven.
+/// The environment in which one request is evaluated.
 struct Place {
     desk: Desk,
-    /// Lease that the request was checked under last.
+    /// The sequence of the lease under which the request was last checked.
     lease: Mutex<Option<u64>>,
 }
 
@@ -199,13 +200,13 @@ impl EvalHost for Place {
         self.desk.bug == Some(PlantedTxnBug::StagingIsAborted)
     }
 
-    /// Lets others run, most often for a moment.
+    /// Pauses the evaluation, usually briefly, so that other tasks run.
     fn at(&self, point: YieldPoint, range: Option<RangeId>) -> Option<BoxFuture<'static, ()>> {
         if point == YieldPoint::AfterLeaseCheck {
             let view = self.desk.store.lease_of(range.unwrap_or_default(), self.mono());
             *self.lease.lock() = view.map(|view| view.sequence);
         }
-        // A queue behind a request that lingers may never empty: not when all is to come to an end.
+        // Long pauses can keep a lock queue from ever draining, so they stop when the faults end.
         let linger = if self.desk.hub.is_calm() { 0 } else { self.desk.linger };
         let pause = self.desk.hub.draw(|rng| {
             let long = rng.chance(5);
@@ -216,7 +217,7 @@ impl EvalHost for Place {
 }
 
 impl World {
-    /// A call reaches a node.
+    /// Starts serving a call that has reached the node `to`.
     pub(crate) fn call_arrives(&mut self, to: usize, batch: BatchRequest, caller: Caller) {
         let Some(desk) = self.node(to).desk.clone() else {
             self.break_call(caller, 5 * MS, "connection refused");
@@ -227,7 +228,8 @@ impl World {
         self.spawn(to, Some(answer_to), Box::pin(desk.serve(batch, caller)));
     }
 
-    /// The connection of a call breaks; often enough its caller hears of it.
+    /// Breaks the connection of a call. The caller usually gets an error, and otherwise has to time
+    /// out.
     pub(crate) fn break_call(&mut self, caller: Caller, within: u64, why: &str) {
         if self.rng.chance(70) {
             let delay = self.rng.within(0..within);
@@ -236,19 +238,19 @@ impl World {
         }
     }
 
-    /// A response reaches the node that waits for it, if it still does.
+    /// Delivers a response, unless its caller has cancelled.
     pub(crate) fn answer_arrives(&mut self, caller: &Caller, answer: Answer) {
         if let Some(slot) = caller.reply.upgrade() {
             slot.fill(answer);
         }
     }
 
-    /// A served request is told to the oracle.
+    /// Checks a served request against the lease oracle.
     pub(crate) fn served(&mut self, served: &Served) -> Result<(), String> {
         let Served { node, range, lease, timestamp, present, nearest } = *served;
         let Some(sequence) = lease else {
             if nearest && !present {
-                // A read of what is closed needs no lease; what it found the history tells.
+                // A follower read needs no lease. The final checks verify its result.
                 self.stats.follower_reads += 1;
                 return Ok(());
             }
@@ -257,7 +259,7 @@ impl World {
         self.oracle.served(range, sequence, node, timestamp, present)
     }
 
-    /// No two stores hold the lease of one range at this moment.
+    /// Checks that no two stores hold the lease of one range at this moment.
     pub(crate) fn check_leases(&mut self) -> Result<(), String> {
         for range in self.ranges.iter().copied() {
             let mut holder: Option<usize> = None;

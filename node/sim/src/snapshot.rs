@@ -1,4 +1,5 @@
-//! Snapshots on their way between stores: frame by frame, with all that may happen between two.
+//! The transfer of snapshots between stores, one frame per event, so that faults can strike between
+//! frames.
 
 use std::ops::ControlFlow;
 
@@ -17,23 +18,23 @@ use crate::world::{Phase, World};
 pub(crate) struct Transfer {
     from: usize,
     to: usize,
-    /// The processes at both ends: it ends with either.
+    /// The sender's and the receiver's process numbers. The transfer fails if either restarts.
     processes: (u64, u64),
     id: SnapshotId,
     stage: Stage,
-    /// No data arrives before this time while faults happen.
+    /// During the fault phase, no data arrives before this time.
     slow_until: u64,
 }
 
 enum Stage {
-    /// It waits for room.
+    /// The snapshot is queued at the sender.
     Waiting(Box<SnapshotRequest>),
     Sending(Box<(SnapshotStream<MemoryEngine>, SnapshotReceiver<MemoryEngine>)>),
     Over,
 }
 
 impl World {
-    /// Sends a snapshot that a store asks for, after others.
+    /// Queues a snapshot that a store has requested, with a random delay.
     pub(crate) fn queue_snapshot(&mut self, from: usize, request: SnapshotRequest) {
         self.trace(|| format!("s{} asks for a {request:?}", from + 1));
         self.stats.snapshots += u64::from(self.phase != Phase::Forming);
@@ -47,7 +48,7 @@ impl World {
         self.after(delay, Event::Snapshot(Box::new(transfer)));
     }
 
-    /// Takes a snapshot one frame further.
+    /// Advances a snapshot transfer by one frame.
     pub(crate) fn carry_snapshot(&mut self, mut transfer: Box<Transfer>) {
         let (from, to) = (transfer.from, transfer.to);
         if !self.node(from).is_up() || self.node(from).process != transfer.processes.0 {
@@ -63,7 +64,7 @@ impl World {
             }
             Ok(Some(received)) => {
                 self.deliver(from, to, received);
-                // A sender that does not hear of the end takes it for a failure.
+                // If the confirmation is lost, the sender reports a failure.
                 if !self.send(to, from, 0, Event::Tell { to: from, input: taken }) {
                     self.after(300 * MS, Event::Tell { to: from, input: lost });
                 }
@@ -81,7 +82,7 @@ impl World {
         self.phase == Phase::Faulty && self.now < transfer.slow_until
     }
 
-    /// Sends and takes one frame; returns the whole snapshot at the end.
+    /// Transfers one frame. After the last one, returns the input for the receiving store.
     fn next_frame(&mut self, transfer: &mut Transfer) -> Result<Option<Input>, String> {
         let (from, to, now) = (transfer.from, transfer.to, self.now);
         let there = self.node(to).is_up() && self.node(to).process == transfer.processes.1;
@@ -127,7 +128,7 @@ impl World {
         }
     }
 
-    /// Has a worker do the next part of what a store needs done for a snapshot.
+    /// Schedules the next part of the background work on a snapshot's files.
     pub(crate) fn queue_work(&mut self, node: usize, work: Box<SnapshotWork<MemoryEngine>>) {
         let process = self.node(node).process;
         let longest = if self.rng.chance(40) { 800 * MS } else { 10 * MS };

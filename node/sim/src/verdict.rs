@@ -1,4 +1,4 @@
-//! What must hold when all faults are over.
+//! The safety checks on leases, replicas and data, which run during a run and at its end.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -18,7 +18,7 @@ use crate::history;
 use crate::node::{Node, index_of};
 use crate::world::{Fate, Phase, World};
 
-/// What one replica has and the other has not.
+/// Describes the entries that only one of two replicas has.
 fn difference(a: &[(Bytes, Bytes)], b: &[(Bytes, Bytes)]) -> String {
     let show = |only: &[(Bytes, Bytes)], other: &[(Bytes, Bytes)]| {
         let extra = only.iter().filter(|entry| !other.contains(entry));
@@ -33,44 +33,44 @@ fn difference(a: &[(Bytes, Bytes)], b: &[(Bytes, Bytes)]) -> String {
     format!("only the first has [{}], only the second [{}]", show(a, b), show(b, a))
 }
 
-/// What one store holds of a range.
+/// The state of one replica, as read from its store's disk.
 #[derive(Debug)]
 pub(crate) struct Replica {
     store: usize,
     span: Span,
-    /// The last command applied.
+    /// The applied index.
     index: u64,
-    /// Its whole record: index, term, lease, configuration.
+    /// The encoded applied state: index, term, lease, configuration.
     applied: Bytes,
     data: Vec<(Bytes, Bytes)>,
 }
 
-/// What replicas held when they were looked at.
+/// The replica states seen so far, for comparison with other replicas at the same index.
 #[derive(Debug, Default)]
 pub(crate) struct Seen {
-    /// By range and index, of whichever store was looked at first.
+    /// The first state seen for each range and applied index.
     states: BTreeMap<(RangeId, u64), Replica>,
-    /// The state of each replica that was compared last.
+    /// The applied state of each replica at its last comparison.
     last: BTreeMap<(usize, RangeId), Bytes>,
 }
 
 impl Seen {
-    /// Forgets what the replicas of a store held, which is gone.
+    /// Forgets the replicas of a store whose disk was destroyed.
     pub(crate) fn forget(&mut self, store: usize) {
         self.last.retain(|(index, _), _| *index != store);
     }
 }
 
 impl Replica {
-    /// The replica of `range` on `node`, if there is one that holds anything and `last` is not what
-    /// it held already.
+    /// Reads the replica of `range` on `node`. Returns `None` if it has no data, or if its applied
+    /// state still equals `last`.
     fn read(node: &Node, range: RangeId, last: Option<&Bytes>) -> Result<Option<Self>, String> {
         let snapshot = node.engine.snapshot();
         let local = |what| {
             let key = layout::range_local_key(range, what);
             snapshot.get(Family::Local, &key).map_err(|error| error.to_string())
         };
-        // The data of a snapshot is still coming in.
+        // A snapshot is still being ingested.
         if local(RangeLocal::Applying)?.is_some() {
             return Ok(None);
         }
@@ -113,7 +113,7 @@ impl Replica {
     }
 }
 
-/// The index in an encoded applied state: field 1, a number in groups of seven bits.
+/// Decodes the index from an encoded applied state: protobuf field 1, a varint.
 fn index_in(applied: &[u8]) -> Option<u64> {
     let digits = applied.strip_prefix(&[0x08])?;
     let last = digits.iter().position(|digit| digit & 0x80 == 0)?;
@@ -135,12 +135,12 @@ fn dump(snapshot: &MemorySnapshot, span: &Span) -> Result<Vec<(Bytes, Bytes)>, S
     Ok(all)
 }
 
-/// What the stores say of a range: by store.
+/// The status of one range on each store that has it.
 type Statuses = Vec<(usize, RangeStatus)>;
 
 impl World {
-    /// Whether every range has its replicas, all of them caught up, and a leaseholder, and the
-    /// ranges cover all keys once; an error says what is missing.
+    /// Checks that every range has a leaseholder and all its replicas caught up, and that the
+    /// ranges cover each key exactly once.
     pub(crate) fn converged(&self) -> Result<(), String> {
         let mut all: BTreeMap<u64, Statuses> =
             self.ranges.iter().map(|range| (range.get(), Vec::new())).collect();
@@ -168,12 +168,13 @@ impl World {
             }
             end = descriptor.end_key.clone();
         }
-        // While clocks differ by more than they tolerate, gateways need not get through.
+        // Skip the meta check while forming: clock offsets may keep the gateways' meta updates from
+        // succeeding.
         if self.phase == Phase::Forming { Ok(()) } else { self.check_meta(&descriptors) }
     }
 
-    /// A replica that begins to vote has what the range holds: the voter that it replaces may be
-    /// gone at once.
+    /// Checks that a replica has the range's data when it becomes a voter, since the voter it
+    /// replaces may be removed at once.
     pub(crate) fn check_new_voters(&self, range: &RangeDescriptor) -> Result<(), String> {
         let id = RangeId(range.range_id);
         let began = range.replicas.iter().filter(|it| it.r#type() == ReplicaType::VoterIncoming);
@@ -185,7 +186,7 @@ impl World {
                 let found = snapshot.get(Family::Local, &layout::range_local_key(id, what));
                 found.map(|record| record.is_some()).map_err(|error| error.to_string())
             };
-            // A store that lags hears of voters that have come and gone since.
+            // A lagging store may report a voter that has since been removed and left a tombstone.
             if !has(RangeLocal::AppliedState)? && !has(RangeLocal::Tombstone)? {
                 return Err(format!("s{} votes on {id} and has nothing of it", replica.store_id));
             }
@@ -193,7 +194,7 @@ impl World {
         Ok(())
     }
 
-    /// The meta entries are those of the ranges there are.
+    /// Checks that the meta entries match the descriptors in `ranges`.
     fn check_meta(&self, ranges: &[RangeDescriptor]) -> Result<(), String> {
         let span = layout::meta_span();
         let engine = self.serving_engine(&span.start)?;
@@ -212,8 +213,8 @@ impl World {
         }
     }
 
-    /// Replicas that have applied the same commands hold the same: data, lease, configuration. Also
-    /// on the disk of a store that is down, and not only at the same time.
+    /// Checks that replicas at the same applied index have the same data, lease and configuration.
+    /// This includes stores that are down, and states seen at different times.
     pub(crate) fn check_replicas(&mut self) -> Result<(), String> {
         for range in &self.ranges {
             let mut lowest = u64::MAX;
@@ -230,7 +231,7 @@ impl World {
                 let index = seen.last.get(&place).and_then(|applied| index_in(applied));
                 lowest = index.map_or(lowest, |index| lowest.min(index));
             }
-            // A crash takes a store back a little.
+            // Keep some older states, because a crash rolls a store's applied index back.
             let old = (*range, 0)..(*range, lowest.saturating_sub(50));
             let states = &mut self.seen_replicas.states;
             let old: Vec<_> = states.range(old).map(|(at, _)| *at).collect();
@@ -241,7 +242,7 @@ impl World {
         Ok(())
     }
 
-    /// Looks at the end of a run.
+    /// Runs the final checks.
     pub(crate) fn verdict(&mut self) -> Result<(), String> {
         self.check_replicas()?;
         for (at, ops) in self.histories.iter().enumerate() {
@@ -271,7 +272,8 @@ impl World {
             .ok_or_else(|| format!("{} has no leaseholder in the end", Pretty(key)))
     }
 
-    /// Each acknowledged write is there, once and at its timestamp; each refused one is not.
+    /// Checks that each acknowledged write exists exactly once, at its timestamp, and that no
+    /// rejected write exists.
     fn check_values(&self) -> Result<(), String> {
         let mut found: BTreeMap<u64, (usize, Timestamp)> = BTreeMap::new();
         for (at, key) in self.keys.iter().enumerate() {
@@ -308,7 +310,7 @@ impl World {
         Ok(())
     }
 
-    /// Each read still holds: nothing was written below it afterwards.
+    /// Checks that each read agrees with the final state: nothing was written below it afterwards.
     fn check_reads(&self) -> Result<(), String> {
         for seen in &self.seen {
             let Some(key) = self.keys.get(seen.key) else { continue };
@@ -329,7 +331,8 @@ impl World {
     }
 }
 
-/// The descriptor of a range that has its replicas, all of them caught up, and a leaseholder.
+/// Checks that a range has a leaseholder and all its replicas caught up, and returns its
+/// descriptor.
 fn range_converged(
     world: &World,
     range: u64,

@@ -1,4 +1,4 @@
-//! What is done now and then: gossip, checks, and the step from one part of a run to the next.
+//! The world's periodic work: gossip, checks, and the transitions between the phases of a run.
 
 use crdb_allocator::{StoreInfo, StoreStatus};
 use crdb_raftstore::Input;
@@ -10,11 +10,11 @@ use crate::plan::MS;
 use crate::txn::drive::TxnClientState;
 use crate::world::{Phase, World};
 
-/// Without operations for so long every store has published what it applied.
+/// The time without operations after which every store has published its applied state.
 const QUIET: u64 = 500 * MS;
 
-/// What is still cleaned up behind the clients' backs after so long is left to the collector, which
-/// looks as often.
+/// The age at which a transaction's asynchronous cleanup counts as abandoned, and the interval at
+/// which the collector runs.
 const ABANDONED: u64 = 15_000 * MS;
 
 impl World {
@@ -25,7 +25,7 @@ impl World {
         }
         self.reconfigure();
         self.gossip();
-        // An outage writes much, and a comparison reads all of it.
+        // Comparing replicas reads all their data, which is expensive under the load of an outage.
         if !self.is_in_outage() || self.rng.chance(5) {
             self.check_replicas()?;
         }
@@ -83,7 +83,7 @@ impl World {
         Ok(())
     }
 
-    /// Gateways hear now and then what the stores of other nodes know of their ranges.
+    /// Randomly copies the descriptors of each store into the range caches of the gateways.
     fn gossip(&mut self) {
         for from in 0..self.nodes.len() {
             let Some(handle) = self.node(from).handle.clone() else { continue };
@@ -132,7 +132,7 @@ impl World {
     }
 
     pub(crate) fn is_settled(&self) -> bool {
-        // Stores publish what they know at each tick: look at what they know after the last write.
+        // Stores publish their status once per tick, so wait a while after the last write.
         let quiet = self.now > self.active_at + QUIET;
         let idle = self.clients.iter().all(Client::is_idle)
             && self.txn_clients.iter().all(TxnClientState::is_idle);
@@ -150,7 +150,7 @@ impl World {
         self.is_written_late = false;
         let Some(gateway) = self.pick_gateway(None) else { return };
         let mut job = self.txn_job(self.txn_clients.len(), gateway);
-        // It has to come to its end, and may send each of its writes by itself.
+        // The sweep must finish, and may flush each write separately, so it never cancels.
         job.habits.give_up = 0;
         self.spawn(gateway, None, Box::pin(job.sweep()));
     }

@@ -1,4 +1,4 @@
-//! The run of one seed: what happens when, and what every event does.
+//! The state of a simulated cluster, and the event loop that runs one seed.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -47,21 +47,21 @@ pub fn run(seed: u64, options: Options) -> Outcome {
     Outcome { seed, digest: world.digest, stats: world.stats, failure }
 }
 
-/// How often a run is looked at for its end.
+/// The interval between checks whether a run has settled and can end.
 const LOOK: u64 = 10 * MS;
 
-/// Part of a run.
+/// A phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Phase {
     Forming,
     Faulty,
     Healing,
-    /// Whatever transactions left behind is met and dealt with.
+    /// A final transaction finds and resolves abandoned intents.
     Sweeping,
     Settling,
 }
 
-/// A read that was answered.
+/// A completed non-transactional read.
 #[derive(Clone, Debug)]
 pub(crate) struct Seen {
     pub(crate) key: usize,
@@ -70,7 +70,7 @@ pub(crate) struct Seen {
     pub(crate) node: usize,
 }
 
-/// What became of a value that a client tried to write.
+/// The outcome of a non-transactional write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     Written(Timestamp),
@@ -89,7 +89,7 @@ pub(crate) struct World {
     pub(crate) phase: Phase,
     pub(crate) phase_started: u64,
     pub(crate) nodes: Vec<Node>,
-    /// Every range that ever was.
+    /// Every range created in the run.
     pub(crate) ranges: BTreeSet<RangeId>,
     pub(crate) network: Network,
     pub(crate) clients: Vec<Client>,
@@ -100,27 +100,28 @@ pub(crate) struct World {
     pub(crate) oracle: Oracle,
     pub(crate) seen_replicas: verdict::Seen,
     pub(crate) next_id: u64,
-    /// When a client finished an operation last.
+    /// The time at which a client last finished an operation.
     pub(crate) active_at: u64,
     pub(crate) txn_clients: Vec<TxnClientState>,
     pub(crate) txn_log: Arc<Mutex<Log>>,
     pub(crate) txn_keys: Arc<Keys>,
-    /// How transactions ended, as their records said: by id, with the timestamp of a commit.
+    /// The outcomes found in transaction records, by id: the commit timestamp, or `None` for an
+    /// abort.
     pub(crate) txn_ends: BTreeMap<bytes::Bytes, Option<Timestamp>>,
-    /// Clocks differ, or differed, by more than the nodes tolerate.
+    /// Whether clocks may differ by more than the maximum offset in this run.
     pub(crate) skewed: bool,
-    /// The gateway that clients like best for now.
+    /// The gateway that clients prefer, and until when.
     pub(crate) favourite: Option<(usize, u64)>,
-    /// The node that is to hear everything late.
+    /// The node whose incoming messages the next fault delays.
     pub(crate) listener: Option<usize>,
-    /// When abandoned records were looked for last.
+    /// The time of the last collection of abandoned transaction records.
     pub(crate) collected_at: u64,
-    /// Whether a write that nobody waits for arrived since the sweep began. Its intent may lie
-    /// behind the sweep, and only the next reader would clear it away.
+    /// Whether a write of a cancelled request arrived since the sweep began. The sweep may have
+    /// missed its intent, which only the next reader would resolve.
     pub(crate) is_written_late: bool,
-    /// When the run was last looked at for its end.
+    /// The time of the last check whether the run has settled.
     looked_at: u64,
-    /// Why the sweep failed last.
+    /// The last error of the sweep.
     pub(crate) swept: Result<(), String>,
     /// The configuration of all ranges, in a run that draws them.
     pub(crate) zone: Option<crdb_allocator::SpanConfig>,
@@ -203,14 +204,14 @@ impl World {
         while let Some(Reverse(next)) = self.events.pop() {
             self.now = next.at;
             self.stats.events += 1;
-            // A multiply-and-rotate step over what decides the order of events.
+            // Hash the values that determine the order of events, by multiplying and rotating.
             self.digest = (self.digest ^ next.at ^ next.tie.rotate_left(17))
                 .wrapping_mul(0x9e37_79b9_7f4a_7c15)
                 .rotate_left(29);
             self.hub.set_now(self.now);
             self.handle(next.event)?;
             self.serve_tasks()?;
-            // Looking at all ranges costs more than most events.
+            // Checking all ranges costs more than most events.
             if self.phase == Phase::Settling && self.now >= self.looked_at + LOOK {
                 self.looked_at = self.now;
                 if self.is_settled() {
@@ -223,7 +224,8 @@ impl World {
 
     fn begin(&mut self) -> Result<(), String> {
         for node in 0..self.nodes.len() {
-            // A lease that is levelled may go to any node, and the cluster has to form.
+            // Rebalancing may move a lease to any node, so all clocks must be within the maximum
+            // offset while the cluster forms.
             self.node(node).offset = self.rng_offset().min(TOLERABLE);
             if node == 0 {
                 let first = self.node(0);
@@ -239,7 +241,7 @@ impl World {
     }
 
     pub(crate) fn rng_offset(&mut self) -> u64 {
-        // At the ends more often than between them.
+        // Favour the extremes.
         match self.rng.index(3) {
             0 => 0,
             1 => self.plan.offset,
@@ -294,7 +296,7 @@ impl World {
                     self.start(node)?;
                 }
             }
-            // What was planned to go wrong later does so only while faults happen.
+            // Scheduled faults are dropped once the fault phase has ended.
             Event::CrashNow { .. } | Event::CutNow { .. } | Event::SetOffset { .. }
                 if self.phase != Phase::Faulty => {}
             Event::CrashNow { node, restart_after } => self.crash(node, restart_after),
@@ -332,7 +334,7 @@ impl World {
         self.tasks.poll(task);
     }
 
-    /// Does what the tasks want, and sees to it that those that were woken are polled.
+    /// Handles the requests of the tasks, and schedules polls for those that were woken.
     fn serve_tasks(&mut self) -> Result<(), String> {
         for want in self.hub.take_wants() {
             match want {
@@ -387,7 +389,7 @@ impl World {
         Ok(())
     }
 
-    /// Sends a call or its answer: once, or never if the connection breaks.
+    /// Sends a call or its response. It arrives at most once; a lost message breaks the connection.
     fn send_call(&mut self, from: usize, to: usize, event: Event, caller: Caller) {
         if from == to {
             self.after(0, event);
@@ -418,7 +420,7 @@ impl World {
         let unsynced = self.node(index).engine.unsynced();
         let keep = if self.rng.chance(50) { 0 } else { self.rng.index(unsynced + 1) };
         self.trace(|| format!("s{} crashes, {unsynced} unsynced, keeps {keep}", index + 1));
-        // Connections break; sometimes the callers hear of it.
+        // Break the connections of the calls that the node was serving.
         for caller in self.tasks.kill(index) {
             self.break_call(caller, 5 * MS, "connection reset");
         }
@@ -429,7 +431,7 @@ impl World {
         self.after(restart_after, Event::Restart { node: index });
     }
 
-    /// Hands an input to a store and sees to it that it is stepped.
+    /// Queues an input for a store and schedules its next step.
     pub(crate) fn give(&mut self, index: usize, input: Input) {
         let delay = self.rng.within(0..MS / 20);
         let now = self.now;
@@ -453,7 +455,7 @@ impl World {
         }
     }
 
-    /// Sends something over the link; true unless it was lost.
+    /// Sends `event` over the link from `from` to `to`. Returns false if it is lost.
     pub(crate) fn send(&mut self, from: usize, to: usize, extra: u64, event: Event) -> bool {
         let healthy = self.phase != Phase::Faulty;
         let arrivals =
@@ -473,7 +475,7 @@ impl World {
         let sync = self.plan.sync;
         let disk = if slow { self.rng.within(50 * MS..900 * MS) } else { self.rng.within(0..sync) };
         let node = self.node(index);
-        // Only the latest appointment counts.
+        // Ignore a step event that a later scheduling has superseded.
         if node.busy || node.wake_at != now {
             return Ok(());
         }
@@ -550,7 +552,7 @@ impl World {
         Ok(())
     }
 
-    /// Counts a range as it is now; the store hears of it later.
+    /// Runs a recount at once, and delivers its result to the store after a delay.
     fn count_range(&mut self, node: usize, mut count: RangeCount<MemoryEngine>) {
         self.trace(|| format!("s{} makes a {count:?}", node + 1));
         loop {
@@ -561,7 +563,7 @@ impl World {
                     let input = Box::new(counted);
                     return self.after(takes, Event::Tell { to: node, input });
                 }
-                // A store that cannot be read stops by itself.
+                // A store whose engine cannot be read stops by itself.
                 Err(_) => return,
             }
         }

@@ -1,7 +1,7 @@
-//! Zone configurations that change while faults happen, in every eighth run.
+//! Zone configurations that change during the fault phase, in every eighth run.
 //!
 //! Each store is a zone of its own. A run keeps three voters, so that it survives a lost disk, and
-//! draws non-voters, a place for a voter and a lease preference. Stores hear of a change at
+//! draws non-voters, a voter constraint and a lease preference. Stores learn of a change at
 //! different times, as they do through the catalog.
 
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub(crate) fn tier(index: usize) -> (String, String) {
 }
 
 impl World {
-    /// Now and then draws another configuration, and tells some stores of the present one.
+    /// Sends the current configuration to some stores, and occasionally draws a new one.
     pub(crate) fn reconfigure(&mut self) {
         let Some(config) = self.zone.clone() else { return };
         let configs = Arc::new(SpanConfigs::new(config, []));
@@ -48,7 +48,7 @@ impl World {
         }
     }
 
-    /// One place or none.
+    /// Draws a constraint for one random zone, or no constraint.
     fn some_place(&mut self, replicas: Option<u32>) -> Vec<Conjunction> {
         if self.rng.chance(30) {
             return Vec::new();
@@ -60,8 +60,8 @@ impl World {
         }]
     }
 
-    /// Whether a range with its lease on the store `leader` has the non-voters and the places
-    /// that it should have, as far as the stores that are left allow.
+    /// Whether a range with its lease on the store `leader` conforms to the zone configuration, as
+    /// far as the remaining stores allow.
     pub(crate) fn is_placed(&self, range: &RangeDescriptor, leader: usize) -> bool {
         let Some(config) = &self.zone else { return range.replicas.len() == 3 };
         let left = self.nodes.iter().filter(|node| !node.lost).count();

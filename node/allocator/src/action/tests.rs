@@ -251,9 +251,9 @@ impl goldenscript::Runner for World {
             // config replicas=5 all/+region:eu,-zone:a 1/+zone:b "voters 2/+zone:c" "lease
             // all/+zone:c"
             "config" => self.config = parse_config(&mut args)?,
-            // From now on ranges may move without need.
+            // balance: allows optional moves
             "balance" => self.progress.may_balance = true,
-            // relocate s1 s4: somebody wants the replica of s1 on s4.
+            // relocate s1 s4: requests a move of the replica on s1 to s4
             "relocate" => {
                 out.push_str(&self.relocate(&mut args)?);
             }
@@ -337,7 +337,7 @@ fn every_configuration_is_reached_from_others_without_a_replica_outside() {
             let action = next_action(&world.range, &world.progress, &world.stores, config);
             assert!(steps < 60, "{action} without end at {} for {config:?}", world.describe());
             match &action {
-                // All that is left is diversity, which waits for the range's turn to rebalance.
+                // Only a move for diversity is left, which needs permission to rebalance.
                 Action::None
                     if !world.progress.may_balance && world.conformance() == "[pending]\n" =>
                 {
@@ -357,7 +357,8 @@ fn every_configuration_is_reached_from_others_without_a_replica_outside() {
     }
 }
 
-/// The number of tiers of the broadest failure domains of which `voters` can lose any one.
+/// Returns the depth of the broadest tier at which `voters` survive the loss of any one failure
+/// domain.
 fn survived_depth(voters: &[&StoreInfo]) -> Option<usize> {
     (1..=2).find(|depth| {
         voters.iter().all(|lost| {

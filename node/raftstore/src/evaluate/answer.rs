@@ -1,4 +1,4 @@
-//! The responses of an evaluation: what the leaseholder's memory adds to them, and errors.
+//! Construction of the success and error responses of an evaluation.
 
 use std::ops::ControlFlow;
 
@@ -17,7 +17,7 @@ use crate::config::Mono;
 use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::io::ProposalResult;
 
-/// Whether all requests of `batch` are about the lock table. Such batches are not evaluated.
+/// Whether `batch` consists only of lock table requests, which bypass MVCC evaluation.
 pub(super) fn is_about_locks(batch: &BatchRequest) -> bool {
     let about_locks = |request: &kv::Request| {
         matches!(request.kind, Some(Request::ReleaseLocks(_) | Request::QueryLocks(_)))
@@ -25,7 +25,8 @@ pub(super) fn is_about_locks(batch: &BatchRequest) -> bool {
     !batch.requests.is_empty() && batch.requests.iter().all(about_locks)
 }
 
-/// First half of the answers to a batch about locks: the intents that are asked for.
+/// Builds the responses to a batch of lock table requests from the intents in `reader`.
+/// [`complete`] adds the unreplicated locks later.
 pub(super) fn about_locks(
     batch: &BatchRequest,
     reader: &impl Reader,
@@ -52,8 +53,8 @@ pub(super) fn about_locks(
     batch.requests.iter().map(answer).collect()
 }
 
-/// Completes `responses` from the memory of the leaseholder, and notes there what they say: waits
-/// of transactions, locks given up. To be called with the latches held, under a valid lease.
+/// Completes `responses` from the leaseholder's in-memory state, registers waiting transactions and
+/// releases locks. The caller must hold the latches and a valid lease.
 pub(super) fn complete<E: Engine>(
     store: &StoreHandle<E>,
     replica: &ReplicaHandle,
@@ -75,7 +76,8 @@ pub(super) fn complete<E: Engine>(
             (Some(Request::ReleaseLocks(release)), answer) => {
                 let span = Span::or_point(&release.start, &release.end);
                 if release.ended {
-                    // First: what asks in between must not get what was just released.
+                    // Mark the end first, so that a late request of the transaction cannot take a
+                    // released lock again.
                     replica.locks.end(&release.txn_id, now.0);
                 }
                 replica.locks.release(&release.txn_id, Some(&span));
@@ -90,7 +92,7 @@ pub(super) fn complete<E: Engine>(
     }
 }
 
-/// A push that failed says that the pusher goes on waiting.
+/// Registers the pusher as waiting for the pushee if the push failed.
 fn note_wait<E: Engine>(
     store: &StoreHandle<E>,
     push: &kv::PushTxnRequest,
@@ -108,7 +110,7 @@ fn note_wait<E: Engine>(
     }
 }
 
-/// Adds the unreplicated locks, and to the intents who waits for them.
+/// Merges the lock table's unreplicated locks and waiters into the list of intents.
 fn add_known_locks(
     replica: &ReplicaHandle,
     query: &kv::QueryLocksRequest,
@@ -159,7 +161,7 @@ impl<E: Engine> Evaluation<E> {
         }
     }
 
-    /// Sends the caller elsewhere, with all that is known here about its keys.
+    /// Builds a range mismatch response with this store's descriptors for the request's keys.
     pub(super) fn misrouted(&self, mut error: kv::Error) -> BatchResponse {
         let keys = self.spans.iter().map(|(span, _)| span.start.clone());
         admin::add_known(&self.store, keys, &mut error);
@@ -180,7 +182,8 @@ impl<E: Engine> Evaluation<E> {
         )
     }
 
-    /// A lock of `holder` is not waited for, or not any longer.
+    /// Builds the error for a lock of `holder` that the request does not wait for, or has waited
+    /// for too long.
     pub(super) fn lock_conflict(
         &self,
         key: Key,
@@ -197,19 +200,19 @@ impl<E: Engine> Evaluation<E> {
         self.failure(message, ErrorKind::LockConflict(conflict))
     }
 
-    /// More requests wait for the same than may: trying again in a while is safe.
+    /// Builds the retryable error for a full wait queue.
     pub(super) fn crowded(&self, max: usize) -> BatchResponse {
         let range = self.range_id().unwrap_or_default();
         let message = format!("{max} requests wait for the same keys or locks of {range} already");
         self.failure(message, ErrorKind::Unavailable(kv::Unavailable {}))
     }
 
-    /// See [`Self::crowded`].
+    /// Builds the retryable error for a full lock wait queue.
     pub(super) fn crowded_locks(&self) -> BatchResponse {
         self.crowded(self.store.shared.config.concurrency.lock_waiters_max)
     }
 
-    /// The transaction ended while its request waited, so nobody hears this.
+    /// Builds the error for a request whose transaction ended while the request waited.
     pub(super) fn ended(&self) -> BatchResponse {
         let reason = abort::CLIENT_REJECT.to_owned();
         let message = format!("the transaction has ended: {reason}");

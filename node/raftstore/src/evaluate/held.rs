@@ -1,4 +1,4 @@
-//! What a request keeps from others while its effect is on its way, and what goes once it is there.
+//! The latches and locks that a request holds until its proposal is decided.
 
 use std::sync::Arc;
 
@@ -12,37 +12,37 @@ use super::wants;
 use crate::handle::{LatchGuard, ReplicaHandle};
 use crate::io::ProposalResult;
 
-/// What an evaluation holds from the choice of its timestamps on.
+/// The guards that an evaluation holds once it has chosen its timestamps.
 #[derive(Debug)]
 pub(super) struct Hold {
-    /// Keeps closed timestamps below the write. Given up before the latches.
+    /// Keeps the closed timestamp below the write. Released before the latches.
     pub(super) write: Option<WriteGuard>,
     pub(super) latch: LatchGuard,
 }
 
-/// What an evaluation changes in the lock table, by its answer or once its effect is applied.
+/// The changes that a request makes to the lock table when it responds or is applied.
 #[derive(Debug, Default)]
 pub(super) struct LockChanges {
-    /// To be locked for the transaction, before anybody else can come.
+    /// Unreplicated locks to acquire for the transaction while the latches are still held.
     pub(super) locks: Vec<(Key, LockStrength)>,
-    /// Transactions, and where they have no intents any more.
+    /// Transaction ids, each with a span in which its intents were resolved.
     pub(super) resolved: Vec<(Bytes, Span)>,
-    /// A transaction that has committed in the range.
+    /// The id of a transaction that has committed in this range; all its locks are released.
     pub(super) released: Option<Bytes>,
 }
 
 impl LockChanges {
-    /// What a read that failed with `error` changes: if it came too late to lock a row that was
-    /// written meanwhile, it gets the lock nevertheless. Its transaction will read again at a later
-    /// time, before the requests that queue behind it, each of which would fail in turn.
+    /// Returns the lock changes of a read that failed with `error`. A locking read that fails with
+    /// `WriteTooOld` still acquires the lock. Its transaction then retries at a later timestamp
+    /// ahead of the queued requests, which would otherwise each fail in turn.
     pub(super) fn despite(error: &kv::Error, batch: &BatchRequest) -> Self {
         let Some(ErrorKind::WriteTooOld(old)) = &error.kind else { return Self::default() };
         let lock = wants::lock_of(batch, &old.key).map(|strength| (old.key.clone(), strength));
         Self { locks: lock.into_iter().collect(), ..Self::default() }
     }
 
-    /// Takes what is resolved and released out of the lock table. Also right if that is not
-    /// certain: locks are advisory, and intents are met again.
+    /// Removes the resolved and released locks from the lock table. This is safe even if the
+    /// outcome is ambiguous: locks are advisory, and remaining intents are discovered again.
     pub(super) fn release(&self, replica: &ReplicaHandle) {
         for (txn, span) in &self.resolved {
             replica.locks.release(txn, Some(span));
@@ -53,8 +53,8 @@ impl LockChanges {
     }
 }
 
-/// What travels with a proposal, so that it happens also if nobody waits for the outcome any more.
-/// Dropped, it gives the latches and the place in the queue back and changes no lock.
+/// The guards and lock changes that move with a proposal, so that they are handled even if the
+/// caller cancels. Dropping this releases the latches and the queue position and changes no lock.
 #[derive(Debug)]
 pub(crate) struct Held {
     pub(super) replica: Arc<ReplicaHandle>,
@@ -64,8 +64,7 @@ pub(crate) struct Held {
 }
 
 impl Held {
-    /// The proposal came to an end: changes the lock table if it took effect, or may have, then
-    /// gives the latches back.
+    /// Updates the lock table if the proposal took effect or may have, then releases the latches.
     pub(crate) fn complete(self, result: ProposalResult) {
         if matches!(result, ProposalResult::Applied | ProposalResult::Ambiguous) {
             self.changes.release(&self.replica);

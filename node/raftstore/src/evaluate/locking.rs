@@ -1,4 +1,4 @@
-//! The way through the lock table: what is in the way of a request, and the wait for it.
+//! The lock table steps of an evaluation: finding conflicts, waiting for locks and acquiring them.
 
 use std::task::Waker;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::config::Mono;
 use crate::handle::{LatchGuard, ReplicaHandle};
 
 impl<E: Engine> Evaluation<E> {
-    /// Asks the lock table, under the latches.
+    /// Checks the lock table for conflicts, under the latches.
     pub(super) fn lock(&mut self, latch: LatchGuard, now: Mono, waker: &Waker) -> Progress {
         let Some(replica) = self.replica.clone() else {
             return self.start(now, waker);
@@ -48,7 +48,7 @@ impl<E: Engine> Evaluation<E> {
         Progress::Yield(YieldPoint::AfterLocks)
     }
 
-    /// Whether it writes for a transaction that has ended meanwhile. Reads do not ask the table.
+    /// Whether the request writes for a transaction that has already ended. Reads skip this check.
     fn writes_late(&self, replica: &ReplicaHandle, now: Mono) -> bool {
         wants::Writes::of(&self.request) != wants::Writes::Nothing
             && self.txn().is_some_and(|txn| replica.locks.has_ended(&txn.id, now.0))
@@ -58,17 +58,19 @@ impl<E: Engine> Evaluation<E> {
         self.header().map(BatchHeader::wait_policy).unwrap_or_default()
     }
 
-    /// What the request wants of the lock table. Not kept: most requests find it empty.
+    /// Builds the request for the lock table. It is not cached, because the table is usually empty.
     fn wants(&self) -> LockRequest {
         let read = self.read_timestamp().unwrap_or_else(|| self.store.shared.clock.now());
         wants::locks(&self.request, read)
     }
 
-    /// Waits at `place` for a lock, without latches; or goes on.
+    /// Waits in the lock queue at `place` without holding latches, or restarts the evaluation if
+    /// the request is no longer blocked.
     pub(super) fn queue(&mut self, place: LockGuard, now: Mono, waker: &Waker) -> Progress {
         let lease_wait = self.store.shared.config.limits.lease_wait;
         self.give_up = now.after(lease_wait);
-        // The waker is left before the lease is looked at: the task that ends the lease wakes.
+        // Register the waker before checking the lease, so that the end of the lease wakes this
+        // request.
         let blocker = place.blocker(waker);
         let served = self
             .replica
@@ -90,7 +92,7 @@ impl<E: Engine> Evaluation<E> {
         }
     }
 
-    /// When the wait for `key` ends without its lock: the time allowed is for each key anew.
+    /// Returns the deadline for the lock wait on `key`. The timeout starts anew for each key.
     fn patience(&mut self, key: &Key, now: Mono) -> Option<Mono> {
         let timeout = self.header().map_or(0, |header| header.lock_timeout_ms);
         if timeout == 0 {
@@ -106,7 +108,7 @@ impl<E: Engine> Evaluation<E> {
         }
     }
 
-    /// Intents of others were met, under the latch: they are made known, and waited for.
+    /// Adds intents that the evaluation discovered to the lock table, and waits for them.
     pub(super) fn meet(
         &mut self,
         replica: &ReplicaHandle,
@@ -125,15 +127,15 @@ impl<E: Engine> Evaluation<E> {
                 drop(hold);
                 self.queue(place, now, waker)
             }
-            // An error that names no intent: there is nothing to wait for.
+            // The error named no intent, so there is nothing to wait for.
             Sequenced::Ready(_) => done(self.invalid("nothing is in the way of the request")),
             Sequenced::QueueFull => done(self.crowded_locks()),
             Sequenced::TxnEnded => done(self.ended()),
         }
     }
 
-    /// Locks what was read. If somebody else was faster, the request waits, or looks again if it
-    /// leaves locked rows out.
+    /// Acquires the locks of a locking read. If another transaction took one first, the request
+    /// waits, fails or is evaluated again, depending on its wait policy.
     pub(super) fn acquire(
         &mut self,
         replica: &ReplicaHandle,

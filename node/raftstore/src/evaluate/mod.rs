@@ -1,4 +1,4 @@
-//! The evaluation of one request, on the thread of its caller.
+//! The state machine that evaluates one batch, on its caller's thread.
 //!
 //! ```text
 //! find replica ─ lease? ─ latch ─▶ AfterLatch ─ lock table ─▶ AfterLocks ─ timestamps, lease
@@ -18,17 +18,17 @@
 //!                               Done ◀───────────────────────────── then latches
 //! ```
 //!
-//! A state machine, polled like a future but told the time, so that the simulator can interleave
-//! evaluations at each arrow. Production calls [`Evaluation::poll`] in a loop, with a fresh clock
-//! reading each time.
+//! An evaluation is polled like a future, but takes the time as an argument, so that the simulator
+//! can interleave evaluations at each arrow. Production calls [`Evaluation::poll`] in a loop, with
+//! a fresh clock reading each time.
 //!
-//! Timestamps. A read without one gets the clock's present once its latches are held and nothing
-//! is in its way; a read that names one moves the clock past it first, and so does every timestamp
-//! a batch speaks of. A write outside of a transaction, or one that commits at once, gets the
-//! clock's present: it is above every timestamp this leaseholder ever served, and the lease bounds
-//! keep it above those that others served. An intent, and a commit at a given timestamp, may be
-//! lower: they go above what the timestamp cache and the write tracker say, or fail. Everything up
-//! to the start of the lease counts as read, unless the lease before handed its reads on.
+//! Timestamps. A read without a timestamp gets the current time once it holds its latches and has
+//! no conflicts. The clock is first forwarded past every timestamp in the batch. A
+//! non-transactional write or a one-phase commit also gets the current time, which is above every
+//! timestamp that this leaseholder served and, by the lease bounds, above those that earlier ones
+//! served. An intent, or a commit at a fixed timestamp, may be lower: it must be written above the
+//! timestamp cache and the write tracker, or fail. Everything up to the start of the lease counts
+//! as read, unless the previous leaseholder handed over its timestamp cache.
 //!
 //! ```text
 //!          (lease start)    closed         reads of others       clock
@@ -37,28 +37,28 @@
 //! one-phase, no txn                                                 at the present, above all
 //! ```
 //!
-//! Waiting for locks. [`Progress::WaitLock`] says whom for. The driver polls again when woken; it
-//! does so now and then in any case, hears who is in the way by then, and finds out whether the
-//! holder is alive. Nothing here does.
+//! Lock waits. [`Progress::WaitLock`] names the lock's holder. The driver polls again when it is
+//! woken and also periodically, to learn the current holder. Checking whether that holder is alive
+//! is the driver's job.
 //!
 //! Invariants:
-//! 1. A response that read data is given only if the lease held when the snapshot was taken and
-//!    still holds after it. (I1, I2) What is proposed carries the sequence of the lease under which
-//!    it was evaluated.
-//! 2. (I4) Latches are held from before the lock table is asked until the response, or, once
-//!    proposed, by the store until the command is applied or can no longer be. A request waits for
-//!    locks without latches, and then starts again.
-//! 3. (I3) What a response read is in the timestamp cache before its latches go; what is written is
-//!    above the reads of others there, under this lease or those before, and above what is closed.
-//! 4. (I5) An intent is written only where the lock table and the state, both under the latch, have
-//!    no other transaction's.
-//! 5. Nothing later than the batch's deadline is served or written: the evaluation of the state
-//!    looks at the timestamps it ends with.
-//! 6. An evaluation that was proposed ends in success, in the certainty that it had no effect, or
-//!    as ambiguous.
-//! 7. Dropped before that, it leaves its place in every queue and nothing of it happens.
-//! 8. What an applied command does to the lock table happens whether anybody waits for it or not,
-//!    before its latches go.
+//! 1. A response with data is returned only if the lease was valid both before and after the engine
+//!    snapshot was taken. (I1, I2) A proposal carries the sequence of the lease under which it was
+//!    evaluated.
+//! 2. (I4) Latches are held from before the lock table check until the response. Once the request
+//!    is proposed, the store holds them until the command is applied or can no longer be. A request
+//!    waits for locks without latches, and then restarts.
+//! 3. (I3) Reads are added to the timestamp cache before their latches are released. Writes are
+//!    above other transactions' reads, under this lease or earlier ones, and above the closed
+//!    timestamp.
+//! 4. (I5) An intent is written only if, under the latch, neither the lock table nor the engine has
+//!    a lock of another transaction on the key.
+//! 5. Nothing is read or written above the batch's deadline: MVCC evaluation checks the final
+//!    timestamps against it.
+//! 6. An evaluation that was proposed ends in success, in a definite failure, or as ambiguous.
+//! 7. An evaluation that is dropped before it is proposed leaves every queue and has no effect.
+//! 8. An applied command updates the lock table before its latches are released, even if its caller
+//!    has cancelled.
 
 mod answer;
 mod held;
@@ -87,38 +87,39 @@ use crate::io::{Effect, Proposal};
 use crate::lease::Serving;
 use crate::{admin, follower, gc};
 
-/// Where an evaluation lets others run.
+/// A point at which an evaluation yields to other tasks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum YieldPoint {
     /// The latches are held.
     AfterLatch,
-    /// Nothing known to the lock table is in the way.
+    /// The lock table has no conflicting lock.
     AfterLocks,
     /// Timestamps are chosen and the lease covers them.
     AfterLeaseCheck,
-    /// The data is frozen.
+    /// The engine snapshot is taken.
     AfterSnapshot,
-    /// The outcome of a request without effect is known, the lease must be looked at again.
+    /// A request that proposes nothing has its result; the lease must be checked again.
     BeforeReply,
-    /// The effect of a write is known.
+    /// A write is evaluated and about to be proposed.
     BeforePropose,
 }
 
-/// What an evaluation needs next.
+/// The result of polling an evaluation.
 #[derive(Debug)]
 pub enum Progress {
     /// Poll again, now or later.
     Yield(YieldPoint),
-    /// Other requests hold the latches; the waker is woken.
+    /// Other requests hold the latches. The waker is woken when they are granted.
     WaitLatch,
-    /// A transaction holds a key; the waker is woken when it does no more. To be polled again by
+    /// Another transaction holds a lock. The waker is woken when it is released. Poll again by
     /// [`Evaluation::lock_deadline`] at the latest.
     WaitLock(Box<LockWait>),
-    /// The replica leads and has no lease at the moment; the waker is woken.
+    /// The replica is the leader but has no valid lease. The waker is woken when that may have
+    /// changed.
     WaitLease,
     /// Hand this to the store as [`Input::Propose`](crate::Input::Propose), then poll again.
     Propose(Proposal),
-    /// The proposal is on its way; the waker is woken.
+    /// The proposal is being replicated. The waker is woken when it is decided.
     WaitProposal,
     /// The response.
     Done(Box<BatchResponse>),
@@ -138,7 +139,7 @@ enum Stage<E: Engine> {
     Finished,
 }
 
-/// What comes of a request that has no effect on the state.
+/// The result of a request that proposes nothing.
 struct Outcome {
     result: Result<Vec<Response>, Box<kv::Error>>,
     changes: LockChanges,
@@ -148,22 +149,22 @@ struct Outcome {
 #[derive(Clone, Copy, Debug)]
 struct Chosen {
     read: Timestamp,
-    /// The highest timestamp that is written, for the lease to cover.
+    /// The highest timestamp that the request writes at; the lease must cover it.
     write: Timestamp,
-    /// What the response says about it.
+    /// The write timestamp to report in the response.
     wrote: Option<Timestamp>,
     lease_sequence: u64,
 }
 
 impl Chosen {
-    /// What was read at `read` without a lease.
+    /// Returns the timestamps of a follower read at `read`.
     fn reading(read: Timestamp) -> Self {
         Self { read, write: Timestamp::ZERO, wrote: None, lease_sequence: 0 }
     }
 }
 
-/// The evaluation of one batch. Dropping it releases its latches and its place in the queue of a
-/// lock; what was proposed goes on.
+/// The evaluation of one batch. Dropping it releases its latches and its position in a lock queue,
+/// but does not cancel a proposal.
 pub struct Evaluation<E: Engine> {
     store: StoreHandle<E>,
     request: BatchRequest,
@@ -174,9 +175,10 @@ pub struct Evaluation<E: Engine> {
     /// The descriptor that holds all keys of the request.
     descriptor: Option<Arc<kv::RangeDescriptor>>,
     give_up: Mono,
-    /// Its place before the requests that wait for the same locks, once it has waited for some.
+    /// The request's position in the lock queues, kept after a wait so that later requests cannot
+    /// overtake it.
     place: Option<LockGuard>,
-    /// The key whose lock is waited for, and when that ends without it.
+    /// The key whose lock the request waits for, and the deadline of that wait.
     lock_deadline: Option<(Key, Mono)>,
     stage: Stage<E>,
 }
@@ -209,7 +211,7 @@ impl<E: Engine> Evaluation<E> {
         }
     }
 
-    /// Whether the effect of the request may come about although the evaluation is dropped.
+    /// Whether the request was proposed, and so may take effect even if the evaluation is dropped.
     #[must_use]
     pub fn is_proposed(&self) -> bool {
         matches!(self.stage, Stage::Proposed(..))
@@ -226,20 +228,21 @@ impl<E: Engine> Evaluation<E> {
         self.header()?.txn.as_ref()
     }
 
-    /// When the wait for the lock of a key ends without it, if the request says so and waits.
+    /// Returns the deadline of the current lock wait, if the request has a lock timeout.
     #[must_use]
     pub fn lock_deadline(&self) -> Option<Mono> {
         self.lock_deadline.as_ref().map(|(_, deadline)| *deadline)
     }
 
-    /// Begins again, after an end without effect that may be another one now.
+    /// Restarts an evaluation that ended without effect, to retry its request.
     pub fn again(&mut self, now: Mono) {
         self.give_up = now.after(self.store.shared.config.limits.lease_wait);
         self.lock_deadline = None;
         self.stage = Stage::Start;
     }
 
-    /// Gives the request up and says what that means: ambiguous if it was proposed.
+    /// Cancels the request and returns its error: ambiguous if it was proposed, otherwise
+    /// unavailable.
     #[must_use]
     pub fn abandon(self, why: &str) -> BatchResponse {
         let kind = if self.is_proposed() {
@@ -250,11 +253,12 @@ impl<E: Engine> Evaluation<E> {
         self.failure(why.to_owned(), kind)
     }
 
-    /// Goes on until the next point of interest. `now` must have been read after the last return.
+    /// Advances to the next yield point or wait. `now` must have been read after the previous call
+    /// returned.
     pub fn poll(&mut self, now: Mono, waker: &Waker) -> Progress {
         let progress = self.advance(now, waker);
         if matches!(progress, Progress::Done(_)) {
-            // The driver may keep the evaluation for a while.
+            // Leave the lock queues here, because the driver may keep the evaluation for a while.
             self.place = None;
         }
         progress
@@ -362,8 +366,8 @@ impl<E: Engine> Evaluation<E> {
         Ok(here)
     }
 
-    /// Checks that the range holds all keys of the request, unless that was done for its
-    /// descriptor before.
+    /// Checks that the range holds all keys of the request. The result is cached until the
+    /// descriptor changes.
     fn check_bounds(&mut self, replica: &ReplicaHandle) -> Result<(), Box<BatchResponse>> {
         let descriptor = replica.descriptor();
         if self.descriptor.as_ref().is_some_and(|known| Arc::ptr_eq(known, &descriptor)) {
@@ -384,16 +388,16 @@ impl<E: Engine> Evaluation<E> {
         replica.lease.get()
     }
 
-    /// Whether `serving` allows this request at `chosen`.
+    /// Whether the lease `serving` allows this request at the `chosen` timestamps.
     fn covers(&self, serving: &Serving, now: Mono, chosen: &Chosen) -> bool {
         if self.store.shared.config.has(PlantedBug::SkipLeaseCheck) {
             return true;
         }
-        // A read at a timestamp of the caller's choice may lie below the start of the lease: all
-        // that was written there is applied here, and nothing will be written there any more.
+        // A read at a caller's timestamp may be below the start of the lease: all writes down there
+        // are applied here, and no new ones can appear.
         let read_ok = self.read_timestamp().is_some() || serving.start < chosen.read;
-        // So may intents: nobody read there, as far as the lease before handed that on, and else
-        // everything up to the start counts as read.
+        // An intent may be below it too: the timestamp cache holds the previous leaseholder's reads
+        // or, without a handover, treats everything up to the start as read.
         let write_ok = match self.versions {
             _ if !self.writes => true,
             Writes::AtLeast(_) => chosen.write < serving.bound,
@@ -402,14 +406,15 @@ impl<E: Engine> Evaluation<E> {
         now < serving.expires && chosen.read < serving.bound && read_ok && write_ok
     }
 
-    /// Whether the lease under which `chosen` was chosen allows it now.
+    /// Whether the lease under which the timestamps were chosen is still valid and covers them.
     fn still_covers(&self, replica: &ReplicaHandle, now: Mono, chosen: &Chosen) -> bool {
         self.serving(replica).is_some_and(|serving| {
             serving.sequence == chosen.lease_sequence && self.covers(&serving, now, chosen)
         })
     }
 
-    /// What to do at a replica that may not serve: wait if it leads, send the caller away if not.
+    /// Handles a request at a replica without a valid lease: serves a follower read if possible,
+    /// waits if the replica is the leader, and otherwise redirects the caller.
     fn no_lease(&mut self, replica: &ReplicaHandle, now: Mono, waker: &Waker) -> Progress {
         if let Some((read, answer)) = follower::read(&self.store, replica, &self.request) {
             return done(match answer {
@@ -466,7 +471,7 @@ impl<E: Engine> Evaluation<E> {
             }
             Err(EvalError::Intents(intents)) => self.meet(&replica, hold, intents, now, waker),
             Err(EvalError::WriteTooOld { newest, .. }) => {
-                // Not expected while the lease bounds hold, yet harmless: try above that version.
+                // Not expected while the lease bounds hold, but harmless: retry above that version.
                 self.store.shared.clock.forward(newest);
                 self.stage = Stage::Unlocked(hold.latch);
                 Progress::Yield(YieldPoint::AfterLocks)
@@ -475,12 +480,12 @@ impl<E: Engine> Evaluation<E> {
         }
     }
 
-    /// The state could not be read.
+    /// Fails the request because of a storage error.
     fn broken(&self, error: &crdb_storage::Error) -> Progress {
         done(self.failure(error.to_string(), ErrorKind::Unavailable(kv::Unavailable {})))
     }
 
-    /// Goes on with what the evaluation gave.
+    /// Records the reads of a successful evaluation, and moves on to the reply or the proposal.
     fn take(
         &mut self,
         replica: &ReplicaHandle,
@@ -505,7 +510,7 @@ impl<E: Engine> Evaluation<E> {
         if batch.is_empty() {
             return self.reply_later(hold, chosen, Ok(responses), changes);
         }
-        // Encoded here, on the caller's thread: the scheduler has other ranges to serve.
+        // Encode on the caller's thread, because the scheduler thread is shared by all ranges.
         let encoded = batch.encode();
         let (bytes, max) = (encoded.len(), self.store.shared.config.limits.command_bytes_max);
         if bytes > max {

@@ -1,4 +1,4 @@
-//! When a request reads and writes.
+//! The choice and validation of a request's read and write timestamps.
 
 use std::task::Waker;
 
@@ -23,7 +23,7 @@ impl<E: Engine> Evaluation<E> {
         header.read_timestamp.map(Timestamp::from).filter(|timestamp| !timestamp.is_zero())
     }
 
-    /// Checks what the sender says of itself, and moves the clock past what it knows.
+    /// Validates the batch and forwards the clock past every timestamp in it.
     pub(super) fn accept(&self) -> Result<(), Box<kv::BatchResponse>> {
         if let Err(unknown) = self.request.check_known() {
             return Err(Box::new(self.invalid(&unknown.to_string())));
@@ -43,7 +43,7 @@ impl<E: Engine> Evaluation<E> {
 
     fn check_txn(&self) -> Result<(), &'static str> {
         let Some(txn) = self.txn() else {
-            // It would wait for locks that it cannot have.
+            // Without a transaction, the request would wait for locks that it can never hold.
             let locks = wants::locks_rows(&self.request);
             return if locks { Err("rows are locked by transactions only") } else { Ok(()) };
         };
@@ -58,8 +58,8 @@ impl<E: Engine> Evaluation<E> {
         Ok(())
     }
 
-    /// Chooses the timestamps, under the latches and with nothing known to be in the way, and looks
-    /// whether the lease covers them.
+    /// Chooses the timestamps and checks that the lease covers them. Runs under the latches, after
+    /// the lock table check.
     pub(super) fn choose(&mut self, latch: LatchGuard, now: Mono, waker: &Waker) -> Progress {
         let Some(replica) = self.replica.clone() else {
             return self.start(now, waker);
@@ -106,7 +106,7 @@ impl<E: Engine> Evaluation<E> {
     ) -> Result<Evaluated, EvalError> {
         self.learn_commits(replica);
         let own = self.txn().and_then(|txn| ReaderId::new(&txn.id));
-        // The lowest timestamp allowed by the lease and by what is closed.
+        // The lowest write timestamp that the lease and the closed timestamp allow.
         let lowest = hold.write.as_ref().map(|write| write.timestamp()).unwrap_or_default();
         let floor = |key: &[u8]| {
             let unread = replica.reads.lock().floor_of_key(key, own);
@@ -118,7 +118,8 @@ impl<E: Engine> Evaluation<E> {
         let args = EvalArgs {
             at: BatchTimestamps { read: chosen.read, write: chosen.write },
             now: self.store.shared.clock.now(),
-            // Behind the snapshot, which may lack what was collected up to there.
+            // Read after the engine snapshot was taken, so it covers all versions that the snapshot
+            // lacks.
             gc_threshold: replica.history.threshold(),
             floor: &floor,
             certain_above: self.certain_above(replica, chosen),
@@ -129,8 +130,8 @@ impl<E: Engine> Evaluation<E> {
         evaluate::evaluate(snapshot, &self.request, &args)
     }
 
-    /// A request that has intents resolved says how their transaction ended: reads need not wait
-    /// until all are.
+    /// Records the commit timestamps found in intent resolution requests, so that reads need not
+    /// wait until all of a transaction's intents are resolved.
     fn learn_commits(&self, replica: &ReplicaHandle) {
         for request in &self.request.requests {
             if let Some(request::Kind::ResolveIntent(resolve)) = &request.kind
@@ -142,8 +143,8 @@ impl<E: Engine> Evaluation<E> {
         }
     }
 
-    /// Above what no version can be of before the reader's begin, as far as this node can tell: if
-    /// it is the gateway of the transaction, too.
+    /// Returns the timestamp above which versions certainly postdate the reader's start. That is
+    /// known only if this node is also the transaction's gateway; otherwise it is `Timestamp::MAX`.
     fn certain_above(&self, replica: &ReplicaHandle, chosen: &Chosen) -> Timestamp {
         let here = self.store.shared.config.node_id.get();
         let own = self.header().filter(|header| {
@@ -158,7 +159,8 @@ impl<E: Engine> Evaluation<E> {
         })
     }
 
-    /// The timestamps after the evaluation, which may have raised them. The clock goes past them.
+    /// Returns the timestamps after the evaluation, which may have raised them, and forwards the
+    /// clock past them.
     pub(super) fn raise(&self, chosen: Chosen, evaluated: &Evaluated) -> Chosen {
         let read = chosen.read.max(evaluated.read_timestamp);
         let wrote = evaluated.write_timestamp;
@@ -167,7 +169,7 @@ impl<E: Engine> Evaluation<E> {
         Chosen { read, write, wrote, ..chosen }
     }
 
-    /// Notes what was read, before anybody can write there.
+    /// Adds `reads` to the timestamp cache, while the latches still block writers.
     pub(super) fn record_reads(&self, replica: &ReplicaHandle, reads: &[ServedRead]) {
         if reads.is_empty() {
             return;

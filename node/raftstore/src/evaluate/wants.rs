@@ -1,4 +1,4 @@
-//! What a batch wants of the lock table and how its writes get their timestamps.
+//! Properties of a batch that steer its evaluation: the locks it needs and the timestamps it names.
 
 use crdb_concurrency::{LockRequest, LockUse};
 use crdb_keys::{Key, Span, Timestamp};
@@ -6,14 +6,14 @@ use crdb_proto::Effect;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchRequest, LockStrength, Request};
 
-/// How the versions and intents that a batch writes get their timestamp.
+/// The rule by which a batch's versions and intents get their timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Writes {
-    /// It writes none.
+    /// The batch writes no versions or intents.
     Nothing,
-    /// The leaseholder's present: it is outside of a transaction, or commits one at once.
+    /// The leaseholder's current time, for a non-transactional write or a one-phase commit.
     Present,
-    /// At or above this, the write timestamp of its transaction.
+    /// At or above this timestamp, the transaction's write timestamp.
     AtLeast(Timestamp),
 }
 
@@ -25,7 +25,8 @@ impl Writes {
         let one_phase = header.is_some_and(|header| header.one_phase);
         let exact = header.is_some_and(|header| header.exact_timestamp);
         match txn {
-            // What it validates is read at the timestamp at which it would write.
+            // A one-phase commit needs a write timestamp even without writes, because it validates
+            // its reads at that timestamp.
             _ if !writes && !one_phase => Self::Nothing,
             Some(txn) if !one_phase || exact => {
                 Self::AtLeast(txn.write_timestamp.map(Timestamp::from).unwrap_or_default())
@@ -35,7 +36,7 @@ impl Writes {
     }
 }
 
-/// Whether `batch` asks to take no latches, and is a plain read that may.
+/// Whether `batch` is a non-transactional read that asks to skip latches.
 pub(super) fn skips_latches(batch: &BatchRequest) -> bool {
     let reads = |request: &Request| {
         request.kind.as_ref().is_some_and(|kind| kind.effect() == Effect::ReadsRows)
@@ -44,11 +45,12 @@ pub(super) fn skips_latches(batch: &BatchRequest) -> bool {
         && batch.requests.iter().all(reads)
 }
 
-/// The spans of `batch` in which locks and intents of others are in its way, with reads at `read`.
+/// Returns the spans in which `batch` conflicts with other transactions' locks and intents, if it
+/// reads at `read`.
 ///
-/// Requests about records, intents and locks meet nobody: they are how waits end. Nor does a
-/// validation outside of a one-phase commit, which fails instead; a batch without a transaction
-/// that writes is such a commit.
+/// Requests on transaction records, intents and locks never conflict, because they are what ends a
+/// wait. A validation conflicts only in a one-phase commit, which includes a non-transactional
+/// write; elsewhere it fails instead of waiting.
 pub(super) fn locks(batch: &BatchRequest, read: Timestamp) -> LockRequest {
     let header = batch.header.as_ref();
     let uncertain = header.and_then(|header| header.uncertainty_limit).map(Timestamp::from);
@@ -101,7 +103,7 @@ pub(super) fn locks(batch: &BatchRequest, read: Timestamp) -> LockRequest {
     LockRequest { txn: header.and_then(|header| header.txn.clone()), spans }
 }
 
-/// Whether a request of `batch` locks what it reads.
+/// Whether `batch` contains a locking read.
 pub(super) fn locks_rows(batch: &BatchRequest) -> bool {
     batch.requests.iter().any(|request| match &request.kind {
         Some(Kind::Get(get)) => get.lock() != LockStrength::LockNone,
@@ -110,7 +112,7 @@ pub(super) fn locks_rows(batch: &BatchRequest) -> bool {
     })
 }
 
-/// The lock that a read of `batch` wants of `key`.
+/// Returns the strongest lock that a read in `batch` requests on `key`.
 pub(super) fn lock_of(batch: &BatchRequest, key: &Key) -> Option<LockStrength> {
     let strengths = batch.requests.iter().map(|request| match &request.kind {
         Some(Kind::Get(get)) if get.key == *key => get.lock(),
@@ -132,8 +134,8 @@ fn exclusive(key: &Key) -> (Span, LockUse) {
     (Span::point(key.clone()), LockUse::Exclusive)
 }
 
-/// The largest timestamp that the batch speaks of: the clock goes past it, so that a reader that
-/// reads the present later reads above it.
+/// Returns the highest timestamp in the batch. The clock is forwarded past it, so that later reads
+/// at the current time are above it.
 pub(super) fn latest_timestamp(batch: &BatchRequest) -> Timestamp {
     let header = batch.header.as_ref();
     let of_header = header.into_iter().flat_map(|header| {
@@ -150,8 +152,8 @@ pub(super) fn latest_timestamp(batch: &BatchRequest) -> Timestamp {
     all.map(Timestamp::from).max().unwrap_or_default()
 }
 
-/// The largest timestamp up to which the batch keeps others from writing, but for its reads: that
-/// of the intents which it prevents.
+/// Returns the highest timestamp at which a `QueryIntent` in the batch prevents a missing intent
+/// from being written.
 pub(super) fn prevented(batch: &BatchRequest) -> Timestamp {
     let prevented = batch.requests.iter().filter_map(|request| match &request.kind {
         Some(Kind::QueryIntent(query)) if query.prevent => query.txn.as_ref()?.write_timestamp,

@@ -1,11 +1,11 @@
-//! Committed entries take effect.
+//! Application of committed entries.
 //!
-//! `apply` adds the effects of entries to the store's apply batch; `applied` runs once the batch
-//! is written, shows them to the evaluations and answers the request that waits. The batch is not
-//! synced: after a crash the log gives the same entries again, and the applied index in the same
-//! batch tells which.
+//! `apply` adds the entries' writes to the store's apply batch. `applied` runs once the batch is
+//! written; it publishes the new state to evaluations and completes the waiting proposals. The
+//! batch need not be synced: it includes the applied index, so after a crash the lost entries are
+//! applied again from the log.
 //!
-//! Whether a command takes effect depends on the replicated state alone, so every replica decides
+//! Whether a command takes effect depends only on the replicated state, so all replicas decide
 //! alike.
 
 use bytes::Bytes;
@@ -24,15 +24,15 @@ use crate::handover::{Handed, Handover};
 use crate::io::{DescriptorChange, ProposalResult, StoreError};
 use crate::record::{self, ConfState, RecordError};
 
-/// What applying entries leaves to do once the batch is written.
+/// The side effects of applied entries, to be handled once the apply batch is written.
 #[derive(Debug, Default)]
 pub(crate) struct Effects {
     decided: Vec<(Pending, ProposalResult)>,
     pub(super) descriptor: Option<RangeDescriptor>,
-    /// New ranges that split off, whose replicas here are to be made.
+    /// The right sides of splits, whose replicas the store has to create.
     pub(crate) created: Vec<RangeDescriptor>,
     pub(super) lease_changed: bool,
-    /// What the lease that began takes over.
+    /// The handover for the lease that has just begun.
     handover: Option<Handover>,
     index: u64,
 }
@@ -105,7 +105,8 @@ impl<E: Engine> Replica<E> {
         Ok(command)
     }
 
-    /// Whether `command` was evaluated under the lease in force, and is not applied yet.
+    /// Whether `command` must be skipped, because it was not evaluated under the current lease or
+    /// is a duplicate.
     fn is_fenced_off(&self, entry: &Entry, command: &Command) -> bool {
         let lease = &self.applied.lease;
         command.lease_sequence != lease.sequence
@@ -165,7 +166,8 @@ impl<E: Engine> Replica<E> {
             Some(Kind::Split(split)) => return self.apply_split(*split, batch, effects),
             Some(Kind::Gc(gc)) => {
                 self.applied.gc_threshold = latest(self.applied.gc_threshold, Some(gc.threshold));
-                // Before the versions go, so that nobody misses them unawares.
+                // Publish the threshold before the versions are removed, so that no reader misses
+                // them silently.
                 self.handle.history.raise_threshold(gc.threshold.into());
                 stats.change(command.stats);
                 batch.append(WriteBatch::decode(gc.batch)?);
@@ -213,7 +215,7 @@ impl<E: Engine> Replica<E> {
         Ok(ProposalResult::Applied)
     }
 
-    /// Goes on when the applied lease changed: another began, or the present one ended.
+    /// Updates the shared state after a lease has begun or ended.
     fn turn_lease(&self, ctx: &Ctx<'_, E>, handover: Option<&Handover>) {
         let lease = &self.applied.lease;
         if lease.replica_id != self.replica_id.get() {
@@ -225,7 +227,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Goes on after the apply batch was written.
+    /// Handles `effects` after the apply batch was written.
     pub(crate) fn applied(&mut self, ctx: &mut Ctx<'_, E>, effects: Effects) {
         let applied = (effects.index, self.applied.term);
         self.raw.mut_store().set_applied(applied, &self.applied.conf);
@@ -233,12 +235,13 @@ impl<E: Engine> Replica<E> {
         if effects.lease_changed {
             self.turn_lease(ctx, effects.handover.as_ref());
         }
-        // The others need not wait for the next heartbeat: a new range has to be made everywhere
-        // before it can serve.
+        // Send the commit index now instead of with the next heartbeat: the right side of a split
+        // cannot serve until the followers have created their replicas.
         if self.is_leader() && (effects.lease_changed || effects.changes_descriptor()) {
             self.raw.ping();
         }
-        // The keys given away first: what is closed now was written elsewhere, there.
+        // Publish the narrower span first: the new closed timestamp does not cover keys that a
+        // split gave to another range.
         if let Some(descriptor) = &effects.descriptor {
             self.handle.set_descriptor(descriptor.clone());
         }
@@ -246,12 +249,12 @@ impl<E: Engine> Replica<E> {
         self.settle_transfer(&effects);
         if let Some(descriptor) = effects.descriptor {
             ctx.outputs.descriptors.push(DescriptorChange { leader: self.is_leader(), descriptor });
-            // Until a joint configuration is left, the range needs the old voters as well.
+            // Leave a joint configuration promptly, since it also depends on the old voters.
             if self.is_leader() && self.applied.conf.is_joint() {
                 self.run_replicate_queue(ctx);
             }
         } else if effects.lease_changed && self.leads_by_lease() {
-            // The leaseholder before may have died before it had written the meta entry.
+            // The previous leaseholder may have crashed before it wrote the meta entry.
             let descriptor = self.descriptor.clone();
             ctx.outputs
                 .descriptors
@@ -259,7 +262,7 @@ impl<E: Engine> Replica<E> {
         }
         self.count(ctx);
         self.after_raft(ctx);
-        // Latches and answers last: a request that is woken must find everything in place.
+        // Release latches and complete proposals last, so that woken requests see the new state.
         for (pending, result) in effects.decided {
             pending.complete(result);
         }

@@ -1,8 +1,8 @@
-//! A leader's record of the replicas that are behind it, and of the snapshots that catch them up.
+//! Catching up lagging replicas: requesting snapshots, tracking progress and detecting stalls.
 //!
 //! A replica is *stalled* if waiting for it is of no use: it needs one snapshot after another, or
-//! it is a learner that is behind and does not advance. The time that a snapshot spends in a queue
-//! or in transfer never counts, however long it is.
+//! it is a learner that lags without progress. The time that a snapshot spends in a queue or in
+//! transfer never counts, however long it is.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -24,22 +24,24 @@ use crate::snapshot::{LogHold, SnapshotId, SnapshotOutcome, SnapshotRequest};
 struct SnapshotOut {
     id: SnapshotId,
     queue: SnapshotQueue,
-    /// Keeps the log behind it, which is what the replica needs next. None when it was given up.
+    /// Keeps the log after the snapshot, which the replica needs next. `None` once the snapshot is
+    /// abandoned.
     hold: Option<Arc<LogHold>>,
-    /// Since it arrived: when the replica last got further.
+    /// The time of the replica's last progress; `None` until the snapshot is delivered.
     further_at: Option<Mono>,
-    /// Its acknowledged index at that time.
+    /// The replica's acknowledged index at that time.
     matched: u64,
-    /// The earlier snapshots that did not catch the replica up, and when the first of them ended.
+    /// The number of earlier snapshots that failed to catch the replica up, and when the first of
+    /// them ended.
     failures: Option<(u32, Mono)>,
-    /// Whether this one never left the sender.
+    /// Whether this snapshot was deferred before it was sent.
     deferred: bool,
-    /// Whether the earlier ones were too many.
+    /// Whether so many earlier snapshots failed that the replica is stalled.
     stalled: bool,
 }
 
 impl SnapshotOut {
-    /// Whether the snapshot has yet to arrive, or to be asked for again.
+    /// Whether the snapshot has not been delivered.
     fn is_pending(&self) -> bool {
         self.further_at.is_none()
     }
@@ -55,8 +57,8 @@ struct LearnerProgress {
 /// The recent values of a leader's commit index.
 #[derive(Debug, Default)]
 struct CommitHistory {
-    /// Oldest first, each with the tick at which it was first seen. Only the first may be older
-    /// than the lag.
+    /// Commit indexes, oldest first, each with the time it was first seen. Only the first may be
+    /// older than the lag.
     samples: VecDeque<(Mono, u64)>,
 }
 
@@ -70,7 +72,7 @@ impl CommitHistory {
         }
     }
 
-    /// The commit index of `lag` ago, or the first of the term.
+    /// Returns the commit index as of `lag` ago, or the first one of the term.
     fn before(&self, now: Mono, lag: Duration) -> Option<u64> {
         let old = self.samples.iter().take_while(|(at, _)| now.since(*at) >= lag);
         old.last().or(self.samples.front()).map(|(_, committed)| *committed)
@@ -80,7 +82,7 @@ impl CommitHistory {
 /// The replicas that a leader has to catch up.
 #[derive(Debug, Default)]
 pub(super) struct CatchUp {
-    /// By replica, of those that the log alone could not catch up.
+    /// The last snapshot of each replica that the log alone cannot catch up.
     snapshots: BTreeMap<u64, SnapshotOut>,
     /// Snapshots requested in this term.
     requests: u64,
@@ -89,7 +91,7 @@ pub(super) struct CatchUp {
 }
 
 impl CatchUp {
-    /// The hold on the log for the snapshot that `replica` is to take over.
+    /// Returns the log hold of the current snapshot for `replica`.
     pub(super) fn snapshot_for(&self, replica: u64) -> Option<&LogHold> {
         self.snapshots.get(&replica)?.hold.as_deref()
     }
@@ -99,14 +101,15 @@ impl CatchUp {
         !self.snapshots.is_empty()
     }
 
-    /// Whether `replica` has to be caught up by a snapshot, and is not yet.
+    /// Whether `replica` needed a snapshot and has not caught up since.
     pub(super) fn is_cut_off(&self, replica: u64) -> bool {
         self.snapshots.contains_key(&replica)
     }
 }
 
 impl<E: Engine> Replica<E> {
-    /// Asks for a snapshot to be sent when there is room. An earlier one for the replica is void.
+    /// Requests that a snapshot be queued for sending. It supersedes any earlier one for the
+    /// replica.
     pub(super) fn request_snapshot(&mut self, ctx: &mut Ctx<'_, E>, to: StoreId, message: Message) {
         let queue = self.snapshot_queue(ctx, message.to);
         let Some(led) = &mut self.leadership else { return };
@@ -140,13 +143,14 @@ impl<E: Engine> Replica<E> {
         ctx.outputs.snapshots.push(SnapshotRequest { to, id, queue, message, hold });
     }
 
-    /// The queue for a snapshot to `replica`. Large snapshots for rebalancing can take minutes, and
-    /// an unavailable range must not wait for them.
+    /// Chooses the queue for a snapshot to `replica`. Large snapshots for rebalancing can take
+    /// minutes, and an unavailable range must not wait for them.
     fn snapshot_queue(&self, ctx: &Ctx<'_, E>, replica: u64) -> SnapshotQueue {
         let has_log = |voter: &&u64| {
             let cut_off =
                 self.leadership.as_ref().is_some_and(|led| led.catch_up.is_cut_off(**voter));
-            // In this term: a leader that crashed a moment ago was heard recently, too.
+            // Use this term's acknowledgements: `heard` would also count a previous leader that has
+            // just crashed.
             let answers = self.tracker.acknowledged(**voter).is_some_and(|at| is_recent(ctx, at));
             **voter != replica && !cut_off && (answers || **voter == self.replica_id.get())
         };
@@ -163,8 +167,9 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// The index that a replica must have acknowledged to count as caught up. It goes by time
-    /// because a healthy replica is always a round trip behind, however many entries that is.
+    /// Returns the index that a replica must have acknowledged to count as caught up. It also
+    /// considers time, because a healthy replica is always a round trip behind, however many
+    /// entries that is.
     pub(super) fn caught_up_index(&self, ctx: &Ctx<'_, E>) -> u64 {
         let limits = &ctx.config.limits;
         let by_entries = self.raw.raft.raft_log.committed.saturating_sub(limits.caught_up_entries);
@@ -174,7 +179,7 @@ impl<E: Engine> Replica<E> {
         by_time.map_or(by_entries, |index| index.min(by_entries))
     }
 
-    /// Follows the progress of the other replicas, once a tick.
+    /// Tracks the progress of the other replicas, once per tick.
     pub(super) fn track_catch_up(&mut self, ctx: &mut Ctx<'_, E>) {
         let Some(led) = &mut self.leadership else { return };
         let log = &self.raw.raft.raft_log;
@@ -187,8 +192,8 @@ impl<E: Engine> Replica<E> {
         self.requeue_snapshots(ctx);
     }
 
-    /// Takes back the snapshots that still wait in the normal queue although the quorum has come to
-    /// need them. Raft asks for them again.
+    /// Withdraws snapshots that still wait in the normal queue although the quorum now depends on
+    /// them. Raft then requests them again.
     fn requeue_snapshots(&mut self, ctx: &mut Ctx<'_, E>) {
         let Some(led) = &self.leadership else { return };
         let misplaced = led.catch_up.snapshots.values().filter(|out| {
@@ -233,8 +238,8 @@ impl<E: Engine> Replica<E> {
         stalled.filter_map(|replica| self.addresses.get(replica).copied()).collect()
     }
 
-    /// Forgets the snapshots whose receivers caught up since, and gives up those whose receivers do
-    /// not get any further.
+    /// Forgets the snapshots whose receivers have caught up, and releases the log holds of those
+    /// whose receivers make no progress.
     fn sweep_snapshots(&mut self, ctx: &Ctx<'_, E>) {
         let caught_up = self.caught_up_index(ctx);
         let Some(led) = &mut self.leadership else { return };
@@ -255,7 +260,8 @@ impl<E: Engine> Replica<E> {
         });
     }
 
-    /// Takes in the end of a snapshot's way. Its receiver has still to catch up from there.
+    /// Handles the outcome of a snapshot. After a delivery, the receiver still has to catch up from
+    /// the log.
     pub(crate) fn report_snapshot(
         &mut self,
         ctx: &mut Ctx<'_, E>,
@@ -273,7 +279,7 @@ impl<E: Engine> Replica<E> {
         let sent = out.hold.as_ref().and_then(|hold| hold.index());
         if accepted && let Some(index) = sent {
             out.further_at = Some(ctx.now);
-            // It goes on behind what was sent, which is later than what raft asked for.
+            // Resume after the index that was sent, which may be later than the one raft requested.
             let progress = self.raw.raft.mut_prs().get_mut(replica);
             if let Some(progress) = progress.filter(|it| it.state == ProgressState::Snapshot) {
                 progress.pending_snapshot = progress.pending_snapshot.max(index);

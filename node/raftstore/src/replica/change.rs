@@ -1,5 +1,5 @@
-//! Changes of the replicas, one step at a time. A change names the generation it builds on and is
-//! void if another came first.
+//! Proposal of replica changes, one step at a time. A change names the descriptor generation it is
+//! based on, and has no effect if another change was applied first.
 
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
@@ -14,7 +14,7 @@ use crate::config::PlantedBug;
 use crate::io::ReplicaChange;
 
 impl<E: Engine> Replica<E> {
-    /// Proposes a change of the replicas, if this replica leads and the change fits.
+    /// Proposes `change` if this replica is the leaseholder and the change is valid.
     pub(crate) fn change_replicas(&mut self, ctx: &mut Ctx<'_, E>, change: &ReplicaChange) {
         let Some(descriptor) = &self.descriptor else { return };
         let lease = &self.applied.lease;
@@ -53,7 +53,7 @@ impl<E: Engine> Replica<E> {
     }
 }
 
-/// The descriptor after `change` and the raft configuration change that goes with it.
+/// Returns the descriptor after `change`, and the corresponding raft configuration change.
 fn plan(
     descriptor: &RangeDescriptor,
     change: &ReplicaChange,

@@ -1,4 +1,4 @@
-//! Closing timestamps at the leaseholder, and counting what it closed at the others.
+//! Closing timestamps at the leaseholder, and publishing them at every replica.
 
 use crdb_keys::{Timestamp, nanos};
 use crdb_proto::peer::ClosedTimestamp;
@@ -8,18 +8,18 @@ use super::{Ctx, Replica};
 use crate::closed::SideClosed;
 use crate::handle::ReplicaHandle;
 
-/// Closes what can be closed, at a leaseholder whose lease is valid.
+/// Advances and returns the closed timestamp, if the replica holds a valid lease.
 pub(super) fn close<E: Engine>(replica: &ReplicaHandle, ctx: &Ctx<'_, E>) -> Option<Timestamp> {
     let serving = replica.lease.get().filter(|serving| ctx.now < serving.expires)?;
     let behind = nanos(ctx.config.settings.closed_target());
     let wall_nanos = ctx.sent.timestamp.wall_nanos.checked_sub(behind)?;
     let target = Timestamp { wall_nanos, logical: 0 };
-    // What the lease does not cover a later one may write.
+    // A later lease may write at timestamps that this one does not cover.
     (target < serving.bound).then(|| replica.writes.close(target))
 }
 
 impl<E: Engine> Replica<E> {
-    /// Tells the other replicas what is closed although nothing is written.
+    /// Sends the closed timestamp over the side transport, so that it advances without writes.
     pub(super) fn close_aside(&mut self, ctx: &mut Ctx<'_, E>) {
         let Some(led) = self.leadership.as_ref().filter(|led| !led.is_transferring()) else {
             return;
@@ -40,7 +40,7 @@ impl<E: Engine> Replica<E> {
         self.note_closed(promise);
     }
 
-    /// Takes in what the leaseholder says it closed.
+    /// Handles a closed timestamp from the side transport.
     pub(crate) fn receive_closed(&mut self, closed: &ClosedTimestamp) {
         self.note_closed(SideClosed::from_wire(closed));
     }
@@ -52,7 +52,8 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Publishes what is closed and applied; nothing is while the data of a snapshot comes in.
+    /// Publishes the highest closed timestamp whose writes are all applied, unless a snapshot is
+    /// being ingested.
     pub(super) fn publish_closed(&self) {
         if self.is_ingesting() {
             return;

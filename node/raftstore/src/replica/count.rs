@@ -1,5 +1,4 @@
-//! Counts of what the range holds, where its statistics are only estimated. See
-//! [`range_stats`](crate::range_stats).
+//! The leader's part in recounting estimated statistics. See [`range_stats`](crate::range_stats).
 
 use std::sync::Arc;
 
@@ -11,20 +10,20 @@ use crate::command::Kind;
 use crate::config::Mono;
 use crate::range_stats::{RangeCount, Recount};
 
-/// A count that the leader asked for.
+/// A recount that the leader has proposed.
 #[derive(Debug)]
 pub(super) struct Counting {
-    /// Index of the command that begins it.
+    /// The index of the command that begins the recount.
     index: u64,
-    /// Index of the command that ends it.
+    /// The index of the command that ends the recount, once proposed.
     end: Option<u64>,
     since: Mono,
-    /// Its place among those of the store, until the driver has it.
+    /// The recount's share of the store's concurrency limit, until the scan takes it over.
     place: Option<Arc<()>>,
 }
 
 impl<E: Engine> Replica<E> {
-    /// Begins to count, if that is needed and the store has room for it.
+    /// Proposes a recount if the statistics are estimated and the store's limit allows one.
     pub(super) fn begin_count(&mut self, ctx: &mut Ctx<'_, E>) {
         let (limits, stats) = (&ctx.config.limits, self.applied.stats.unwrap_or_default());
         let may = ctx.config.settings.version().has(Version::RANGE_STATS);
@@ -35,7 +34,7 @@ impl<E: Engine> Replica<E> {
         let Some(led) = &mut self.leadership else { return };
         let goes_on = |it: &Counting| match it.end {
             Some(end) => applied < end,
-            // A split, or a command that keeps no statistics, puts an end to it.
+            // A split, or a command without statistics, has cancelled the recount.
             None if applied >= it.index && stats.count_began != it.index => false,
             None => ctx.now.since(it.since) < limits.count_wait,
         };
@@ -44,7 +43,7 @@ impl<E: Engine> Replica<E> {
         }
         led.counting = None;
         let places = &ctx.handle.shared.counts;
-        // One is the store's own.
+        // One of the references is the store's own.
         if Arc::strong_count(places) > limits.counts_max {
             return;
         }
@@ -58,7 +57,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Hands the count to the driver once it has begun.
+    /// Hands the scan to the driver once the command that begins the recount is applied.
     pub(super) fn count(&mut self, ctx: &mut Ctx<'_, E>) {
         let counting = self.leadership.as_mut().and_then(|led| led.counting.as_mut());
         let Some(counting) = counting.filter(|it| it.place.is_some()) else { return };
@@ -72,7 +71,7 @@ impl<E: Engine> Replica<E> {
         ctx.outputs.counts.push(RangeCount::new(ctx.handle, descriptor, &stats, place));
     }
 
-    /// Takes in what was counted.
+    /// Proposes the command that ends the recount, with the scan's result.
     pub(crate) fn counted(&mut self, ctx: &mut Ctx<'_, E>, began: u64, base: MvccStats) {
         let counting = self.leadership.as_ref().and_then(|led| led.counting.as_ref());
         if counting.is_none_or(|it| it.index != began || it.end.is_some()) || !self.leads_by_lease()

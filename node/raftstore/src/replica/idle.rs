@@ -1,10 +1,10 @@
-//! The heartbeats of a replica to which nothing else happens.
+//! The fast path for replicas that only exchange heartbeats.
 //!
-//! What it is: a short way for the ticks, heartbeats, lease acknowledgements and closed timestamps
-//! of an idle replica. It keeps the few values that they read and change in one small record, so
-//! that a store with thousands of such replicas neither steps raft for them nor fetches them from
-//! memory. What it is not: quiescence. An idle range still sends every message, so no other store
-//! can tell that it is idle, and nobody has to wake anybody.
+//! An idle replica's ticks, heartbeats, lease acknowledgements and closed timestamps read and
+//! change only a few values. These are kept in one small record, so that a store with thousands of
+//! idle replicas neither steps raft for them nor loads them into the CPU cache. This is not
+//! quiescence: an idle range still sends every message, so other stores cannot tell that it is idle
+//! and never have to wake it.
 //!
 //! ```text
 //!              a tick finds nothing to do
@@ -15,10 +15,10 @@
 //!
 //! Invariants:
 //! 1. A store sends, serves and closes the same, at the same moments, with and without this module.
-//! 2. A method that answers false has changed nothing that matters: the replica is woken and does
-//!    that work itself.
-//! 3. While a replica is idle, its promise and its acknowledgements are here and nowhere else.
-//!    `Store::with` wakes it before anybody can change it or ask for them.
+//! 2. A method that returns false has changed nothing that matters: the replica is woken and does
+//!    the work itself.
+//! 3. While a replica is idle, its leader support and its acknowledgements are stored only here.
+//!    `Store::with` wakes it before they can be read or changed.
 
 use std::mem::{replace, take};
 use std::sync::Arc;
@@ -40,25 +40,26 @@ use crate::handle::ReplicaHandle;
 use crate::lease::{Lease, LeaseTracker, SentAt, Serving};
 use crate::promise::Promise;
 
-/// What changes of a replica while it is idle, and what decides whether it stays so.
+/// The state that an idle replica changes, and the state that decides whether it stays idle.
 pub(crate) struct Idle {
     common: Common,
     role: Role,
 }
 
-/// What leaders and followers both have.
+/// The state common to idle leaders and followers.
 struct Common {
     handle: Arc<ReplicaHandle>,
     range_id: u64,
     replica_id: ReplicaId,
     term: u64,
     promise: Promise,
-    /// Raft's count of ticks: since the leader was heard, or since it checked its quorum.
+    /// Raft's ticks since a follower last heard from its leader, or since a leader last checked its
+    /// quorum.
     election_elapsed: usize,
     /// The sequence of the applied lease, and the lease index applied under it.
     applied: (u64, u64),
     side_closed: Option<SideClosed>,
-    /// Whether the replica has work every `queue_ticks`, such as a cache to empty.
+    /// Whether the replica has work every `queue_ticks`, such as evicting cache entries.
     has_chores: bool,
 }
 
@@ -81,11 +82,12 @@ struct Leader {
     voters: SmallVec<[u64; 3]>,
     lease: Lease,
     tracker: LeaseTracker,
-    /// What the lease cell holds.
+    /// A copy of the lease cell's value.
     serving: Serving,
     /// Raft's count of ticks since the last heartbeat.
     heartbeat_elapsed: usize,
-    /// [`Ctx::placement`] by which the status was made, and when the replicate queue looks next.
+    /// The value of [`Ctx::placement`] when the status was computed, and the time of the next
+    /// replicate queue check.
     placement: u64,
     next_look: Mono,
     meter: LoadMeter,
@@ -100,20 +102,20 @@ type Peers = SmallVec<[Peer; 2]>;
 struct Peer {
     id: u64,
     store: StoreId,
-    /// What heartbeats tell it to be committed.
+    /// The commit index that heartbeats to this peer carry.
     commit: u64,
-    /// Whether it has the whole log, so that raft has nothing to send when it answers.
+    /// Whether the peer has the whole log, so that its responses cause no appends.
     is_level: bool,
     heard: Option<Mono>,
-    /// Whether the status counts it as there.
+    /// Whether the published status counts the peer as responsive.
     is_responsive: bool,
-    /// Whether it answered since the leader last checked its quorum.
+    /// Whether the peer has responded since the leader last checked its quorum.
     is_active: bool,
 }
 
 impl<E: Engine> Replica<E> {
-    /// Hands over what heartbeats need, if nothing else is to be done. Called right after a tick,
-    /// which has brought the status up to date.
+    /// Moves the heartbeat state into an [`Idle`] if the replica has nothing else to do. Called
+    /// right after a tick, so the status is up to date.
     pub(crate) fn idle(&mut self, ctx: &Ctx<'_, E>) -> Option<Idle> {
         if !self.is_settled() {
             return None;
@@ -137,7 +139,7 @@ impl<E: Engine> Replica<E> {
         Some(Idle { common, role })
     }
 
-    /// Whether the whole log is applied and nobody waits for anything.
+    /// Whether the whole log is applied and no proposal, message or transfer is pending.
     fn is_settled(&self) -> bool {
         self.pending.is_empty()
             && self.applied.index == self.raw.raft.raft_log.last_index()
@@ -191,7 +193,8 @@ impl<E: Engine> Replica<E> {
         })
     }
 
-    /// The other replicas, unless one of them may need the descriptor with its heartbeats.
+    /// Returns the other replicas, or `None` if one of them may need the descriptor with its
+    /// heartbeats.
     fn peers(&self, ctx: &Ctx<'_, E>) -> Option<Peers> {
         let log = &self.raw.raft.raft_log;
         let others = self.raw.raft.prs().iter().filter(|(id, _)| **id != self.replica_id.get());
@@ -210,7 +213,7 @@ impl<E: Engine> Replica<E> {
         peers.collect()
     }
 
-    /// Takes back what `idle` handed over, as if the replica had done all that was done there.
+    /// Moves the state back from `idle`, as if the replica had handled everything itself.
     pub(crate) fn wake(&mut self, idle: Idle) {
         let Idle { common, role } = idle;
         self.promise = common.promise;
@@ -235,8 +238,9 @@ impl<E: Engine> Replica<E> {
                 progress.recent_active = peer.is_active;
             }
         }
-        // Only ticks set raft's count. The heartbeats that they make were sent long ago, and raft
-        // held no other message when the replica became idle.
+        // Raft's heartbeat counter can only be set by ticking. The resulting heartbeats are
+        // discarded because the fast path has sent them, and raft held no other message when the
+        // replica became idle.
         let period = raft.heartbeat_timeout();
         raft.election_elapsed = 0;
         for _ in 0..(leader.heartbeat_elapsed + period - raft.heartbeat_elapsed()) % period {
@@ -252,7 +256,7 @@ impl Idle {
         self.common.replica_id.get() == replica
     }
 
-    /// One tick of the store; false if there is more to do than heartbeats.
+    /// Handles one tick. Returns false if there is more to do than heartbeats.
     pub(crate) fn tick<E: Engine>(&mut self, ctx: &mut Ctx<'_, E>, tick: Tick) -> bool {
         let common = &mut self.common;
         if tick.is_due && common.has_chores {
@@ -270,7 +274,7 @@ impl Idle {
         }
     }
 
-    /// Takes in a heartbeat that tells nothing new, and returns the answer.
+    /// Handles a heartbeat and returns the response, or `None` if raft has to see it.
     pub(crate) fn heartbeat(
         &mut self,
         now: Mono,
@@ -297,18 +301,18 @@ impl Idle {
         Some(common.heartbeat_to(follower.leader, follower.committed))
     }
 
-    /// The acknowledgement that a follower owes, once the step is durable.
+    /// Takes a follower's pending lease acknowledgement. Called once the step is durable.
     pub(crate) fn take_ack(&mut self) -> Option<(StoreId, LeaseAck)> {
         let Role::Follower(follower) = &mut self.role else { return None };
         Some(follower.owed_ack.take()?.to_wire(self.common.range_id, self.common.replica_id))
     }
 
-    /// Takes in what the leaseholder says it closed.
+    /// Handles a closed timestamp from the side transport.
     pub(crate) fn receive_closed(&mut self, closed: &ClosedTimestamp) {
         self.common.note_closed(SideClosed::from_wire(closed));
     }
 
-    /// Takes in the answer to a heartbeat; false if raft has to see it.
+    /// Handles a heartbeat response. Returns false if raft has to see it.
     pub(crate) fn heartbeat_response(&mut self, now: Mono, response: &RangeHeartbeat) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         let peer = leader.peers.iter_mut().find(|peer| peer.id == response.from_replica);
@@ -320,7 +324,8 @@ impl Idle {
         true
     }
 
-    /// Counts an acknowledgement for what was sent at `sent`; false if it is not for this leader.
+    /// Records an acknowledgement of the batch sent at `sent`. Returns false if it is not for this
+    /// leader's term.
     pub(crate) fn credit(&mut self, ack: &LeaseAck, sent: SentAt, config: &StoreConfig) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         let counts = ack.term == self.common.term;
@@ -330,7 +335,8 @@ impl Idle {
         counts
     }
 
-    /// Prolongs the lease of a leader as far as its acknowledgements allow; false if it has lapsed.
+    /// Extends a leader's lease as far as its acknowledgements allow. Returns false if the lease
+    /// has expired.
     pub(crate) fn renew<E: Engine>(&mut self, ctx: &Ctx<'_, E>) -> bool {
         let (common, Role::Leader(leader)) = (&mut self.common, &mut self.role) else {
             return false;
@@ -351,7 +357,7 @@ impl Idle {
         true
     }
 
-    /// Whether the last tick sent heartbeats, behind which a leader renews its lease.
+    /// Whether the last tick sent heartbeats, after which a leader renews its lease.
     pub(crate) fn has_beaten(&self) -> bool {
         matches!(&self.role, Role::Leader(leader) if leader.heartbeat_elapsed == 0)
     }
@@ -413,7 +419,8 @@ impl Leader {
 
     /// Whether the status of the range would change, or the leader has something to decide.
     fn has_news<E: Engine>(&mut self, common: &Common, ctx: &Ctx<'_, E>, tick: Tick) -> bool {
-        // Reads pass the scheduler by. They show as load, and fill a cache that has to be emptied.
+        // Reads bypass the scheduler, but they change the load and fill the timestamp cache, which
+        // has to be expired.
         let served = || common.handle.served.load(Ordering::Relaxed);
         self.meter.sample(ctx.now, served, ctx.config.limits.load_sample);
         let came_or_went =

@@ -1,9 +1,9 @@
-//! A replica takes a snapshot over.
+//! Application of a received snapshot.
 //!
-//! Once raft has accepted it, the log batch replaces the replica's state in one piece and names the
-//! files with the data. From then on the replica is a follower like any other: it acknowledges,
-//! votes, and writes its log. But it applies nothing, serves no reads, sends no snapshot and does
-//! not campaign until a worker had the engine take the data in. What was committed meanwhile is
+//! Once raft has accepted a snapshot, the log batch atomically replaces the replica's state and
+//! records the id of the data files. From then on the replica acknowledges, votes and writes its
+//! log like any follower. But it applies nothing, serves no reads, sends no snapshot and does not
+//! campaign until a worker has ingested the files into the engine. Entries committed meanwhile are
 //! then applied from the log.
 
 use crdb_keys::layout::RangeLocal;
@@ -17,12 +17,12 @@ use crate::io::StoreError;
 use crate::record;
 use crate::snapshot::{self, Incoming, SnapshotWork};
 
-/// How far a replica is with a snapshot, and with what came behind it.
+/// A replica's progress in ingesting a snapshot and applying the entries committed meanwhile.
 #[derive(Debug, Default)]
 pub(super) struct Ingestion {
-    /// The files whose data the engine does not have yet.
+    /// The id of the files that are not ingested yet.
     files: Option<u64>,
-    /// The last committed entry that raft handed out and that was not applied at once; 0 if none.
+    /// The index of the last committed entry whose application was deferred; 0 if there is none.
     held_back: u64,
 }
 
@@ -38,7 +38,7 @@ impl<E: Engine> Replica<E> {
         self.ingestion.files.is_some()
     }
 
-    /// Whether the replica's data comes from `files`.
+    /// Whether the replica is ingesting the files with the id `files`.
     pub(crate) fn ingests(&self, files: u64) -> bool {
         self.ingestion.files == Some(files)
     }
@@ -67,8 +67,8 @@ impl<E: Engine> Replica<E> {
         let applied = &incoming.applied;
         self.handle.history.suspend();
         self.handle.history.raise_threshold(applied.gc_threshold());
-        // After a split that this replica did not apply itself, its neighbour's keys are no longer
-        // its own to hold.
+        // If the snapshot skips a split, the keys of the right side no longer belong to this
+        // replica.
         if let Some(old) = &self.descriptor
             && (old.start_key < incoming.descriptor.start_key
                 || old.end_key > incoming.descriptor.end_key)
@@ -82,13 +82,14 @@ impl<E: Engine> Replica<E> {
         Ok(())
     }
 
-    /// Takes over the state of a snapshot that is now on disk, and has its data taken in.
+    /// Switches to the state of a snapshot that is now on disk, and requests the ingestion of its
+    /// data.
     pub(super) fn adopt(&mut self, ctx: &mut Ctx<'_, E>, incoming: Incoming) {
         let Incoming { descriptor, applied, .. } = incoming;
         self.applied = applied;
         self.raw.advance_apply_to(self.applied.index);
-        // What this replica had proposed as a leader before is decided within the snapshot, and
-        // it cannot tell which way.
+        // The snapshot covers this replica's earlier proposals but does not tell their outcome, so
+        // they are ambiguous.
         self.pending.clear();
         let first = !self.is_initialized();
         self.set_descriptor(descriptor);
@@ -100,7 +101,8 @@ impl<E: Engine> Replica<E> {
         self.ingest(ctx, false);
     }
 
-    /// Has the data of a snapshot taken in, if it is not; after a restart from the beginning.
+    /// Requests the ingestion of a snapshot's files, if one is pending. After a restart it starts
+    /// over.
     pub(crate) fn ingest(&mut self, ctx: &mut Ctx<'_, E>, restarted: bool) {
         let Some(files) = self.ingestion.files else { return };
         let forgets = restarted && ctx.config.has(PlantedBug::SnapshotForgotten);
@@ -108,8 +110,8 @@ impl<E: Engine> Replica<E> {
         ctx.outputs.work.push(SnapshotWork::ingest(engine, self.range_id, files, forgets));
     }
 
-    /// Goes on once the engine has the data from `files`: adds the removal of the record of them to
-    /// `batch`, which has to be synced before the files go.
+    /// Resumes the replica once `files` are ingested. Adds the removal of their record to `batch`,
+    /// which must be synced before the files are deleted.
     pub(crate) fn ingested(&mut self, ctx: &mut Ctx<'_, E>, files: u64, batch: &mut WriteBatch) {
         if self.ingestion.files != Some(files) {
             return;
@@ -123,8 +125,8 @@ impl<E: Engine> Replica<E> {
         self.refresh_status(ctx);
     }
 
-    /// What of the committed entries is to be applied now. While data is taken in nothing is, and
-    /// afterwards those that were held back come first, a bounded part at a time.
+    /// Returns the committed entries to apply now. During an ingestion there are none; afterwards
+    /// the deferred entries come first, in portions of limited size.
     pub(super) fn release(
         &mut self,
         ctx: &Ctx<'_, E>,

@@ -17,35 +17,36 @@ use crate::lease::{Bound, Serving};
 use crate::outbox::Lane;
 use crate::promise;
 
-/// Large entries that were sent to a replica of which raft does not know how far it is.
+/// A large append that was sent to a replica in raft's probe state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Probe {
-    /// Of the entry before them, and of the last of them.
+    /// The index that precedes the append, and the index of its last entry.
     indexes: (u64, u64),
     at: Mono,
 }
 
-/// What a replica keeps while it leads.
+/// The state that a replica keeps while it is the leader.
 #[derive(Debug)]
 pub(crate) struct Leadership {
     pub(crate) term: u64,
-    /// When it began.
+    /// The time at which the replica became leader.
     pub(super) since: Mono,
-    /// The largest lease index given to a command.
+    /// The highest lease index assigned to a command.
     pub(crate) lease_index: u64,
-    /// Since when the leader has had no valid lease, and no quorum to wait for.
+    /// The time since which the leader has had neither a valid lease nor a quorum that is catching
+    /// up.
     pub(super) lapsed_since: Option<Mono>,
-    /// When it began, or was last sending a snapshot to a voter.
+    /// The last time at which a snapshot for a voter was in progress, or else `since`.
     catching_up_at: Mono,
     pub(super) transfer: Option<Transfer>,
     pub(super) catch_up: CatchUp,
-    /// By replica: the last entry that was sent among bulk.
+    /// For each replica, the index of the last entry sent on the bulk lane.
     bulk: BTreeMap<u64, u64>,
-    /// By replica: what was sent last as a probe and is large.
+    /// For each replica, the last large probe.
     probes: BTreeMap<u64, Probe>,
     /// Index of the last truncation proposed.
     pub(crate) truncation: u64,
-    /// The count of the range that was proposed last.
+    /// The most recently proposed recount.
     pub(super) counting: Option<Counting>,
 }
 
@@ -54,9 +55,9 @@ impl Leadership {
         self.transfer.is_some()
     }
 
-    /// Which way an append up to `last` takes to `replica`, which has acknowledged `matched`. It
-    /// overtakes no append before it: the replica would refuse it, and all that it lacks would be
-    /// sent again.
+    /// Chooses the lane for an append up to `last` to `replica`, which has acknowledged `matched`.
+    /// An append must not overtake an earlier one: the replica would reject it, and all missing
+    /// entries would be sent again.
     pub(super) fn lane(&mut self, replica: u64, matched: u64, last: u64, is_large: bool) -> Lane {
         let before = self.bulk.get(&replica).copied().filter(|sent| matched < *sent);
         if is_large || before.is_some() {
@@ -67,9 +68,9 @@ impl Leadership {
         Lane::Prompt
     }
 
-    /// Notes a large probe of `replica`; false if the same one left less than `wait` ago. Raft
-    /// repeats it with each answer to a heartbeat, which overtakes it: a slow connection would
-    /// carry ten copies.
+    /// Records a large probe to `replica`. Returns false if the same probe was sent less than
+    /// `wait` ago. Raft repeats a probe on every heartbeat response, and heartbeats overtake it, so
+    /// a slow connection would otherwise carry ten copies.
     pub(super) fn note_probe(
         &mut self,
         replica: u64,
@@ -85,14 +86,14 @@ impl Leadership {
         true
     }
 
-    /// What was on its way to `replica` is lost.
+    /// Forgets the last probe to `replica`, because it was lost.
     pub(super) fn forget_probe(&mut self, replica: u64) {
         self.probes.remove(&replica);
     }
 }
 
 impl<E: Engine> Replica<E> {
-    /// Begins to lead: proposes the lease right behind raft's own empty entry.
+    /// Initializes the leader's state and proposes the lease, right after raft's own empty entry.
     pub(super) fn gain_leadership(&mut self, ctx: &mut Ctx<'_, E>) {
         let term = self.raw.raft.term;
         tracing::info!(range = %self.range_id, replica = %self.replica_id, term, "became leader");
@@ -125,14 +126,14 @@ impl<E: Engine> Replica<E> {
             AcquireLease { replica_id: self.replica_id.get(), now: ctx.clock.now().into(), bounds };
         let command = Command { kind: Some(Kind::AcquireLease(acquire)), ..Command::default() };
         if let Err(error) = self.raw.propose(Vec::new(), command.encode_to_vec()) {
-            // Raft takes a small proposal from a new leader; if not, another one must lead.
+            // Raft should accept a small proposal from a new leader. If it does not, step down.
             tracing::warn!(range = %self.range_id, %error, "the lease could not be proposed");
             self.raw.raft.become_follower(term, 0);
             self.lose_leadership();
         }
     }
 
-    /// Ends leading: nothing is served from here on.
+    /// Drops the leader's state and stops serving.
     pub(super) fn lose_leadership(&mut self) {
         if let Some(led) = self.leadership.take() {
             tracing::info!(
@@ -142,17 +143,17 @@ impl<E: Engine> Replica<E> {
             self.tracker.clear();
             self.show_role();
             self.refuse_waiting();
-            // The latch of a transfer goes with `led`: a request that waited behind it finds the
-            // lease gone.
+            // Dropping `led` releases a transfer's latch last, so requests that waited for it find
+            // the lease gone.
         }
     }
 
-    /// Records, as the leader, the bound of the support that the leader gives itself.
+    /// Raises the leader's own support bound for the messages that it sends in this step.
     pub(super) fn support_self(&mut self, ctx: &Ctx<'_, E>) {
         self.promise.support_self(ctx.sent.timestamp, self.raw.raft.term, ctx.config);
     }
 
-    /// Works out until when the leader may serve, and lets the evaluations know.
+    /// Recomputes the lease's expiration and publishes it to the evaluations.
     pub(crate) fn renew(&mut self, ctx: &mut Ctx<'_, E>) {
         let Some(led) = &self.leadership else { return };
         let own = self.replica_id.get();
@@ -172,7 +173,8 @@ impl<E: Engine> Replica<E> {
             .filter(|serving| ctx.now < serving.expires);
         if let (Some(serving), Some(stamp), true) = (&mut serving, ctx.stamp, self.is_sole_voter())
         {
-            // Nobody else keeps a bound of what a sole voter serves; its stamp does.
+            // No other replica records a bound for a sole voter, so its wall stamp has to limit
+            // what it serves.
             serving.bound = serving.bound.min(promise::sole_voter_bound(stamp));
         }
         if serving.is_some() {
@@ -187,16 +189,16 @@ impl<E: Engine> Replica<E> {
         self.handle.set_serving(serving);
     }
 
-    /// Whether this replica leads without a lease that others keep up: a sole voter hears of
-    /// nobody, and one that nobody answers has to notice that its lease is over.
+    /// Whether this leader must renew its lease without an acknowledgement to trigger that: it is
+    /// the sole voter, or its lease is missing or has expired.
     pub(crate) fn lapses(&self, now: Mono) -> bool {
         let lease = || self.handle.lease.get();
         self.is_leader()
             && (self.is_sole_voter() || lease().is_none_or(|serving| serving.expires <= now))
     }
 
-    /// Looks after a leader once a tick: pings while the lease has lapsed, steps down after E
-    /// without one, forgets the snapshots that served their purpose.
+    /// Does a leader's work for one tick: tracks lagging replicas, sends heartbeats while it has no
+    /// lease, and steps down after an election timeout without one.
     pub(super) fn tick_leader(&mut self, ctx: &mut Ctx<'_, E>) {
         self.track_catch_up(ctx);
         self.wait_for_quorum_to_catch_up(ctx);
@@ -241,7 +243,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Leads at once if no other voter is needed.
+    /// Campaigns at once if this replica is the sole voter.
     pub(crate) fn campaign_if_sole(&mut self, ctx: &mut Ctx<'_, E>) {
         let can_serve = self.is_initialized() && !self.is_ingesting();
         if can_serve && self.is_sole_voter() && !self.is_leader() {

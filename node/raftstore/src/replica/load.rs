@@ -1,23 +1,24 @@
-//! Measures how many batches a second a leader serves.
+//! Measurement of a leader's load, in batches per second.
 
 use std::time::Duration;
 
 use crate::config::Mono;
 
-/// A sample counts for one part in so many of the average, so that a burst moves no lease.
+/// The inverse weight of a new sample in the moving average. Smoothing keeps a burst from moving a
+/// lease.
 const SMOOTHING: u64 = 4;
 
-/// A moving average of the growth of a counter.
+/// A moving average of a counter's rate.
 #[derive(Debug, Default)]
 pub(super) struct LoadMeter {
-    /// When the counter was read last, and its value.
+    /// The time and the counter value of the last sample.
     last: Option<(Mono, u64)>,
-    /// Thousandths of a batch a second.
+    /// The average rate, in thousandths of a batch per second.
     average: Option<u64>,
 }
 
 impl LoadMeter {
-    /// Takes in the counter's value, if the last sample is `interval` old.
+    /// Samples the counter if the last sample is at least `interval` old.
     pub(super) fn sample(&mut self, now: Mono, counter: impl Fn() -> u64, interval: Duration) {
         let (at, before) = *self.last.get_or_insert_with(|| (now, counter()));
         let took = now.since(at);
@@ -31,7 +32,7 @@ impl LoadMeter {
         self.last = Some((now, counter));
     }
 
-    /// Batches a second; `None` during the first interval.
+    /// Returns the batches per second, or `None` during the first interval.
     pub(super) fn load(&self) -> Option<u64> {
         self.average.map(|thousandths| (thousandths + 500) / 1_000)
     }

@@ -1,28 +1,29 @@
-//! One replica of a range: its raft node, what it applied, its promise, and, at the leader, its
+//! One replica of a range: its raft node, applied state and leader support, and at the leader its
 //! lease.
 //!
 //! | file | concern |
 //! |---|---|
-//! | `mod` | state, creation, what follows each call into raft |
-//! | `receive` | messages from other replicas, votes held back |
-//! | `propose` | commands on their way into the log |
-//! | `waiting` | those that wait for room in it |
-//! | `ready` | what raft wants written and sent |
-//! | `apply` | committed entries |
-//! | `ingest` | a snapshot is taken over |
-//! | `lead` | lease, stepping down |
-//! | `transfer` | the lease moves to another replica |
-//! | `catch_up` | replicas that are behind the leader, and their snapshots |
-//! | `split` | a range becomes two |
-//! | `close` | timestamps at or below which nothing is written any more |
-//! | `change` | changes of the replicas |
-//! | `queue` | when and why the replicas change |
-//! | `quorum_check` | the new voters must answer before they change |
-//! | `count` | counts of what the range holds |
-//! | `tick` | the passing of time |
-//! | `idle` | heartbeats while nothing else happens |
+//! | `mod` | the `Replica` struct, its creation, and the bookkeeping after each call into raft |
+//! | `ctx` | the parts of the store that a replica uses during a step |
+//! | `receive` | incoming raft messages, deferred votes |
+//! | `propose`, `pending`, `waiting` | proposals: appending, tracking, queueing for log space |
+//! | `ready` | raft's `Ready`: log writes and outgoing messages |
+//! | `apply` | application of committed entries |
+//! | `ingest` | application of a received snapshot |
+//! | `lead`, `leadership` | acquiring and renewing the lease, stepping down; the leader's state |
+//! | `transfer` | lease transfers |
+//! | `catch_up`, `lagging` | lagging replicas and their snapshots |
+//! | `split` | application of a split |
+//! | `close` | closed timestamps |
+//! | `change` | proposal of replica changes |
+//! | `queue`, `queue_state`, `load` | the replicate queue |
+//! | `quorum_check` | the check that the new voters respond before a change |
+//! | `count` | recounts of MVCC statistics |
+//! | `tick` | timers, log truncation, status |
+//! | `idle` | the fast path for replicas that only exchange heartbeats |
 //!
-//! Between `ready` and `advance` (the store's `begin` and `finish`) nothing else touches the node.
+//! Between `ready` and `advance` (the store's `begin` and `finish`) nothing else touches the raft
+//! node.
 //!
 //! Invariants:
 //! 1. `after_raft` follows every call into raft: it clears the lease cell when leadership ended,
@@ -85,34 +86,35 @@ use crate::promise::Promise;
 use crate::record::{self, AppliedState, RecordError, SnapshotFiles};
 use crate::snapshot::Incoming;
 
-/// What a replica may use of its store during a step.
+/// The parts of its store that a replica may use during a step.
 pub(crate) struct Ctx<'a, E: Engine> {
     pub(crate) now: Mono,
-    /// Both clocks at the start of this half of the step: what is sent now was sent then.
+    /// Both clocks at the start of this half of the step; the send time of its messages.
     pub(crate) sent: SentAt,
-    /// The wall stamp on disk, if it covers what is sent now.
+    /// The persisted wall stamp, if it is recent enough to cover `sent`.
     pub(crate) stamp: Option<Timestamp>,
     pub(crate) clock: &'a Clock,
     pub(crate) config: &'a StoreConfig,
     pub(crate) handle: &'a StoreHandle<E>,
     pub(crate) stores: &'a [crdb_allocator::StoreInfo],
     pub(crate) span_configs: &'a crdb_allocator::SpanConfigs,
-    /// Counts the changes of both for which a range has to be looked at.
+    /// A counter of the changes to the stores that require the replicate queue to check every
+    /// range.
     pub(crate) placement: u64,
-    /// Ranges led from here that are changing their replicas.
+    /// The number of ranges led by this store that are changing their replicas.
     pub(crate) moving: usize,
-    /// With what the most urgent of those waits that wait for their turn to do so.
+    /// The highest priority among the ranges that wait for permission to change their replicas.
     pub(crate) first_turn: Option<crdb_allocator::Priority>,
-    /// When a range may next move only to level the stores.
+    /// The earliest time for the store's next rebalancing move.
     pub(crate) balance_at: &'a mut Mono,
-    /// When a stalled replica was last removed from each store.
+    /// For each store, the time at which a stalled replica was last removed from it.
     pub(crate) stalled_at: &'a mut BTreeMap<StoreId, Mono>,
     pub(crate) outbox: &'a mut Outbox,
     pub(crate) outputs: &'a mut Outputs<E>,
     pub(crate) draining: bool,
 }
 
-/// One replica.
+/// One replica of a range.
 pub(crate) struct Replica<E: Engine> {
     pub(crate) range_id: RangeId,
     pub(crate) replica_id: ReplicaId,
@@ -123,20 +125,20 @@ pub(crate) struct Replica<E: Engine> {
     descriptor: Option<RangeDescriptor>,
     applied: AppliedState,
     promise: Promise,
-    /// Which replica acknowledged what, at the leader.
+    /// The lease acknowledgements that the leader has collected.
     tracker: LeaseTracker,
-    /// Bounds that came with the votes of `votes_term`.
+    /// The support bounds that came with the votes of `votes_term`.
     votes: BTreeMap<u64, Bound>,
     votes_term: u64,
     leadership: Option<Leadership>,
     upkeep: Upkeep,
     pending: VecDeque<Pending>,
-    /// Proposals that wait for room in the log.
+    /// Proposals that are queued for log space.
     waiting: Waiting,
-    /// Bytes of the log in each half of the reserve.
+    /// Uncommitted bytes in each half of the reserve for small commands.
     reserved: Reserved,
     owed_ack: Option<OwedAck>,
-    /// Where replicas live: from the descriptor, and learned from their messages.
+    /// The store of each replica, from the descriptor and from incoming messages.
     addresses: BTreeMap<u64, StoreId>,
     /// A snapshot that raft accepted.
     incoming: Option<Incoming>,
@@ -151,21 +153,23 @@ pub(crate) struct Replica<E: Engine> {
     last_leader: u64,
     /// Term seen by the last `after_raft`.
     seen_term: u64,
-    /// Ticks since a leader was heard.
+    /// Ticks without a known leader.
     silent_ticks: u32,
-    /// When each other replica was last heard.
+    /// The time of the last message from each other replica.
     heard: BTreeMap<u64, Mono>,
-    /// The newest promise that came without a command.
+    /// The newest closed timestamp from the side transport.
     side_closed: Option<SideClosed>,
-    /// The callers that wait for the lease to move, each with its deadline.
+    /// The requests that wait for a lease transfer, each with its deadline.
     transfer_waiters: Vec<(Completion, Mono)>,
-    /// Whether the descriptor says that this replica is no more.
+    /// Whether the descriptor no longer lists this replica.
     removed: bool,
-    /// Whether it says that the replicas are changing; every visit asks.
+    /// Whether the descriptor shows a replica change in progress. Cached, because every step checks
+    /// it.
     changing: bool,
 }
 
-/// The stored descriptor of a range, if all in it is known to this binary.
+/// Reads the stored descriptor of a range, and fails if it has a value that this binary does not
+/// know.
 fn read_descriptor<E: Engine>(
     engine: &E,
     range: RangeId,
@@ -178,7 +182,7 @@ fn read_descriptor<E: Engine>(
 }
 
 impl<E: Engine> Replica<E> {
-    /// Reads the replica of `range_id` from the engine, or makes an empty one.
+    /// Loads the replica of `range_id` from the engine, or creates an uninitialized one.
     pub(crate) fn load(
         handle: &StoreHandle<E>,
         range_id: RangeId,
@@ -203,8 +207,8 @@ impl<E: Engine> Replica<E> {
         .map_err(fail)?;
         let files: Option<SnapshotFiles> =
             record::read(&shared.engine, range_id, RangeLocal::Applying).map_err(fail)?;
-        // One that had others beside it a moment ago may have served on their promises, which reach
-        // further.
+        // A sole voter that once had peers may have served with their support, whose bounds reach
+        // further than its wall stamp.
         let alone = descriptor.as_ref().is_none_or(|range| range.next_replica_id <= 2);
         let sole = alone && applied.conf.is_sole_voter(replica_id.get());
         let promise = promise(log.hard_state().term, sole);
@@ -279,13 +283,13 @@ impl<E: Engine> Replica<E> {
         self.descriptor.is_some()
     }
 
-    /// Whether no other voter is needed for anything.
+    /// Whether this replica is the range's only voter.
     pub(crate) fn is_sole_voter(&self) -> bool {
         self.applied.conf.is_sole_voter(self.replica_id.get())
     }
 
-    /// Whether the replica has applied its own removal. Also one that was started again: a crash
-    /// may come between that and its end.
+    /// Whether the replica has applied its own removal. This also holds after a restart, since a
+    /// crash may come between the removal and the replica's destruction.
     pub(crate) fn is_removed(&self) -> bool {
         self.removed
     }
@@ -298,13 +302,13 @@ impl<E: Engine> Replica<E> {
         self.raw.has_ready() || self.has_held_back()
     }
 
-    /// Replaces the descriptor, and shows it to the evaluations.
+    /// Replaces the descriptor, and publishes it to the evaluations.
     fn set_descriptor(&mut self, descriptor: RangeDescriptor) {
         self.handle.set_descriptor(descriptor.clone());
         self.learn_descriptor(descriptor);
     }
 
-    /// Replaces the descriptor, and with it the addresses of the other replicas.
+    /// Replaces the descriptor without publishing it, and records the stores of its replicas.
     fn learn_descriptor(&mut self, descriptor: RangeDescriptor) {
         for replica in &descriptor.replicas {
             self.addresses.insert(replica.replica_id, StoreId(replica.store_id));
@@ -325,12 +329,12 @@ impl<E: Engine> Replica<E> {
             .any(|own| own.start_key < span.end_key && span.start_key < own.end_key)
     }
 
-    /// Notes where a replica that wrote to us lives.
+    /// Records the store of a replica that sent a message.
     fn learn_address(&mut self, replica: u64, store: StoreId) {
         self.addresses.entry(replica).or_insert(store);
     }
 
-    /// Follows every call into raft.
+    /// Reacts to changes of term, role and leader. Must follow every call into raft.
     fn after_raft(&mut self, ctx: &mut Ctx<'_, E>) {
         let raft = &self.raw.raft;
         let (term, role, leader) = (raft.term, raft.state, raft.leader_id);
@@ -371,17 +375,16 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Counts a campaign that this replica starts, and draws how much longer it waits the next
-    /// time.
+    /// Counts a campaign by this replica, and draws the jitter for its next election timeout.
     fn note_campaign(&mut self) {
         self.failed_campaigns = self.failed_campaigns.saturating_add(1);
         let most = usize::try_from(self.failed_campaigns).unwrap_or(usize::MAX).min(5);
         self.jitter = self.rng.random_range(0..=most);
     }
 
-    /// Sets the election timeout: E, plus the replica's rank among the voters but for the leader
-    /// that fell silent, plus the jitter of failed campaigns. Ranks keep followers from
-    /// campaigning at the same moment; raft's own random choice is not ours to seed.
+    /// Sets the election timeout to E, plus the replica's rank among the voters other than the last
+    /// leader, plus the jitter from failed campaigns. Ranks keep followers from campaigning
+    /// simultaneously. Raft's own randomization is overridden because it cannot be seeded.
     fn retime(&mut self) {
         let own = self.replica_id.get();
         let rank = self
@@ -395,27 +398,28 @@ impl<E: Engine> Replica<E> {
         self.raw.raft.set_randomized_election_timeout(timeout);
     }
 
-    /// Whether `replica` was heard within twice the election timeout.
+    /// Whether `replica` is this one or has sent a message within two election timeouts.
     fn is_responsive(&self, ctx: &Ctx<'_, E>, replica: u64) -> bool {
         replica == self.replica_id.get()
             || self.heard.get(&replica).is_some_and(|heard| is_recent(ctx, *heard))
     }
 
-    /// Whether this replica may help to elect somebody at `now`.
+    /// Whether this replica may vote or campaign at `now`.
     fn may_elect(&self, now: Mono) -> bool {
         self.is_sole_voter() || !self.promise.is_active(now)
     }
 
-    /// Fails what waits, because the replica goes away.
+    /// Fails all waiting requests, because the replica is being removed or stopped.
     pub(crate) fn shut_down(&mut self) {
         self.lose_leadership();
-        // What is pending says ambiguous when dropped.
+        // Dropped proposals report an ambiguous result.
         self.pending.clear();
         self.transfer_waiters.clear();
     }
 }
 
-/// Whether `at` is so short a time ago that a replica that was heard then counts as there.
+/// Whether `at` is less than two election timeouts ago, the window in which a replica counts as
+/// responsive.
 fn is_recent<E: Engine>(ctx: &Ctx<'_, E>, at: Mono) -> bool {
     ctx.now.since(at) < ctx.config.timing.election_timeout() * 2
 }
@@ -433,18 +437,19 @@ fn raft_config(config: &StoreConfig, replica_id: ReplicaId, applied: u64) -> raf
         check_quorum: true,
         pre_vote: true,
         read_only_option: raft::ReadOnlyOption::Safe,
-        // A commit travels with the next entries or heartbeat: without a message of its own, a
-        // follower wakes up, and answers, once for each command instead of twice.
+        // Send the commit index with the next append or heartbeat. A follower then wakes up and
+        // responds once per command instead of twice.
         skip_bcast_commit: true,
         batch_append: true,
         priority: 0,
-        // Counted by raft and bounded by `has_room`: raft would drop what can wait.
+        // Raft only counts these bytes; `propose` enforces the limit, because raft would drop
+        // proposals instead of queueing them.
         max_uncommitted_size: u64::MAX / 2,
         max_committed_size_per_ready: config.limits.applied_bytes_max,
     }
 }
 
-/// The error that stops the store because a record of it could not be read or made.
+/// Converts the failure to read or encode a record into the error that stops the store.
 pub(crate) fn fatal(store: StoreId, error: RecordError) -> StoreError {
     match error {
         RecordError::Storage(source) => StoreError::Storage { store, source },

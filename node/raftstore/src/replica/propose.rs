@@ -1,12 +1,12 @@
-//! Commands on their way into the log.
+//! Appending proposals to the raft log, and matching applied entries to them.
 //!
-//! A proposal is remembered with the index and term of its entry. An entry applied at that index
-//! decides: of the same term, it is the proposal; of another, the proposal was overwritten and
-//! never takes effect. Nothing is proposed twice.
+//! A proposal is tracked by the index and term of its entry. The entry that is applied at that
+//! index decides its outcome: with the same term it is the proposal; with another, the proposal was
+//! overwritten and never takes effect. Nothing is proposed twice.
 //!
-//! Of a range only so many bytes are on their way. What comes beyond waits, with its latches, until
-//! some of that is applied: each gets its turn, and none is sent away to come again and again.
-//! Small commands pass large ones, see [`waiting`](super::waiting).
+//! A range's uncommitted bytes are limited. Further proposals are queued, with their latches, until
+//! earlier ones are applied, so that none starves in a retry loop. Small commands overtake large
+//! ones; see [`waiting`](super::waiting).
 
 use std::sync::atomic::Ordering;
 
@@ -21,10 +21,10 @@ use crate::evaluate::Held;
 use crate::handle::Completion;
 use crate::io::{Effect, Proposal, ProposalResult};
 
-/// What a command takes in the log beside its effect, at most.
+/// The maximum size that a command adds to its write batch in the log.
 const ENVELOPE_BYTES: usize = 256;
 
-/// A command in the log, or on its way there, and who waits for it.
+/// A proposal that was appended to the log and is not decided yet.
 #[derive(Debug)]
 pub(crate) struct Pending {
     pub(crate) index: u64,
@@ -32,13 +32,13 @@ pub(crate) struct Pending {
     pub(crate) lease_sequence: u64,
     slot: Option<Completion>,
     held: Option<Box<Held>>,
-    /// Bytes it takes in the log.
+    /// The size of the encoded command.
     bytes: usize,
-    /// What of the reserve it uses.
+    /// The command's share of the reserve, if it uses that.
     reserved: Option<Taken>,
 }
 
-/// Bytes of the log that are in the reserve for what passes others.
+/// The uncommitted bytes in the reserve for small commands, by class.
 #[derive(Debug, Default)]
 pub(super) struct Reserved {
     vital: Tally,
@@ -50,7 +50,7 @@ impl Reserved {
         self.vital.bytes() + self.small.bytes()
     }
 
-    /// The half that is for commands of this urgency.
+    /// Returns the half of the reserve for `urgency`, or `None` for bulk commands.
     fn half(&self, urgency: Urgency) -> Option<&Tally> {
         match urgency {
             Urgency::Vital => Some(&self.vital),
@@ -60,21 +60,22 @@ impl Reserved {
     }
 }
 
-/// Where a command finds room in the log.
+/// The budget of uncommitted bytes that a command is charged to.
 enum Room {
-    /// Among all others.
+    /// The budget shared by all commands.
     Common,
-    /// In this part of the reserve.
+    /// One half of the reserve.
     Reserve(Tally),
 }
 
 impl Pending {
-    /// Lets the lock table and the requests that wait know, and gives the latches back.
+    /// Updates the lock table, releases the latches and reports `result` to the waiting request.
     pub(crate) fn complete(mut self, result: ProposalResult) {
         self.finish(result);
     }
 
-    /// The same, with who waits for it, what it holds and what it uses.
+    /// Attaches the completion, the guards and the reservation of the request that proposed the
+    /// command.
     fn of(mut self, slot: Completion, held: Option<Box<Held>>, reserved: Option<Taken>) -> Self {
         (self.slot, self.held, self.reserved) = (Some(slot), held, reserved);
         self
@@ -97,7 +98,7 @@ impl Drop for Pending {
 }
 
 impl<E: Engine> Replica<E> {
-    /// Takes up what an evaluation asks for, or says at once that it never will come about.
+    /// Appends or queues `proposal`, or rejects it at once.
     pub(crate) fn propose(&mut self, ctx: &mut Ctx<'_, E>, proposal: Proposal) {
         if !self.fits(&proposal) {
             return proposal.slot.complete(ProposalResult::NotLeaseholder);
@@ -115,7 +116,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Whether the lease under which `proposal` was evaluated is in force here.
+    /// Whether this replica still holds the lease under which `proposal` was evaluated.
     fn fits(&self, proposal: &Proposal) -> bool {
         let lease = &self.applied.lease;
         self.leadership.as_ref().is_some_and(|led| {
@@ -126,8 +127,9 @@ impl<E: Engine> Replica<E> {
         })
     }
 
-    /// Where the log takes another `bytes` bytes; also if nothing is on its way that would make
-    /// room. While bulk waits, what passes it uses the reserve and leaves it the rest.
+    /// Returns the budget that has room for `bytes` more bytes. An oversized command fits if
+    /// nothing else is in flight. While bulk commands are queued, small ones use only the reserve,
+    /// so that they cannot starve them.
     fn room(&self, ctx: &Ctx<'_, E>, urgency: Urgency, bytes: usize) -> Option<Room> {
         let limits = &ctx.config.limits;
         let max = usize::try_from(limits.uncommitted_bytes_max).unwrap_or(usize::MAX);
@@ -141,7 +143,7 @@ impl<E: Engine> Replica<E> {
         half.has_room(encoded, limits.reserved_bytes / 2).then(|| Room::Reserve(half.clone()))
     }
 
-    /// Proposes what has waited long enough, because some of what was under way is applied.
+    /// Appends the queued proposals for which there is log space again.
     pub(super) fn propose_waiting(&mut self, ctx: &mut Ctx<'_, E>) {
         for urgency in Urgency::ALL {
             while let Some(first) = self.waiting.first(urgency) {
@@ -159,7 +161,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Sends away what waits for its turn: no log has it, and none will.
+    /// Rejects all queued proposals. None of them has reached a log.
     pub(super) fn refuse_waiting(&mut self) {
         for proposal in self.waiting.drain() {
             proposal.slot.complete(ProposalResult::NotLeaseholder);
@@ -205,7 +207,7 @@ impl<E: Engine> Replica<E> {
         Some(Pending { index, term, lease_sequence, slot: None, held: None, bytes, reserved: None })
     }
 
-    /// Gives a command the next lease index, and closes what can be closed with it.
+    /// Builds a command with the next lease index and the current closed timestamp.
     pub(super) fn number(
         &mut self,
         ctx: &Ctx<'_, E>,
@@ -214,8 +216,8 @@ impl<E: Engine> Replica<E> {
     ) -> Option<Command> {
         let closed = close(&self.handle, ctx).map(Into::into);
         if let Kind::Split(split) = &mut kind {
-            // What was closed since it was evaluated, and by this very command, is closed for the
-            // keys of the right side, too.
+            // The right side must also inherit timestamps closed since the split was evaluated,
+            // including by this command.
             let closed = self.handle.writes.closed().max(self.handle.history.closed());
             split.handover.closed = closed.max(split.handover.closed.into()).into();
         }
@@ -226,7 +228,8 @@ impl<E: Engine> Replica<E> {
         Some(Command { lease_sequence, lease_index, kind, closed, stats: None })
     }
 
-    /// Takes the proposals that an entry at `index` of `term` decides, with their outcome.
+    /// Removes the proposals that the entry at `index` and `term` decides, and returns them with
+    /// their results.
     pub(super) fn decide(
         &mut self,
         index: u64,
@@ -246,7 +249,8 @@ impl<E: Engine> Replica<E> {
         decided
     }
 
-    /// Takes the proposals of leases before `sequence`: none of them can take effect any more.
+    /// Removes and returns the proposals of leases before `sequence`, which can no longer take
+    /// effect.
     pub(super) fn supersede(&mut self, sequence: u64) -> Vec<(Pending, ProposalResult)> {
         let (old, current): (Vec<_>, Vec<_>) =
             self.pending.drain(..).partition(|pending| pending.lease_sequence < sequence);

@@ -1,27 +1,26 @@
-//! The replicate queue: brings each range to the replicas that it should have.
+//! The replicate queue, which repairs and rebalances the replicas of each range.
 //!
-//! It runs at the leaseholder alone. It asks the allocator for the next step, proposes it, and asks
-//! again when the step is applied; nothing is needed between two steps but what is in the
-//! replicated state.
+//! It runs only at the leaseholder. It asks the allocator for the next action, proposes it, and
+//! asks again once it is applied. The replicated state is all that it needs between two actions.
 //!
 //! ```text
-//! a store came, left, filled up; other configurations ─┐
-//! replicas are changing (each tick); somebody asks     ├─▶ next step ─▶ begin it | wait, and say for what
-//! something was in the way (each queue_ticks)          │        └─ none ─▶ level the stores, now and then
-//! nothing at all (each queue_scan)                    ─┘
+//! stores or span configurations changed            ─┐
+//! replicas are changing (each tick), manual enqueue ├─▶ next action ─▶ propose it, or record why
+//! the last check had to wait (each queue_ticks)     │        │         it has to wait
+//! periodic scan (each queue_scan_interval)         ─┘        └─ none ─▶ rebalance, rate-limited
 //! ```
 //!
 //! Invariants:
-//! 1. A range to which nothing happens costs one look in `queue_scan`.
-//! 2. At most `moves_max` ranges led by a store begin to change their replicas at a time, the most
-//!    urgent first. A range that has begun goes on.
-//! 3. Repair comes first: stores are levelled only while hardly anything else moves.
-//! 4. A change of configurations costs a look only for the ranges whose keys it affects.
+//! 1. A range to which nothing happens costs one check per `queue_scan`.
+//! 2. At most `moves_max` ranges led by a store begin to change their replicas concurrently, the
+//!    most urgent first. A range that has begun always continues.
+//! 3. Repair comes first: rebalancing starts only while few other ranges are changing.
+//! 4. A change of span configurations costs a check only for the ranges whose keys it affects.
 //! 5. A range with keys of several configurations is repaired, but not otherwise moved before it is
 //!    split: the constraints of its first key would drag the other keys along.
-//! 6. The voters change only after the new quorum has answered, see `quorum_check`.
-//! 7. A stalled replica is replaced like a dead one, see `catch_up`. A stalled learner goes even
-//!    without a replacement, because it blocks splits and counts against `moves_max`.
+//! 6. The voters change only after the new quorum has responded; see `quorum_check`.
+//! 7. A stalled replica is replaced like a dead one; see `catch_up`. A stalled learner is removed
+//!    even without a replacement, because it blocks splits and counts against `moves_max`.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -43,46 +42,46 @@ use super::{Ctx, Replica};
 use crate::config::{Mono, PlantedBug};
 use crate::io::{Look, ProposalResult, ReplicaChange};
 
-/// What a leader remembers of its looks at the replicas.
+/// The replicate queue's state for one range, kept by its leader.
 #[derive(Debug, Default)]
 pub(super) struct Upkeep {
-    /// [`Ctx::placement`] at the last look.
+    /// The value of the store's placement counter at the last check.
     placement: u64,
-    /// When it looks again although nothing happened.
+    /// The time of the next periodic check.
     next: Mono,
-    /// Why the range is not as it should be, and since when.
+    /// The reason why the queue cannot make progress, and since when.
     waits: Option<(Obstacle, Mono)>,
-    /// With what the range waits for its turn, if it does.
+    /// The range's priority, if it waits for permission to change its replicas.
     turn: Option<Priority>,
-    /// The move that somebody asked for, and until when it is remembered.
+    /// A manual relocation request, and its deadline.
     relocation: Option<(Relocation, Mono)>,
     pub(super) quorum_check: Option<QuorumCheck>,
-    /// How the range differs from its configuration.
+    /// The differences between the range and its configuration.
     pub(super) conformance: Conformance,
-    /// The placement and the generation of the range for which that holds.
+    /// The placement counter and the descriptor generation for which `conformance` was computed.
     assessed: Option<(u64, u64)>,
     pub(super) meter: LoadMeter,
 }
 
 impl Upkeep {
-    /// Why the range is not as it should be, and since when.
+    /// Returns the reason why the queue cannot make progress, and since when.
     pub(super) fn waits(&self) -> Option<(Obstacle, Mono)> {
         self.waits
     }
 
-    /// Whether the range is not yet as it should be.
+    /// Whether the range still needs a change of its replicas or its lease.
     pub(super) fn is_unfinished(&self) -> bool {
         self.waits.is_some() || self.conformance.pending
     }
 }
 
 impl<E: Engine> Replica<E> {
-    /// Whether the leader has reason to look at its replicas; `often` is true every `queue_ticks`.
+    /// Whether the replicate queue should check the range now. `often` is true every `queue_ticks`.
     pub(super) fn is_look_due(&self, ctx: &Ctx<'_, E>, often: bool) -> bool {
         self.is_moving() || ctx.now >= self.next_look(ctx) || (often && self.upkeep.is_unfinished())
     }
 
-    /// When the leader looks at its replicas if nothing more happens.
+    /// Returns the time of the next check if nothing else triggers one.
     pub(super) fn next_look(&self, ctx: &Ctx<'_, E>) -> Mono {
         if !ctx.config.replicate_queue {
             Mono::NEVER
@@ -93,8 +92,8 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Makes a look due if `new` configures the keys of the range differently from `old`; returns
-    /// whether it does.
+    /// Schedules a check if `old` and `new` configure the range's keys differently, and returns
+    /// whether they do.
     pub(crate) fn reconfigure(&mut self, old: &SpanConfigs, new: &SpanConfigs) -> bool {
         let Some(span) = self.descriptor.as_ref().map(span_of) else { return false };
         let differs = self.is_leader() && !old.within(&span).eq(new.within(&span));
@@ -110,12 +109,12 @@ impl<E: Engine> Replica<E> {
         self.changing && self.is_leader()
     }
 
-    /// With what the range waits for its turn to change its replicas, if it does.
+    /// Returns the range's priority, if it waits for permission to change its replicas.
     pub(crate) fn turn(&self) -> Option<Priority> {
         self.upkeep.turn.filter(|_| self.is_leader())
     }
 
-    /// Looks at the replicas because somebody asks for it.
+    /// Runs the replicate queue for a manual enqueue request.
     pub(super) fn look_for(&mut self, ctx: &mut Ctx<'_, E>, look: Look) -> ProposalResult {
         if let Some(nodes) = look.relocation {
             match self.relocation(ctx, nodes) {
@@ -130,7 +129,7 @@ impl<E: Engine> Replica<E> {
         ProposalResult::Applied
     }
 
-    /// The move of a replica between two nodes, unless it can never happen.
+    /// Resolves and validates a request to move a replica between two nodes.
     fn relocation(
         &self,
         ctx: &Ctx<'_, E>,
@@ -154,7 +153,8 @@ impl<E: Engine> Replica<E> {
         self.look_at_replicas(ctx, false);
     }
 
-    /// The same; what only levels the stores need not wait if `level` says so.
+    /// Asks the allocator for the next action and starts it. `rebalance` bypasses the rate limit
+    /// for rebalancing.
     fn look_at_replicas(&mut self, ctx: &mut Ctx<'_, E>, level: bool) {
         let pauses = ctx.stores.is_empty() || ctx.draining;
         if !ctx.config.replicate_queue || (pauses && !self.applied.conf.is_joint()) {
@@ -190,8 +190,8 @@ impl<E: Engine> Replica<E> {
         self.change_replicas(ctx, &change);
     }
 
-    /// What the allocator says, but for a change that has to wait for its turn: then also with
-    /// what.
+    /// Returns the allocator's next action, subject to the store's concurrency limits. If those
+    /// delay the action, also returns the priority with which the range waits.
     fn next_action(
         &self,
         ctx: &mut Ctx<'_, E>,
@@ -217,8 +217,8 @@ impl<E: Engine> Replica<E> {
             Progress { leaseholder, caught_up, may_balance: false, relocation, weight };
         let limits = &ctx.config.limits;
         let mut action = crdb_allocator::next_action(descriptor, &progress, stores, config);
-        // Several bad stores would otherwise take turns, each out of its backoff when the last one
-        // has stalled.
+        // Prefer stores on which no replica has stalled recently. Otherwise several bad stores
+        // could alternate forever, each leaving its backoff when another stalls.
         if matches!(action, Action::AddLearner(store) if ctx.stalled_at.contains_key(&store)) {
             let others = usable_stores(ctx, &stalled, limits.stalled_store_memory);
             let other = crdb_allocator::next_action(descriptor, &progress, &others, config);
@@ -226,9 +226,10 @@ impl<E: Engine> Replica<E> {
                 action = other;
             }
         }
-        // A lease that came here for its load must not leave again before that is measured.
+        // Wait for a load sample, so that a lease that was moved here for its load does not move
+        // again at once.
         let due = load.is_some() && ctx.now >= *ctx.balance_at;
-        // A lease that moves ends the snapshots of its range.
+        // A lease transfer would cancel the range's snapshots.
         let sends = self.leadership.as_ref().is_some_and(|led| led.catch_up.sends_snapshots());
         let quiet = due && !sends && ctx.moving < limits.balance_moves_max;
         match action {
@@ -254,7 +255,8 @@ impl<E: Engine> Replica<E> {
                 if stalled.contains(&store) =>
             {
                 tracing::warn!(range = %self.range_id, %store, "gives up a replica that does not catch up");
-                // A store that is down is no candidate anyway, and is a good one when it is back.
+                // Back off only from a live store. One that is down is no candidate anyway, and may
+                // be a good one when it returns.
                 let is_live =
                     |it: &StoreInfo| it.store_id == store && it.status == StoreStatus::Live;
                 if ctx.stores.iter().any(is_live) {
@@ -266,11 +268,11 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Remembers what came of a look, and when the next is due.
+    /// Records the result of a check and schedules the next one.
     fn note_look(&mut self, ctx: &Ctx<'_, E>, action: &Action) {
         ctx.handle.shared.done.queue_looks.fetch_add(1, Ordering::Relaxed);
         let scan = ctx.config.limits.queue_scan;
-        // Ranges of one age would otherwise all be looked at in one step, again and again.
+        // Stagger by range id, or ranges created together would always be checked in the same step.
         let part = u32::try_from(self.range_id.get() % 16).unwrap_or_default();
         self.upkeep.next = ctx.now.after(scan / 2 + scan / 32 * part);
         self.upkeep.placement = ctx.placement;
@@ -294,15 +296,15 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// The stores whose replica answers and has nearly the whole log.
+    /// Returns the stores whose replica is responsive and has nearly the whole log.
     pub(super) fn caught_up_stores(&self, ctx: &Ctx<'_, E>) -> BTreeSet<StoreId> {
         let index = self.caught_up_index(ctx);
         let early = ctx.config.has(PlantedBug::PromoteEarly);
         let caught_up = |replica: &&ReplicaDescriptor| {
             early
                 || self.raw.raft.prs().get(replica.replica_id).is_some_and(|progress| {
-                    // Behind a snapshot an idle range is not probed again until its next entry, so
-                    // the state alone does not tell; what the replica has acknowledged does.
+                    // After a snapshot, a range without writes stays in the probe state until its
+                    // next entry. So rely on the acknowledged index, not on the state.
                     progress.state != ProgressState::Snapshot
                         && progress.matched > 0
                         && self.is_responsive(ctx, replica.replica_id)
@@ -314,8 +316,8 @@ impl<E: Engine> Replica<E> {
     }
 }
 
-/// The stores as the allocator is to see them for one range. A store with a `stalled` replica is of
-/// no more use to the range than a dead one; a store that had one within `backoff` gets no other.
+/// Returns the stores as the allocator should see them for one range. A store with a `stalled`
+/// replica is shown as dead, and a store that had one within `backoff` gets no new replica.
 fn usable_stores<'a, E: Engine>(
     ctx: &Ctx<'a, E>,
     stalled: &BTreeSet<StoreId>,

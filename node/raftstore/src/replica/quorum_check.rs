@@ -22,8 +22,8 @@ pub(super) struct QuorumCheck {
 }
 
 impl<E: Engine> Replica<E> {
-    /// Whether `action` may be proposed now. If not, the voters have been asked, and each answer
-    /// runs the replicate queue again.
+    /// Whether `action` may be proposed now. If not, heartbeats have been sent to the voters, and
+    /// each acknowledgement runs the replicate queue again.
     pub(super) fn passes_quorum_check(&mut self, ctx: &mut Ctx<'_, E>, action: &Action) -> bool {
         let earlier = self.upkeep.quorum_check.take().filter(|check| check.action == *action);
         let Action::Promote { promote, demote } = action else { return true };
@@ -47,9 +47,9 @@ impl<E: Engine> Replica<E> {
         check.is_some_and(|check| self.tracker.acknowledged(replica) < Some(check.planned_at))
     }
 
-    /// Whether a majority of the voters after the change is caught up and has answered since
-    /// `planned_at`. The plan counted on all that are caught up, so the others get as long to
-    /// answer as it takes the allocator to notice their silence and plan again.
+    /// Whether a majority of the voters after the change is caught up and has responded since
+    /// `planned_at`. The plan relied on every caught-up voter, so the check also waits for the rest
+    /// until the allocator would notice their silence and plan again.
     fn new_voters_answer(
         &self,
         ctx: &Ctx<'_, E>,

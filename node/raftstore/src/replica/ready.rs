@@ -1,9 +1,9 @@
-//! What raft wants written and sent.
+//! Handling of raft's `Ready`: log writes and outgoing messages.
 //!
-//! `collect` runs in the first half of a step: it adds entries and hard state to the store's log
-//! batch and sends what a leader may send before its own disk has them. `advance` runs in the
-//! second half, once the batch is durable: it sends votes and acknowledgements and returns what is
-//! committed.
+//! `collect` runs in the first half of a step. It adds entries and hard state to the store's log
+//! batch, and sends the messages that a leader may send before its own log is durable. `advance`
+//! runs in the second half, once the batch is durable. It sends votes and acknowledgements, and
+//! returns the committed entries.
 
 use crdb_proto::peer::{RaftMessage, RangeHeartbeat};
 use crdb_storage::{Engine, WriteBatch};
@@ -18,7 +18,7 @@ use crate::outbox::Lane;
 use crate::record::{HardState, RecordError};
 
 impl<E: Engine> Replica<E> {
-    /// Takes what raft has ready; returns whether the batch must be synced for it.
+    /// Adds raft's `Ready` to `batch`, and returns whether the batch must be synced.
     pub(crate) fn collect(
         &mut self,
         ctx: &mut Ctx<'_, E>,
@@ -49,7 +49,7 @@ impl<E: Engine> Replica<E> {
         Ok(sync)
     }
 
-    /// Goes on after the log batch is durable; returns the committed entries.
+    /// Advances raft after the log batch is durable, and returns the committed entries.
     pub(crate) fn advance(&mut self, ctx: &mut Ctx<'_, E>) -> Result<Vec<Entry>, StoreError> {
         let Some(mut ready) = self.ready.take() else { return self.release(ctx, Vec::new()) };
         let persisted = ready.take_persisted_messages();
@@ -76,8 +76,8 @@ impl<E: Engine> Replica<E> {
         };
         let kind = message.get_msg_type();
         if self.is_leader() {
-            // Acknowledgements of this message prolong the lease, in which this replica's own
-            // support counts as well.
+            // Acknowledgements of this message extend the lease, whose quorum includes the leader
+            // itself.
             self.support_self(ctx);
         }
         match kind {
@@ -103,8 +103,8 @@ impl<E: Engine> Replica<E> {
         Ok(())
     }
 
-    /// Which way a message takes: only large appends are bulk, and those that follow them until the
-    /// replica has what was sent before.
+    /// Chooses a message's lane. Large appends are bulk, and so are later appends until the replica
+    /// has acknowledged the large ones.
     fn lane(&mut self, message: &Message, prompt_bytes_max: usize) -> Lane {
         let Some(led) = self.leadership.as_mut() else { return Lane::Prompt };
         if message.get_msg_type() != MessageType::MsgAppend {
@@ -117,8 +117,8 @@ impl<E: Engine> Replica<E> {
         led.lane(message.to, matched, last, bytes > prompt_bytes_max)
     }
 
-    /// Whether these entries went to the replica a moment ago, and may arrive yet. Should they be
-    /// lost, raft sends them again after the wait.
+    /// Whether `message` repeats a large probe that may still be in flight. If that probe was lost,
+    /// raft's retry gets through after two election timeouts.
     fn is_on_its_way(&mut self, ctx: &Ctx<'_, E>, message: &Message) -> bool {
         let Some(led) = self.leadership.as_mut() else { return false };
         let progress = self.raw.raft.prs().get(message.to);
@@ -162,10 +162,11 @@ impl<E: Engine> Replica<E> {
         })
     }
 
-    /// Whether the receiver may not have the range yet and needs the descriptor to create its
-    /// replica: it has acknowledged nothing. Heartbeats carry it as well, because raft sends a
-    /// silent replica one append and then waits for it to answer a heartbeat. A candidate does not
-    /// know what others have: the only other voter may have missed the split that made the range.
+    /// Whether the receiver may lack the range, and so needs the descriptor to create its replica.
+    /// That is the case until it has acknowledged an entry. Heartbeats carry the descriptor too,
+    /// because raft sends an unresponsive replica one append and then waits for a heartbeat
+    /// response. Vote requests always carry it: the only other voter may have missed the split that
+    /// created the range.
     fn may_be_unknown(&self, message: &Message) -> bool {
         let kind = message.get_msg_type();
         let has_nothing =
@@ -179,13 +180,13 @@ fn entry_bytes(entry: &Entry) -> usize {
     entry.data.len() + entry.context.len()
 }
 
-/// Whether one of `entries` changes who the members are.
+/// Whether `entries` contains a configuration change.
 fn changes_members(entries: &[Entry]) -> bool {
     entries.iter().any(|entry| entry.get_entry_type() != EntryType::EntryNormal)
 }
 
-/// Cuts an append, into which raft merges all that a replica that comes back has missed, into
-/// several of about `bytes_max` bytes each. One entry goes whatever its size.
+/// Splits an append into messages of about `bytes_max` bytes, since raft merges all that a
+/// returning replica has missed into one. A single entry may exceed the limit.
 fn pieces(mut message: Message, bytes_max: usize) -> Vec<Message> {
     let total: usize = message.get_entries().iter().map(entry_bytes).sum();
     if message.get_msg_type() != MessageType::MsgAppend || total <= bytes_max {

@@ -1,4 +1,4 @@
-//! Messages from other replicas, and votes held back.
+//! Validation and delivery of incoming raft messages, and deferral of vote requests.
 
 use std::cmp::Reverse;
 
@@ -14,14 +14,15 @@ use crate::io::StoreError;
 use crate::lease::{Bound, SentAt};
 use crate::snapshot::Incoming;
 
-/// What the envelope says about the messages in it.
+/// The sender and the send time of a batch of raft messages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BatchMeta {
     pub(crate) from: StoreId,
     pub(crate) incarnation: u64,
     pub(crate) sequence: u64,
     pub(crate) sent_at: Timestamp,
-    /// Whether `sent_at` is near enough to the own wall clock to be acknowledged.
+    /// Whether the batch may be acknowledged: `sent_at` is at most the maximum offset ahead of this
+    /// store's wall clock.
     pub(crate) creditable: bool,
 }
 
@@ -36,7 +37,8 @@ pub(super) struct OwedAck {
 }
 
 impl OwedAck {
-    /// What is owed to the leader of `term` for the batch of `meta`, and for those `before` it.
+    /// Returns the acknowledgement of the batch `meta` for the leader of `term`, merged with the
+    /// pending one in `before`.
     pub(super) fn new(before: Option<Self>, meta: &BatchMeta, leader: u64, term: u64) -> Self {
         let before = before.filter(|owed| {
             owed.term == term && owed.leader == leader && owed.incarnation == meta.incarnation
@@ -45,7 +47,7 @@ impl OwedAck {
         Self { store: meta.from, leader, term, incarnation: meta.incarnation, sequence }
     }
 
-    /// The acknowledgement of the replica `from`, and the store that it goes to.
+    /// Returns the destination store and the message that the replica `from` sends to it.
     pub(super) fn to_wire(self, range_id: u64, from: ReplicaId) -> (StoreId, LeaseAck) {
         let Self { store, leader: to_replica, term, incarnation, sequence } = self;
         let from_replica = from.get();
@@ -53,17 +55,17 @@ impl OwedAck {
     }
 }
 
-/// Why a message was not taken in.
+/// The reason why a raft message was rejected.
 #[derive(Debug)]
 pub(crate) enum Refusal {
-    /// It is none that a replica sends; it was dropped.
+    /// The message is invalid and was dropped.
     Malformed(String),
-    /// It proves that this store lost what it had acknowledged.
+    /// The message proves that this store lost log entries that it had acknowledged.
     Fatal(StoreError),
 }
 
-/// Whether a message of this type may come from the network. Proposals, reads and transfers are
-/// obeyed by raft whoever sends them, and would go around the lease.
+/// Whether a message of this type may come from the network. Raft obeys proposals, reads and
+/// leadership transfers from any sender, which would bypass the lease.
 fn is_expected(kind: MessageType) -> bool {
     matches!(
         kind,
@@ -79,13 +81,13 @@ fn is_expected(kind: MessageType) -> bool {
     )
 }
 
-/// Whether a message asks for a vote, or for the promise of one.
+/// Whether `kind` is a vote or pre-vote request.
 pub(crate) fn is_vote_request(kind: MessageType) -> bool {
     matches!(kind, MessageType::MsgRequestVote | MessageType::MsgRequestPreVote)
 }
 
 impl<E: Engine> Replica<E> {
-    /// Takes in a raft message from another replica.
+    /// Handles a raft message from another replica.
     pub(crate) fn receive(
         &mut self,
         ctx: &mut Ctx<'_, E>,
@@ -94,7 +96,7 @@ impl<E: Engine> Replica<E> {
         vote_bound: Option<Bound>,
     ) -> Result<(), Refusal> {
         let kind = message.get_msg_type();
-        // Raft takes a message of term 0 for one of its own.
+        // Raft treats a message with term 0 as a local one.
         if !is_expected(kind) || message.term == 0 || message.from == 0 {
             let what = format!("{kind:?} of term {} does not come from a network", message.term);
             return Err(Refusal::Malformed(what));
@@ -102,8 +104,8 @@ impl<E: Engine> Replica<E> {
         self.check_message(&message)?;
         self.learn_address(message.from, meta.from);
         self.heard.insert(message.from, ctx.now);
-        // A replica that is to lead now must have its data. The leader goes on when nothing comes
-        // of it.
+        // A replica cannot take over leadership without its data. The leader's transfer then times
+        // out.
         if kind == MessageType::MsgTimeoutNow && self.is_ingesting() {
             return Ok(());
         }
@@ -123,11 +125,11 @@ impl<E: Engine> Replica<E> {
         let kind = message.get_msg_type();
         let last = self.raw.raft.raft_log.last_index();
         let malformed = |why: String| Err(Refusal::Malformed(why));
-        // The terms behind it must be countable.
+        // Leave room for the term to grow without overflowing.
         if message.term > u64::MAX / 2 {
             return malformed(format!("{kind:?} of term {}", message.term));
         }
-        // Raft takes term 0 for that of an index its log does not reach.
+        // Raft reports term 0 for an index beyond its log, so such an append would appear to match.
         if kind == MessageType::MsgAppend && message.index > 0 && message.log_term == 0 {
             return malformed(format!("an append behind entry {} of term 0", message.index));
         }
@@ -144,7 +146,7 @@ impl<E: Engine> Replica<E> {
             }
             previous = (entry.index, entry.term);
         }
-        // A follower holds nothing that its leader does not hold.
+        // A follower cannot have entries beyond the end of its leader's log.
         if kind == MessageType::MsgAppendResponse
             && self.is_leader()
             && message.term == self.raw.raft.term
@@ -171,9 +173,9 @@ impl<E: Engine> Replica<E> {
         Ok(())
     }
 
-    /// Whether a vote request may reach raft now: the promise allows it, and raft would not throw
-    /// it away because it believes in a leader. Votes forced by a transfer pass: the leader gave
-    /// its lease up first.
+    /// Whether a vote request may be passed to raft now: the leader support has ended, and raft
+    /// would not discard the request because it still has a leader. Requests from a leadership
+    /// transfer always pass, because the leader has ended its lease first.
     fn may_vote_now(&self, ctx: &Ctx<'_, E>, request: &Message) -> bool {
         if request.context == CAMPAIGN_TRANSFER {
             return true;
@@ -183,7 +185,7 @@ impl<E: Engine> Replica<E> {
         self.may_elect(ctx.now) && !(in_raft_lease && request.term > raft.term)
     }
 
-    /// Steps the vote requests that were held, once they may be.
+    /// Passes the deferred vote requests to raft once that is allowed.
     pub(crate) fn release_held(&mut self, ctx: &mut Ctx<'_, E>) {
         if !self.promise.has_held() || !self.may_elect(ctx.now) {
             return;
@@ -197,21 +199,21 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Whether a step must look at this replica although nothing arrived for it.
+    /// Whether every step must check this replica, even if it has no input.
     pub(crate) fn is_watched(&self) -> bool {
         self.promise.has_held()
             || self.removed
             || self.leadership.as_ref().is_some_and(Leadership::is_transferring)
     }
 
-    /// When held votes may be looked at again.
+    /// Returns the time at which deferred vote requests may be released, if there are any.
     pub(crate) fn held_until(&self) -> Option<crate::config::Mono> {
         self.promise.has_held().then(|| self.promise.deadline())
     }
 
-    /// Keeps the bound that came with a granted vote. Only that of the term the replica campaigns
-    /// in: a late vote of an earlier term must not displace those that already came, or the lease
-    /// would begin below what its predecessor served.
+    /// Records the support bound that came with a vote for the current campaign. A late vote from
+    /// an earlier term must not displace the recorded bounds, or the lease could start below what
+    /// its predecessor served.
     fn note_vote(&mut self, message: &Message, bound: Option<Bound>) {
         if message.term != self.raw.raft.term || self.raw.raft.state != StateRole::Candidate {
             return;
@@ -232,7 +234,7 @@ impl<E: Engine> Replica<E> {
         }
         let role = self.raw.raft.state;
         if let Err(error) = self.raw.step(message) {
-            // A replica that left, or a role that does not take this message: raft says so too.
+            // Harmless: the sender was removed, or the current role does not accept this message.
             tracing::trace!(range = %self.range_id, from, ?kind, %error, "raft ignored a message");
         }
         if matches!(kind, MessageType::MsgTimeoutNow) && role != self.raw.raft.state {
@@ -249,9 +251,10 @@ impl<E: Engine> Replica<E> {
         self.after_raft(ctx);
     }
 
-    /// Whether this replica gives up its own pre-vote for that of `request`. Two that cross would
-    /// both be granted and then split the vote, again and again where the way between the two takes
-    /// longer than their election timeouts differ. The longer log wins, then the lower id.
+    /// Whether this replica abandons its own pre-vote in favour of `request`. Two crossing
+    /// pre-votes would both be granted and then split the vote, repeatedly if the latency between
+    /// the replicas exceeds the difference of their election timeouts. The longer log wins, then
+    /// the lower id.
     fn yields_to(&self, request: &Message) -> bool {
         let raft = &self.raw.raft;
         let own = || (raft.raft_log.last_term(), raft.raft_log.last_index(), Reverse(raft.id));
@@ -261,7 +264,7 @@ impl<E: Engine> Replica<E> {
             && (request.log_term, request.index, Reverse(request.from)) > own()
     }
 
-    /// Promises the leader of `term` its support, and owes it an acknowledgement.
+    /// Extends the support for the leader of `term`, and schedules a lease acknowledgement.
     fn support(&mut self, ctx: &Ctx<'_, E>, meta: &BatchMeta, leader: u64, term: u64) {
         if !meta.creditable {
             return;
@@ -274,7 +277,8 @@ impl<E: Engine> Replica<E> {
         self.owed_ack.is_some()
     }
 
-    /// The acknowledgement owed, once the step is durable; nothing if the leader is none any more.
+    /// Takes the pending lease acknowledgement, unless the leader or the term has changed. Called
+    /// once the step is durable.
     pub(crate) fn take_ack(&mut self) -> Option<(StoreId, LeaseAck)> {
         let owed = self.owed_ack.take()?;
         let raft = &self.raw.raft;
@@ -282,7 +286,7 @@ impl<E: Engine> Replica<E> {
         leads.then(|| owed.to_wire(self.range_id.get(), self.replica_id))
     }
 
-    /// Counts an acknowledgement for what was sent at `sent`.
+    /// Records an acknowledgement of the batch sent at `sent`.
     pub(crate) fn credit(&mut self, ctx: &mut Ctx<'_, E>, ack: &LeaseAck, sent: SentAt) {
         if self.is_leader() && self.raw.raft.term == ack.term {
             let awaited = self.awaits_answer(ack.from_replica);
@@ -294,7 +298,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Takes in a heartbeat of the coalesced batch.
+    /// Handles a coalesced heartbeat or heartbeat response.
     pub(crate) fn receive_heartbeat(
         &mut self,
         ctx: &mut Ctx<'_, E>,
@@ -311,14 +315,15 @@ impl<E: Engine> Replica<E> {
         self.receive(ctx, meta, message, None)
     }
 
-    /// Takes in a whole snapshot; returns the one that is not needed.
+    /// Passes a received snapshot to raft. Returns the snapshot that is rejected or superseded, if
+    /// any.
     pub(crate) fn receive_snapshot(
         &mut self,
         ctx: &mut Ctx<'_, E>,
         from: StoreId,
         mut incoming: Incoming,
     ) -> Option<Incoming> {
-        // One after the other; the leader sends a later one if it must.
+        // Ingest one snapshot at a time. The leader sends another if it is still needed.
         if self.is_ingesting() {
             return Some(incoming);
         }
@@ -334,7 +339,7 @@ impl<E: Engine> Replica<E> {
         if accepted { self.incoming.replace(incoming) } else { Some(incoming) }
     }
 
-    /// Notes that a store cannot be reached.
+    /// Tells raft that the replicas on `store` are unreachable.
     pub(crate) fn report_unreachable(&mut self, ctx: &mut Ctx<'_, E>, store: StoreId) {
         if !self.is_leader() {
             return;

@@ -1,4 +1,4 @@
-//! A range splits: the replica of the range makes that of the new one.
+//! Application of a split, which narrows a range and creates the replica of its right side.
 //!
 //! ```text
 //! evaluation   whole range latched ─ T = clock ─▶ Split{left, right, T}
@@ -9,20 +9,20 @@
 //!              and campaigns if the left lease is here; the latch goes
 //! ```
 //!
-//! The keys stay where they are. The right side begins with a lease that ended at T: nobody holds
-//! it, its first leaseholder starts above T, and no promise given to the left side matters, since
-//! its holder served nothing of the right side from T on.
+//! No data moves. The right side begins with a lease that has no holder and ended at T. Its first
+//! leaseholder starts above T. Support given to the left side's leader does not matter, because
+//! that leader served none of the right side's keys from T on.
 //!
-//! A replica of the right side that comes into being another way before this store has applied the
-//! split would lie over its left neighbour. So a store makes no replica, and takes no snapshot, of
-//! a range that overlaps one it holds; what it is sent for the right side meanwhile is dropped, but
-//! for votes, which are held. A store that was taken out of the right side before it applied the
-//! split finds its tombstone, or a newer replica, and clears the keys instead.
+//! A replica of the right side that was created before this store applied the split would overlap
+//! the left side. So a store neither creates a replica nor accepts a snapshot for a range that
+//! overlaps one of its own. Meanwhile it buffers the right side's vote requests and first
+//! heartbeats, and drops its other messages. A store that was removed from the right side before it
+//! applied the split finds a tombstone or a newer replica, and deletes the keys instead.
 //!
 //! Invariants:
-//! 1. A split takes effect only on the generation it was evaluated for, so that the replicas of
-//!    the right side are those of the left.
-//! 2. A hard state that the right side has here already is not overwritten by an older one.
+//! 1. A split takes effect only on the generation it was evaluated for, so the right side has the
+//!    same replicas as the left.
+//! 2. An existing hard state of the right side is not overwritten by an older one.
 
 use crdb_keys::RangeId;
 use crdb_keys::layout::RangeLocal;
@@ -42,7 +42,7 @@ use crate::record::{
 };
 use crate::snapshot;
 
-/// Why a command about the descriptor did not take effect.
+/// The error for a descriptor change that lost a race with another.
 pub(super) const MOVED_ON: &str = "the range or its replicas changed at the same time, try again";
 
 impl<E: Engine> Replica<E> {
@@ -101,7 +101,8 @@ impl<E: Engine> Replica<E> {
         descriptor.generation == generation + 1
     }
 
-    /// Whether this store still has the right side's replica to make.
+    /// Whether the split should create the right side's replica here: no tombstone or newer replica
+    /// supersedes it.
     fn makes_right(&self, right: &RangeDescriptor) -> Result<bool, RecordError> {
         let (engine, range) = (self.raw.store().engine(), RangeId(right.range_id));
         let own = self.replica_id.get();
@@ -136,15 +137,14 @@ impl<E: Engine> Replica<E> {
             handover: Some(split.handover.clone()),
             stats: Some(stats),
         };
-        // A replica that was waiting for its first snapshot may have voted.
+        // An uninitialized replica of the right side may already have voted.
         let voted: Option<HardState> =
             record::read(self.raw.store().engine(), range, RangeLocal::HardState)?;
         record::write_initial(batch, &split.right, self.replica_id.get(), &applied, voted);
         Ok(())
     }
 
-    /// Whether the lease in force is that of this replica: it is the one to bring the right side
-    /// of a split to life.
+    /// Whether this replica is the leader and the holder of the applied lease, which has not ended.
     pub(crate) fn leads_by_lease(&self) -> bool {
         let lease = &self.applied.lease;
         lease.replica_id == self.replica_id.get()
@@ -152,7 +152,7 @@ impl<E: Engine> Replica<E> {
             && self.leadership.as_ref().is_some_and(|led| led.term == lease.term)
     }
 
-    /// Campaigns without waiting for a timeout, in a range that nobody has led.
+    /// Campaigns without waiting for an election timeout, in a range that a split has just created.
     pub(crate) fn campaign_first(&mut self, ctx: &mut Ctx<'_, E>) {
         if self.is_leader() || !self.may_elect(ctx.now) {
             return;
@@ -164,7 +164,7 @@ impl<E: Engine> Replica<E> {
         self.after_raft(ctx);
     }
 
-    /// What this replica promised, for the one that takes its place.
+    /// Shuts the replica down and returns its leader support, for the replica that replaces it.
     pub(crate) fn into_promise(mut self) -> Promise {
         self.shut_down();
         std::mem::take(&mut self.promise)

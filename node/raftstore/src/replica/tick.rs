@@ -1,4 +1,4 @@
-//! What time does to a replica.
+//! A replica's periodic work: raft ticks, log truncation, removal probes and status updates.
 
 use std::sync::atomic::Ordering;
 
@@ -11,17 +11,17 @@ use crate::command::Kind;
 use crate::handle::RangeStatus;
 use crate::io::Lookup;
 
-/// What a tick of the store is for, beside raft.
+/// The periodic work that is due in a tick, besides ticking raft.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tick {
-    /// It is one of every `queue_ticks`, in which replicas do their chores.
+    /// Whether periodic maintenance is due, which is every `queue_ticks`.
     pub(crate) is_due: bool,
-    /// Leaseholders tell the other replicas what is closed.
+    /// Whether leaseholders send their closed timestamps over the side transport.
     pub(crate) closes: bool,
 }
 
 impl<E: Engine> Replica<E> {
-    /// One tick of the store. What is added here must keep a replica from being idle.
+    /// Handles one tick. Work that is added here must also keep a replica off the idle fast path.
     pub(crate) fn tick(&mut self, ctx: &mut Ctx<'_, E>, tick: Tick) {
         let due = tick.is_due;
         if due {
@@ -45,8 +45,8 @@ impl<E: Engine> Replica<E> {
             if self.is_leader() && due {
                 self.begin_count(ctx);
             }
-            // In a joint configuration the old voters are needed too: a replica that left now might
-            // be all of them.
+            // Keep the lease in a joint configuration: that also needs the old voters, and this
+            // replica may be the only one.
             if ctx.draining && !self.applied.conf.is_joint() && self.has_transfer_target(ctx) {
                 self.transfer_lease(ctx, None);
             }
@@ -60,7 +60,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Whether a tick that is due may find more to do than another one.
+    /// Whether the periodic maintenance may have anything to do.
     pub(super) fn has_chores(&self, ctx: &Ctx<'_, E>) -> bool {
         let log = self.raw.store();
         let of_leader = || {
@@ -73,11 +73,12 @@ impl<E: Engine> Replica<E> {
             || (self.is_leader() && of_leader())
     }
 
-    /// Ticks a replica that does not lead, but never into a campaign that its promise forbids.
+    /// Ticks a replica that is not the leader, but does not let it campaign while it supports a
+    /// leader.
     fn tick_follower(&mut self, ctx: &mut Ctx<'_, E>) {
         let raft = &self.raw.raft;
         let due = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
-        // Without its data it could not serve.
+        // A replica that is ingesting a snapshot could not serve as the leader.
         if due && (!self.may_elect(ctx.now) || self.is_ingesting()) {
             return;
         }
@@ -89,8 +90,8 @@ impl<E: Engine> Replica<E> {
         if self.raw.raft.leader_id == 0 {
             self.silent_ticks += 1;
         }
-        // A learner never campaigns and so never forgets its leader: that it hears nothing is all
-        // it can know of its removal.
+        // A learner never campaigns and so never forgets its leader. Silence is its only hint that
+        // it was removed.
         let raft = &self.raw.raft;
         let unheard = if raft.promotable() { 0 } else { raft.election_elapsed };
         let unheard = u32::try_from(unheard).unwrap_or(u32::MAX).max(self.silent_ticks);
@@ -103,8 +104,8 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Asks the other replicas whether this one was removed. A removed learner hears nothing any
-    /// more, not even that.
+    /// Asks the other replicas whether this one was removed. A removed learner would otherwise
+    /// never find out.
     fn probe(&mut self, ctx: &mut Ctx<'_, E>) {
         let stores: std::collections::BTreeSet<StoreId> =
             self.addresses.values().copied().filter(|store| *store != self.store_id).collect();
@@ -113,9 +114,9 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Has the range asked, wherever it is, whether this replica was removed: the range may have
-    /// left every store that this one knows. Nobody else could have its keys here until that is
-    /// known.
+    /// Requests the range's descriptor through the meta range, because the range may have left
+    /// every store that this replica knows. Until the replica learns of its removal, it blocks
+    /// other replicas of its keys on this store.
     fn look_up(&self, ctx: &mut Ctx<'_, E>) {
         let Some(descriptor) = &self.descriptor else { return };
         ctx.outputs
@@ -123,14 +124,14 @@ impl<E: Engine> Replica<E> {
             .push(Lookup { range_id: self.range_id, key: descriptor.start_key.clone() });
     }
 
-    /// Whether one command may not be enough to cut the log to its size.
+    /// Whether the log is so long that truncation should be tried on every tick.
     pub(super) fn is_log_long(&self, ctx: &Ctx<'_, E>) -> bool {
         self.raw.store().bytes() >= ctx.config.limits.log_bytes_max
     }
 
-    /// Proposes to cut the log when enough of it is applied everywhere, or when it is too long to
-    /// be kept for those that are away, or much too long for one that is here and lags: cut off, it
-    /// would need the whole range.
+    /// Proposes to truncate the log up to the lowest index that a replica still needs. A replica
+    /// that is cut off needs a snapshot, so the log is kept for it up to a limit: `log_bytes_max`
+    /// if it is unresponsive, and `log_bytes_lag_max` if it responds.
     fn maybe_truncate(&mut self, ctx: &mut Ctx<'_, E>) {
         let limits = ctx.config.limits;
         let Some(led) = &self.leadership else { return };
@@ -161,10 +162,11 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Behind which index the log is kept for a replica, if it is. A snapshot under way goes for
-    /// nothing without what follows it, so that is kept until the replica has caught up, unless it
-    /// is so much more than the snapshot that another one is as good. Whom a new leader has not
-    /// heard yet may be there all the same.
+    /// Returns the index after which the log must be kept for `replica`, if any.
+    ///
+    /// A snapshot in progress is useless without the entries after it. These are kept until the
+    /// replica has caught up, unless they outgrow the snapshot so far that a new one is as cheap. A
+    /// new leader assumes that replicas it has not heard from yet are responsive.
     fn needed(
         &self,
         ctx: &Ctx<'_, E>,
@@ -175,7 +177,7 @@ impl<E: Engine> Replica<E> {
         let limits = &ctx.config.limits;
         let (log, matched) = (self.raw.store(), progress.matched);
         if let Some(hold) = led.catch_up.snapshot_for(replica) {
-            // One that waits for its turn will hold what is written until then.
+            // A snapshot that is still queued will include everything written until it starts.
             let index = hold.index()?;
             let snapshot = hold.bytes().saturating_mul(limits.snapshot_log_ratio);
             let kept = log.bytes() < limits.log_bytes_lag_max.max(snapshot);
@@ -190,7 +192,7 @@ impl<E: Engine> Replica<E> {
         kept.then_some(matched)
     }
 
-    /// Writes down what status commands show.
+    /// Publishes the replica's [`RangeStatus`].
     pub(crate) fn refresh_status(&mut self, ctx: &Ctx<'_, E>) {
         if self.descriptor.is_none() {
             return;
@@ -224,15 +226,14 @@ impl<E: Engine> Replica<E> {
         });
     }
 
-    /// How many voters answer, and whether the range lacks some.
+    /// Returns the number of responsive voters, and whether the range is under-replicated.
     fn count_voters(&mut self, ctx: &Ctx<'_, E>) -> (usize, bool) {
         self.assess(ctx);
         let (conf, led) = (&self.applied.conf, self.leadership.as_ref());
         let (mut live, mut whole) = (0, 0);
         for voter in conf.voters.iter().filter(|voter| self.is_responsive(ctx, **voter)) {
             live += 1;
-            // A replica that needs a snapshot has not all that was written: losing another may lose
-            // it.
+            // A replica that needs a snapshot lacks committed writes, so it does not protect them.
             whole += usize::from(!led.is_some_and(|led| led.catch_up.is_cut_off(*voter)));
         }
         (live, self.upkeep.conformance.is_under_replicated(whole) || conf.is_joint())

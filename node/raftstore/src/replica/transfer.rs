@@ -1,12 +1,12 @@
 //! The transfer of a lease to another replica.
 //!
-//! 1. the lease cell is cleared, so that nothing new is served, and the whole range is latched, so
-//!    that what is being written is decided;
-//! 2. at T, the clock's present, "lease ended at T" goes through the log: the next lease starts
-//!    above T and need not wait for the bounds of promises to this one;
-//! 3. raft hands leadership to the target, whose votes are forced and pass every promise;
-//! 4. if that has not happened within [`Limits::transfer_wait`] and three round trips to the
-//!    target, this replica steps down and campaigns itself, by force as well: it never serves again
+//! 1. The lease cell is cleared, so that no new request is served, and the whole range is latched,
+//!    so that in-flight writes are decided.
+//! 2. "The lease ended at T", with T the current time, is replicated. The next lease starts above
+//!    T, and need not wait for the support bounds of this one.
+//! 3. Raft transfers leadership to the target, whose vote requests override leader support.
+//! 4. If that has not happened within [`Limits::transfer_wait`] plus three round trips to the
+//!    target, this replica steps down and campaigns with the same override. It never serves again
 //!    in a term whose lease it ended.
 
 use std::task::Waker;
@@ -31,7 +31,7 @@ enum Stage {
     Latching,
     /// The end of the lease is in the log.
     Ending,
-    /// The lease has ended; leadership moves.
+    /// The lease has ended, and raft is transferring leadership.
     Moving,
 }
 
@@ -41,22 +41,24 @@ pub(super) struct Transfer {
     target: Option<StoreId>,
     stage: Stage,
     since: Mono,
-    /// The round trip to the target, once leadership moves.
+    /// The round-trip time to the target; set when the leadership transfer starts.
     round_trip: Duration,
-    /// Held until leadership is lost, so that the requests that wait behind it find a new leader.
+    /// The latch on the whole range. It is held until leadership is lost, so that waiting requests
+    /// are redirected to the new leader.
     guard: LatchGuard,
 }
 
 impl Transfer {
-    /// When leadership must have moved. The target acknowledges the end of the log, which takes up
-    /// to two round trips on a busy range, and a third passes until its vote request arrives.
+    /// Returns the deadline for the leadership transfer. The target acknowledges the end of the
+    /// log, which takes up to two round trips on a busy range, and a third passes until its vote
+    /// request arrives.
     fn deadline(&self, limits: &Limits) -> Mono {
         self.since.after(limits.transfer_wait + self.round_trip * 3)
     }
 }
 
 impl<E: Engine> Replica<E> {
-    /// Begins to give the lease away, if this replica has it.
+    /// Starts a transfer of the lease, if this replica holds it.
     pub(crate) fn transfer_lease(&mut self, ctx: &mut Ctx<'_, E>, target: Option<StoreId>) {
         let Some(led) = &mut self.leadership else { return };
         let lease = &self.applied.lease;
@@ -74,8 +76,8 @@ impl<E: Engine> Replica<E> {
         self.advance_transfer(ctx);
     }
 
-    /// Begins to give the lease to the store `target`, and tells `slot` when it is elsewhere, or
-    /// that it stays.
+    /// Starts a transfer of the lease to `target`, and reports its success or failure through
+    /// `slot`.
     pub(super) fn transfer_for(&mut self, ctx: &mut Ctx<'_, E>, target: StoreId, slot: Completion) {
         let there = self.transfer_target(ctx, Some(target));
         let heard = there.filter(|replica| self.is_responsive(ctx, replica.get()));
@@ -93,7 +95,7 @@ impl<E: Engine> Replica<E> {
         self.transfer_lease(ctx, Some(target));
     }
 
-    /// Tells the requests that wait for a transfer what the applied lease says about it.
+    /// Completes the requests that wait for a transfer, once a new lease is applied.
     pub(super) fn settle_transfer(&mut self, effects: &Effects) {
         let lease = &self.applied.lease;
         if !effects.lease_changed || lease.end().is_some() || self.transfer_waiters.is_empty() {
@@ -114,7 +116,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Lets go of the requests that have waited long enough for a transfer.
+    /// Fails the transfer requests whose deadline has passed.
     pub(super) fn expire_transfer_waiters(&mut self, now: Mono) {
         let expired = |(_, until): &mut (Completion, Mono)| *until <= now;
         for (slot, _) in self.transfer_waiters.extract_if(.., expired) {
@@ -124,7 +126,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// Takes a transfer as far as it goes now.
+    /// Advances the current transfer as far as possible.
     pub(crate) fn advance_transfer(&mut self, ctx: &mut Ctx<'_, E>) {
         let Some(transfer) = self.leadership.as_ref().and_then(|led| led.transfer.as_ref()) else {
             return;
@@ -146,7 +148,7 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// When a transfer wants to be looked at again.
+    /// Returns the time at which the current transfer must be checked again.
     pub(crate) fn transfer_deadline(&self, limits: &Limits) -> Option<Mono> {
         let transfer = self.leadership.as_ref()?.transfer.as_ref()?;
         Some(transfer.deadline(limits))
@@ -159,7 +161,8 @@ impl<E: Engine> Replica<E> {
         let end = EndLease { end: end.into(), handover };
         match self.propose_command(ctx, sequence, Kind::EndLease(end), MvccStats::default()) {
             Some(pending) => {
-                // Nobody waits for it; it is watched through the applied lease.
+                // No request waits for this command. The transfer watches the applied lease
+                // instead.
                 pending.complete(ProposalResult::Applied);
                 if let Some(transfer) =
                     self.leadership.as_mut().and_then(|led| led.transfer.as_mut())
@@ -193,7 +196,8 @@ impl<E: Engine> Replica<E> {
         transfer.stage = Stage::Moving;
         transfer.since = ctx.now;
         if let Some(store) = store.filter(|_| !ctx.config.has(PlantedBug::FixedTransferTimeout)) {
-            // The range serves nothing meanwhile, so one stalled answer must not count in full.
+            // The range is unavailable during the wait, so limit the effect of one slow response on
+            // the estimate.
             let longest = ctx.config.timing.election_timeout() / 2;
             transfer.round_trip = ctx.outbox.round_trip(*store).min(longest);
         }
@@ -204,8 +208,8 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    /// The voter to hand leadership to: the one on `target`, or the one with most of the log,
-    /// rather one that does not have to hand it on at once.
+    /// Chooses the voter to transfer leadership to: the one on `target`, or else the one with the
+    /// longest log, preferring responsive voters that are not draining or decommissioning.
     fn transfer_target(&self, ctx: &Ctx<'_, E>, target: Option<StoreId>) -> Option<ReplicaId> {
         let own = self.replica_id.get();
         self.applied
@@ -223,28 +227,28 @@ impl<E: Engine> Replica<E> {
             .map(|(voter, _)| ReplicaId(*voter))
     }
 
-    /// Whether somebody could take the lease, and keep it.
+    /// Whether another voter could take the lease and keep it.
     pub(crate) fn has_transfer_target(&self, ctx: &Ctx<'_, E>) -> bool {
         let mut others =
             self.applied.conf.voters.iter().filter(|voter| **voter != self.replica_id.get());
         others.any(|voter| self.can_lead(ctx, *voter) && self.stays(ctx, *voter))
     }
 
-    /// Whether a voter answers and has the log. One that waits for a snapshot never wins, and each
-    /// attempt would end the snapshot with the term.
+    /// Whether a voter is responsive and has the log. One that needs a snapshot cannot win the
+    /// election, and each attempt would cancel its snapshot by starting a new term.
     fn can_lead(&self, ctx: &Ctx<'_, E>, voter: u64) -> bool {
         let cut_off = self.leadership.as_ref().is_some_and(|led| led.catch_up.is_cut_off(voter));
         self.is_responsive(ctx, voter) && !cut_off
     }
 
-    /// Whether the store of `replica` is not known to be about to stop, or to lose its replicas.
+    /// Whether the store of `replica` is neither draining nor decommissioning, as far as is known.
     fn stays(&self, ctx: &Ctx<'_, E>, replica: u64) -> bool {
         let store = self.addresses.get(&replica);
         let leaves = |info: &StoreInfo| info.draining || info.decommissioning;
         !ctx.stores.iter().any(|info| leaves(info) && Some(&info.store_id) == store)
     }
 
-    /// The transfer did not happen: leads in a new term instead.
+    /// Campaigns for a new term after a failed transfer.
     fn reelect_self(&mut self, ctx: &mut Ctx<'_, E>) {
         tracing::info!(range = %self.range_id, "the transfer did not happen, campaigns again");
         let term = self.raw.raft.term;

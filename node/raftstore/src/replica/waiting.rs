@@ -1,28 +1,28 @@
-//! Proposals that wait for room in the log.
+//! The queues of proposals that wait for space in the raft log.
 //!
-//! Three queues, each in the order in which its proposals came:
+//! Each range has three FIFO queues:
 //!
-//! | queue | who | room |
+//! | queue | commands | budget |
 //! |---|---|---|
-//! | vital | small commands that others wait for: records, intents | half of the reserve |
+//! | unblocking | small, and others wait for them: transaction records, intents | half of the reserve |
 //! | small | other small commands | the other half |
-//! | bulk | the rest | what the log takes |
+//! | bulk | the rest | the shared budget |
 //!
-//! Without the first two a heartbeat of a transaction would stand behind all that a bulk load wrote
-//! before it, for longer than others take the transaction for alive. None of the three can keep
-//! another out: each has room of its own. What passes uses no more than the reserve, so that the
-//! log never holds more than its room and the reserve, and one command.
+//! Without the first two, a transaction's heartbeat could queue behind a bulk load for so long that
+//! others consider the transaction abandoned. No queue can starve another, because each has its own
+//! budget. Overtaking commands use only the reserve, so the uncommitted bytes never exceed the
+//! shared budget plus the reserve plus one command.
 //!
-//! Passing is safe, because the order in which proposals come to the scheduler means nothing:
+//! Overtaking is safe, because the order in which proposals reach the scheduler has no meaning:
 //!
-//! 1. Each holds its latches until it is applied or refused. Of two that wait at a time, none
-//!    evaluated anything that the other writes. What must have others decided before it, a split or
-//!    the end of a lease, waits for the latch on the whole range, and so finds no queue. Garbage
-//!    collection holds no latches, and removes only what no write brings back.
-//! 2. A lease index and a closed timestamp are given when a command is appended, never before. What
-//!    waits holds its write guard, and keeps closed timestamps below what it writes, whoever is
-//!    appended meanwhile. Truncations and changes of the replicas have always been.
-//! 3. Whether the lease of its evaluation is still in force is asked again when its turn comes.
+//! 1. A proposal holds its latches until it is applied or rejected, so of two queued proposals
+//!    neither has read what the other writes. A split or the end of a lease, which needs all
+//!    earlier proposals decided, latches the whole range and so finds the queues empty. Garbage
+//!    collection removes only versions that no write can bring back.
+//! 2. The lease index and the closed timestamp are assigned when a command is appended. A queued
+//!    proposal holds its write guard, which keeps the closed timestamp below its writes whatever is
+//!    appended meanwhile. Truncations and replica changes bypass the queues in the same way.
+//! 3. A proposal's lease is checked again when it leaves the queue.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::io::{Proposal, ProposalResult};
 use crate::limits::Limits;
 
-/// Counts bytes in use: each taker's until it is dropped.
+/// A shared counter of bytes in use. Each reservation counts until it is dropped.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally(Arc<AtomicUsize>);
 
@@ -45,14 +45,14 @@ impl Tally {
         Taken { tally: self.clone(), bytes }
     }
 
-    /// Whether another `bytes` bytes stay within `max`; the first are taken however many.
+    /// Whether `bytes` more bytes stay within `max`. The first reservation always fits.
     pub(crate) fn has_room(&self, bytes: usize, max: usize) -> bool {
         let taken = self.bytes();
         taken == 0 || taken.saturating_add(bytes) <= max
     }
 }
 
-/// Bytes that count in a [`Tally`] as long as this lives.
+/// Bytes that count in a [`Tally`] until this value is dropped.
 #[derive(Debug)]
 pub(crate) struct Taken {
     tally: Tally,
@@ -65,14 +65,14 @@ impl Drop for Taken {
     }
 }
 
-/// Which queue a proposal stands in.
+/// The class of a proposal, which selects its queue and its budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Urgency {
-    /// Small, and the end of what others wait for, or what keeps it alive.
+    /// A small command that ends other requests' waits, or a transaction heartbeat.
     Vital,
-    /// Small.
+    /// Any other small command.
     Small,
-    /// Anything else.
+    /// A command larger than [`Limits::small_command_bytes_max`].
     Bulk,
 }
 
@@ -93,7 +93,7 @@ impl Urgency {
 #[derive(Debug)]
 struct Waiter {
     proposal: Proposal,
-    /// Its bytes, in the range and, of bulk, in the store.
+    /// The proposal's bytes in the range's counter and, for a bulk command, in the store's.
     _taken: (Taken, Option<Taken>),
 }
 
@@ -104,7 +104,7 @@ pub(super) struct Waiting {
     small: VecDeque<Waiter>,
     bulk: VecDeque<Waiter>,
     bulk_bytes: Tally,
-    /// Bytes of the other two.
+    /// Bytes in the two queues of small commands.
     small_bytes: Tally,
 }
 
@@ -125,35 +125,33 @@ impl Waiting {
         }
     }
 
-    /// Whether nobody stands in the queue.
     pub(super) fn is_empty(&self, urgency: Urgency) -> bool {
         self.queue(urgency).is_empty()
     }
 
-    /// Whether nobody stands in any queue.
     pub(super) fn is_all_empty(&self) -> bool {
         Urgency::ALL.into_iter().all(|urgency| self.is_empty(urgency))
     }
 
-    /// The request that is next in the queue.
+    /// Returns the proposal at the head of the queue.
     pub(super) fn first(&self, urgency: Urgency) -> Option<&Proposal> {
         self.queue(urgency).front().map(|waiter| &waiter.proposal)
     }
 
-    /// Takes the request that is next out of the queue.
+    /// Removes the proposal at the head of the queue.
     pub(super) fn pop(&mut self, urgency: Urgency) -> Option<Proposal> {
         self.queue_mut(urgency).pop_front().map(|waiter| waiter.proposal)
     }
 
-    /// Takes all out of all queues.
+    /// Removes the proposals of all queues.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = Proposal> {
         let queues = [&mut self.vital, &mut self.small, &mut self.bulk];
         queues.into_iter().flat_map(std::mem::take).map(|waiter| waiter.proposal)
     }
 
-    /// Puts a proposal at the end of its queue, or refuses it if there are too many bytes: in the
-    /// range, or of bulk in the store, whose ranges count it together in `store`. One of a range
-    /// waits in any case, so that no range keeps another from going on.
+    /// Appends a proposal to its queue, or rejects it if the range's byte limit is reached or, for
+    /// a bulk command, the limit on the store-wide counter `store`. Each range can always queue one
+    /// command, so that no range starves another.
     pub(super) fn push(
         &mut self,
         urgency: Urgency,

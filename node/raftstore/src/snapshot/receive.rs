@@ -1,4 +1,4 @@
-//! Writing a received snapshot down, chunk by chunk.
+//! The receiving side of a snapshot, which writes its chunks to files.
 
 use std::sync::atomic::Ordering::SeqCst;
 
@@ -17,7 +17,8 @@ use crate::handle::StoreHandle;
 use crate::record::{self, AppliedState, ReplicaRecord, SnapshotFiles, SnapshotState};
 
 impl<E: Engine> StoreHandle<E> {
-    /// Begins to write down a snapshot from the store `from`.
+    /// Validates the header of a snapshot from the store `from`, and creates the files for its
+    /// data.
     pub fn receive_snapshot(
         &self,
         from: StoreId,
@@ -36,7 +37,7 @@ impl<E: Engine> StoreHandle<E> {
     }
 }
 
-/// A snapshot that is being written down. Its files go with it, unless it is finished.
+/// A snapshot that is being written to files. Dropping it before it is finished deletes them.
 #[derive(Debug)]
 pub struct SnapshotReceiver<E: Engine> {
     from: StoreId,
@@ -47,7 +48,7 @@ pub struct SnapshotReceiver<E: Engine> {
 }
 
 impl<E: Engine> SnapshotReceiver<E> {
-    /// Writes the entries of a frame down; returns whether it is the last.
+    /// Verifies a frame and writes its entries. Returns whether it is the last frame.
     pub fn take(&mut self, frame: &SnapshotFrame) -> Result<bool, SnapshotError> {
         let refused = |why: &str| Err(SnapshotError::Refused(why.to_owned()));
         self.checksum = checksum(self.checksum, &frame.entries);
@@ -69,7 +70,7 @@ impl<E: Engine> SnapshotReceiver<E> {
         Ok(frame.done)
     }
 
-    /// Returns the whole snapshot, which survives a crash, for the store.
+    /// Makes the files durable and returns the snapshot, to be passed to the store.
     pub fn finish(self) -> Result<ReceivedSnapshot, SnapshotError> {
         if !self.is_done {
             return Err(SnapshotError::Refused("it ended before its last frame".into()));
@@ -79,25 +80,25 @@ impl<E: Engine> SnapshotReceiver<E> {
     }
 }
 
-/// A snapshot that was received and written down.
+/// A snapshot that was received completely and written to files.
 #[derive(Debug)]
 pub struct ReceivedSnapshot {
     pub(crate) from: StoreId,
     pub(crate) incoming: Incoming,
 }
 
-/// A received snapshot, understood.
+/// The decoded header of a received snapshot.
 #[derive(Clone, Debug)]
 pub(crate) struct Incoming {
     pub(crate) message: eraftpb::Message,
     pub(crate) descriptor: RangeDescriptor,
     pub(crate) applied: AppliedState,
-    /// The files with its data.
+    /// The id of the files with the snapshot's data.
     pub(crate) files: u64,
 }
 
 impl Incoming {
-    /// Understands a header, or says what is wrong with it.
+    /// Decodes and validates a header.
     fn decode(header: SnapshotHeader) -> Result<Self, String> {
         let message = eraftpb::Message::parse_from_bytes(&header.message)
             .map_err(|error| format!("its message is damaged: {error}"))?;
@@ -120,8 +121,8 @@ impl Incoming {
         Ok(Self { message, descriptor, applied: state.applied, files: 0 })
     }
 
-    /// Adds to `batch` the replacement of all that the replica holds, but for the log: its data is
-    /// where the record says.
+    /// Adds the snapshot's applied state and descriptor, and the id of its files, to `batch`. The
+    /// caller replaces the log.
     pub(crate) fn write(&self, batch: &mut WriteBatch, replica_id: ReplicaId) {
         let range = RangeId(self.descriptor.range_id);
         let files = SnapshotFiles { id: self.files };

@@ -1,4 +1,4 @@
-//! Reading a range for another store.
+//! The sending side of a snapshot, which reads a range in chunks.
 
 use std::ops::ControlFlow;
 use std::sync::atomic::AtomicU64;
@@ -20,7 +20,8 @@ use crate::admin;
 use crate::handle::StoreHandle;
 use crate::record::{self, AppliedState, RecordError, SnapshotFiles, SnapshotState};
 
-/// Behind which index a leader keeps its log for a snapshot, shared with the task that sends it.
+/// The index after which a leader keeps its log for a snapshot. Shared with the task that sends the
+/// snapshot.
 #[derive(Debug)]
 pub(crate) struct LogHold {
     index: AtomicU64,
@@ -34,7 +35,7 @@ impl LogHold {
         Self { index: AtomicU64::new(Self::NOTHING), bytes: AtomicU64::new(0) }
     }
 
-    /// The index of the snapshot once it began; a lower one while it begins.
+    /// Returns the snapshot's index: `None` while it is queued, and zero while it is starting.
     pub(crate) fn index(&self) -> Option<u64> {
         Some(self.index.load(SeqCst)).filter(|index| *index != Self::NOTHING)
     }
@@ -64,13 +65,12 @@ pub enum SnapshotOutcome {
     Delivered,
     /// The receiver refused it, or the transfer broke off.
     Failed,
-    /// The sender's queue was full, which says nothing about the receiver.
+    /// The sender's queue was full. This does not count against the receiver.
     Deferred,
 }
 
-/// A snapshot that raft asks for. A worker begins it by [`StoreHandle::begin_snapshot`] when there
-/// is room, and tells the store the end by [`Input::SnapshotReport`](crate::Input::SnapshotReport),
-/// whatever it is.
+/// A snapshot that raft has requested. A worker starts it with [`StoreHandle::begin_snapshot`], and
+/// must report every outcome with [`Input::SnapshotReport`](crate::Input::SnapshotReport).
 pub struct SnapshotRequest {
     /// Store to send it to.
     pub to: StoreId,
@@ -88,19 +88,20 @@ impl std::fmt::Debug for SnapshotRequest {
     }
 }
 
-/// A snapshot on its way: what [`StoreHandle::receive_snapshot`] gets, and the frames that follow.
+/// An outgoing snapshot: the header for [`StoreHandle::receive_snapshot`], and the frames that
+/// follow.
 #[derive(Debug)]
 pub struct SnapshotSend<E: Engine> {
-    /// What it is of.
+    /// The range's descriptor and state, and the raft message.
     pub header: SnapshotHeader,
-    /// Its data.
+    /// The range's data.
     pub stream: SnapshotStream<E>,
 }
 
-/// The entries of a snapshot, read piece by piece.
+/// The entries of a snapshot, read in chunks.
 pub struct SnapshotStream<E: Engine> {
     snapshot: E::Snapshot,
-    /// What is still to read, from the last to the next.
+    /// The spans that remain to be read, in reverse order.
     rest: Vec<FamilySpan>,
     chunk_bytes: usize,
     checksum: u32,
@@ -116,13 +117,13 @@ impl<E: Engine> std::fmt::Debug for SnapshotStream<E> {
 }
 
 impl<E: Engine> SnapshotStream<E> {
-    /// Whether the leader has given the snapshot up.
+    /// Whether the leader has abandoned the snapshot.
     #[must_use]
     pub fn is_abandoned(&self) -> bool {
         self.hold.strong_count() == 0
     }
 
-    /// The next frame, with about a chunk of entries at most; `None` behind the last.
+    /// Returns the next frame, with at most about one chunk of entries, or `None` after the last.
     pub fn next_frame(&mut self) -> Result<Option<SnapshotFrame>, SnapshotError> {
         if self.is_done {
             return Ok(None);
@@ -173,22 +174,23 @@ impl<E: Engine> SnapshotStream<E> {
 }
 
 impl<E: Engine> StoreHandle<E> {
-    /// About the bytes of a range here, as they lie on the disk.
+    /// Returns the approximate size of a range on this store's disk, in bytes.
     #[must_use]
     pub fn range_bytes(&self, range: RangeId) -> u64 {
         let Some(replica) = self.find(range) else { return 0 };
-        // Only an estimate, and nothing hangs on it that a later one would not mend.
+        // Errors are ignored: this is only an estimate, and a later one corrects it.
         admin::approximate_bytes(&self.shared.engine, &replica.descriptor()).unwrap_or(0)
     }
 
-    /// Freezes the range and builds the header of the snapshot for the caller that asked for it.
-    /// From here on the leader keeps the log that the receiver needs next.
+    /// Takes an engine snapshot and builds the header. From here on, the leader keeps the log
+    /// entries that the receiver needs next.
     pub fn begin_snapshot(
         &self,
         request: SnapshotRequest,
     ) -> Result<SnapshotSend<E>, SnapshotError> {
         let hold = request.hold.upgrade().ok_or(SnapshotError::Abandoned)?;
-        // All of the log, before the engine is frozen: what was cut until now was applied before.
+        // Hold the whole log before taking the engine snapshot. Entries truncated before this point
+        // were applied, so the snapshot covers them.
         hold.index.store(0, SeqCst);
         let begun = self.freeze(request, &hold);
         if begun.is_err() {
@@ -204,7 +206,7 @@ impl<E: Engine> StoreHandle<E> {
     ) -> Result<SnapshotSend<E>, SnapshotError> {
         let SnapshotRequest { id: SnapshotId { range_id: range, .. }, mut message, .. } = request;
         let snapshot = self.shared.engine.snapshot();
-        // A replica that is taking in a snapshot itself has no consistent data to send.
+        // A replica that is itself ingesting a snapshot has no consistent data to send.
         if record::read::<SnapshotFiles>(&snapshot, range, RangeLocal::Applying)?.is_some() {
             return Err(SnapshotError::Abandoned);
         }

@@ -1,4 +1,4 @@
-//! What a receiver takes, and what it refuses.
+//! Tests of which snapshots a receiver accepts and which it rejects.
 
 use std::sync::Arc;
 
@@ -68,7 +68,7 @@ fn snapshot() -> (SnapshotHeader, Vec<SnapshotFrame>) {
     (header, frames)
 }
 
-/// What becomes of frames at a store without replicas.
+/// Feeds `frames` to an empty store, and returns its engine and the result.
 fn receive(
     header: &SnapshotHeader,
     frames: &[SnapshotFrame],
@@ -80,7 +80,7 @@ fn receive(
     (engine, result.and_then(|()| receiver.finish()))
 }
 
-/// The same frames with the checksums that belong to them.
+/// Recomputes the checksums of `frames`.
 fn summed(mut frames: Vec<SnapshotFrame>) -> Vec<SnapshotFrame> {
     let mut sum = 0;
     for frame in &mut frames {
@@ -173,7 +173,7 @@ fn nothing_more_is_read_for_a_leader_that_is_none_any_more() {
         message: eraftpb::Message::default(),
         hold: Arc::downgrade(&hold),
     };
-    // It has no such range: the log is not kept for nothing.
+    // The store has no such range, so the failed request must release the log.
     let store = store(engine);
     assert!(matches!(store.begin_snapshot(request()), Err(SnapshotError::Refused(_))));
     assert_eq!(hold.index(), None);

@@ -1,4 +1,4 @@
-//! What takes a step of the store too long.
+//! Background work on snapshot files: ingesting and deleting them.
 
 use std::ops::ControlFlow;
 
@@ -8,14 +8,14 @@ use crdb_storage::{Engine, Family};
 use super::DATA_FAMILIES;
 use crate::io::Input;
 
-/// Work on the files of a snapshot, which would take a step of the store too long: a worker does
-/// it, part by part.
+/// The ingestion or deletion of a snapshot's files. It would block the scheduler for too long, so a
+/// worker runs it in parts.
 #[derive(Debug)]
 pub struct SnapshotWork<E: Engine> {
     engine: EngineOf<E>,
     files: u64,
-    /// The range whose data comes in, and the families that are not in yet, from the last to the
-    /// next; without it the files are only removed.
+    /// The range and the column families that remain to be ingested, in reverse order. If `None`,
+    /// the files are deleted.
     ingestion: Option<(RangeId, Vec<Family>)>,
 }
 
@@ -28,7 +28,8 @@ impl<E> std::fmt::Debug for EngineOf<E> {
 }
 
 impl<E: Engine> SnapshotWork<E> {
-    /// Has the data of `range` taken in; the planted bug takes it for taken in.
+    /// Returns the work that ingests the data of `range`. With `forgets`, a planted bug, it ingests
+    /// nothing.
     pub(crate) fn ingest(engine: &E, range: RangeId, files: u64, forgets: bool) -> Self {
         let families = DATA_FAMILIES.into_iter().filter(|_| !forgets).rev().collect();
         Self { engine: EngineOf(engine.clone()), files, ingestion: Some((range, families)) }
@@ -38,7 +39,7 @@ impl<E: Engine> SnapshotWork<E> {
         Self { engine: EngineOf(engine.clone()), files, ingestion: None }
     }
 
-    /// Does the next part. Breaks at the end, with what the store has to be told.
+    /// Does the next part. Breaks at the end, with the input to pass to the store, if any.
     pub fn advance(&mut self) -> ControlFlow<Option<Input>> {
         let Some((range_id, families)) = &mut self.ingestion else {
             if let Err(error) = self.engine.0.remove_files(self.files) {

@@ -1,4 +1,4 @@
-//! A cluster of stores in one thread, on engines in memory and a clock that the test moves.
+//! The test harness: a single-threaded cluster of stores on in-memory engines, with a manual clock.
 #![allow(
     clippy::unwrap_used,
     clippy::indexing_slicing,
@@ -40,7 +40,7 @@ const LATENCY: Duration = Duration::from_millis(1);
 
 pub const MAX_OFFSET: Duration = Duration::from_millis(500);
 
-/// One store and its surroundings.
+/// A store with its engine, clocks and pending inputs.
 pub struct Node {
     pub engine: MemoryEngine,
     pub wall: Arc<ManualClock>,
@@ -54,7 +54,7 @@ pub struct Node {
     incarnation: u64,
 }
 
-/// An event on its way.
+/// A message or a piece of work in flight.
 enum Flight {
     Batch { from: u32, to: u32, batch: RaftBatch },
     Snapshot { from: u32, to: u32, id: SnapshotId, send: Box<SnapshotSend<MemoryEngine>> },
@@ -62,7 +62,7 @@ enum Flight {
     Report { to: u32, input: Input },
 }
 
-/// Events on their way, in the order of their arrival.
+/// The events in flight, ordered by arrival time.
 #[derive(Default)]
 struct Flights(VecDeque<(Mono, Flight)>);
 
@@ -73,13 +73,13 @@ impl Flights {
     }
 }
 
-/// A request under way.
+/// A request in progress.
 pub struct Call {
     pub node: u32,
     pub evaluation: Evaluation<MemoryEngine>,
 }
 
-/// Looks at a batch from one node to another, and may change it.
+/// A hook that sees each batch from one node to another, and may change it.
 pub type Filter = Box<dyn FnMut(u32, u32, &mut RaftBatch)>;
 
 /// The cluster.
@@ -87,43 +87,43 @@ pub struct Cluster {
     pub now: Mono,
     pub nodes: BTreeMap<u32, Node>,
     flights: Flights,
-    /// Pairs that cannot talk, in the direction given.
+    /// Directed pairs of nodes between which messages are dropped.
     pub cut: BTreeSet<(u32, u32)>,
     /// A node whose raft messages take this long, each way.
     pub distant: Option<(u32, Duration)>,
     pub calls: BTreeMap<u64, Call>,
-    /// Whom the calls that wait for locks waited for last.
+    /// The lock that each blocked call is waiting for.
     pub lock_waits: BTreeMap<u64, LockWait>,
     pub responses: BTreeMap<u64, BatchResponse>,
     next_call: u64,
     pub configure: fn(&mut StoreConfig),
-    /// Draws the bounds of the stores started from now on.
+    /// If set, stores that start from now on draw their limits from this seed.
     pub limits_seed: Option<u64>,
     pub members: BTreeSet<u32>,
     pub dead: BTreeSet<u32>,
     pub decommissioning: BTreeSet<u32>,
-    /// Nodes that say that they are about to stop.
+    /// Nodes that are reported as draining.
     pub draining: BTreeSet<u32>,
-    /// Drops of the batches for which it answers true.
+    /// A hook on every batch sent.
     pub filter: Option<Filter>,
-    /// Snapshots vanish on their way, and nobody hears of it.
+    /// Whether snapshots are lost without a report to the sender.
     pub lose_snapshots: bool,
-    /// Nobody has room for a snapshot.
+    /// Whether all nodes reject snapshots.
     pub refuse_snapshots: bool,
     /// Nodes that have no room for a snapshot.
     pub full: BTreeSet<u32>,
     /// If set, snapshot requests wait here, with their senders, until the test sends them.
     pub held_snapshots: Option<Vec<(u32, SnapshotRequest)>>,
-    /// Snapshots that left.
+    /// The number of snapshots sent.
     pub snapshots_sent: usize,
-    /// Parts of the work for snapshots that are still done; then it rests.
+    /// The number of steps of snapshot work that may still run. At zero the work pauses.
     pub work_parts: usize,
 }
 
 impl Default for Cluster {
     fn default() -> Self {
         Self {
-            // Not zero: a clock reads zero only where nobody set it.
+            // Not zero, which the store treats as an unset time.
             now: Mono(1_000_000_000),
             nodes: BTreeMap::new(),
             flights: Flights::default(),
@@ -183,7 +183,7 @@ impl Cluster {
         cluster
     }
 
-    /// The same, started again with other bounds.
+    /// A cluster of three stores, restarted with the configuration that `configure` makes.
     pub fn three(configure: fn(&mut StoreConfig)) -> Self {
         let mut cluster = Self::of_three();
         for id in 1..=3 {
@@ -235,7 +235,7 @@ impl Cluster {
         node.inputs.clear();
     }
 
-    /// Kills a node as a crash of its machine does, keeping `keep` of the writes not synced.
+    /// Simulates a machine crash, in which `keep` unsynced writes survive.
     pub fn crash(&mut self, id: u32, keep: usize) {
         let node = self.nodes.get_mut(&id).unwrap();
         node.store = None;
@@ -244,7 +244,7 @@ impl Cluster {
         self.calls.retain(|_, call| call.node != id);
     }
 
-    /// Tells every store which stores there are.
+    /// Sends the list of stores to every running store.
     pub fn tell_stores(&mut self) {
         let stores: Vec<StoreInfo> = self
             .members
@@ -279,12 +279,12 @@ impl Cluster {
         node.wall.set((EPOCH_NANOS + now).saturating_add_signed(node.skew));
     }
 
-    /// The wall time of a clock that is right.
+    /// The true wall time, without any node's skew.
     pub fn wall_nanos(&self) -> u64 {
         EPOCH_NANOS + self.now.0
     }
 
-    /// Lets time go on by `by`.
+    /// Advances the simulated time by `by`.
     pub fn run(&mut self, by: Duration) {
         let end = self.now.after(by);
         while self.advance(end) {}
@@ -298,7 +298,7 @@ impl Cluster {
         }
     }
 
-    /// Goes to the next event before `end`; false once there is none.
+    /// Advances to the next event before `end`. Returns false if there is none.
     pub fn advance(&mut self, end: Mono) -> bool {
         self.settle();
         let flight = self.flights.0.front().map_or(Mono::NEVER, |(at, _)| *at);
@@ -323,7 +323,7 @@ impl Cluster {
                 self.step(id);
             }
         }
-        // The caller that waits for an answer sees it now, not at the event after this one.
+        // Let callers see their responses now rather than at the next event.
         self.settle();
         true
     }
@@ -427,7 +427,7 @@ impl Cluster {
             self.flights.push((at, Flight::Work { node: from, incarnation, work }));
         }
         for lookup in outputs.lookups {
-            // As the meta range would lead there.
+            // Answer as a lookup through the meta range would.
             let up = self.nodes.values().filter_map(|node| node.store.as_ref());
             let holder = up.map(Store::handle).find(|store| {
                 store.holds_lease(lookup.range_id, self.now)
@@ -473,8 +473,8 @@ impl Cluster {
         self.flights.push((at, flight));
     }
 
-    /// Looks whether the statistics of each replica are those that a count finds; returns how many
-    /// replicas know them, and how many have to be counted.
+    /// Checks each replica's statistics against a scan. Returns the numbers of replicas with exact
+    /// and with estimated statistics.
     pub fn check_stats(&self) -> (usize, usize) {
         let (mut exact, mut estimated) = (0, 0);
         for node in self.nodes.values().filter(|node| node.store.is_some()) {
@@ -569,8 +569,8 @@ impl Cluster {
         Some(((*newest).clone(), holder))
     }
 
-    /// Runs a request about the row `name` where it is served, until it is neither misrouted nor
-    /// refused for the moment.
+    /// Runs a request at the leaseholder of the row `name`, and retries while it is misrouted or
+    /// the range is unavailable.
     pub fn routed(&mut self, name: &str, request: &BatchRequest) -> BatchResponse {
         use kv::error::Kind;
         let end = self.now.after(Duration::from_secs(30));
@@ -597,7 +597,7 @@ impl Cluster {
         self.handle(id).ranges().into_iter().find(|status| status.descriptor.range_id == range)
     }
 
-    /// One line a node: what it knows about the range of tables.
+    /// Describes each node's replica of the table range, one line per node.
     pub fn describe(&self) -> String {
         let mut out = String::new();
         for (id, node) in &self.nodes {
@@ -619,7 +619,7 @@ impl Cluster {
     }
 }
 
-/// Has a store write a whole snapshot down.
+/// Passes a whole snapshot to `store`, which writes it to files.
 pub fn receive(
     store: &StoreHandle<MemoryEngine>,
     from: u32,
@@ -647,7 +647,8 @@ fn id_of(store: &StoreHandle<MemoryEngine>) -> u32 {
     store.config().store_id.get()
 }
 
-/// Bounds drawn by a seed. How long is waited stays: cluster time is short.
+/// Draws random limits from `seed`. Request timeouts keep their defaults, because tests wait only
+/// briefly.
 fn draw_limits(config: &mut StoreConfig, seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut below = |below| rng.random_range(0..below);

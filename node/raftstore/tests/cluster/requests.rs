@@ -1,4 +1,4 @@
-//! Requests for the cluster of the tests, and their responses as text.
+//! Builders for test requests, and formatting of their responses.
 
 use bytes::Bytes;
 use crdb_keys::{Timestamp, layout};
@@ -27,7 +27,7 @@ pub fn put(name: &str, value: &str) -> BatchRequest {
     batch(vec![request::Kind::Put(put)])
 }
 
-/// Calls for `count` writes of 500 bytes each at once: their rows, and the calls.
+/// Starts `count` concurrent writes of 500 bytes each, and returns their rows and call ids.
 pub fn puts(cluster: &mut Cluster, holder: u32, count: usize) -> Vec<(String, u64)> {
     (0..count)
         .map(|n| {
@@ -52,7 +52,7 @@ pub fn unsplit(name: &str) -> BatchRequest {
     batch(vec![request::Kind::Unsplit(kv::UnsplitRequest { key: key(name) })])
 }
 
-/// Gives the lease of the range of the row `name` to a node.
+/// Builds a request to transfer the lease of the range with the row `name` to a node.
 pub fn transfer(name: &str, to_node: u32) -> BatchRequest {
     let key = key(name);
     batch(vec![request::Kind::TransferLease(kv::TransferLeaseRequest { key, to_node })])
@@ -77,7 +77,7 @@ pub fn gc(range: &RangeDescriptor, threshold: Timestamp) -> BatchRequest {
     })])
 }
 
-/// A read in the past that any replica may serve.
+/// Builds a follower read at `read`.
 pub fn get_nearest(name: &str, read: Timestamp) -> BatchRequest {
     let mut request = get(name);
     let header = request.header.get_or_insert_default();
@@ -104,7 +104,7 @@ pub fn value_of(response: &BatchResponse) -> Option<String> {
     }
 }
 
-/// A response in one word or line.
+/// Summarizes a response in one line.
 pub fn outcome(response: &BatchResponse) -> String {
     use kv::error::Kind;
     match &response.error {

@@ -1,20 +1,21 @@
-//! Whether a history of transactions keeps what serializability promises.
+//! The serializability checker for a history of transactions.
 //!
-//! Timestamps say more than a graph of dependencies: the database claims that its transactions are
-//! equivalent to running one after the other in the order of their commit timestamps. So each read
-//! has one right answer, which the versions left in the end tell, and a wrong one names the reader,
-//! the key and the version missed.
+//! The database claims that its transactions are equivalent to a serial execution in commit
+//! timestamp order, which allows a stronger check than a dependency graph. Each read has exactly
+//! one correct result, given by the final versions, so an error can name the reader, the key and
+//! the missed version.
 //!
-//! What must hold:
-//! 1. A committed transaction left each of its writes at its timestamp, a failed one none, one of
-//!    unknown outcome all or none. Nothing else was written.
-//! 2. An insert that took effect found nothing, and a transaction that took effect always found its
-//!    own writes.
-//! 3. Each read saw the newest version of others at or below the timestamp of its snapshot; if the
-//!    transaction took effect, under SERIALIZABLE (else for what it locked, if it wrote), also at
-//!    or below the timestamp of its commit.
-//! 4. While no two clocks differ by more than the bound: a read sees, and a write lies above, what
-//!    anybody knew of the key before the transaction (under READ COMMITTED: its statement) began.
+//! The checked properties:
+//! 1. A committed transaction left each of its writes at its timestamp, a failed one none, and an
+//!    ambiguous one all or none. Nothing else was written.
+//! 2. An insert that took effect found no existing value, and a transaction that took effect always
+//!    read its own writes.
+//! 3. Each read saw the newest version of other transactions at or below its snapshot timestamp. If
+//!    the transaction took effect, the same holds at its commit timestamp: for all reads under
+//!    SERIALIZABLE, and otherwise for the locking reads of a transaction that wrote.
+//! 4. While clocks are within the maximum offset, a read sees, and a write lies above, every
+//!    version of the key that any client knew before the transaction (under READ COMMITTED, the
+//!    statement) began.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,7 @@ use super::log::{Attempt, Ending, KeyId, Kind, Log, Read};
 /// Versions of one key, oldest first; `None` is a deletion.
 pub(crate) type Versions = BTreeMap<Timestamp, Option<u64>>;
 
-/// The state in the end.
+/// The final versions of all keys.
 #[derive(Debug, Default)]
 pub(crate) struct State {
     pub(crate) names: Vec<String>,
@@ -42,8 +43,8 @@ impl State {
         self.keys.get(key).unwrap_or(&NONE)
     }
 
-    /// The newest version at or below `at` that the transaction of `own`, which took effect at
-    /// `commit`, did not write itself.
+    /// Returns the newest version at or below `at`, ignoring the one that the transaction `own`
+    /// wrote at `commit`.
     fn visible(
         &self,
         key: KeyId,
@@ -59,8 +60,8 @@ impl State {
     }
 }
 
-/// Checks a history against the state it left behind. `bounded` tells that no two clocks ever
-/// differed by more than the bound.
+/// Checks a history against the final state. `bounded` is true if the clocks always were within the
+/// maximum offset.
 pub(crate) fn check(log: &Log, state: &State, bounded: bool) -> Result<(), String> {
     let writers = writers(log, state)?;
     let mut commits = Vec::with_capacity(log.attempts.len());
@@ -90,7 +91,7 @@ fn describe(id: usize, attempt: &Attempt) -> String {
     )
 }
 
-/// Where each number is in the end.
+/// The key and the timestamp of each value in the final state.
 type Writers = BTreeMap<u64, (KeyId, Timestamp)>;
 
 fn writers(log: &Log, state: &State) -> Result<Writers, String> {
@@ -123,7 +124,8 @@ fn writers(log: &Log, state: &State) -> Result<Writers, String> {
     Ok(found)
 }
 
-/// Whether an attempt took effect, and at which timestamp. Its writes must agree.
+/// Returns the timestamp at which an attempt took effect, if it did, and checks that its writes
+/// agree.
 fn effect(
     attempt: &Attempt,
     state: &State,
@@ -153,7 +155,7 @@ fn effect(
         let version = state.versions(*key).get(&at);
         let agrees = match (version, value) {
             (Some(version), _) => version == value,
-            // A key that is not there need not be deleted.
+            // Deleting a key that does not exist need not leave a version.
             (None, None) => state.visible(*key, at, attempt, commit).1.is_none(),
             (None, Some(_)) => false,
         };
@@ -204,10 +206,10 @@ fn check_read(
     Ok(())
 }
 
-/// What somebody knew of a key: when, the timestamp of the version, and who.
+/// A client's knowledge of a version: the real time, the version's timestamp, and the attempt.
 type Known = (u64, Timestamp, usize);
 
-/// Nobody misses, or writes below, what was known of a key before they began.
+/// Checks that no transaction misses, or writes below, a version that was known before it began.
 fn check_real_time(log: &Log, commits: &[Option<Timestamp>], state: &State) -> Result<(), String> {
     let mut known: Vec<Vec<Known>> = vec![Vec::new(); state.keys.len()];
     let attempts = || log.attempts.iter().zip(commits).enumerate();
@@ -253,7 +255,7 @@ fn check_real_time(log: &Log, commits: &[Option<Timestamp>], state: &State) -> R
         });
         for (key, since, at, does, equal) in reads.chain(writes) {
             let Some((time, other, who)) = floor(key, since) else { continue };
-            // A delete of what is not there leaves nothing that could lie too low.
+            // Deleting a key that does not exist leaves no version that could be too low.
             let absent = !equal && !state.versions(key).contains_key(&at);
             if other > at || (!equal && !absent && other == at && who != id) {
                 return Err(format!(

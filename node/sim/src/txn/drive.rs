@@ -1,5 +1,5 @@
-//! The clients of transactions in the world: when they begin, how they are cut short, and what
-//! must hold when all is over.
+//! The world's side of the transaction clients: starting and cancelling transactions, and checking
+//! the records and intents that they leave.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
@@ -21,11 +21,11 @@ use crate::node::Node;
 use crate::plan::MS;
 use crate::world::{Phase, World};
 
-/// One client of transactions.
+/// The state of a transaction client.
 #[derive(Debug, Default)]
 pub(crate) struct TxnClientState {
     current: Option<Running>,
-    /// The node it is connected to.
+    /// The node that the client is connected to.
     gateway: Option<usize>,
     /// Transactions that committed since the faults ended.
     pub(crate) done_since_heal: u64,
@@ -85,7 +85,7 @@ impl World {
         }
     }
 
-    /// A transaction ended, one way or another.
+    /// Handles the end of a transaction, and schedules the client's next one.
     pub(crate) fn txn_done(
         &mut self,
         index: usize,
@@ -112,7 +112,7 @@ impl World {
         self.after(think, Event::InvokeTxn { client: index });
     }
 
-    /// A client asks for a commit: a good moment to lose it.
+    /// Sometimes cancels a transaction, or crashes its gateway, just as it commits.
     pub(crate) fn committing(&mut self, index: usize, op: u64, gateway: usize) {
         if !self.is_in_chaos() {
             return;
@@ -128,14 +128,15 @@ impl World {
         }
     }
 
-    /// A client takes its time before a commit: much may change until then.
+    /// Sometimes transfers the lease of a written key while its transaction pauses before the
+    /// commit.
     pub(crate) fn dawdling(&mut self, key: Key) {
         if self.is_in_chaos() && !self.plan.steady && self.rng.chance(60) {
             self.transfer_under(key);
         }
     }
 
-    /// A client walks away from its transaction, which nobody coordinates any more.
+    /// Abandons a transaction without a rollback, which leaves it without a coordinator.
     pub(crate) fn cancel_txn(&mut self, index: usize, op: u64) {
         let Some(current) = &self.txn_client(index).current else { return };
         if current.op == op {
@@ -146,7 +147,8 @@ impl World {
         }
     }
 
-    /// The connections to a gateway break; its tasks are gone already.
+    /// Ends the transactions of all clients of a gateway that crashed. Its tasks are already
+    /// dropped.
     pub(crate) fn disconnect_txns(&mut self, gateway: usize) {
         for index in 0..self.txn_clients.len() {
             let client = self.txn_client(index);
@@ -157,7 +159,7 @@ impl World {
         }
     }
 
-    /// Looks at what the transactions left.
+    /// Checks the history of all transactions against the final state.
     pub(crate) fn check_txns(&mut self) -> Result<(), String> {
         let names = self.txn_keys.all.iter().map(|key| Pretty(key).to_string()).collect();
         let mut state = State { names, keys: Vec::new() };
@@ -192,7 +194,7 @@ impl World {
         check(&log, &state, !self.skewed)
     }
 
-    /// No intent is left anywhere.
+    /// Checks that no store has an intent left.
     pub(crate) fn check_intents(&self) -> Result<(), String> {
         for node in &self.nodes {
             for (key, _) in locks(node)? {
@@ -205,10 +207,10 @@ impl World {
         Ok(())
     }
 
-    /// Does what a node does with records that nobody has cared for in two hours. A coordinator
-    /// gives a clean-up up when it cannot get through, and nobody reads the keys afterwards: the
-    /// record is what the intents are found by. Those of transactions that failed have none, and
-    /// the sweep has met them.
+    /// Cleans up committed and staging transaction records, as a node does once they are two hours
+    /// old. A coordinator abandons a cleanup that keeps failing, and if the keys are not read
+    /// again, only the record leads to the intents. Failed transactions have no record, and the
+    /// sweep has resolved their intents.
     pub(crate) fn collect_abandoned(&mut self) -> Result<(), String> {
         let mut abandoned = Vec::new();
         for node in &self.nodes {
@@ -229,7 +231,7 @@ impl World {
             let limits = self.plan.kv;
             self.trace(|| format!("s{} cleans up after {record:?}", node + 1));
             let work = async move {
-                // What fails is tried again.
+                // A failed cleanup is retried by the next collection.
                 clean_up_abandoned(&*sender, &record, limits).await.ok();
             };
             self.spawn(node, None, Box::pin(work));
@@ -237,9 +239,9 @@ impl World {
         Ok(())
     }
 
-    /// The record of a transaction never says two different ends. But once a committed one has no
-    /// intents left its record goes, and who asks for it then is told that it is aborted: there
-    /// is nothing left that this could harm.
+    /// Checks that a transaction's record never shows two different outcomes. The exception is a
+    /// committed transaction without intents: its record is removed, and a later push finds it
+    /// aborted, which is harmless.
     pub(crate) fn check_records(&mut self) -> Result<(), String> {
         let (mut intents, mut ends) = (Vec::new(), Vec::new());
         for node in &self.nodes {
@@ -252,7 +254,8 @@ impl World {
                 }
             }
         }
-        // A replica that lags still has the record of a commit that another one has seen go.
+        // Process commits first: a lagging replica may still have a committed record that another
+        // has removed.
         ends.sort_by_key(|(_, _, _, end)| end.is_none());
         let mut late = BTreeSet::new();
         for (node, anchor, txn_id, end) in ends {
@@ -283,8 +286,8 @@ impl World {
     }
 }
 
-/// How a record says that its transaction ended, if it does: at the timestamp of its commit, or
-/// not at all.
+/// Decodes the outcome in a record: `None` if the transaction has not ended, otherwise its commit
+/// timestamp, which is `None` for an abort.
 fn end_in(record: Bytes) -> Result<Option<Option<Timestamp>>, String> {
     let record = TxnRecord::decode(record).map_err(|error| error.to_string())?;
     Ok(match record.status() {
@@ -297,7 +300,7 @@ fn end_in(record: Bytes) -> Result<Option<Option<Timestamp>>, String> {
     })
 }
 
-/// All locks on the disk of a node.
+/// Returns all intents and transaction records on a node's disk.
 fn locks(node: &Node) -> Result<Vec<(LockKey, Bytes)>, String> {
     let all = Span::new(layout::KEY_MIN, layout::tables_span().end);
     let (start, end) = mvcc::engine_span(&all);

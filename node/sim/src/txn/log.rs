@@ -1,49 +1,51 @@
-//! What the clients of transactions saw and did, kept outside of every process.
+//! The history of all transactions, kept outside of the simulated processes so that it survives
+//! their crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crdb_keys::Timestamp;
 
-/// A key of the transactions, by number.
+/// The index of a key in the transaction workload.
 pub(crate) type KeyId = usize;
 
-/// What a transaction promises of its reads.
+/// The isolation guarantee of a transaction's reads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// All of them hold at the commit's timestamp.
+    /// All reads are valid at the commit timestamp.
     Serializable,
-    /// Those of one statement hold at one timestamp, the locked ones at the commit's, too.
+    /// The reads of one statement are valid at one timestamp, and locking reads also at the commit
+    /// timestamp.
     ReadCommitted,
-    /// All hold at a timestamp in the past.
+    /// All reads are valid at one timestamp in the past.
     AsOf,
     /// A batch outside of any transaction.
     Single,
 }
 
-/// How an attempt ended, as far as its client knows.
+/// The outcome of an attempt, as far as its client knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
-    /// It was never asked to commit: it must not take effect.
+    /// No commit was requested, so the attempt must not take effect.
     Open,
-    /// It was asked to commit and the answer was not heard, or says that nobody knows.
+    /// A commit was requested, and its response was lost or ambiguous.
     Unknown,
-    /// Committed, at a timestamp if it did anything.
+    /// The attempt committed, with a timestamp unless it did nothing.
     Committed(Option<Timestamp>),
-    /// It certainly has no effect.
+    /// The attempt definitely had no effect.
     Failed(String),
 }
 
-/// One value read that the transaction had not written itself.
+/// A read of a key that the transaction had not written itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Read {
     pub(crate) key: KeyId,
-    /// The number written with it; `None` where there is no value.
+    /// The unique number in the value; `None` if the key had no value.
     pub(crate) value: Option<u64>,
     /// Timestamp of the snapshot.
     pub(crate) at: Timestamp,
-    /// What was acknowledged before this time must be visible.
+    /// Writes acknowledged before this time must be visible.
     pub(crate) since: u64,
-    /// When the client had it.
+    /// The time at which the client received the result.
     pub(crate) done: u64,
     pub(crate) locked: bool,
 }
@@ -55,18 +57,18 @@ pub(crate) struct Attempt {
     pub(crate) gateway: usize,
     pub(crate) kind: Kind,
     pub(crate) began: u64,
-    /// When the client knew the end.
+    /// The time at which the client learned the outcome.
     pub(crate) ended: u64,
     pub(crate) ending: Ending,
     pub(crate) reads: Vec<Read>,
-    /// What it leaves behind if it commits; `None` is a deletion.
+    /// The final writes of the transaction; `None` is a deletion.
     pub(crate) writes: BTreeMap<KeyId, Option<u64>>,
-    /// Every number it tried to write, also where it took that back.
+    /// Every number that the transaction tried to write, including writes that it rolled back.
     pub(crate) tried: BTreeSet<u64>,
-    /// Those of them that were inserted: the key did not exist.
+    /// The numbers that were written by an insert, which requires that the key did not exist.
     pub(crate) inserted: BTreeSet<u64>,
-    /// It did not find what it had written itself, as happens to a transaction that was aborted: it
-    /// must fail.
+    /// Set if the transaction failed to read its own write, as happens after an abort. It must then
+    /// not commit.
     pub(crate) lost_own: Option<String>,
 }
 
@@ -104,7 +106,7 @@ impl Log {
         self.with(attempt, |attempt| (attempt.ending, attempt.ended) = (ending, now));
     }
 
-    /// How many attempts committed, failed and are unknown.
+    /// Returns the numbers of committed, failed and ambiguous attempts.
     pub(crate) fn counts(&self) -> (u64, u64, u64) {
         let count = |matches: fn(&Ending) -> bool| {
             self.attempts.iter().filter(|attempt| matches(&attempt.ending)).count() as u64

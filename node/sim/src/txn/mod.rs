@@ -1,4 +1,4 @@
-//! Transactions in the simulator: what clients do with them, and what must hold afterwards.
+//! The transaction workload of the simulator, and its checker.
 
 pub(crate) mod check;
 pub(crate) mod drive;

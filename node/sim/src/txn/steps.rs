@@ -1,4 +1,4 @@
-//! The statements of a transaction, drawn at random, and what becomes of their answers.
+//! The randomly drawn statements of a transaction, and the recording of their results.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use super::log::{KeyId, Kind, Read};
 use super::work::{Course, Job, Stop, number};
 use crate::plan::MS;
 
-/// Times a client runs a statement under READ COMMITTED again.
+/// The maximum number of attempts at a statement under READ COMMITTED.
 const STATEMENT_TRIES: usize = 3;
 
 #[derive(Clone, Copy, Debug)]
@@ -25,7 +25,7 @@ enum Step {
     Flush,
     Save,
     Back,
-    /// Writes that are sent, and taken back by a savepoint.
+    /// Flushes writes and then rolls them back to a savepoint.
     TakeBack,
     Pause,
 }
@@ -52,7 +52,7 @@ impl Job {
         Ok(())
     }
 
-    /// One statement; under READ COMMITTED it is run again when it is told to.
+    /// Runs one statement. Under READ COMMITTED it is retried after a retryable error.
     async fn statement(&self, course: &mut Course, step: Step) -> Result<(), Stop> {
         for _ in 0..STATEMENT_TRIES {
             course.txn.begin_statement();
@@ -111,7 +111,7 @@ impl Job {
             }
             Step::Flush => match self.unless_given_up(course.txn.flush()).await? {
                 Some(()) => Ok(()),
-                // The statement has failed.
+                // The statement was cancelled, and there is no savepoint to roll back to.
                 None if course.saves.is_empty() => {
                     Err(Stop::Txn(TxnError::Cancelled { what: "a statement" }))
                 }
@@ -139,7 +139,7 @@ impl Job {
         }
     }
 
-    /// Goes back to the latest savepoint, if there is one.
+    /// Rolls back to the latest savepoint, if there is one.
     async fn back(&self, course: &mut Course) -> Result<(), Stop> {
         let Some((savepoint, own)) = course.saves.pop() else { return Ok(()) };
         course.txn.rollback_to(savepoint).await?;
@@ -148,7 +148,7 @@ impl Job {
         Ok(())
     }
 
-    /// A key, of the group of the keys before if the transaction must stay there.
+    /// Picks a random key, from the transaction's own group unless transactions may span groups.
     fn any_key(&self, course: &Course) -> KeyId {
         let any = self.draw(|rng, _| rng.index(self.keys.general()));
         if self.habits.across {
@@ -174,7 +174,7 @@ impl Job {
         self.write(course, key, value, None).await
     }
 
-    /// Writes a value to a key, and makes room for it if there is none.
+    /// Buffers a write, and flushes first if the buffer is full.
     pub(super) async fn write(
         &self,
         course: &mut Course,
@@ -191,7 +191,7 @@ impl Job {
         Ok(())
     }
 
-    /// Sends what is buffered; a statement that gives that up has failed.
+    /// Flushes the buffered writes. If the flush is cancelled, the statement fails.
     async fn flush(&self, course: &mut Course) -> Result<(), Stop> {
         let done = self.unless_given_up(course.txn.flush()).await?;
         done.ok_or(Stop::Txn(TxnError::Cancelled { what: "a statement" }))
@@ -207,14 +207,16 @@ impl Job {
             outcome = course.txn.insert(self.keys.key(key), text);
         }
         match outcome {
-            // What was sent already is found out by the commit at the latest.
+            // The transaction's earlier write was already flushed, so the duplicate must be
+            // detected by the commit at the latest.
             Ok(()) if own.is_some() => {
                 course.over.push((key, value));
                 course.own.insert(key, Some(value));
                 Ok(())
             }
             Ok(()) => {
-                // Over an own deletion the insert asks for nothing.
+                // An insert over the transaction's own deletion does not require the key to be
+                // absent.
                 if course.own.insert(key, Some(value)).is_none() {
                     self.log.lock().with(course.attempt, |of| of.inserted.insert(value));
                 }
@@ -237,15 +239,15 @@ impl Job {
         })
     }
 
-    /// Reads. Some jobs have that sent ahead, and some have it sent again afterwards: whatever they
-    /// do until they read the same once more must not show in that answer.
+    /// Runs a read. Some jobs prefetch it first, and some prefetch it again afterwards, to check
+    /// that a prefetched result is never returned stale.
     async fn read_now(
         &self,
         course: &mut Course,
         requests: Vec<Request>,
         options: ReadOptions,
     ) -> Result<Vec<Response>, TxnError> {
-        // As with other habits, about half of the runs have none of it.
+        // As with the other workload options, about half of the runs do not use this.
         let ahead = self.habits.steps.is_multiple_of(2).then_some(self.op % 4);
         if ahead == Some(1) {
             course.txn.read_ahead(requests.clone(), options);
@@ -257,7 +259,7 @@ impl Job {
         Ok(responses)
     }
 
-    /// Reads keys and notes what came back.
+    /// Reads keys and records the results.
     pub(super) async fn get(
         &self,
         course: &mut Course,
@@ -291,7 +293,7 @@ impl Job {
                 return Err(Stop::Wrong("a get has an answer of another kind".into()));
             };
             let value = get.value.as_ref().map(number).transpose()?;
-            // A key that is not there is locked only on demand.
+            // An absent key is locked only on request.
             let locked = lock != LockStrength::LockNone && (lock_absent || value.is_some());
             self.saw(course, *key, value, locked)?;
             values.push(get.value);
@@ -299,7 +301,7 @@ impl Job {
         Ok(values)
     }
 
-    /// Compares a value with what the transaction wrote itself, or notes it for the end.
+    /// Checks a read against the transaction's own writes, or records it for the final check.
     fn saw(
         &self,
         course: &Course,
@@ -312,8 +314,7 @@ impl Job {
                 return Ok(());
             }
             let key = crdb_keys::pretty::Pretty(&self.keys.key(key)).to_string();
-            // The transaction that aborts a transaction takes its writes away before it hears of
-            // it.
+            // A transaction's intents may be removed before it learns that it was aborted.
             let lost = format!("it wrote {own:?} to {key} and read {value:?} there");
             self.log.lock().with(course.attempt, |attempt| attempt.lost_own = Some(lost));
             return Ok(());
@@ -365,7 +366,7 @@ impl Job {
         for key in self.keys.within(&start, &end) {
             let value = rows.remove(&key);
             let locked = lock != LockStrength::LockNone && value.is_some();
-            // A scan that skips locked rows says nothing by leaving one out.
+            // A key that a SKIP LOCKED scan omits may exist, so it is not recorded as absent.
             if value.is_some() || !skips {
                 self.saw(course, key, value, locked)?;
             }

@@ -1,8 +1,7 @@
-//! What one client does with transactions: programs drawn at random, run through the gateway, noted
-//! in the log as they go.
+//! The transaction workload: random programs that run through a gateway and are logged as they go.
 //!
-//! The client is a task of the gateway's process. It may die at any await, as a session does whose
-//! node crashes; what it noted until then is all that is known of it.
+//! A client runs as a task of the gateway's process. Like a session whose node crashes, it may be
+//! dropped at any await, and the log then holds all that is known about it.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -27,24 +26,25 @@ use crate::exec::{Hub, Want};
 use crate::plan::MS;
 use crate::rng::Rng;
 
-/// What every account holds before anybody wrote to it.
+/// The initial balance of every account.
 pub(crate) const OPENING_BALANCE: i64 = 100;
-/// Times a client runs a transaction again after a retry error.
+/// The maximum number of attempts at a transaction that gets retryable errors.
 const TRIES: usize = 3;
 
-/// The keys that transactions work on: groups of neighbours, each within one span, and accounts.
+/// The keys of the transaction workload: groups of adjacent keys, and bank accounts.
 #[derive(Debug)]
 pub(crate) struct Keys {
-    /// All of them; the accounts are the last.
+    /// All keys, with the accounts last.
     pub(crate) all: Vec<Key>,
     pub(crate) accounts: usize,
-    /// Span that holds nothing but keys of one group.
+    /// For each group, a span that holds only its keys.
     pub(crate) groups: Vec<(Key, Key)>,
     pub(super) by_key: BTreeMap<Key, KeyId>,
 }
 
 impl Keys {
-    /// `count` keys spread over the groups of `prefixes`, and `accounts` accounts, if `across` too.
+    /// Creates `count` keys spread over the groups of `prefixes`, and `accounts` accounts. The
+    /// accounts are spread too if `across` is set.
     pub(crate) fn new(prefixes: &[&str], count: usize, accounts: usize, across: bool) -> Self {
         let prefix = |at: usize| prefixes.get(at % prefixes.len()).copied().unwrap_or_default();
         let general = (0..count).map(|at| Key::from(format!("{}zzt{at}", prefix(at))));
@@ -76,7 +76,7 @@ impl Keys {
     }
 }
 
-/// What clients do more or less often, of 100 each.
+/// The mix of the transaction workload. The `u32` fields are percentages.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Habits {
     pub(crate) read_committed: u32,
@@ -88,18 +88,18 @@ pub(crate) struct Habits {
     pub(crate) flush: u32,
     pub(crate) savepoint: u32,
     pub(crate) rollback: u32,
-    /// Pauses before a commit.
+    /// Transactions that pause before their commit.
     pub(crate) dawdle: u32,
-    /// Waits that are not waited to their end, as when a statement is cancelled.
+    /// Operations that are cancelled while they wait, as when a statement is cancelled.
     pub(crate) give_up: u32,
     /// Values of more than a few bytes.
     pub(crate) large: u32,
     pub(crate) steps: usize,
-    /// Keys of all groups in one transaction.
+    /// Whether one transaction may use the keys of all groups.
     pub(crate) across: bool,
 }
 
-/// One client at work.
+/// One client's execution of a transaction, including its retries.
 pub(crate) struct Job {
     pub(crate) hub: Arc<Hub>,
     pub(crate) log: Arc<Mutex<Log>>,
@@ -109,15 +109,15 @@ pub(crate) struct Job {
     pub(crate) clock: Clock,
     pub(crate) client: usize,
     pub(crate) gateway: usize,
-    /// Number of the job, for the client that waits for its end.
+    /// The job's id, by which its client recognizes the report of its end.
     pub(crate) op: u64,
 }
 
-/// Why an attempt does not go on.
+/// The reason why an attempt stopped.
 #[derive(Debug)]
 pub(super) enum Stop {
     Txn(TxnError),
-    /// The database did something that it never may.
+    /// The database violated a guarantee.
     Wrong(String),
 }
 
@@ -127,22 +127,22 @@ impl From<TxnError> for Stop {
     }
 }
 
-/// A transaction under way.
+/// A transaction in progress, with the client's model of its writes.
 pub(super) struct Course {
     pub(super) txn: Txn,
     pub(super) attempt: usize,
     pub(super) kind: Kind,
-    /// What it wrote and did not take back.
+    /// The transaction's writes that were not rolled back.
     pub(super) own: BTreeMap<KeyId, Option<u64>>,
-    /// What it inserted over values of its own that were sent before.
+    /// Inserts over the transaction's own flushed writes, which must make the commit fail.
     pub(super) over: Vec<(KeyId, u64)>,
     pub(super) saves: Vec<(SavepointId, BTreeMap<KeyId, Option<u64>>)>,
-    /// When the statement began that is bound to see what was known before.
+    /// The start time of the current statement. Versions known before it must be visible.
     pub(super) statement: u64,
 }
 
 impl Job {
-    /// Runs one transaction, again if it is told to, and says when it is done.
+    /// Runs one transaction, with retries, and reports its end.
     pub(crate) async fn run(self) {
         let mut committed = false;
         let mut outcome = Ok(());
@@ -164,7 +164,7 @@ impl Job {
         self.note(Note::TxnDone { client: self.client, op: self.op, committed, wrong });
     }
 
-    /// Locks and writes every key, so that whatever was left behind is met and dealt with.
+    /// Locks and writes every key, so that all abandoned intents are found and resolved.
     pub(crate) async fn sweep(self) {
         let groups: Vec<Vec<KeyId>> = if self.habits.across {
             vec![(0..self.keys.all.len()).collect()]
@@ -224,7 +224,7 @@ impl Job {
         self.hub.draw(|rng| draw(rng, &self.habits))
     }
 
-    /// A batch of writes outside of any transaction, in one group.
+    /// Sends a non-transactional batch of writes to keys of one group.
     async fn single(&self) -> Result<(), String> {
         let (group, count) = self.draw(|rng, _| (rng.bits(), 1 + rng.index(2)));
         let (start, end) = self.group(group);
@@ -256,7 +256,7 @@ impl Job {
         self.keys.groups.get(at).cloned().unwrap_or_default()
     }
 
-    /// A number that nobody else writes.
+    /// Returns a unique value to write, and logs it for `attempt`.
     pub(super) fn fresh(&self, attempt: usize) -> u64 {
         let value = self.hub.fresh();
         self.log.lock().with(attempt, |attempt| attempt.tried.insert(value));
@@ -341,13 +341,14 @@ impl Job {
     }
 
     async fn commit(&self, mut course: Course) -> Result<(), Stop> {
-        // An insert over an own value, unless it was taken back, has to fail now.
+        // An insert over the transaction's own value must fail the commit, unless it was rolled
+        // back.
         let stays = |(key, value): &&(KeyId, u64)| course.own.get(key) == Some(&Some(*value));
         if let Some((_, value)) = course.over.iter().find(stays) {
             let lost = format!("its insert of {value} over its own value succeeded");
             self.log.lock().with(course.attempt, |attempt| attempt.lost_own = Some(lost));
         }
-        // What has only deletions left nothing to tell its outcome by.
+        // Add a put, because the checker cannot infer an ambiguous outcome from deletions alone.
         let writes = !course.own.is_empty();
         if writes && course.own.values().all(Option::is_none) {
             let key = self.draw(|rng, _| rng.index(self.keys.general()));
@@ -381,8 +382,8 @@ impl Job {
         }
     }
 
-    /// Commits. Lost while its commit is under way, nobody knows what became of the transaction;
-    /// lost while it waits for locks first, it must not take effect.
+    /// Commits, and keeps the logged outcome current in case the task is dropped: ambiguous while
+    /// the commit is in flight, and without effect while it waits for locks first.
     async fn commit_unless_stopped(&self, course: &mut Course) -> Result<CommitInfo, TxnError> {
         let log = |ending| self.log.lock().with(course.attempt, |attempt| attempt.ending = ending);
         loop {
@@ -396,7 +397,8 @@ impl Job {
         }
     }
 
-    /// Waits for `work`, or gives it up: then its requests go on wherever they are.
+    /// Awaits `work`, but sometimes cancels it after a short timeout and returns `None`. Requests
+    /// already sent continue.
     pub(super) async fn unless_given_up<T>(
         &self,
         work: impl Future<Output = Result<T, TxnError>>,
@@ -411,7 +413,7 @@ impl Job {
         }
     }
 
-    /// Moves money between two accounts, or counts all of it.
+    /// Transfers money between two accounts, or audits the total.
     async fn bank(&self, course: &mut Course) -> Result<(), Stop> {
         course.txn.begin_statement();
         let accounts = self.keys.accounts;
@@ -458,7 +460,7 @@ impl Job {
         self.write(course, account, id, Some(left)).await
     }
 
-    /// A value that says its number, and a balance if it is that of an account; of any size.
+    /// Builds a value of random size that holds `number` and, for an account, its balance.
     pub(super) fn value(&self, number: u64, balance: Option<i64>) -> Bytes {
         let balance = balance.map_or(String::new(), |balance| balance.to_string());
         let padding = self.draw(|rng, habits| match rng.chance(habits.large) {
@@ -470,7 +472,7 @@ impl Job {
     }
 }
 
-/// The number that was written with a value.
+/// Parses the unique number in a value.
 pub(crate) fn number(value: &Bytes) -> Result<u64, String> {
     let text = std::str::from_utf8(value).map_err(|error| error.to_string())?;
     let text = text.split(':').next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! Histories that the checker must accept and refuse.
+//! Histories that the checker must accept or reject.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ fn at(wall: u64) -> Timestamp {
     Timestamp::new(wall, 0)
 }
 
-/// A state of one key for each list of versions; 0 is a deletion.
+/// Builds a state with one key for each list of versions; the value 0 is a deletion.
 fn state(keys: &[&[(u64, u64)]]) -> State {
     let versions = |list: &&[(u64, u64)]| {
         list.iter().map(|(wall, value)| (at(*wall), Some(*value).filter(|v| *v > 0))).collect()
@@ -88,12 +88,12 @@ fn an_unknown_outcome_is_all_or_nothing() {
     let write = || attempt(0, u64::MAX, Ending::Unknown).put(0, 1).put(1, 2);
     fails(vec![write()], &state(&[&[(10, 1)], &[]]), "is not there");
     fails(vec![write()], &state(&[&[(10, 1)], &[(11, 2)]]), "is not there");
-    // A deletion goes with the values.
+    // A deletion is atomic with the other writes.
     let write = || attempt(2, u64::MAX, Ending::Unknown).put(0, 1).delete(1);
     let before = || committed(0, 1, 5).put(1, 3);
     verdict(vec![before(), write()], &state(&[&[(10, 1)], &[(5, 3), (10, 0)]])).unwrap();
     fails(vec![before(), write()], &state(&[&[(10, 1)], &[(5, 3)]]), "is not there");
-    // Of a key that was not there it may leave nothing.
+    // Deleting a key that does not exist may leave no version.
     verdict(vec![write()], &state(&[&[(10, 1)], &[]])).unwrap();
 }
 
@@ -109,7 +109,7 @@ fn what_was_taken_back_or_never_written_is_found() {
 
 #[test]
 fn write_skew_and_lost_updates_are_found() {
-    // Both read both keys at 5, each wrote one.
+    // Write skew: each transaction reads the key that the other writes.
     let skew = state(&[&[(10, 1)], &[(11, 2)]]);
     let first = || committed(0, 5, 10).read(1, None, 5).put(0, 1);
     let second = |seen| committed(0, 5, 11).read(0, seen, 10).put(1, 2);
@@ -171,15 +171,15 @@ fn an_insert_finds_nothing() {
 fn nobody_misses_what_was_known_before() {
     let state = state(&[&[(10, 1)], &[(20, 2)]]);
     let write = || committed(0, 5, 10).put(0, 1);
-    // It began later and read below what was acknowledged.
+    // The reader began after the write was acknowledged, but read below it.
     let stale = || committed(6, 8, 9).read(0, None, 9);
     fails(vec![write(), stale()], &state_of_one(&[(10, 1)]), "had told");
-    // Before the acknowledgement that is allowed, unless somebody saw the value already.
+    // Before the acknowledgement that is allowed, unless another client has already read the value.
     let early = || committed(4, 8, 9).read(0, None, 9);
     verdict(vec![write(), early()], &state_of_one(&[(10, 1)])).unwrap();
     let witness = committed(1, 3, 12).read(0, Some(1), 12);
     fails(vec![write(), early(), witness], &state_of_one(&[(10, 1)]), "had told");
-    // And no write lies below.
+    // A later transaction may not write below the version either.
     let below = committed(6, 8, 9).put(0, 3);
     fails(vec![write(), below], &state_of_one(&[(9, 3), (10, 1)]), "had told");
     verdict(vec![write(), committed(6, 8, 20).put(1, 2)], &state).unwrap();
