@@ -28,9 +28,9 @@ mod membership;
 mod record;
 mod rules;
 
-pub use membership::{Change, MembershipError, Removed, change_membership};
+pub use membership::{ChangeContext, MembershipError, Removed, change_membership};
 pub use record::{DecodeError, LivenessRecord, Membership};
 pub use rules::{
-    DEAD_AFTER, HEARTBEAT_INTERVAL, Health, HeartbeatError, Process, RECORD_VALIDITY,
+    DEAD_AFTER, HEARTBEAT_INTERVAL, Health, HeartbeatError, ProcessState, RECORD_VALIDITY,
     catalog_version_floor, health, heartbeat,
 };

@@ -8,7 +8,7 @@ use crate::{LivenessRecord, Membership};
 
 /// The inputs of a membership transition besides the liveness record.
 #[derive(Clone, Copy, Debug)]
-pub struct Change {
+pub struct ChangeContext {
     /// The current time.
     pub now: Timestamp,
     /// The cluster-wide membership generation after the change.
@@ -59,7 +59,7 @@ impl LivenessRecord {
     }
 
     /// Whether the recommission `window` of a decommissioned node is still open at `now`.
-    pub(crate) fn is_within(&self, window: Option<Duration>, now: Timestamp) -> bool {
+    pub(crate) fn in_recommission_window(&self, window: Option<Duration>, now: Timestamp) -> bool {
         window.is_none_or(|window| {
             let window = crdb_keys::nanos(window);
             now.wall_nanos < self.membership_since_nanos.saturating_add(window)
@@ -71,7 +71,7 @@ impl LivenessRecord {
 pub fn change_membership(
     record: &LivenessRecord,
     to: Membership,
-    change: &Change,
+    change: &ChangeContext,
 ) -> Result<Option<LivenessRecord>, MembershipError> {
     use Membership::{Active, Decommissioned, Decommissioning};
     let node = record.node;
@@ -80,7 +80,8 @@ pub fn change_membership(
         // A valid record proves that the original process still runs, and so that its store is
         // unchanged: no other process can renew the record of a decommissioned node.
         (Decommissioned, Active)
-            if change.now >= record.expiration || !record.is_within(change.window, change.now) =>
+            if change.now >= record.expiration
+                || !record.in_recommission_window(change.window, change.now) =>
         {
             return Err(MembershipError::Gone { node });
         }
@@ -107,9 +108,9 @@ mod tests {
 
     const SECOND: u64 = 1_000_000_000;
 
-    fn at(seconds: u64, window: Option<u64>) -> Change {
+    fn at(seconds: u64, window: Option<u64>) -> ChangeContext {
         let (now, window) = (Timestamp::new(seconds * SECOND, 0), window.map(Duration::from_secs));
-        Change { now, generation: 7, window }
+        ChangeContext { now, generation: 7, window }
     }
 
     /// The record of node 2, which is live until 110 s and has had `membership` since 100 s.
@@ -125,7 +126,7 @@ mod tests {
     }
 
     /// Formats the result of a transition: the new membership, `=` for no change, or the error.
-    fn outcome(from: Membership, to: Membership, change: &Change) -> String {
+    fn outcome(from: Membership, to: Membership, change: &ChangeContext) -> String {
         match change_membership(&record(from), to, change) {
             Ok(Some(changed)) => {
                 assert_eq!((changed.revision, changed.membership_generation), (5, 7));
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_leaves_in_two_steps_and_comes_back_from_either() {
+    fn a_node_is_decommissioned_in_two_steps_and_recommissioned_from_either() {
         use Membership::{Active, Decommissioned, Decommissioning};
         let change = at(105, None);
         let all = [Active, Decommissioning, Decommissioned];
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decommissioned_node_comes_back_while_it_lives_and_the_window_is_open() {
+    fn recommission_needs_a_live_node_and_an_open_window() {
         let back = |seconds, window| {
             outcome(Membership::Decommissioned, Membership::Active, &at(seconds, window))
         };
@@ -166,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_removed_is_told_since_when() {
+    fn the_removal_error_names_the_node_and_time() {
         assert_eq!(record(Membership::Decommissioning).removed(), None);
         assert_eq!(
             record(Membership::Decommissioned).removed().unwrap().to_string(),

@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn foreign_and_damaged_bytes_are_refused() {
+    fn unknown_formats_and_damaged_bytes_are_refused() {
         assert_eq!(LivenessRecord::decode(&[3, 0]), Err(DecodeError::Format(3)));
         assert!(matches!(LivenessRecord::decode(&[]), Err(DecodeError::Damaged(_))));
         assert!(matches!(LivenessRecord::decode(&[2, 0xff]), Err(DecodeError::Damaged(_))));

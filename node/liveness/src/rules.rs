@@ -87,7 +87,7 @@ pub enum HeartbeatError {
 
 /// The state that a process reports in each heartbeat.
 #[derive(Clone, Copy, Debug)]
-pub struct Process<'a> {
+pub struct ProcessState<'a> {
     /// The node id.
     pub node: NodeId,
     /// The store's UUID.
@@ -104,14 +104,14 @@ pub struct Process<'a> {
 
 /// Returns the record that a heartbeat at `now` writes over `current`. A process's first heartbeat
 /// takes the next epoch. A decommissioned node keeps heartbeating while it can still be
-/// recommissioned; see [`Change::window`](crate::Change).
+/// recommissioned; see [`ChangeContext::window`](crate::Change).
 pub fn heartbeat(
     current: Option<&LivenessRecord>,
-    process: &Process<'_>,
+    process: &ProcessState<'_>,
     now: Timestamp,
     window: Option<Duration>,
 ) -> Result<LivenessRecord, HeartbeatError> {
-    let Process { node, store_uuid, incarnation, .. } = *process;
+    let ProcessState { node, store_uuid, incarnation, .. } = *process;
     let current = current.cloned().unwrap_or_default();
     let epoch = process.epoch.unwrap_or(current.epoch + 1);
     if !current.store_uuid.is_empty() && current.store_uuid != store_uuid {
@@ -122,7 +122,7 @@ pub fn heartbeat(
         return Err(HeartbeatError::Superseded { node, ours: epoch, theirs: current.epoch });
     }
     if let Some(removed) = current.removed()
-        && (current.incarnation != incarnation || !current.is_within(window, now))
+        && (current.incarnation != incarnation || !current.in_recommission_window(window, now))
     {
         return Err(HeartbeatError::Removed(removed));
     }
@@ -165,8 +165,8 @@ mod tests {
         Timestamp::new(seconds * SECOND, 0)
     }
 
-    fn process(epoch: Option<u64>, incarnation: u64) -> Process<'static> {
-        Process {
+    fn process(epoch: Option<u64>, incarnation: u64) -> ProcessState<'static> {
+        ProcessState {
             node: NodeId(1),
             store_uuid: "s1",
             incarnation,
@@ -204,27 +204,27 @@ mod tests {
     #[test]
     fn a_slow_clock_does_not_shorten_the_record() {
         let first = record(1, 100);
-        let draining = Process { draining: true, ..process(Some(1), 1) };
+        let draining = ProcessState { draining: true, ..process(Some(1), 1) };
         let again = heartbeat(Some(&first), &draining, at(50), None).unwrap();
         assert_eq!(again.expiration, first.expiration);
         assert!(again.draining);
     }
 
     #[test]
-    fn another_store_never_becomes_the_node() {
-        let other = Process { store_uuid: "s2", ..process(None, 2) };
+    fn another_store_cannot_take_over_a_node_id() {
+        let other = ProcessState { store_uuid: "s2", ..process(None, 2) };
         let error = heartbeat(Some(&record(1, 100)), &other, at(900), None).unwrap_err();
         assert!(matches!(error, HeartbeatError::OtherStore { .. }), "{error}");
     }
 
     #[test]
-    fn only_the_process_that_was_there_keeps_a_decommissioned_node_alive() {
+    fn only_the_original_process_renews_a_decommissioned_node() {
         let gone = LivenessRecord {
             membership: Membership::Decommissioned,
             membership_since_nanos: 100 * SECOND,
             ..record(1, 100)
         };
-        let beat = |process: &Process<'_>, now, window: Option<u64>| {
+        let beat = |process: &ProcessState<'_>, now, window: Option<u64>| {
             let window = window.map(Duration::from_secs);
             heartbeat(Some(&gone), process, at(now), window).map(|record| record.membership)
         };
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn lapsed_records_do_not_hold_the_catalog_back() {
+    fn expired_records_do_not_hold_back_the_catalog_version() {
         let old = LivenessRecord { min_catalog_version_in_use: 3, ..record(1, 100) };
         let fresh = LivenessRecord { min_catalog_version_in_use: 7, ..record(1, 104) };
         assert_eq!(catalog_version_floor([&old, &fresh], at(105)), Some(3));

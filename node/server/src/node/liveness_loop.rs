@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use crdb_keys::layout;
 use crdb_kv::SendError;
-use crdb_liveness::{HEARTBEAT_INTERVAL, HeartbeatError, LivenessRecord, Process, heartbeat};
+use crdb_liveness::{HEARTBEAT_INTERVAL, HeartbeatError, LivenessRecord, ProcessState, heartbeat};
 use crdb_settings::RECOMMISSION_WINDOW;
 use tracing::{debug, warn};
 
@@ -84,7 +84,7 @@ impl Heart<'_> {
         let current = current.map_err(|error| Beat::Again(error.to_string()))?;
         let now = self.shared.clock.now();
         let version = self.running.sql.catalog().min_version_in_use();
-        let process = Process {
+        let process = ProcessState {
             node: own,
             store_uuid: &self.shared.store_uuid,
             incarnation: self.shared.incarnation,

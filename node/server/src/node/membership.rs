@@ -18,7 +18,9 @@ use bytes::Bytes;
 use crdb_allocator::{SpanConfigs, StoreInfo, StoreStatus};
 use crdb_keys::{NodeId, Timestamp, layout};
 use crdb_kv::{SendError, Sender};
-use crdb_liveness::{Change, LivenessRecord, Membership, MembershipError, change_membership};
+use crdb_liveness::{
+    ChangeContext, LivenessRecord, Membership, MembershipError, change_membership,
+};
 use crdb_proto::admin::{
     self, DecommissionPreflightRequest, DecommissionPreflightResponse, DecommissionProgressRequest,
     DecommissionProgressResponse, DecommissionRequest, DecommissionResponse, NodeDeparture,
@@ -124,7 +126,7 @@ impl Order<'_> {
         for _ in 0..attempts {
             let members = Members::read(sender).await?;
             let generation = members.generation + 1;
-            let change = Change { now: now(), generation, window: self.window };
+            let change = ChangeContext { now: now(), generation, window: self.window };
             let mut writes = Vec::new();
             for node in self.nodes {
                 let found = members.records.get(node).ok_or(Failure::Unknown(*node))?;

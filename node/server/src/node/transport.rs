@@ -40,7 +40,12 @@ pub(crate) struct NodeSite {
 impl NodeSite {
     pub(crate) fn new(inbox: Arc<Inbox>, limits: &Limits) -> Self {
         let yield_interval = limits.yield_interval;
-        Self { inbox, sender: OnceLock::new(), contention: ContentionMetrics::default(), yield_interval }
+        Self {
+            inbox,
+            sender: OnceLock::new(),
+            contention: ContentionMetrics::default(),
+            yield_interval,
+        }
     }
 
     /// Returns the counters of lock waits on this node.
