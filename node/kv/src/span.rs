@@ -1,6 +1,6 @@
 //! The key bounds of a batch, for finding its range.
 
-use crdb_proto::Place;
+use crdb_proto::RoutingKeys;
 use crdb_proto::kv::{self, BatchRequest, RangeDescriptor};
 
 use crate::SendError;
@@ -24,16 +24,16 @@ impl<'a> BatchSpan<'a> {
             let Some(kind) = &request.kind else {
                 return Err(invalid("a request of the batch has no kind"));
             };
-            match kind.place() {
-                Place::Point(key) => Self::point(&mut span, key),
-                Place::Span(start, end) => Self::range(&mut span, start, end)?,
-                Place::Spans(spans) => {
+            match kind.routing_keys() {
+                RoutingKeys::Point(key) => Self::point(&mut span, key),
+                RoutingKeys::Span(start, end) => Self::range(&mut span, start, end)?,
+                RoutingKeys::Spans(spans) => {
                     for s in spans {
                         Self::any(&mut span, &s.start, &s.end)?;
                     }
                 }
-                Place::Record(txn) => Self::point(&mut span, anchor(txn)?),
-                Place::OwnRecord => {
+                RoutingKeys::Record(txn) => Self::point(&mut span, anchor(txn)?),
+                RoutingKeys::OwnRecord => {
                     let txn = batch.header.as_ref().and_then(|header| header.txn.as_ref());
                     Self::point(&mut span, anchor(txn)?);
                 }

@@ -22,7 +22,7 @@
 //! 4. A round without progress is the last one, see [`BatchSplitter::progress`].
 
 use bytes::Bytes;
-use crdb_proto::Place;
+use crdb_proto::RoutingKeys;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::response::Kind as Answer;
 use crdb_proto::kv::{self, BatchRequest, Request, Response, ScanResponse, Span, response};
@@ -248,13 +248,15 @@ fn is_bounded(kind: &Kind) -> bool {
 }
 
 fn shape(kind: &Kind, anchor: &Bytes) -> Shape {
-    match kind.place() {
-        Place::Point(key) => Shape::Point(key.clone()),
-        Place::OwnRecord => Shape::Point(anchor.clone()),
-        Place::Record(txn) => Shape::Point(txn.map(|txn| txn.anchor.clone()).unwrap_or_default()),
-        Place::Spans(spans) => Shape::Spans(spans.to_vec()),
-        Place::Span(start, end) if end.is_empty() => Shape::Point(start.clone()),
-        Place::Span(start, end) => {
+    match kind.routing_keys() {
+        RoutingKeys::Point(key) => Shape::Point(key.clone()),
+        RoutingKeys::OwnRecord => Shape::Point(anchor.clone()),
+        RoutingKeys::Record(txn) => {
+            Shape::Point(txn.map(|txn| txn.anchor.clone()).unwrap_or_default())
+        }
+        RoutingKeys::Spans(spans) => Shape::Spans(spans.to_vec()),
+        RoutingKeys::Span(start, end) if end.is_empty() => Shape::Point(start.clone()),
+        RoutingKeys::Span(start, end) => {
             let left = Span { start: start.clone(), end: end.clone() };
             let reverse = matches!(kind, Kind::Scan(scan) if scan.reverse);
             if is_bounded(kind) {

@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_unknown_type_of_replica_is_refused_and_would_pass_for_a_voter() {
+    fn an_unknown_replica_type_is_refused_instead_of_read_as_a_voter() {
         let newer = kv::ReplicaDescriptor { r#type: 9, ..kv::ReplicaDescriptor::default() };
         let range = kv::RangeDescriptor { replicas: vec![newer], ..kv::RangeDescriptor::default() };
         let read = kv::RangeDescriptor::decode(range.encode_to_vec().as_slice()).unwrap();
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn every_enum_of_a_batch_is_looked_at() {
+    fn every_enum_of_a_batch_is_checked() {
         use kv::request::Kind;
         let of = |header: kv::BatchHeader, kind: Option<Kind>| {
             let batch =

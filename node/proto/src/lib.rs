@@ -46,7 +46,7 @@ mod known;
 mod shape;
 
 pub use known::{CheckKnown, UnknownValue};
-pub use shape::{Effect, Place};
+pub use shape::{Effect, RoutingKeys};
 
 /// The header that a trusted proxy sends to a node's SQL port to have its sessions closed between
 /// transactions.

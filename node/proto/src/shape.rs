@@ -27,7 +27,7 @@ pub enum Effect {
 
 /// The keys that determine the ranges to which a request is routed.
 #[derive(Clone, Copy, Debug)]
-pub enum Place<'a> {
+pub enum RoutingKeys<'a> {
     /// One key.
     Point(&'a Key),
     /// The span from the first key (inclusive) to the second (exclusive).
@@ -40,7 +40,7 @@ pub enum Place<'a> {
     OwnRecord,
 }
 
-impl<'a> Place<'a> {
+impl<'a> RoutingKeys<'a> {
     fn span_or_point(start: &'a Key, end: &'a Key) -> Self {
         if end.is_empty() { Self::Point(start) } else { Self::Span(start, end) }
     }
@@ -48,33 +48,33 @@ impl<'a> Place<'a> {
 
 impl Kind {
     #[inline]
-    fn shape(&self) -> (Effect, Place<'_>) {
+    fn shape(&self) -> (Effect, RoutingKeys<'_>) {
         use Effect::{ReadsRange, ReadsRows, ReadsTxn, WritesRange, WritesRows, WritesTxn};
         match self {
-            Self::Get(r) => (ReadsRows, Place::Point(&r.key)),
-            Self::Scan(r) => (ReadsRows, Place::Span(&r.start, &r.end)),
-            Self::Validate(r) => (ReadsRows, Place::Spans(&r.spans)),
-            Self::Put(r) => (WritesRows, Place::Point(&r.key)),
-            Self::ConditionalPut(r) => (WritesRows, Place::Point(&r.key)),
-            Self::Delete(r) => (WritesRows, Place::Point(&r.key)),
-            Self::DeleteRange(r) => (WritesRows, Place::Span(&r.start, &r.end)),
-            Self::Increment(r) => (WritesRows, Place::Point(&r.key)),
-            Self::QueryTxn(r) => (ReadsTxn, Place::Record(r.txn.as_ref())),
-            Self::QueryIntent(r) => (ReadsTxn, Place::Point(&r.key)),
-            Self::ReleaseLocks(r) => (ReadsTxn, Place::span_or_point(&r.start, &r.end)),
-            Self::EndTxn(_) | Self::HeartbeatTxn(_) => (WritesTxn, Place::OwnRecord),
-            Self::PushTxn(r) => (WritesTxn, Place::Record(r.pushee.as_ref())),
-            Self::RecoverTxn(r) => (WritesTxn, Place::Record(r.txn.as_ref())),
-            Self::RemoveTxnRecord(r) => (WritesTxn, Place::Point(&r.anchor)),
-            Self::ResolveIntent(r) => (WritesTxn, Place::span_or_point(&r.start, &r.end)),
-            Self::RevertIntent(r) => (WritesTxn, Place::span_or_point(&r.start, &r.end)),
-            Self::RangeStatus(r) => (ReadsRange, Place::Point(&r.key)),
-            Self::QueryLocks(r) => (ReadsRange, Place::Span(&r.start, &r.end)),
-            Self::Enqueue(r) => (ReadsRange, Place::Point(&r.key)),
-            Self::Gc(r) => (WritesRange, Place::Span(&r.start, &r.end)),
-            Self::Split(r) => (WritesRange, Place::Point(&r.key)),
-            Self::Unsplit(r) => (WritesRange, Place::Point(&r.key)),
-            Self::TransferLease(r) => (WritesRange, Place::Point(&r.key)),
+            Self::Get(r) => (ReadsRows, RoutingKeys::Point(&r.key)),
+            Self::Scan(r) => (ReadsRows, RoutingKeys::Span(&r.start, &r.end)),
+            Self::Validate(r) => (ReadsRows, RoutingKeys::Spans(&r.spans)),
+            Self::Put(r) => (WritesRows, RoutingKeys::Point(&r.key)),
+            Self::ConditionalPut(r) => (WritesRows, RoutingKeys::Point(&r.key)),
+            Self::Delete(r) => (WritesRows, RoutingKeys::Point(&r.key)),
+            Self::DeleteRange(r) => (WritesRows, RoutingKeys::Span(&r.start, &r.end)),
+            Self::Increment(r) => (WritesRows, RoutingKeys::Point(&r.key)),
+            Self::QueryTxn(r) => (ReadsTxn, RoutingKeys::Record(r.txn.as_ref())),
+            Self::QueryIntent(r) => (ReadsTxn, RoutingKeys::Point(&r.key)),
+            Self::ReleaseLocks(r) => (ReadsTxn, RoutingKeys::span_or_point(&r.start, &r.end)),
+            Self::EndTxn(_) | Self::HeartbeatTxn(_) => (WritesTxn, RoutingKeys::OwnRecord),
+            Self::PushTxn(r) => (WritesTxn, RoutingKeys::Record(r.pushee.as_ref())),
+            Self::RecoverTxn(r) => (WritesTxn, RoutingKeys::Record(r.txn.as_ref())),
+            Self::RemoveTxnRecord(r) => (WritesTxn, RoutingKeys::Point(&r.anchor)),
+            Self::ResolveIntent(r) => (WritesTxn, RoutingKeys::span_or_point(&r.start, &r.end)),
+            Self::RevertIntent(r) => (WritesTxn, RoutingKeys::span_or_point(&r.start, &r.end)),
+            Self::RangeStatus(r) => (ReadsRange, RoutingKeys::Point(&r.key)),
+            Self::QueryLocks(r) => (ReadsRange, RoutingKeys::Span(&r.start, &r.end)),
+            Self::Enqueue(r) => (ReadsRange, RoutingKeys::Point(&r.key)),
+            Self::Gc(r) => (WritesRange, RoutingKeys::Span(&r.start, &r.end)),
+            Self::Split(r) => (WritesRange, RoutingKeys::Point(&r.key)),
+            Self::Unsplit(r) => (WritesRange, RoutingKeys::Point(&r.key)),
+            Self::TransferLease(r) => (WritesRange, RoutingKeys::Point(&r.key)),
         }
     }
 
@@ -86,7 +86,7 @@ impl Kind {
 
     /// The keys that the request is routed by.
     #[inline]
-    pub fn place(&self) -> Place<'_> {
+    pub fn routing_keys(&self) -> RoutingKeys<'_> {
         self.shape().1
     }
 

@@ -19,7 +19,7 @@
 use std::sync::Arc;
 
 use crdb_keys::Timestamp;
-use crdb_proto::Place;
+use crdb_proto::RoutingKeys;
 use crdb_proto::kv::{BatchRequest, BatchResponse, LockStrength, Request, request};
 use futures::channel::oneshot;
 use futures::future::{Either, select};
@@ -74,11 +74,13 @@ impl Txn {
             Some(request::Kind::Scan(scan)) => scan.lock() == LockStrength::LockNone,
             _ => false,
         };
-        let is_remote = match requests.first().and_then(|it| it.kind.as_ref()).map(|it| it.place())
-        {
-            Some(Place::Point(key) | Place::Span(key, _)) => self.client.sender().is_remote(key),
-            _ => false,
-        };
+        let is_remote =
+            match requests.first().and_then(|it| it.kind.as_ref()).map(|it| it.routing_keys()) {
+                Some(RoutingKeys::Point(key) | RoutingKeys::Span(key, _)) => {
+                    self.client.sender().is_remote(key)
+                }
+                _ => false,
+            };
         let only_reads = self.alive.is_none() && !self.has_writes();
         let is_free = self.state == State::Active
             && self.ahead.len() < AHEAD_MAX
