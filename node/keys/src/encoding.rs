@@ -78,7 +78,7 @@ pub fn encode_uvarint(out: &mut Vec<u8>, value: u64) {
         out.push(small);
         return;
     }
-    let (len, bytes) = significant(value);
+    let (len, bytes) = significant_bytes(value);
     out.push(UVARINT_LONG + len - 1);
     out.extend(bytes);
 }
@@ -93,7 +93,7 @@ pub fn decode_uvarint(input: &mut &[u8]) -> Result<u64, DecodeError> {
     }
     let len = first - UVARINT_LONG + 1;
     let value = be_bytes(rest, len).ok_or_else(|| DecodeError::new(EXPECTED, input))?;
-    let minimal = value >= UVARINT_LONG.into() && significant(value).0 == len;
+    let minimal = value >= UVARINT_LONG.into() && significant_bytes(value).0 == len;
     if !minimal {
         return Err(DecodeError::new(EXPECTED, input));
     }
@@ -128,7 +128,7 @@ pub fn encode_int_asc(out: &mut Vec<u8>, value: i64) {
         Ok(value) => match u8::try_from(value) {
             Ok(small @ 0..=INT_SMALL_MAX) => out.push(INT_ZERO + small),
             _ => {
-                let (len, bytes) = significant(value);
+                let (len, bytes) = significant_bytes(value);
                 out.push(INT_ZERO + INT_SMALL_MAX + len);
                 out.extend(bytes);
             }
@@ -136,7 +136,7 @@ pub fn encode_int_asc(out: &mut Vec<u8>, value: i64) {
         Err(_) => {
             // The complement of a negative number grows as the number falls; so its bytes are
             // complemented back, and a longer one gets a smaller tag.
-            let (len, bytes) = significant(!value.cast_unsigned());
+            let (len, bytes) = significant_bytes(!value.cast_unsigned());
             out.push(INT_ZERO - len);
             out.extend(bytes.map(|byte| !byte));
         }
@@ -283,14 +283,14 @@ pub fn unescape(input: &mut &[u8]) -> Result<Vec<u8>, DecodeError> {
 /// Decodes exactly one output of [`escape`] into the reusable `buffer`. Tuned for the short keys of
 /// a scan, where a byte loop is faster than searching and copying.
 #[inline]
-pub fn unescaped<'a>(escaped: &[u8], room: &'a mut Vec<u8>) -> Result<&'a [u8], DecodeError> {
+pub fn unescaped<'a>(escaped: &[u8], buffer: &'a mut Vec<u8>) -> Result<&'a [u8], DecodeError> {
     let corrupt = || DecodeError::new("escaped bytes with a terminator", escaped);
     let [body @ .., ESCAPE, TERMINATOR] = escaped else { return Err(corrupt()) };
-    if room.len() < body.len() {
-        room.resize(body.len(), 0);
+    if buffer.len() < body.len() {
+        buffer.resize(body.len(), 0);
     }
     let (mut bytes, mut length) = (body.iter(), 0);
-    for slot in room.iter_mut() {
+    for slot in buffer.iter_mut() {
         let Some(&byte) = bytes.next() else { break };
         if byte == ESCAPE && bytes.next() != Some(&ESCAPED_ZERO) {
             return Err(corrupt());
@@ -298,7 +298,7 @@ pub fn unescaped<'a>(escaped: &[u8], room: &'a mut Vec<u8>) -> Result<&'a [u8], 
         *slot = byte;
         length += 1;
     }
-    Ok(room.split_at(length).0)
+    Ok(buffer.split_at(length).0)
 }
 
 /// Decodes the next value using only its tag, for printing.
@@ -335,7 +335,7 @@ pub fn next_key(key: &[u8]) -> Vec<u8> {
 }
 
 /// Returns the length and big-endian bytes of `value` without leading zeros, but at least one byte.
-fn significant(value: u64) -> (u8, impl Iterator<Item = u8>) {
+fn significant_bytes(value: u64) -> (u8, impl Iterator<Item = u8>) {
     let skip = (value.leading_zeros() / 8).min(7);
     let len = u8::try_from(8 - skip).expect("8 less at most 7");
     (len, value.to_be_bytes().into_iter().skip(8 - usize::from(len)))
@@ -397,19 +397,19 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_key_is_unescaped_into_room_as_it_is_by_itself(
+        fn unescaping_into_a_reused_buffer_matches_unescape(
             inputs in prop::collection::vec(
                 prop::collection::vec(prop::sample::select(&[0_u8, 1, 0xff, 7][..]), 0..8),
                 1..6,
             ),
         ) {
-            let mut room = Vec::new();
+            let mut buffer = Vec::new();
             for input in inputs {
                 let escaped = bytes_of(escape, &input[..]);
-                prop_assert_eq!(unescaped(&escaped, &mut room).unwrap(), &input[..]);
+                prop_assert_eq!(unescaped(&escaped, &mut buffer).unwrap(), &input[..]);
                 let mut rest = &input[..];
                 let whole = unescape(&mut rest).ok().filter(|_| rest.is_empty());
-                prop_assert_eq!(unescaped(&input, &mut room).ok(), whole.as_deref());
+                prop_assert_eq!(unescaped(&input, &mut buffer).ok(), whole.as_deref());
             }
         }
     }

@@ -30,7 +30,7 @@ macro_rules! id {
     };
 }
 
-id!(NodeId, u32, "n", "A process of the cluster; numbered from 1, never reused.");
-id!(StoreId, u32, "s", "A data directory of a node; equal to the node's number with one store.");
-id!(RangeId, u64, "r", "A contiguous span of keys, the unit of replication; numbered from 1.");
-id!(ReplicaId, u64, "", "One copy of a range; rises within its range, never reused.");
+id!(NodeId, u32, "n", "The id of a node. Ids start at 1 and are never reused.");
+id!(StoreId, u32, "s", "The id of a store. A node has one store, whose id equals the node id.");
+id!(RangeId, u64, "r", "The id of a range, the unit of replication. Ids start at 1.");
+id!(ReplicaId, u64, "", "The id of a replica within its range. Ids increase and are never reused.");

@@ -528,7 +528,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_meta_entry_behind_a_key_covers_it() {
+    fn the_first_meta_entry_after_a_key_covers_it() {
         let entries = bootstrap_ranges().map(|(_, span)| meta_key(&span.end));
         for key in [&[0x02][..], &[0x02, 0xff, 0x01], &[0x03], &[0x04, 0x10], &[0x05, 0xfe]] {
             let lookup = meta_lookup_span(key);
@@ -540,7 +540,7 @@ mod tests {
     }
 
     #[test]
-    fn the_generation_of_membership_is_no_record() {
+    fn the_membership_generation_key_is_outside_the_record_span() {
         let (records, generation) = (liveness_record_span(), membership_generation_key());
         for node in [0, 1, u32::MAX].map(NodeId) {
             assert!(records.contains_key(&liveness_key(node)));

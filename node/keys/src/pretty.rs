@@ -133,7 +133,7 @@ fn table(f: &mut fmt::Formatter<'_>, rest: &[u8]) -> fmt::Result {
         if rest == [FAMILY] {
             return write!(f, "/{FAMILY}");
         }
-        if let Some(value) = ended_string(rest) {
+        if let Some(value) = prefix_end_string(rest) {
             return write!(f, "/\"{}\"/PrefixEnd", Escaped(&value));
         }
         match encoding::decode_any(&mut rest) {
@@ -149,7 +149,7 @@ fn table(f: &mut fmt::Formatter<'_>, rest: &[u8]) -> fmt::Result {
 
 /// If `rest` is the prefix end of an encoded string, as a partition's end key is, returns that
 /// string.
-fn ended_string(rest: &[u8]) -> Option<Vec<u8>> {
+fn prefix_end_string(rest: &[u8]) -> Option<Vec<u8>> {
     let (last, head) = rest.split_last()?;
     let before = [head, &[last.checked_sub(1)?]].concat();
     let mut input = before.as_slice();
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_read_well() {
+    fn keys_are_pretty_printed() {
         let mut row = layout::index_prefix(104, 1);
         encoding::encode_int_asc(&mut row, -42);
         encoding::encode_bytes_asc(&mut row, b"a\"\x00b");
