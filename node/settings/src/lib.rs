@@ -16,17 +16,21 @@
 //!    reported to the caller, and nothing fails.
 //! 3. Only settings that some code reads are registered.
 
+mod definition;
+mod kind;
 mod limits;
 mod networks;
 mod registry;
+mod units;
 mod value;
 mod version;
 
 use std::collections::HashMap;
-use std::marker::PhantomData;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+pub use definition::{Definition, Key};
+pub use kind::Kind;
 pub use limits::{Bound, LimitError, draw as draw_limit, pairs as limit_pairs};
 pub use networks::Networks;
 use parking_lot::RwLock;
@@ -36,60 +40,11 @@ pub use registry::{
     PARTITION_AUTO_ZONES, PROXY_TRUSTED_CIDRS, READ_COMMITTED_ENABLED, RECOMMISSION_WINDOW,
     RESULTS_BUFFER_SIZE, SHUTDOWN_CONNECTIONS_TIMEOUT, SHUTDOWN_INITIAL_WAIT,
     SHUTDOWN_LEASE_TRANSFER_TIMEOUT, SHUTDOWN_TRANSACTIONS_TIMEOUT, SNAPSHOT_MAX_RATE,
-    STRICT_PARTITION_PREFIX, TIME_UNTIL_STORE_DEAD,
+    STRICT_PARTITION_PREFIX, TIME_UNTIL_STORE_DEAD, all, find,
 };
-pub use value::{ByteSize, Kind, ParseError, format_bytes, format_duration, parse_duration};
+pub use units::{format_bytes, format_duration, parse_duration};
+pub use value::{ByteSize, ParseError, Value};
 pub use version::{ActiveVersion, NoVersion, Version, VersionError};
-
-/// The definition of a cluster setting.
-#[derive(Debug)]
-pub struct Definition {
-    /// The name in `SET CLUSTER SETTING`.
-    pub name: &'static str,
-    /// An older name that still works.
-    pub alias: Option<&'static str>,
-    /// The type and valid range of its values.
-    pub kind: Kind,
-    /// The default value, as text.
-    pub default: &'static str,
-    /// Whether users are meant to change it.
-    pub public: bool,
-    /// The description that `SHOW CLUSTER SETTINGS` prints.
-    pub description: &'static str,
-}
-
-/// All settings, ordered by name.
-#[must_use]
-pub fn all() -> &'static [Definition] {
-    registry::ALL
-}
-
-/// Looks up a setting by its name or alias.
-#[must_use]
-pub fn find(name: &str) -> Option<&'static Definition> {
-    registry::ALL.iter().find(|setting| setting.name == name || setting.alias == Some(name))
-}
-
-/// A setting type that can be stored in 64 bits.
-pub trait Value: Copy {
-    /// Converts the stored bits to a value.
-    fn from_bits(bits: u64) -> Self;
-}
-
-/// A typed handle for reading a setting.
-#[derive(Debug)]
-pub struct Key<T> {
-    index: usize,
-    value: PhantomData<T>,
-}
-
-impl<T> Clone for Key<T> {
-    fn clone(&self) -> Self {
-        *self
-    }
-}
-
-impl<T> Copy for Key<T> {}
 
 /// The values of all settings on a node.
 #[derive(Debug)]
@@ -113,14 +68,6 @@ impl Default for Settings {
             networks: RwLock::default(),
         };
         Self { slots: registry::ALL.iter().map(slot).collect() }
-    }
-}
-
-impl Definition {
-    /// The default value as bits.
-    fn default_bits(&self) -> u64 {
-        // The registry's test proves that every default parses.
-        self.kind.parse(self.default).unwrap_or(0)
     }
 }
 

@@ -3,8 +3,11 @@
 use std::marker::PhantomData;
 use std::time::Duration;
 
-use crate::value::{ByteSize, Kind};
-use crate::{Definition, Key, Networks, Value, Version};
+use crate::definition::{Definition, Key};
+use crate::kind::Kind;
+use crate::networks::Networks;
+use crate::value::{ByteSize, Value};
+use crate::version::Version;
 
 /// Declares settings, ordered by name. Each gets a typed key and an entry in the registry.
 macro_rules! settings {
@@ -216,4 +219,16 @@ settings! {
         "0.1-3",
         "the version of the cluster: what newer binaries write is written once all nodes can read it",
     );
+}
+
+/// All settings, ordered by name.
+#[must_use]
+pub fn all() -> &'static [Definition] {
+    ALL
+}
+
+/// Looks up a setting by its name or alias.
+#[must_use]
+pub fn find(name: &str) -> Option<&'static Definition> {
+    ALL.iter().find(|setting| setting.name == name || setting.alias == Some(name))
 }

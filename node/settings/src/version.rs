@@ -27,7 +27,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::Value;
+use crate::value::Value;
 
 /// A cluster version, such as `0.1`, or `0.1-3` for the third format change after 0.1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
