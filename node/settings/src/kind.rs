@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_become_values_within_bounds() {
+    fn values_are_parsed_and_range_checked() {
         let duration = Kind::Duration { min: Duration::from_millis(10) };
         let durations = [
             "3s",

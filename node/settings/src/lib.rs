@@ -31,7 +31,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 pub use definition::{Definition, Key};
 pub use kind::Kind;
-pub use limits::{Bound, LimitError, draw as draw_limit, pairs as limit_pairs};
+pub use limits::{LimitError, LimitValue, draw as draw_limit, pairs as limit_pairs};
 pub use networks::Networks;
 use parking_lot::RwLock;
 pub use registry::{
@@ -44,7 +44,7 @@ pub use registry::{
 };
 pub use units::{format_bytes, format_duration, parse_duration};
 pub use value::{ByteSize, ParseError, Value};
-pub use version::{ActiveVersion, NoVersion, Version, VersionError};
+pub use version::{ActiveVersion, ParseVersionError, Version, VersionError};
 
 /// The values of all settings on a node.
 #[derive(Debug)]
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn values_follow_what_is_stored() {
+    fn loading_applies_stored_values_and_defaults() {
         let settings = Settings::default();
         assert_eq!(settings.get(CLOSED_TIMESTAMP_TARGET), Duration::from_secs(3));
         assert!(settings.get(FOLLOWER_READS_ENABLED));

@@ -20,46 +20,46 @@ use std::fmt;
 use std::time::Duration;
 
 /// A type of limit that converts to and from a number: bytes, a count, or milliseconds.
-pub trait Bound: Copy {
+pub trait LimitValue: Copy {
     /// Converts the limit to a number.
     fn number(self) -> u64;
     /// Converts a number to a limit, saturating at the type's maximum.
-    fn of(number: u64) -> Self;
+    fn from_number(number: u64) -> Self;
 }
 
-impl Bound for u64 {
+impl LimitValue for u64 {
     fn number(self) -> u64 {
         self
     }
-    fn of(number: u64) -> Self {
+    fn from_number(number: u64) -> Self {
         number
     }
 }
 
-impl Bound for u32 {
+impl LimitValue for u32 {
     fn number(self) -> u64 {
         self.into()
     }
-    fn of(number: u64) -> Self {
+    fn from_number(number: u64) -> Self {
         Self::try_from(number).unwrap_or(Self::MAX)
     }
 }
 
-impl Bound for usize {
+impl LimitValue for usize {
     fn number(self) -> u64 {
         u64::try_from(self).unwrap_or(u64::MAX)
     }
-    fn of(number: u64) -> Self {
+    fn from_number(number: u64) -> Self {
         Self::try_from(number).unwrap_or(Self::MAX)
     }
 }
 
 /// In milliseconds.
-impl Bound for Duration {
+impl LimitValue for Duration {
     fn number(self) -> u64 {
         u64::try_from(self.as_millis()).unwrap_or(u64::MAX)
     }
-    fn of(number: u64) -> Self {
+    fn from_number(number: u64) -> Self {
         Self::from_millis(number)
     }
 }
@@ -162,12 +162,12 @@ macro_rules! limits {
                 match name {
                     $(stringify!($field) => {
                         let least: $type = $least;
-                        let least = $crate::Bound::number(least);
+                        let least = $crate::LimitValue::number(least);
                         if number < least {
                             let name = stringify!($field);
                             return Err($crate::LimitError::TooLow { name, least });
                         }
-                        self.$field = $crate::Bound::of(number);
+                        self.$field = $crate::LimitValue::from_number(number);
                         Ok(())
                     })*
                     _ => Err($crate::LimitError::Unknown(name.to_owned())),
@@ -182,10 +182,10 @@ macro_rules! limits {
                     $($field: {
                         let least: $type = $least;
                         let (least, most) = (
-                            $crate::Bound::number(least),
-                            $crate::Bound::number(production.$field),
+                            $crate::LimitValue::number(least),
+                            $crate::LimitValue::number(production.$field),
                         );
-                        $crate::Bound::of($crate::draw_limit(least, most, below))
+                        $crate::LimitValue::from_number($crate::draw_limit(least, most, below))
                     },)*
                 }
             }
@@ -196,8 +196,8 @@ macro_rules! limits {
                 let production = Self::default();
                 vec![$({
                     let least: $type = $least;
-                    let production = $crate::Bound::number(production.$field);
-                    (stringify!($field), production, $crate::Bound::number(least))
+                    let production = $crate::LimitValue::number(production.$field);
+                    (stringify!($field), production, $crate::LimitValue::number(least))
                 }),*]
             }
 
@@ -207,7 +207,7 @@ macro_rules! limits {
                 let production = Self::default();
                 let mut changed: Vec<String> = Vec::new();
                 $(if self.$field != production.$field {
-                    let number = $crate::Bound::number(self.$field);
+                    let number = $crate::LimitValue::number(self.$field);
                     changed.push(format!("{}={number}", stringify!($field)));
                 })*
                 changed.join(",")
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_printed_is_taken() {
+    fn printed_limits_parse_back() {
         let mut next = numbers(1);
         let drawn = Limits::draw(&mut next);
         let text = drawn.changed();
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn draws_reach_both_ends_and_between_and_never_beyond() {
+    fn draws_cover_the_range_and_stay_within_it() {
         let mut next = numbers(2);
         let mut seen = [0_u32; 3];
         for _ in 0..2000 {

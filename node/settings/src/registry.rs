@@ -29,7 +29,7 @@ const fn public(
     Definition { name, alias: None, kind, default, public: true, description }
 }
 
-const fn also(mut definition: Definition, alias: &'static str) -> Definition {
+const fn with_alias(mut definition: Definition, alias: &'static str) -> Definition {
     definition.alias = Some(alias);
     definition
 }
@@ -39,7 +39,7 @@ const fn internal(mut definition: Definition) -> Definition {
     definition
 }
 
-const ANY: Kind = Kind::Duration { min: Duration::ZERO };
+const ANY_DURATION: Kind = Kind::Duration { min: Duration::ZERO };
 
 /// The modes of automatic zone configuration for partitions whose values name regions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -125,40 +125,40 @@ settings! {
          accepted; sessions through a proxy that is removed end between transactions",
     );
     /// The time that a draining node waits for clients to close their connections.
-    SHUTDOWN_CONNECTIONS_TIMEOUT: Duration = also(
+    SHUTDOWN_CONNECTIONS_TIMEOUT: Duration = with_alias(
         public(
             "server.shutdown.connections.timeout",
-            ANY,
+            ANY_DURATION,
             "0s",
             "the time a draining node waits for clients to close their connections",
         ),
         "server.shutdown.connection_wait",
     );
     /// The time for which a draining node reports not ready but still serves.
-    SHUTDOWN_INITIAL_WAIT: Duration = also(
+    SHUTDOWN_INITIAL_WAIT: Duration = with_alias(
         public(
             "server.shutdown.initial_wait",
-            ANY,
+            ANY_DURATION,
             "0s",
             "the time a draining node fails its readiness check and still takes new connections",
         ),
         "server.shutdown.drain_wait",
     );
     /// The timeout for a draining node to transfer its leases.
-    SHUTDOWN_LEASE_TRANSFER_TIMEOUT: Duration = also(
+    SHUTDOWN_LEASE_TRANSFER_TIMEOUT: Duration = with_alias(
         public(
             "server.shutdown.lease_transfer_iteration.timeout",
-            ANY,
+            ANY_DURATION,
             "5s",
             "the time a draining node waits for its leases to find other holders",
         ),
         "server.shutdown.lease_transfer_wait",
     );
     /// The time that a draining node waits for statements and transactions to finish.
-    SHUTDOWN_TRANSACTIONS_TIMEOUT: Duration = also(
+    SHUTDOWN_TRANSACTIONS_TIMEOUT: Duration = with_alias(
         public(
             "server.shutdown.transactions.timeout",
-            ANY,
+            ANY_DURATION,
             "10s",
             "the time a draining node waits for statements and transactions to finish",
         ),
@@ -167,7 +167,7 @@ settings! {
     /// The maximum age of a SQL connection; zero means no limit.
     CONNECTION_MAX_AGE: Duration = public(
         "server.sql.connection_max_age",
-        ANY,
+        ANY_DURATION,
         "0s",
         "the age by which a session ends with 57P01 between transactions, so that its client \
          reconnects and new nodes get work; 0: never",

@@ -146,28 +146,28 @@ impl fmt::Display for Version {
 
 /// The error for text that is not a valid version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct NoVersion;
+pub struct ParseVersionError;
 
-impl fmt::Display for NoVersion {
+impl fmt::Display for ParseVersionError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("a version looks like 0.1 or 0.1-3")
     }
 }
 
-impl std::error::Error for NoVersion {}
+impl std::error::Error for ParseVersionError {}
 
 impl FromStr for Version {
-    type Err = NoVersion;
+    type Err = ParseVersionError;
 
-    fn from_str(text: &str) -> Result<Self, NoVersion> {
+    fn from_str(text: &str) -> Result<Self, ParseVersionError> {
         let (release, step) = text.split_once('-').unwrap_or((text, "0"));
-        let (major, minor) = release.split_once('.').ok_or(NoVersion)?;
+        let (major, minor) = release.split_once('.').ok_or(ParseVersionError)?;
         let version = Self {
-            major: major.parse().map_err(|_| NoVersion)?,
-            minor: minor.parse().map_err(|_| NoVersion)?,
-            step: step.parse().map_err(|_| NoVersion)?,
+            major: major.parse().map_err(|_| ParseVersionError)?,
+            minor: minor.parse().map_err(|_| ParseVersionError)?,
+            step: step.parse().map_err(|_| ParseVersionError)?,
         };
-        if version >= Self::FIRST { Ok(version) } else { Err(NoVersion) }
+        if version >= Self::FIRST { Ok(version) } else { Err(ParseVersionError) }
     }
 }
 
@@ -212,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_have_an_order_as_texts_and_as_numbers() {
+    fn versions_keep_their_order_when_parsed_and_packed() {
         let texts = ["0.1", "0.1-1", "0.1-12", "0.2", "1.0", "12.3-4"];
         let versions: Vec<Version> = texts.iter().map(|text| text.parse().unwrap()).collect();
         assert!(versions.windows(2).all(|pair| pair[0] < pair[1]));
@@ -223,7 +223,7 @@ mod tests {
         }
         assert_eq!(Version::named(0), Version::FIRST);
         for text in ["", "1", "0.0", "0.1-", "0.1-x", "-1.0", "1.2.3", "99999.0"] {
-            assert_eq!(text.parse::<Version>(), Err(NoVersion), "{text}");
+            assert_eq!(text.parse::<Version>(), Err(ParseVersionError), "{text}");
         }
     }
 
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn the_version_in_force_never_goes_back() {
+    fn the_active_version_never_decreases() {
         let active = ActiveVersion::new(Version::new(1, 1, 0));
         active.raise(Version::new(1, 1, 2));
         active.raise(Version::new(1, 1, 1));
