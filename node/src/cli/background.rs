@@ -11,7 +11,8 @@ use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Command, ExitCode, Stdio};
 
-use super::Failure;
+use super::failure::Failure;
+use super::output::print_error;
 
 /// The environment variable that marks the child; it holds the log directory.
 const CHILD: &str = "CRDB_BACKGROUND_CHILD";
@@ -64,7 +65,7 @@ pub(crate) fn leave_session() {
         && let Err(error) = rustix::process::setsid()
     {
         // The node still works, but exits when the terminal closes.
-        super::print_error(&format!("WARNING: cannot leave the terminal's session: {error}\n"));
+        print_error(&format!("WARNING: cannot leave the terminal's session: {error}\n"));
     }
 }
 

@@ -13,7 +13,8 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::Failure;
+use super::failure::Failure;
+use super::output::print_error;
 
 /// The timeout for waiting until a node is initialized.
 const NOT_INITIALIZED_PATIENCE: Duration = Duration::from_secs(30);
@@ -75,7 +76,7 @@ impl Admin {
                 outcome => return outcome,
             }
             if !std::mem::replace(&mut warned, true) {
-                super::print_error("warning: the node does not listen yet, waiting for it\n");
+                print_error("warning: the node does not listen yet, waiting for it\n");
             }
             tokio::time::sleep(RETRY_PAUSE).await;
         }

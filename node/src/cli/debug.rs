@@ -8,7 +8,9 @@ use crdb_proto::kv::{ReplicaDescriptor, ReplicaType};
 use crdb_shell::ConnectionArgs;
 use crdb_shell::render::{Cell, Column, Format, render};
 
-use super::{Failure, client, debug_keys, print_error};
+use super::failure::Failure;
+use super::output::{print, print_error};
+use super::{client, debug_keys};
 
 /// Commands of `debug`.
 #[derive(Debug, Clone, Subcommand)]
@@ -75,7 +77,7 @@ async fn range(args: &RangeArgs) -> Result<ExitCode, Failure> {
     if lacking && ranges.is_empty() {
         print_error("every range has what it should have\n");
     }
-    super::print(&table(client::format_or_default(args.format), &ranges))
+    print(&table(client::format_or_default(args.format), &ranges))
 }
 
 fn table(format: Format, ranges: &[RangeReport]) -> String {

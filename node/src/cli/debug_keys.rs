@@ -9,7 +9,7 @@ use clap::Args;
 use crdb_keys::pretty::Pretty;
 use crdb_server::store_keys::{StoredVersion, visit_versions};
 
-use super::Failure;
+use super::failure::Failure;
 
 /// Flags of `debug keys`.
 #[derive(Debug, Clone, Args)]

@@ -25,9 +25,11 @@ use tokio::time::Instant;
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::node::{id, name_of};
-use super::node_name::NodeName;
-use super::{Failure, client, drain, print_error};
+use super::failure::Failure;
+use super::node_name::{NodeName, id};
+use super::node_status::name_of;
+use super::output::{print, print_error};
+use super::{client, drain};
 
 /// The initial interval between progress polls; it doubles while no replica moves.
 const PAUSE_MIN: Duration = Duration::from_millis(5);
@@ -249,7 +251,7 @@ impl Talk {
         checked: Option<&DecommissionPreflightResponse>,
     ) -> Result<ExitCode, Failure> {
         print_error("\n");
-        super::print(&table(self.format, rows, checked))
+        print(&table(self.format, rows, checked))
     }
 }
 
@@ -326,7 +328,7 @@ async fn watch(
             confirm_drained(talk, &rows).await;
             match talk.change(Membership::Decommissioned, None).await {
                 Ok(()) => {
-                    return super::print(
+                    return print(
                         "\nNo more data reported on target nodes. Please verify cluster health \
                          before removing the nodes.\n",
                     );

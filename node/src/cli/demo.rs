@@ -9,8 +9,10 @@ use crdb_server::{HttpAddress, Node, NodeConfig, StartMode, StoreDir};
 use crdb_shell::{ShellArgs, Target};
 use tempfile::TempDir;
 
+use super::failure::Failure;
+use super::output::{notice, print_error};
 use super::signals::{Signals, exit_code};
-use super::{Failure, limits, notice, version};
+use super::{limits, version};
 
 /// The preferred SQL port of the first node. If it is in use, any free port is taken.
 const SQL_PORT: u16 = 26257;
@@ -93,7 +95,7 @@ async fn start_and_use(
         ));
     }
     text.push_str("#\n");
-    super::print_error(&text);
+    print_error(&text);
     let address = first.sql_address();
     let target = Target {
         host: address.host.clone(),

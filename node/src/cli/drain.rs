@@ -8,8 +8,10 @@ use crdb_proto::admin::{DrainRequest, DrainResponse};
 use crdb_shell::ConnectionArgs;
 use tonic::Code;
 
+use super::failure::Failure;
 use super::node_name::NodeName;
-use super::{Failure, client, print_error, values};
+use super::output::{print, print_error};
+use super::{client, values};
 
 /// The interval between polls of the drain's progress.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -118,11 +120,11 @@ pub(super) async fn run(args: &DrainArgs) -> Result<ExitCode, Failure> {
     };
     order.carry_out(&admin, args.drain_wait, tell).await?;
     if args.shutdown {
-        return super::print("drain ok\nshutdown ok\n");
+        return print("drain ok\nshutdown ok\n");
     }
     let stays = args.drain_wait.as_secs().max(1);
     print_error(&format!(
         "the node stays drained for {stays} s, then it serves again unless it was stopped\n"
     ));
-    super::print("drain ok\n")
+    print("drain ok\n")
 }

@@ -12,7 +12,9 @@ use crdb_proto::kv::NodeDescriptor;
 use crdb_shell::ConnectionArgs;
 use regex::Regex;
 
-use super::{Failure, client, print_error};
+use super::client;
+use super::failure::Failure;
+use super::output::{print, print_error};
 
 /// Commands of `gen`.
 #[derive(Debug, Clone, Subcommand)]
@@ -96,7 +98,7 @@ pub(crate) fn run(command: &GenCommand) -> Result<ExitCode, Failure> {
     };
     let path = args.out.as_deref().unwrap_or(Path::new(file));
     if path == Path::new("-") {
-        return super::print(&text);
+        return print(&text);
     }
     std::fs::write(path, text)
         .map_err(|error| Failure::new(format!("cannot write {}: {error}", path.display())))?;

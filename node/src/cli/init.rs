@@ -6,7 +6,9 @@ use clap::Args;
 use crdb_proto::admin::InitRequest;
 use crdb_shell::ConnectionArgs;
 
-use super::{Failure, client};
+use super::client;
+use super::failure::Failure;
+use super::output::print;
 
 /// Flags of `init`.
 #[derive(Debug, Clone, Args)]
@@ -28,7 +30,7 @@ async fn init(args: &InitArgs) -> Result<ExitCode, Failure> {
     let cluster_id = args.cluster_id.map(|id| id.to_string()).unwrap_or_default();
     // Not retried: an attempt whose response was lost may have created the cluster.
     match admin.client.init(InitRequest { cluster_id }).await {
-        Ok(_) => super::print("Cluster successfully initialized\n"),
+        Ok(_) => print("Cluster successfully initialized\n"),
         Err(status) => Err(admin.failure(&status)),
     }
 }

@@ -5,7 +5,8 @@ use std::process::ExitCode;
 use clap::Args;
 use crdb_server::AllLimits;
 
-use super::{Failure, print};
+use super::failure::Failure;
+use super::output::print;
 
 /// The environment variable that overrides limits, as `crate.name=number,...`.
 const VARIABLE: &str = "CRDB_LIMITS";

@@ -7,12 +7,15 @@ mod debug_keys;
 mod decommission;
 mod demo;
 mod drain;
+mod failure;
 mod generate;
 mod init;
 mod limits;
 mod machine;
 mod node;
 mod node_name;
+mod node_status;
+mod output;
 mod signals;
 mod sql;
 mod start;
@@ -20,15 +23,12 @@ mod values;
 mod version;
 mod zone;
 
-use std::io::Write as _;
 use std::process::ExitCode;
-use std::time::SystemTime;
 
 use clap::{CommandFactory as _, Parser, Subcommand};
-use crdb_keys::Timestamp;
 
-/// The exit code for an invalid flag or value.
-const EXIT_BAD_FLAGS: u8 = 4;
+use self::failure::{EXIT_BAD_FLAGS, Failure};
+use self::output::{print, print_error};
 
 /// A distributed SQL database.
 #[derive(Debug, Parser)]
@@ -79,51 +79,6 @@ enum Command {
     },
 }
 
-/// The error of a command: a message, an optional hint and an exit code.
-#[derive(Debug)]
-pub(crate) struct Failure {
-    message: String,
-    hint: Option<String>,
-    code: u8,
-}
-
-impl Failure {
-    pub(crate) fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), hint: None, code: 1 }
-    }
-
-    /// Creates the error for an invalid flag value.
-    pub(crate) fn bad_flag(message: impl Into<String>) -> Self {
-        Self::new(message).exit_code(EXIT_BAD_FLAGS)
-    }
-
-    pub(crate) fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.hint = Some(hint.into());
-        self
-    }
-
-    pub(crate) fn exit_code(mut self, code: u8) -> Self {
-        self.code = code;
-        self
-    }
-
-    /// Whether an invalid flag caused the error, so that a retry cannot help.
-    pub(crate) fn is_bad_flag(&self) -> bool {
-        self.code == EXIT_BAD_FLAGS
-    }
-
-    fn report(&self, command: &str) -> ExitCode {
-        let mut text = format!("ERROR: {}\n", self.message);
-        if let Some(hint) = &self.hint {
-            text.push_str(&format!("HINT: {hint}\n"));
-        }
-        text.push_str(&format!("Failed running \"{command}\"\n"));
-        // A failed write to stderr cannot be reported.
-        drop(std::io::stderr().write_all(text.as_bytes()));
-        ExitCode::from(self.code)
-    }
-}
-
 /// Parses the arguments and runs the command.
 pub(crate) fn main() -> ExitCode {
     background::leave_session();
@@ -165,8 +120,7 @@ fn bad_arguments(error: &clap::Error) -> ExitCode {
         Some(command) => command,
         None => "crdb".to_owned(),
     };
-    let line = format!("Failed running \"{command}\"\n");
-    drop(std::io::stderr().write_all(line.as_bytes()));
+    print_error(&format!("Failed running \"{command}\"\n"));
     ExitCode::from(EXIT_BAD_FLAGS)
 }
 
@@ -179,45 +133,6 @@ fn print_completion(shell: clap_complete::Shell) -> Result<ExitCode, Failure> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "crdb", &mut script);
     print(&String::from_utf8_lossy(&script))
-}
-
-fn print(text: &str) -> Result<ExitCode, Failure> {
-    match std::io::stdout().write_all(text.as_bytes()) {
-        Err(error) if error.kind() != std::io::ErrorKind::BrokenPipe => {
-            Err(Failure::new(format!("cannot write to stdout: {error}")))
-        }
-        _ => Ok(ExitCode::SUCCESS),
-    }
-}
-
-/// Prints text on stderr.
-pub(crate) fn print_error(text: &str) {
-    // A failed write to stderr cannot be reported.
-    drop(std::io::stderr().write_all(text.as_bytes()));
-}
-
-/// Prints a boxed notice on stderr and logs it.
-pub(crate) fn notice(text: &str) {
-    let mut boxed = String::from("*\n");
-    for line in text.lines() {
-        boxed.push_str(format!("* {line}").trim_end());
-        boxed.push('\n');
-    }
-    boxed.push_str("*\n");
-    drop(std::io::stderr().write_all(boxed.as_bytes()));
-    tracing::info!("{text}");
-}
-
-/// The current system time, for display.
-#[expect(clippy::disallowed_methods, reason = "the binary is the edge of the process")]
-pub(crate) fn wall_clock() -> SystemTime {
-    SystemTime::now()
-}
-
-/// Formats a time as `2026-01-02 03:04:05.678901 +0000 UTC`.
-pub(crate) fn format_time(time: SystemTime) -> String {
-    let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    Timestamp::new(u64::try_from(since.as_nanos()).unwrap_or(u64::MAX), 0).utc()
 }
 
 #[cfg(test)]

@@ -3,8 +3,7 @@
 use crdb_proto::admin::{ClusterStatusResponse, Membership, NodeStatus};
 use crdb_shell::names;
 
-use super::Failure;
-use super::node::id;
+use super::failure::Failure;
 
 /// A node argument that is not yet resolved to an id.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,6 +51,11 @@ impl NodeName {
             }
         }
     }
+}
+
+/// The id of the node in a status row.
+pub(super) fn id(node: &NodeStatus) -> u32 {
+    node.descriptor.as_ref().map_or(0, |descriptor| descriptor.node_id)
 }
 
 #[cfg(test)]

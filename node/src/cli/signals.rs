@@ -2,7 +2,7 @@
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use super::Failure;
+use super::failure::Failure;
 
 /// A listener for signals. Once it is created, they do not terminate the process.
 pub(crate) struct Signals(Vec<(Signal, u8)>);

@@ -5,7 +5,9 @@ use std::process::ExitCode;
 use clap::Args;
 use crdb_shell::{ConnectionArgs, ShellArgs, ShellExit};
 
-use super::{Failure, client};
+use super::client;
+use super::failure::Failure;
+use super::output::print_error;
 
 /// Flags of `sql`.
 #[derive(Debug, Clone, Args)]
@@ -22,7 +24,7 @@ pub(crate) fn run(args: &SqlArgs) -> Result<ExitCode, Failure> {
     let exit = client::block_on(Box::pin(crdb_shell::run(&args.shell, target)))?;
     if exit == ShellExit::Failure {
         // The shell has printed the error itself.
-        super::print_error("Failed running \"sql\"\n");
+        print_error("Failed running \"sql\"\n");
     }
     Ok(ExitCode::from(exit.code()))
 }

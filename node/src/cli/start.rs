@@ -11,10 +11,12 @@ use crdb_server::{
     AllLimits, HttpAddress, Node, NodeConfig, Serving, StartError, StartMode, StoreDir,
 };
 
+use super::failure::Failure;
 use super::machine::memory_bytes;
+use super::output::{format_time, notice, wall_clock};
 use super::signals::{Signals, exit_code};
 use super::values::{Size, parse_duration, parse_locality, parse_size, parse_store};
-use super::{Failure, background, limits, notice};
+use super::{background, limits};
 use crate::logging;
 
 /// The time without serving after which troubleshooting hints are printed.
@@ -285,7 +287,7 @@ fn serve(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
 }
 
 async fn life(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
-    let began = super::wall_clock();
+    let began = wall_clock();
     let listen = config.listen.clone();
     let mode = config.mode.clone();
     let locality = config.locality.clone();
@@ -452,7 +454,7 @@ fn print_started(
     locality: &[(String, String)],
     began: std::time::SystemTime,
 ) {
-    let took = super::wall_clock().duration_since(began).unwrap_or_default();
+    let took = wall_clock().duration_since(began).unwrap_or_default();
     let sql = node.sql_address();
     let store = node.store_path().display();
     let mut lines = vec![
@@ -474,7 +476,7 @@ fn print_started(
         let tiers: Vec<String> = locality.iter().map(|(k, v)| format!("{k}={v}")).collect();
         lines.insert(7, ("locality:", tiers.join(",")));
     }
-    let since = super::format_time(began);
+    let since = format_time(began);
     let mut text = format!("crdb node starting at {since} (took {:.1}s)\n", took.as_secs_f64());
     for (key, value) in lines {
         text.push_str(&format!("{key:<21}{value}\n"));

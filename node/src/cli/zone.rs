@@ -8,7 +8,9 @@ use clap::{Args, Subcommand};
 use crdb_shell::names::Zone;
 use crdb_shell::{Client, ConnectionArgs, QueryError};
 
-use super::{Failure, client};
+use super::client;
+use super::failure::Failure;
+use super::output::print;
 
 /// Commands of `zone`.
 #[derive(Debug, Clone, Subcommand)]
@@ -107,12 +109,12 @@ pub(crate) fn run(command: &ZoneCommand) -> Result<ExitCode, Failure> {
                 let mut names: Vec<String> =
                     known(&mut client).await?.iter().map(|known| known.zone.to_string()).collect();
                 names.sort_unstable();
-                super::print(&(names.join("\n") + "\n"))
+                print(&(names.join("\n") + "\n"))
             }
             ZoneCommand::Get(args) => {
                 let mut client = connect(&args.connection).await?;
                 let found = find(&mut client, &args.zone).await?;
-                super::print(&format!("{}\n{}", found.zone, found.yaml))
+                print(&format!("{}\n{}", found.zone, found.yaml))
             }
             ZoneCommand::Set(args) => {
                 let document = document(args)?;
@@ -121,7 +123,7 @@ pub(crate) fn run(command: &ZoneCommand) -> Result<ExitCode, Failure> {
                 let text = document.replace('\'', "''");
                 let statement = format!("ALTER {zone} CONFIGURE ZONE = '{text}'");
                 client.run(&statement).await.map_err(failure)?;
-                super::print(&find(&mut client, &args.of.zone).await?.yaml)
+                print(&find(&mut client, &args.of.zone).await?.yaml)
             }
             ZoneCommand::Rm(args) => {
                 let mut client = connect(&args.connection).await?;
@@ -130,7 +132,7 @@ pub(crate) fn run(command: &ZoneCommand) -> Result<ExitCode, Failure> {
                 if tag.ends_with(" 0") {
                     return Err(Failure::new("there is no zone configuration to remove"));
                 }
-                super::print(&format!("{tag}\n"))
+                print(&format!("{tag}\n"))
             }
         }
     })?
