@@ -60,14 +60,14 @@ impl RotatingFile {
     }
 
     fn rotate(&mut self) -> io::Result<()> {
-        let aside = |n: u32| self.path.with_extension(format!("log.{n}"));
+        let rotated = |n: u32| self.path.with_extension(format!("log.{n}"));
         for n in (1..FILES_KEPT).rev() {
-            match fs::rename(aside(n), aside(n + 1)) {
+            match fs::rename(rotated(n), rotated(n + 1)) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
                 _ => {}
             }
         }
-        fs::rename(&self.path, aside(1))?;
+        fs::rename(&self.path, rotated(1))?;
         *self = Self::open(self.path.clone())?;
         Ok(())
     }
@@ -93,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_large_file_is_set_aside() {
+    fn a_large_file_is_rotated() {
         let dir = tempfile::tempdir().unwrap();
         let mut file = RotatingFile::open(dir.path().join("crdb.log")).unwrap();
         let line = vec![b'x'; 1 << 20];

@@ -17,19 +17,19 @@ use super::failure::Failure;
 use super::output::print_error;
 
 /// The timeout for waiting until a node is initialized.
-const NOT_INITIALIZED_PATIENCE: Duration = Duration::from_secs(30);
+const INITIALIZED_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The timeout for waiting until a node that was just started listens.
-const NOT_LISTENING_PATIENCE: Duration = Duration::from_secs(10);
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The interval between retries.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The timeout for one call, unless the connect timeout is longer.
 const CALL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The maximum size of a response.
-const ANSWER_BYTES_MAX: usize = 256 << 20;
+const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
 /// Runs a client command to completion on a new runtime.
 pub(crate) fn block_on<T>(command: impl Future<Output = T>) -> Result<T, Failure> {
@@ -66,8 +66,8 @@ pub(crate) struct Admin {
 impl Admin {
     /// Like [`Self::connect`], but retries while the node is not listening yet, as `init` is often
     /// run immediately after `start`.
-    pub(crate) async fn connect_patiently(args: &ConnectionArgs) -> Result<Self, Failure> {
-        let deadline = Instant::now() + NOT_LISTENING_PATIENCE;
+    pub(crate) async fn connect_with_retry(args: &ConnectionArgs) -> Result<Self, Failure> {
+        let deadline = Instant::now() + LISTEN_TIMEOUT;
         let mut warned = false;
         loop {
             match Self::connect(args).await {
@@ -78,7 +78,7 @@ impl Admin {
             if !std::mem::replace(&mut warned, true) {
                 print_error("warning: the node does not listen yet, waiting for it\n");
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -88,7 +88,7 @@ impl Admin {
         let target = target(args)?;
         let (address, timeout) = (target.address(), target.connect_timeout);
         let opened = tokio::time::timeout(timeout, Self::open(&address, timeout)).await;
-        opened.unwrap_or_else(|_| Err(no_answer(&address, timeout)))
+        opened.unwrap_or_else(|_| Err(connect_timed_out(&address, timeout)))
     }
 
     async fn open(address: &str, connect_timeout: Duration) -> Result<Self, Failure> {
@@ -97,31 +97,31 @@ impl Admin {
             DialError::InvalidAddress(_) => {
                 Failure::new(format!("invalid address {address:?}: {error}"))
             }
-            DialError::TimedOut => no_answer(address, connect_timeout),
+            DialError::TimedOut => connect_timed_out(address, connect_timeout),
             DialError::Stream(_) | DialError::Channel(_) => {
-                let text = format!("cannot connect to {address}: {}", innermost(&error));
+                let text = format!("cannot connect to {address}: {}", root_cause(&error));
                 Failure::new(text).hint(
                     "is a node running there? --host names its RPC address, localhost:26257 by default.",
                 )
             }
         })?;
         // The keys of thousands of ranges may be long.
-        let mut client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
+        let mut client = AdminClient::new(channel).max_decoding_message_size(RESPONSE_BYTES_MAX);
         // A frozen process still accepts connections, so probe it with a call that is served from
         // memory. Any other error will recur in the command's own call.
-        let answer = client.cluster_status(ClusterStatusRequest {}).await;
-        if answer.is_err_and(|status| status.code() == Code::Cancelled) {
-            return Err(no_answer(address, connect_timeout));
+        let response = client.cluster_status(ClusterStatusRequest {}).await;
+        if response.is_err_and(|status| status.code() == Code::Cancelled) {
+            return Err(connect_timed_out(address, connect_timeout));
         }
         Ok(Self { client, address: address.to_owned() })
     }
 
     /// Returns the cluster status, waiting for the node to be initialized if necessary.
     pub(crate) async fn cluster_status(&mut self) -> Result<ClusterStatusResponse, Failure> {
-        let mut left = NOT_INITIALIZED_PATIENCE;
+        let mut left = INITIALIZED_TIMEOUT;
         loop {
-            let answer = self.client.cluster_status(ClusterStatusRequest {}).await;
-            let status = answer.map_err(|status| self.failure(&status))?.into_inner();
+            let response = self.client.cluster_status(ClusterStatusRequest {}).await;
+            let status = response.map_err(|status| self.failure(&status))?.into_inner();
             if status.initialized {
                 return Ok(status);
             }
@@ -131,8 +131,8 @@ impl Admin {
                     "start the other nodes it joins, or run 'crdb init' against one of them.",
                 ));
             }
-            tokio::time::sleep(RETRY_PAUSE).await;
-            left = left.saturating_sub(RETRY_PAUSE);
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            left = left.saturating_sub(RETRY_INTERVAL);
         }
     }
 
@@ -146,7 +146,7 @@ impl Admin {
             ))
             .hint("is it of another version, or is this the address of something else?"),
             Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded | Code::Unknown => {
-                let cause = status.source().map(innermost);
+                let cause = status.source().map(root_cause);
                 let cause = cause.unwrap_or_else(|| status.message().to_owned());
                 Failure::new(format!("the node at {} did not answer: {cause}", self.address))
             }
@@ -155,13 +155,13 @@ impl Admin {
     }
 }
 
-fn no_answer(address: &str, timeout: Duration) -> Failure {
+fn connect_timed_out(address: &str, timeout: Duration) -> Failure {
     Failure::new(format!("cannot connect to {address}: no answer within {timeout:?}"))
         .hint("the node may be frozen or overloaded; try another one.")
 }
 
 /// Formats the root cause of an error; the outer errors add no information.
-fn innermost(error: &(dyn std::error::Error + 'static)) -> String {
+fn root_cause(error: &(dyn std::error::Error + 'static)) -> String {
     let mut error = error;
     while let Some(source) = error.source() {
         error = source;
@@ -180,7 +180,7 @@ pub(crate) fn format_or_default(format: Option<Format>) -> Format {
 }
 
 /// Runs a command with an optional timeout.
-pub(crate) async fn limited(
+pub(crate) async fn with_timeout(
     limit: Option<Duration>,
     command: impl Future<Output = Result<ExitCode, Failure>>,
 ) -> Result<ExitCode, Failure> {

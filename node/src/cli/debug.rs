@@ -65,15 +65,15 @@ async fn range(args: &RangeArgs) -> Result<ExitCode, Failure> {
     let mut client = admin.client.clone();
     if args.enqueue {
         for range_id in &args.ranges {
-            let looked = client.enqueue(EnqueueRequest { range_id: *range_id }).await;
-            looked.map_err(|status| admin.failure(&status))?;
+            let enqueued = client.enqueue(EnqueueRequest { range_id: *range_id }).await;
+            enqueued.map_err(|status| admin.failure(&status))?;
         }
     }
     let lacking = args.ranges.is_empty();
     let request =
         RangesRequest { range_ids: args.ranges.clone(), lacking, ..RangesRequest::default() };
-    let answer = client.ranges(request).await.map_err(|status| admin.failure(&status))?;
-    let ranges = answer.into_inner().ranges;
+    let response = client.ranges(request).await.map_err(|status| admin.failure(&status))?;
+    let ranges = response.into_inner().ranges;
     if lacking && ranges.is_empty() {
         print_error("every range has what it should have\n");
     }
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_says_where_it_is_and_what_it_waits_for() {
+    fn a_range_row_shows_replicas_and_what_it_waits_for() {
         let on = |node: u32, kind: ReplicaType| ReplicaDescriptor {
             node_id: node,
             r#type: kind.into(),

@@ -27,28 +27,28 @@ use tonic::{Code, Status};
 
 use super::failure::Failure;
 use super::node_name::{NodeName, id};
-use super::node_status::name_of;
+use super::node_status::membership_name;
 use super::output::{print, print_error};
 use super::{client, drain};
 
 /// The initial interval between progress polls; it doubles while no replica moves.
-const PAUSE_MIN: Duration = Duration::from_millis(5);
+const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 /// The maximum interval between progress polls.
-const PAUSE_MAX: Duration = Duration::from_secs(2);
+const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// The time without progress after which the remaining replicas are listed.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
 /// The maximum number of remaining replicas listed for each node.
-const REPLICAS_NAMED: usize = 5;
+const LISTED_REPLICAS_MAX: usize = 5;
 /// The maximum number of blocking reasons printed.
-const REASONS_TOLD: usize = 5;
+const LISTED_REASONS_MAX: usize = 5;
 /// The time to wait for range repairs before the preflight's verdict is used anyway.
-const REPAIR_PATIENCE: Duration = Duration::from_secs(60);
+const REPAIR_TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between polls while ranges are being repaired.
-const REPAIR_PAUSE: Duration = Duration::from_millis(500);
+const REPAIR_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// The time for which a call that gets no response is retried.
-const SILENCE_PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval between those retries.
-const SILENCE_PAUSE: Duration = Duration::from_millis(500);
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The TTL and the timeout of the drain that ends a decommission.
 const DRAIN_TTL: Duration = Duration::from_secs(10);
@@ -130,14 +130,14 @@ impl Targets {
 type NodeState = (u32, Option<(Membership, Liveness)>);
 
 /// An admin client bound to the target nodes of one command.
-struct Talk {
+struct DecommissionClient {
     admin: client::Admin,
     cluster: ClusterStatusResponse,
     nodes: Vec<u32>,
     format: Format,
 }
 
-impl Talk {
+impl DecommissionClient {
     async fn begin(targets: &Targets, missing: &str) -> Result<Self, Failure> {
         let names = targets.names(missing)?;
         let mut admin = client::Admin::connect(&targets.connection).await?;
@@ -170,19 +170,19 @@ impl Talk {
     where
         F: Future<Output = Result<tonic::Response<T>, Status>>,
     {
-        let deadline = Instant::now() + SILENCE_PATIENCE;
+        let deadline = Instant::now() + RETRY_TIMEOUT;
         loop {
-            let answer = call(self.admin.client.clone()).await.map(tonic::Response::into_inner);
-            let silent = answer.as_ref().is_err_and(|status| {
+            let response = call(self.admin.client.clone()).await.map(tonic::Response::into_inner);
+            let silent = response.as_ref().is_err_and(|status| {
                 matches!(
                     status.code(),
                     Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled
                 )
             });
             if !silent || Instant::now() >= deadline {
-                return answer;
+                return response;
             }
-            tokio::time::sleep(SILENCE_PAUSE).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -195,54 +195,54 @@ impl Talk {
 
     async fn preflight(&self, strict: bool) -> Result<DecommissionPreflightResponse, Failure> {
         let request = DecommissionPreflightRequest { nodes: self.nodes.clone(), strict };
-        let answer = self.call(|mut client| {
+        let response = self.call(|mut client| {
             let request = request.clone();
             async move { client.decommission_preflight(request).await }
         });
-        answer.await.map_err(|status| self.failure(&status))
+        response.await.map_err(|status| self.failure(&status))
     }
 
     /// Runs the preflight after waiting for ongoing repairs, as the last good copy of a range may
     /// be on a target node.
-    async fn settled_preflight(
+    async fn preflight_after_repairs(
         &self,
         strict: bool,
     ) -> Result<DecommissionPreflightResponse, Failure> {
-        let mut left = REPAIR_PATIENCE;
+        let mut left = REPAIR_TIMEOUT;
         loop {
             let found = self.preflight(strict).await?;
             if found.ranges_in_repair == 0 || left.is_zero() {
-                if left < REPAIR_PATIENCE {
+                if left < REPAIR_TIMEOUT {
                     print_error("\n");
                 }
                 return Ok(found);
             }
-            if left == REPAIR_PATIENCE {
+            if left == REPAIR_TIMEOUT {
                 print_error("waiting for ranges that are getting replicas");
             }
             print_error(".");
-            tokio::time::sleep(REPAIR_PAUSE).await;
-            left = left.saturating_sub(REPAIR_PAUSE);
+            tokio::time::sleep(REPAIR_POLL_INTERVAL).await;
+            left = left.saturating_sub(REPAIR_POLL_INTERVAL);
         }
     }
 
     async fn change(&self, target: Membership, generation: Option<u64>) -> Result<(), Status> {
         let request =
             DecommissionRequest { nodes: self.nodes.clone(), target: target.into(), generation };
-        let answer = self.call(|mut client| {
+        let response = self.call(|mut client| {
             let request = request.clone();
             async move { client.decommission(request).await }
         });
-        answer.await.map(drop)
+        response.await.map(drop)
     }
 
     async fn progress(&self) -> Result<Vec<NodeDeparture>, Failure> {
         let request = DecommissionProgressRequest { nodes: self.nodes.clone() };
-        let answer = self.call(|mut client| {
+        let response = self.call(|mut client| {
             let request = request.clone();
             async move { client.decommission_progress(request).await }
         });
-        answer.await.map(|answer| answer.nodes).map_err(|status| self.failure(&status))
+        response.await.map(|response| response.nodes).map_err(|status| self.failure(&status))
     }
 
     fn print(
@@ -257,8 +257,8 @@ impl Talk {
 
 /// Runs `crdb node decommission`.
 pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Failure> {
-    let talk = Talk::begin(&args.targets, "no node ID specified").await?;
-    for (node, state) in talk.states(|it| it == Membership::Active).await? {
+    let session = DecommissionClient::begin(&args.targets, "no node ID specified").await?;
+    for (node, state) in session.states(|it| it == Membership::Active).await? {
         match state.map(|(membership, _)| membership) {
             None => print_error(&format!("warning: cannot find status of node {node}\n")),
             Some(Membership::Active) => {}
@@ -270,7 +270,7 @@ pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Fa
     loop {
         let checked = match args.checks {
             Checks::Skip => None,
-            checks => Some(talk.settled_preflight(checks == Checks::Strict).await?),
+            checks => Some(session.preflight_after_repairs(checks == Checks::Strict).await?),
         };
         let refused =
             checked.as_ref().is_some_and(|found| found.verdict() == DecommissionVerdict::Refused);
@@ -278,7 +278,7 @@ pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Fa
             print_error(&format!("WARNING: {warning}\n"));
         }
         if args.dry_run || refused {
-            let printed = talk.print(&talk.progress().await?, checked.as_ref());
+            let printed = session.print(&session.progress().await?, checked.as_ref());
             let found = checked.filter(|_| refused);
             return found.map_or(printed, |found| {
                 print_error(&format!("\n{}\n", blockers(&found)));
@@ -286,25 +286,25 @@ pub(crate) async fn decommission(args: &DecommissionArgs) -> Result<ExitCode, Fa
             });
         }
         let generation = checked.as_ref().map(|found| found.generation);
-        match talk.change(Membership::Decommissioning, generation).await {
-            Ok(()) => return watch(&talk, args.wait, checked.as_ref()).await,
+        match session.change(Membership::Decommissioning, generation).await {
+            Ok(()) => return watch(&session, args.wait, checked.as_ref()).await,
             // Another client changed the membership, so repeat the preflight.
             Err(status) if status.code() == Code::Aborted => {}
-            Err(status) => return Err(talk.failure(&status)),
+            Err(status) => return Err(session.failure(&status)),
         }
     }
 }
 
 /// Polls until the nodes hold no replicas, then marks them as decommissioned.
 async fn watch(
-    talk: &Talk,
+    session: &DecommissionClient,
     wait: Wait,
     checked: Option<&DecommissionPreflightResponse>,
 ) -> Result<ExitCode, Failure> {
     let (mut shown, mut fewest) = (None, u64::MAX);
-    let (mut reported_at, mut pause) = (Instant::now(), PAUSE_MIN);
+    let (mut reported_at, mut pause) = (Instant::now(), POLL_INTERVAL_MIN);
     loop {
-        let rows = talk.progress().await?;
+        let rows = session.progress().await?;
         if let Some(row) = rows.iter().find(|row| row.membership() == Membership::Active) {
             let node = row.node_id;
             let text = format!("n{node} was recommissioned while this command waited for it");
@@ -312,9 +312,9 @@ async fn watch(
             return Err(Failure::new(text).hint(format!("n{node} stays in the cluster{others}.")));
         }
         let reasons = blocked_replicas(&rows);
-        let report = Some((table(talk.format, &rows, checked), reasons.clone()));
+        let report = Some((table(session.format, &rows, checked), reasons.clone()));
         if report != shown {
-            talk.print(&rows, checked)?;
+            session.print(&rows, checked)?;
             print_error(&reasons);
             (shown, reported_at) = (report, Instant::now());
         } else if reported_at.elapsed() >= STALLED_AFTER {
@@ -325,8 +325,8 @@ async fn watch(
         }
         let replicas: u64 = rows.iter().map(|row| row.replicas).sum();
         if replicas == 0 {
-            confirm_drained(talk, &rows).await;
-            match talk.change(Membership::Decommissioned, None).await {
+            confirm_drained(session, &rows).await;
+            match session.change(Membership::Decommissioned, None).await {
                 Ok(()) => {
                     return print(
                         "\nNo more data reported on target nodes. Please verify cluster health \
@@ -337,26 +337,26 @@ async fn watch(
                 Err(status) if status.code() == Code::FailedPrecondition => {
                     print_error(&format!("\n{}\n", status.message()));
                 }
-                Err(status) => return Err(talk.failure(&status)),
+                Err(status) => return Err(session.failure(&status)),
             }
         }
         if wait == Wait::None {
             return Ok(ExitCode::SUCCESS);
         }
         if replicas < fewest {
-            (fewest, pause) = (replicas, PAUSE_MIN);
+            (fewest, pause) = (replicas, POLL_INTERVAL_MIN);
         }
         tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PAUSE_MAX);
+        pause = (pause * 2).min(POLL_INTERVAL_MAX);
     }
 }
 
 /// Drains the nodes, so that they hold no leases and report not ready. Their existing clients stay
 /// connected, and are served through the other nodes.
-async fn confirm_drained(talk: &Talk, rows: &[NodeDeparture]) {
+async fn confirm_drained(session: &DecommissionClient, rows: &[NodeDeparture]) {
     for row in rows.iter().filter(|row| row.membership() == Membership::Decommissioning) {
         let node = row.node_id;
-        if node == talk.cluster.answered_by {
+        if node == session.cluster.answered_by {
             print_error(&format!(
                 "skipping drain step for node n{node}; it is decommissioning and serving the request\n"
             ));
@@ -364,8 +364,9 @@ async fn confirm_drained(talk: &Talk, rows: &[NodeDeparture]) {
             print_error(&format!("skipping drain step for node n{node}; it is not live\n"));
         } else {
             print_error(&format!("draining node n{node}\n"));
-            let order = drain::Order { node, keep_clients: true, shutdown: false, ttl: DRAIN_TTL };
-            let drained = order.carry_out(&talk.admin, DRAIN_TTL, |_| {}).await;
+            let options =
+                drain::DrainOptions { node, keep_clients: true, shutdown: false, ttl: DRAIN_TTL };
+            let drained = options.drain(&session.admin, DRAIN_TTL, |_| {}).await;
             print_error(&match drained {
                 Ok(()) => format!("node n{node} drained successfully\n"),
                 Err(_) => {
@@ -379,9 +380,9 @@ async fn confirm_drained(talk: &Talk, rows: &[NodeDeparture]) {
 /// Runs `crdb node recommission`.
 pub(crate) async fn recommission(args: &RecommissionArgs) -> Result<ExitCode, Failure> {
     let missing = "no node ID specified; use --self to target the node specified with --host";
-    let talk = Talk::begin(&args.targets, missing).await?;
+    let session = DecommissionClient::begin(&args.targets, missing).await?;
     let mut active = None;
-    for (node, state) in talk.states(|it| it != Membership::Active).await? {
+    for (node, state) in session.states(|it| it != Membership::Active).await? {
         match state {
             None => print_error(&format!("warning: cannot find status of node {node}\n")),
             Some((Membership::Active, liveness)) => {
@@ -402,8 +403,8 @@ pub(crate) async fn recommission(args: &RecommissionArgs) -> Result<ExitCode, Fa
             "can only recommission a decommissioning node; n{node} found to be active"
         )));
     }
-    talk.change(Membership::Active, None).await.map_err(|status| talk.failure(&status))?;
-    talk.print(&talk.progress().await?, None)
+    session.change(Membership::Active, None).await.map_err(|status| session.failure(&status))?;
+    session.print(&session.progress().await?, None)
 }
 
 /// Renders the nodes as a table, with the preflight results if there are any.
@@ -424,7 +425,7 @@ fn table(
             (row.liveness() == Liveness::Live).to_string(),
             row.replicas.to_string(),
             (row.membership() != Membership::Active).to_string(),
-            name_of(row.membership()).to_owned(),
+            membership_name(row.membership()).to_owned(),
             row.draining.to_string(),
         ];
         if let Some(checked) = checked {
@@ -453,7 +454,7 @@ fn blockers(checked: &DecommissionPreflightResponse) -> String {
             format!("n{node} has {ranges} replicas blocked with error: \"{reason}\"")
         })
     });
-    lines.extend(reasons.by_ref().take(REASONS_TOLD));
+    lines.extend(reasons.by_ref().take(LISTED_REASONS_MAX));
     if reasons.next().is_some() {
         lines.push("...more blocking errors detected.".to_owned());
     }
@@ -464,7 +465,7 @@ fn blockers(checked: &DecommissionPreflightResponse) -> String {
 fn remaining(rows: &[NodeDeparture]) -> String {
     let mut text = "\npossible decommission stall detected\n".to_owned();
     for row in rows {
-        for replica in row.remaining.iter().take(REPLICAS_NAMED) {
+        for replica in row.remaining.iter().take(LISTED_REPLICAS_MAX) {
             text.push_str(&format!(
                 "n{} still has replica id {} for range r{}\n",
                 row.node_id, replica.replica_id, replica.range_id
@@ -483,7 +484,7 @@ fn blocked_replicas(rows: &[NodeDeparture]) -> String {
             *reasons.entry((row.node_id, &replica.blocker)).or_default() += 1;
         }
     }
-    for ((node, reason), replicas) in reasons.into_iter().take(REASONS_TOLD) {
+    for ((node, reason), replicas) in reasons.into_iter().take(LISTED_REASONS_MAX) {
         text.push_str(&format!(
             "n{node} has {replicas} replicas blocked with error: \"{reason}\"\n"
         ));
@@ -524,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_is_aligned_as_administrators_know_it() {
+    fn the_table_is_aligned_like_cockroachdbs() {
         let leaving = [row(4, 39, Membership::Decommissioning)];
         let ready = DecommissionPreflightResponse::default();
         expect![[r#"
@@ -553,7 +554,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_are_told_up_to_a_number() {
+    fn the_number_of_listed_reasons_is_limited() {
         let one = blockers(&checked(&["likely not enough nodes in cluster"]));
         expect![[r#"
             ranges blocking decommission detected
@@ -567,7 +568,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_names_what_is_left() {
+    fn a_stall_lists_the_remaining_replicas() {
         let replica = |range_id, blocker: &str| RemainingReplica {
             range_id,
             replica_id: 2,
@@ -586,7 +587,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_are_named_in_one_way() {
+    fn either_node_ids_or_self_is_required() {
         let ids = |nodes: &[&str], itself| {
             let nodes = nodes.iter().map(ToString::to_string).collect();
             let connection = ConnectionArgs::default();

@@ -52,7 +52,7 @@ async fn demo(args: &DemoArgs) -> Result<ExitCode, Failure> {
     let mut nodes = Vec::new();
     let outcome = start_and_use(args, &stores, &mut nodes).await;
     // Stop the nodes concurrently, so that none tries to transfer its leases.
-    futures_join(nodes.iter().map(Node::stop_now)).await;
+    join_all(nodes.iter().map(Node::stop_now)).await;
     drop(nodes);
     if let Err(error) = stores.close() {
         notice(&format!("WARNING: the stores of the demo could not be removed: {error}"));
@@ -66,8 +66,8 @@ async fn start_and_use(
     nodes: &mut Vec<Node>,
 ) -> Result<ExitCode, Failure> {
     // Catch signals, so that the stores are removed however the demo ends.
-    let mut interrupts = Signals::to_stop()?;
-    let mut leave = Signals::to_leave()?;
+    let mut interrupts = Signals::term_or_int()?;
+    let mut leave = Signals::term_or_hup()?;
     for n in 1..=args.nodes {
         let node = start(args, stores, nodes.first(), n)?;
         nodes.push(node);
@@ -165,7 +165,7 @@ fn start(args: &DemoArgs, stores: &TempDir, first: Option<&Node>, n: u32) -> Res
 }
 
 /// Runs futures concurrently until all have completed.
-async fn futures_join(futures: impl Iterator<Item = impl Future<Output = ()>>) {
+async fn join_all(futures: impl Iterator<Item = impl Future<Output = ()>>) {
     let mut left: Vec<_> = futures.map(Box::pin).collect();
     std::future::poll_fn(|cx| {
         left.retain_mut(|future| future.as_mut().poll(cx).is_pending());

@@ -14,7 +14,7 @@ use super::output::{print, print_error};
 use super::{client, values};
 
 /// The interval between polls of the drain's progress.
-const PAUSE: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Flags of `node drain`.
 #[derive(Debug, Clone, Args)]
@@ -37,7 +37,7 @@ pub(crate) struct DrainArgs {
 
 /// The parameters of a drain.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Order {
+pub(super) struct DrainOptions {
     /// The node id; 0 means the connected node.
     pub(super) node: u32,
     pub(super) keep_clients: bool,
@@ -46,17 +46,17 @@ pub(super) struct Order {
     pub(super) ttl: Duration,
 }
 
-impl Order {
+impl DrainOptions {
     /// Drains the node, and waits up to `timeout` for completion. Calls `on_progress` with each
     /// response.
-    pub(super) async fn carry_out(
+    pub(super) async fn drain(
         self,
         admin: &client::Admin,
-        patience: Duration,
-        mut tell: impl FnMut(&DrainResponse),
+        timeout: Duration,
+        mut on_progress: impl FnMut(&DrainResponse),
     ) -> Result<(), Failure> {
         let mut client = admin.client.clone();
-        let mut left = patience;
+        let mut left = timeout;
         loop {
             let request = DrainRequest {
                 node: self.node,
@@ -66,24 +66,24 @@ impl Order {
                 shutdown: self.shutdown,
                 forwarded: false,
             };
-            let answer = client.drain(request).await.map_err(|status| match status.code() {
+            let response = client.drain(request).await.map_err(|status| match status.code() {
                 Code::NotFound => Failure::new("node does not exist"),
                 _ => admin.failure(&status),
             })?;
-            let answer = answer.into_inner();
-            tell(&answer);
-            if answer.complete {
+            let response = response.into_inner();
+            on_progress(&response);
+            if response.complete {
                 return Ok(());
             }
             if left.is_zero() {
                 return Err(Failure::new(format!(
-                    "the node is not drained after {patience:?}: {} leases and {} clients are left",
-                    answer.leases, answer.clients
+                    "the node is not drained after {timeout:?}: {} leases and {} clients are left",
+                    response.leases, response.clients
                 ))
                 .hint("--drain-wait gives it more time, the settings server.shutdown.* bound each step."));
             }
-            tokio::time::sleep(PAUSE).await;
-            left = left.saturating_sub(PAUSE);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            left = left.saturating_sub(POLL_INTERVAL);
         }
     }
 }
@@ -109,16 +109,17 @@ pub(super) async fn run(args: &DrainArgs) -> Result<ExitCode, Failure> {
         NodeName::Id(id) => id,
         NodeName::Address(_) => node.resolve(&admin.cluster_status().await?)?,
     };
-    let order = Order { node, keep_clients: false, shutdown: args.shutdown, ttl: args.drain_wait };
-    let tell = |answer: &DrainResponse| {
-        let left = answer.leases + answer.clients;
-        let complete = if answer.complete { " (complete)" } else { "" };
+    let options =
+        DrainOptions { node, keep_clients: false, shutdown: args.shutdown, ttl: args.drain_wait };
+    let on_progress = |response: &DrainResponse| {
+        let left = response.leases + response.clients;
+        let complete = if response.complete { " (complete)" } else { "" };
         print_error(&format!("node is draining... remaining: {left}{complete}\n"));
-        for warning in &answer.warnings {
+        for warning in &response.warnings {
             print_error(&format!("WARNING: {warning}\n"));
         }
     };
-    order.carry_out(&admin, args.drain_wait, tell).await?;
+    options.drain(&admin, args.drain_wait, on_progress).await?;
     if args.shutdown {
         return print("drain ok\nshutdown ok\n");
     }

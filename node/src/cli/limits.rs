@@ -57,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_list_has_a_line_for_each() {
+    fn the_list_has_a_line_for_each_limit() {
         let text = table();
         assert_eq!(text.lines().count(), AllLimits::list().len() + 1, "{text}");
         let line = text.lines().find(|line| line.contains("server.batches_max")).unwrap();

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 
 /// The memory size to assume if it cannot be determined.
-const UNKNOWN: u64 = 4 << 30;
+const FALLBACK_BYTES: u64 = 4 << 30;
 
 /// Bytes that this process may use.
 pub(crate) fn memory_bytes() -> u64 {
@@ -16,7 +16,7 @@ fn memory_by(read: &dyn Fn(&Path) -> Option<String>) -> u64 {
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
     let limits = groups.lines().filter_map(limit_files).flatten();
     let limits = limits.filter_map(|file| read(&file)?.trim().parse().ok());
-    physical.into_iter().chain(limits).min().unwrap_or(UNKNOWN)
+    physical.into_iter().chain(limits).min().unwrap_or(FALLBACK_BYTES)
 }
 
 /// Parses the total memory in bytes from `/proc/meminfo`.
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn the_lowest_limit_above_the_process_counts() {
+    fn the_lowest_limit_of_all_enclosing_cgroups_applies() {
         let meminfo = ("/proc/meminfo", "MemTotal:       24000 kB\nMemFree: 1 kB\n");
         assert_eq!(memory(&[meminfo]), 24_000 << 10);
         let unified = ("/proc/self/cgroup", "0::/pod/box\n");
@@ -68,6 +68,6 @@ mod tests {
         let old = ("/proc/self/cgroup", "5:cpu:/a\n4:hugetlb,memory:/docker/1\n0::/\n");
         let limit = ("/sys/fs/cgroup/memory/memory.limit_in_bytes", "3000000\n");
         assert_eq!(memory(&[meminfo, old, limit]), 3_000_000);
-        assert_eq!(memory(&[]), UNKNOWN);
+        assert_eq!(memory(&[]), FALLBACK_BYTES);
     }
 }

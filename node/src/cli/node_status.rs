@@ -58,7 +58,7 @@ pub(crate) struct StatusArgs {
 
 /// Runs `crdb node ls`.
 pub(super) async fn ls(args: &LsArgs) -> Result<ExitCode, Failure> {
-    client::limited(args.output.timeout, async {
+    client::with_timeout(args.output.timeout, async {
         let mut admin = client::Admin::connect(&args.output.connection).await?;
         let cluster = admin.cluster_status().await?;
         let format = client::format_or_default(args.output.format);
@@ -69,27 +69,28 @@ pub(super) async fn ls(args: &LsArgs) -> Result<ExitCode, Failure> {
 
 /// Runs `crdb node status`.
 pub(super) async fn status(args: &StatusArgs) -> Result<ExitCode, Failure> {
-    client::limited(args.output.timeout, async {
+    client::with_timeout(args.output.timeout, async {
         let node = args.node.as_deref().map(NodeName::parse).transpose()?;
         let mut admin = client::Admin::connect(&args.output.connection).await?;
         let cluster = admin.cluster_status().await?;
         let format = client::format_or_default(args.output.format);
-        let shown = Shown::of(args, node.map(|node| node.resolve(&cluster)).transpose()?);
-        print(&table(format, &cluster, &shown, wall_clock())?)
+        let selection =
+            StatusSelection::of(args, node.map(|node| node.resolve(&cluster)).transpose()?);
+        print(&table(format, &cluster, &selection, wall_clock())?)
     })
     .await
 }
 
 /// The rows and columns that the flags of `node status` select.
 #[derive(Debug, Clone, Copy, Default)]
-struct Shown {
+struct StatusSelection {
     node: Option<u32>,
     ranges: bool,
     stats: bool,
     decommission: bool,
 }
 
-impl Shown {
+impl StatusSelection {
     fn of(args: &StatusArgs, node: Option<u32>) -> Self {
         Self {
             node,
@@ -113,19 +114,19 @@ fn list(format: Format, cluster: &ClusterStatusResponse) -> String {
 fn table(
     format: Format,
     cluster: &ClusterStatusResponse,
-    shown: &Shown,
+    selection: &StatusSelection,
     now: SystemTime,
 ) -> Result<String, Failure> {
     let mut nodes: Vec<&NodeStatus> = cluster
         .nodes
         .iter()
-        .filter(|node| match shown.node {
+        .filter(|node| match selection.node {
             Some(wanted) => id(node) == wanted,
-            None => shown.decommission || !is_gone(node),
+            None => selection.decommission || !is_gone(node),
         })
         .collect();
     nodes.sort_by_key(|node| id(node));
-    if let (Some(wanted), true) = (shown.node, nodes.is_empty()) {
+    if let (Some(wanted), true) = (selection.node, nodes.is_empty()) {
         return Err(Failure::new(format!("node {wanted} doesn't exist")));
     }
     let mut columns = vec![Column::number("id")];
@@ -134,7 +135,7 @@ fn table(
             .map(Column::text),
     );
     columns.extend(["is_available", "is_live"].map(Column::text));
-    if shown.ranges {
+    if selection.ranges {
         columns.extend(
             [
                 "replicas_leaders",
@@ -146,23 +147,23 @@ fn table(
             .map(Column::number),
         );
     }
-    if shown.stats {
+    if selection.stats {
         let bytes = ["live_bytes", "key_bytes", "value_bytes", "intent_bytes", "system_bytes"];
         columns.extend(bytes.map(Column::number));
     }
-    if shown.decommission {
+    if selection.decommission {
         columns.push(Column::number("gossiped_replicas"));
         columns.extend(["is_decommissioning", "membership", "is_draining"].map(Column::text));
     }
-    if shown.ranges {
+    if selection.ranges {
         // Last of all, so that the other columns keep their positions.
         columns.push(Column::text("critical_localities"));
     }
-    let rows = nodes.into_iter().map(|node| row(node, shown, now)).collect();
+    let rows = nodes.into_iter().map(|node| row(node, selection, now)).collect();
     Ok(render(format, columns, rows))
 }
 
-fn row(node: &NodeStatus, shown: &Shown, now: SystemTime) -> Vec<Cell> {
+fn row(node: &NodeStatus, selection: &StatusSelection, now: SystemTime) -> Vec<Cell> {
     let descriptor = node.descriptor.clone().unwrap_or_default();
     let tiers: Vec<String> =
         descriptor.locality.iter().map(|tier| format!("{}={}", tier.key, tier.value)).collect();
@@ -178,14 +179,14 @@ fn row(node: &NodeStatus, shown: &Shown, now: SystemTime) -> Vec<Cell> {
         Some(is_live(node).to_string()),
     ];
     let mut number = |value: u64| cells.push(Some(value.to_string()));
-    if shown.ranges {
+    if selection.ranges {
         number(node.leaders);
         number(node.leases);
         number(node.replicas);
         number(node.ranges_unavailable);
         number(node.ranges_underreplicated);
     }
-    if shown.stats {
+    if selection.stats {
         let sums = node.sums.unwrap_or_default();
         number(sums.live_bytes);
         number(sums.key_bytes);
@@ -194,13 +195,13 @@ fn row(node: &NodeStatus, shown: &Shown, now: SystemTime) -> Vec<Cell> {
         // The `system_bytes` column shows the size of the raft logs.
         number(node.log_bytes);
     }
-    if shown.decommission {
+    if selection.decommission {
         number(node.replicas);
         cells.push(Some((node.membership() != Membership::Active).to_string()));
-        cells.push(Some(name_of(node.membership()).to_owned()));
+        cells.push(Some(membership_name(node.membership()).to_owned()));
         cells.push(Some(node.draining.to_string()));
     }
-    if shown.ranges {
+    if selection.ranges {
         let names: Vec<_> =
             node.critical_localities.iter().map(|it| it.locality.as_str()).collect();
         cells.push(Some(names.join(";")));
@@ -209,7 +210,7 @@ fn row(node: &NodeStatus, shown: &Shown, now: SystemTime) -> Vec<Cell> {
 }
 
 /// The name of a membership in table output.
-pub(super) fn name_of(membership: Membership) -> &'static str {
+pub(super) fn membership_name(membership: Membership) -> &'static str {
     match membership {
         Membership::Active => "active",
         Membership::Decommissioning => "decommissioning",
@@ -294,12 +295,12 @@ mod tests {
         }
     }
 
-    fn text(shown: &Shown) -> String {
-        table(Format::Table, &cluster(), shown, now()).unwrap()
+    fn text(selection: &StatusSelection) -> String {
+        table(Format::Table, &cluster(), selection, now()).unwrap()
     }
 
     #[test]
-    fn status_shows_the_nodes_in_order_and_hides_those_that_left() {
+    fn status_orders_nodes_and_hides_decommissioned_ones() {
         expect![[r#"
               id |     address     |   sql_address   | build  |              started_at              |              updated_at              |      locality       | is_available | is_live
             -----+-----------------+-----------------+--------+--------------------------------------+--------------------------------------+---------------------+--------------+----------
@@ -307,12 +308,13 @@ mod tests {
                2 | localhost:26258 | localhost:26258 | v0.1.0 | 2026-01-01 00:00:00.000000 +0000 UTC | 2026-01-01 00:00:01.500000 +0000 UTC | region=us-east,az=1 | false        | false
                4 | localhost:26260 | localhost:26260 | v0.1.0 | 2026-01-01 00:00:00.000000 +0000 UTC | NULL                                 | region=us-east,az=1 | false        | false
             (3 rows)
-        "#]].assert_eq(&text(&Shown::default()));
+        "#]].assert_eq(&text(&StatusSelection::default()));
     }
 
     #[test]
     fn status_with_ranges_and_membership() {
-        let shown = Shown { ranges: true, stats: true, decommission: true, node: Some(2) };
+        let selection =
+            StatusSelection { ranges: true, stats: true, decommission: true, node: Some(2) };
         expect![[r#"
             -[ RECORD 1 ]
             id                     | 2
@@ -340,19 +342,24 @@ mod tests {
             is_draining            | false
             critical_localities    | region=us-east
         "#]]
-        .assert_eq(&table(Format::Records, &cluster(), &shown, now()).unwrap());
+        .assert_eq(&table(Format::Records, &cluster(), &selection, now()).unwrap());
     }
 
     #[test]
-    fn one_node_is_found_even_when_it_left() {
-        let shown = Shown { node: Some(3), ..Shown::default() };
-        assert!(text(&shown).ends_with("(1 row)\n"));
-        let error = table(Format::Table, &cluster(), &Shown { node: Some(9), ..shown }, now());
+    fn a_decommissioned_node_is_shown_if_named() {
+        let selection = StatusSelection { node: Some(3), ..StatusSelection::default() };
+        assert!(text(&selection).ends_with("(1 row)\n"));
+        let error = table(
+            Format::Table,
+            &cluster(),
+            &StatusSelection { node: Some(9), ..selection },
+            now(),
+        );
         assert!(format!("{:?}", error.unwrap_err()).contains("node 9 doesn't exist"));
     }
 
     #[test]
-    fn ls_lists_members_and_the_living() {
+    fn ls_lists_active_and_live_nodes() {
         assert_eq!(list(Format::Tsv, &cluster()), "id\n1\n4\n");
     }
 }

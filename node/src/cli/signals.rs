@@ -9,12 +9,12 @@ pub(crate) struct Signals(Vec<(Signal, u8)>);
 
 impl Signals {
     /// Listens for SIGTERM and SIGINT.
-    pub(crate) fn to_stop() -> Result<Self, Failure> {
+    pub(crate) fn term_or_int() -> Result<Self, Failure> {
         Self::of(&[SignalKind::terminate(), SignalKind::interrupt()])
     }
 
     /// Listens for SIGTERM and SIGHUP, for a command that handles Ctrl-C itself.
-    pub(crate) fn to_leave() -> Result<Self, Failure> {
+    pub(crate) fn term_or_hup() -> Result<Self, Failure> {
         Self::of(&[SignalKind::terminate(), SignalKind::hangup()])
     }
 

@@ -23,7 +23,7 @@ use crate::logging;
 const SLOW_START: Duration = Duration::from_secs(10);
 
 /// The minimum for `--max-sql-memory`; with less, hardly any statement runs.
-const SQL_MEMORY_LEAST: u64 = 8 << 20;
+const SQL_MEMORY_MIN: u64 = 8 << 20;
 
 /// Flags shared by `start` and `start-single-node`.
 #[derive(Debug, Clone, Args)]
@@ -168,7 +168,7 @@ pub(crate) fn run_single(args: NodeArgs) -> Result<ExitCode, Failure> {
 }
 
 /// The time that `--background` waits for a new node that is not blocked on other nodes or `init`.
-const BACKGROUND_PATIENCE: Duration = Duration::from_secs(10);
+const BACKGROUND_START_TIMEOUT: Duration = Duration::from_secs(10);
 
 fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
     if !args.insecure {
@@ -181,8 +181,8 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
         notice("WARNING: --certs-dir has no effect with --insecure.");
     }
     let config = config(&args, mode, locality(&args)?, limits::from_env()?);
-    if config.sql_memory_bytes < SQL_MEMORY_LEAST {
-        let (given, least) = (config.sql_memory_bytes, SQL_MEMORY_LEAST >> 20);
+    if config.sql_memory_bytes < SQL_MEMORY_MIN {
+        let (given, least) = (config.sql_memory_bytes, SQL_MEMORY_MIN >> 20);
         let text = format!("invalid --max-sql-memory: {given} bytes are less than {least} MiB");
         return Err(Failure::bad_flag(text));
     }
@@ -280,13 +280,13 @@ fn serve(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
         .enable_all()
         .build()
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}")))?;
-    let code = runtime.block_on(life(args, config));
+    let code = runtime.block_on(run_node(args, config));
     // Do not let threads that are blocked on DNS or disk delay the exit.
     runtime.shutdown_timeout(Duration::from_secs(1));
     code
 }
 
-async fn life(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
+async fn run_node(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> {
     let began = wall_clock();
     let listen = config.listen.clone();
     let mode = config.mode.clone();
@@ -295,7 +295,7 @@ async fn life(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> 
     let _log = logging::start(&store.logs(), args.logtostderr)
         .map_err(|error| Failure::new(format!("cannot write logs: {error}")).exit_code(6))?;
     tracing::info!(version = super::version::build_tag(), pid = std::process::id(), "starting");
-    let mut signals = Signals::to_stop()?;
+    let mut signals = Signals::term_or_int()?;
     let inferred = locality.first().filter(|_| config.locality_inferred);
     let node = Node::start(config, store).map_err(failure)?;
     print_insecure_warning(&listen);
@@ -321,14 +321,14 @@ async fn life(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> 
     if background::is_child() && !node.is_member() {
         // If this node completes the cluster, the user's next command should find it initialized.
         tokio::select! {
-            settled = tokio::time::timeout(BACKGROUND_PATIENCE, node.settled()) => drop(settled),
+            settled = tokio::time::timeout(BACKGROUND_START_TIMEOUT, node.settled()) => drop(settled),
             signal = signals.next() => return Ok(stop(args, &node, signal, &mut signals).await),
         }
     }
     background::detach().map_err(|error| Failure::new(format!("cannot detach: {error}")))?;
     let serving = match until_serving(&node, &mode, &mut signals).await? {
-        Came::Serving(serving) => serving,
-        Came::Signal(signal) => return Ok(stop(args, &node, signal, &mut signals).await),
+        StartupEvent::Serving(serving) => serving,
+        StartupEvent::Signal(signal) => return Ok(stop(args, &node, signal, &mut signals).await),
     };
     let url = node.sql_url();
     if let Some(path) = &args.listening_url_file {
@@ -347,7 +347,7 @@ async fn life(args: &NodeArgs, config: NodeConfig) -> Result<ExitCode, Failure> 
 const SIGTERM: u8 = 15;
 
 /// The event that ends the wait for startup.
-enum Came {
+enum StartupEvent {
     Serving(Serving),
     Signal(u8),
 }
@@ -357,24 +357,24 @@ async fn until_serving(
     node: &Node,
     mode: &StartMode,
     signals: &mut Signals,
-) -> Result<Came, Failure> {
+) -> Result<StartupEvent, Failure> {
     let mut serving = std::pin::pin!(node.serving());
-    let mut patience = std::pin::pin!(tokio::time::sleep(SLOW_START));
-    let mut told = false;
+    let mut slow = std::pin::pin!(tokio::time::sleep(SLOW_START));
+    let mut warned = false;
     loop {
         tokio::select! {
-            serving = &mut serving => return serving.map(Came::Serving).map_err(fatal),
-            signal = signals.next() => return Ok(Came::Signal(signal)),
-            () = &mut patience, if !told => {
-                told = true;
-                notice(&slow_start(node.is_member(), node.rpc_address(), mode));
+            serving = &mut serving => return serving.map(StartupEvent::Serving).map_err(fatal),
+            signal = signals.next() => return Ok(StartupEvent::Signal(signal)),
+            () = &mut slow, if !warned => {
+                warned = true;
+                notice(&slow_start_hints(node.is_member(), node.rpc_address(), mode));
             }
         }
     }
 }
 
 /// Returns the troubleshooting hints for a node that is slow to start serving.
-fn slow_start(member: bool, own: &Address, mode: &StartMode) -> String {
+fn slow_start_hints(member: bool, own: &Address, mode: &StartMode) -> String {
     let list = match mode {
         StartMode::Join { list, .. } if !member => list,
         _ => {
@@ -506,14 +506,14 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_start_says_what_may_be_missing() {
+    fn a_slow_start_prints_troubleshooting_hints() {
         let list = JoinList::parse(&["a:1,b:2"]).unwrap();
         let mode = StartMode::Join { list, auto_init: true };
-        let mut text = slow_start(false, &"b:2".parse().unwrap(), &mode);
+        let mut text = slow_start_hints(false, &"b:2".parse().unwrap(), &mode);
         text += "\n\n";
-        text += &slow_start(false, &"c:3".parse().unwrap(), &mode);
+        text += &slow_start_hints(false, &"c:3".parse().unwrap(), &mode);
         text += "\n\n";
-        text += &slow_start(true, &"b:2".parse().unwrap(), &mode);
+        text += &slow_start_hints(true, &"b:2".parse().unwrap(), &mode);
         text += "\n";
         expect![[r#"
             WARNING: the node has found no cluster to join yet.

@@ -9,7 +9,7 @@ pub(crate) enum Size {
     /// A number of bytes.
     Bytes(u64),
     /// A fraction between 0 and 1.
-    Share(f64),
+    Fraction(f64),
 }
 
 impl Size {
@@ -23,7 +23,7 @@ impl Size {
     pub(crate) fn of(self, whole: u64) -> u64 {
         match self {
             Self::Bytes(bytes) => bytes,
-            Self::Share(share) => (whole as f64 * share) as u64,
+            Self::Fraction(share) => (whole as f64 * share) as u64,
         }
     }
 }
@@ -35,7 +35,7 @@ pub(crate) fn parse_size(text: &str) -> Result<Size, String> {
     if let Some(percent) = trimmed.strip_suffix('%') {
         let percent: f64 = percent.trim().parse().map_err(|_| bad())?;
         let valid = (0.0..=100.0).contains(&percent);
-        return if valid { Ok(Size::Share(percent / 100.0)) } else { Err(bad()) };
+        return if valid { Ok(Size::Fraction(percent / 100.0)) } else { Err(bad()) };
     }
     let digits = trimmed.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(trimmed.len());
     let (number, unit) = trimmed.split_at(digits);
@@ -43,7 +43,11 @@ pub(crate) fn parse_size(text: &str) -> Result<Size, String> {
     let power = |base: u64, exponent: u32| base.pow(exponent);
     let factor = match unit.trim().to_ascii_lowercase().as_str() {
         "" if number.contains('.') => {
-            return if (0.0..=1.0).contains(&value) { Ok(Size::Share(value)) } else { Err(bad()) };
+            return if (0.0..=1.0).contains(&value) {
+                Ok(Size::Fraction(value))
+            } else {
+                Err(bad())
+            };
         }
         "" | "b" => 1,
         "k" | "kb" => power(1000, 1),

@@ -80,13 +80,13 @@ fn is_same(zone: &Zone, listed: &Zone) -> bool {
 }
 
 /// A row of `crdb_internal.zones`.
-struct Known {
+struct ZoneRow {
     zone: Zone,
     target: String,
     yaml: String,
 }
 
-impl Known {
+impl ZoneRow {
     fn of_row(row: Vec<Option<String>>) -> Option<Self> {
         let [target, yaml, names @ ..] = <[Option<String>; 7]>::try_from(row).ok()?;
         let zone = match names {
@@ -106,8 +106,11 @@ pub(crate) fn run(command: &ZoneCommand) -> Result<ExitCode, Failure> {
         match command {
             ZoneCommand::Ls(args) => {
                 let mut client = connect(&args.connection).await?;
-                let mut names: Vec<String> =
-                    known(&mut client).await?.iter().map(|known| known.zone.to_string()).collect();
+                let mut names: Vec<String> = list_zones(&mut client)
+                    .await?
+                    .iter()
+                    .map(|known| known.zone.to_string())
+                    .collect();
                 names.sort_unstable();
                 print(&(names.join("\n") + "\n"))
             }
@@ -164,22 +167,22 @@ fn document(args: &SetArgs) -> Result<String, Failure> {
 }
 
 /// Lists all zone configurations.
-async fn known(client: &mut Client) -> Result<Vec<Known>, Failure> {
+async fn list_zones(client: &mut Client) -> Result<Vec<ZoneRow>, Failure> {
     let statement = "SELECT target, full_config_yaml, range_name, database_name, table_name, \
                      index_name, partition_name FROM crdb_internal.zones";
     let rows = client.run(statement).await.map_err(failure)?.rows;
-    let known: Option<Vec<Known>> = rows.into_iter().map(Known::of_row).collect();
+    let known: Option<Vec<ZoneRow>> = rows.into_iter().map(ZoneRow::of_row).collect();
     known.ok_or_else(|| Failure::new("crdb_internal.zones has a row that names no object"))
 }
 
 /// Returns the configuration that applies to `zone`: its own, or its nearest ancestor's.
-async fn find(client: &mut Client, zone: &Zone) -> Result<Known, Failure> {
+async fn find(client: &mut Client, zone: &Zone) -> Result<ZoneRow, Failure> {
     // The statement fails for an unknown object, and otherwise names the object that supplies the
     // configuration.
     let statement = format!("SHOW ZONE CONFIGURATION FROM {}", zone.sql());
     let rows = client.run(&statement).await.map_err(failure)?.rows;
     let source = rows.into_iter().flatten().next().flatten();
-    let mut all = known(client).await?.into_iter();
+    let mut all = list_zones(client).await?.into_iter();
     all.find(|known| is_same(zone, &known.zone) || source.as_ref() == Some(&known.target))
         .ok_or_else(|| {
             Failure::new("the zone configuration was removed meanwhile").hint("repeat the command")
