@@ -183,7 +183,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fills_in_what_is_left_out() {
+    fn omitted_parts_get_defaults() {
         for (text, full) in [
             ("localhost:26258", "localhost:26258"),
             ("localhost", "localhost:26257"),
@@ -199,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_what_is_no_address() {
+    fn invalid_addresses_are_refused() {
         for text in ["::1:26257", "a b:1", "host:http", "host:70000", "[::1:5", "[host]:1", "a:-1"]
         {
             let error = text.parse::<PartialAddress>().unwrap_err();

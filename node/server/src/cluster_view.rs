@@ -29,7 +29,7 @@ use crate::peer::{AddressBook, PeerAddress};
 
 /// A node that made contact within this window counts as live, even if the cached copy of its
 /// liveness record has expired.
-const HEARD_LATELY: Duration = Duration::from_secs(3);
+const RECENT_CONTACT: Duration = Duration::from_secs(3);
 
 /// The cached descriptors, store statistics and liveness records of all nodes.
 #[derive(Debug, Default)]
@@ -37,7 +37,7 @@ pub struct ClusterView {
     nodes: RwLock<BTreeMap<NodeId, KnownNode>>,
     settings: Arc<Settings>,
     /// Whether a zone configuration may leave ranges with fewer replicas than the default.
-    sparse: AtomicBool,
+    has_low_replication: AtomicBool,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -46,22 +46,22 @@ struct KnownNode {
     stats: Option<StoreStats>,
     record: Option<LivenessRecord>,
     /// The time of the last direct contact with the node, on this process's lease clock.
-    heard: Option<Duration>,
+    last_contact: Option<Duration>,
 }
 
 impl ClusterView {
     /// Creates an empty view.
     #[must_use]
     pub fn new(settings: Arc<Settings>) -> Self {
-        Self { nodes: RwLock::default(), settings, sparse: AtomicBool::new(false) }
+        Self { nodes: RwLock::default(), settings, has_low_replication: AtomicBool::new(false) }
     }
 
     /// Records whether any span is configured with fewer replicas than the default.
     pub fn update_configs(&self, configs: &SpanConfigs) {
         let usual = crdb_allocator::SpanConfig::default().replicas;
         let all = Span::new(layout::KEY_MIN, layout::KEY_MAX);
-        let sparse = configs.within(&all).any(|config| config.replicas < usual);
-        self.sparse.store(sparse, Ordering::Relaxed);
+        let has_low_replication = configs.within(&all).any(|config| config.replicas < usual);
+        self.has_low_replication.store(has_low_replication, Ordering::Relaxed);
     }
 
     /// Stores a node descriptor if it is newer than the cached one; returns whether it was.
@@ -113,7 +113,7 @@ impl ClusterView {
 
     /// Records direct contact with `node` at `now`.
     pub fn record_contact(&self, node: NodeId, now: Duration) {
-        self.nodes.write().entry(node).or_default().heard = Some(now);
+        self.nodes.write().entry(node).or_default().last_contact = Some(now);
     }
 
     /// The descriptors of all known nodes.
@@ -229,7 +229,11 @@ impl ClusterView {
         let sum = |count: fn(&NodeStatus) -> u64| rows.iter().map(count).sum::<u64>();
         // The ranges that a down node led have new leaders by now.
         let fresh = nodes.values().filter(|it| it.is_live(now, mono)).flat_map(|it| &it.stats);
-        let by_sum = if self.sparse.load(Ordering::Relaxed) { 0 } else { lacking(&rows, total) };
+        let by_sum = if self.has_low_replication.load(Ordering::Relaxed) {
+            0
+        } else {
+            min_under_replicated(&rows, total)
+        };
         // The last report of a node that is down counts only while no node is live.
         let unavailable = fresh.clone().map(|stats| stats.ranges_unavailable).max();
         let unavailable = unavailable.or_else(|| rows.iter().map(|it| it.ranges_unavailable).max());
@@ -258,7 +262,7 @@ impl ClusterView {
 
 /// A lower bound on the number of under-replicated ranges, derived from the total number of
 /// replicas.
-fn lacking(rows: &[NodeStatus], total: u64) -> u64 {
+fn min_under_replicated(rows: &[NodeStatus], total: u64) -> u64 {
     let active = rows.iter().filter(|row| row.membership() == admin::Membership::Active).count();
     let config = crdb_allocator::SpanConfig::default();
     let voters = u64::try_from(crdb_allocator::voter_target(active, &config)).unwrap_or(1);
@@ -299,10 +303,11 @@ impl KnownNode {
     /// The node's health by its liveness record. Recent contact overrides a copy that may be stale.
     fn health(&self, now: Timestamp, mono: Duration, dead_after: Duration) -> Health {
         let by_record = self.record.as_ref().map(|record| health(record, now, dead_after));
-        let heard_lately = self.heard.is_some_and(|at| mono.saturating_sub(at) < HEARD_LATELY);
+        let recent_contact =
+            self.last_contact.is_some_and(|at| mono.saturating_sub(at) < RECENT_CONTACT);
         match by_record {
-            Some(Health::Dead) | None if heard_lately => Health::Live,
-            Some(Health::Suspect) if heard_lately => Health::Live,
+            Some(Health::Dead) | None if recent_contact => Health::Live,
+            Some(Health::Suspect) if recent_contact => Health::Live,
             Some(health) => health,
             // No record has been read yet, and there was no recent contact.
             None => Health::Suspect,
@@ -388,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_revision_moves_a_node_but_another_store_never_does() {
+    fn only_a_later_revision_of_the_same_store_replaces_a_descriptor() {
         let view = ClusterView::default();
         assert!(view.update_descriptor(descriptor("s", 1, "old:1")));
         assert!(!view.update_descriptor(descriptor("s", 1, "same:1")));
@@ -398,7 +403,7 @@ mod tests {
     }
 
     #[test]
-    fn what_two_nodes_share_counts_from_the_widest_tier_on() {
+    fn shared_tiers_are_counted_from_the_broadest() {
         let view = ClusterView::default();
         let places = [(1, "eu", "a"), (2, "eu", "b"), (3, "us", "a"), (4, "eu", "a")];
         for (id, region, zone) in places {
@@ -412,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn of_records_that_come_out_of_order_the_last_written_counts() {
+    fn the_highest_revision_wins_when_records_arrive_out_of_order() {
         let view = ClusterView::default();
         let record = |revision, membership| LivenessRecord {
             node: NodeId(2),
@@ -431,7 +436,7 @@ mod tests {
     }
 
     #[test]
-    fn whose_a_number_is_says_the_liveness_record() {
+    fn the_liveness_record_decides_which_store_owns_a_node_id() {
         let view = ClusterView::default();
         assert!(view.update_descriptor(descriptor("thief", 7, "thief:1")));
         let store_uuid = "s".to_owned();
@@ -445,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn a_decommissioned_node_is_called_while_its_process_lives() {
+    fn a_decommissioned_node_is_dialed_while_its_process_runs() {
         let view = Arc::new(ClusterView::default());
         let clock = crate::clock::hybrid(Duration::from_millis(500));
         let book = LinkAddressBook { view: Arc::clone(&view), clock };
@@ -481,7 +486,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lapsed_record_makes_a_node_suspect_unless_it_was_just_heard() {
+    fn an_expired_record_makes_a_node_suspect_without_recent_contact() {
         let view = ClusterView::default();
         view.update_descriptor(descriptor("s", 1, "a:1"));
         let expiration = Timestamp::new(100 * SECOND, 0);
@@ -520,7 +525,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_no_leader_misses_yet_are_missed() {
+    fn replica_totals_reveal_under_replication_before_leaders_do() {
         let row = |membership: admin::Membership, replicas: u64| NodeStatus {
             membership: membership.into(),
             replicas,
@@ -528,10 +533,13 @@ mod tests {
         };
         use admin::Membership::{Active, Decommissioned};
         // Two nodes joined and hold nothing yet.
-        assert_eq!(lacking(&[row(Active, 4), row(Active, 0), row(Active, 0)], 4), 4);
-        assert_eq!(lacking(&[row(Active, 4), row(Active, 4), row(Active, 1)], 4), 2);
-        assert_eq!(lacking(&[row(Active, 4), row(Active, 4), row(Active, 4)], 4), 0);
+        assert_eq!(min_under_replicated(&[row(Active, 4), row(Active, 0), row(Active, 0)], 4), 4);
+        assert_eq!(min_under_replicated(&[row(Active, 4), row(Active, 4), row(Active, 1)], 4), 2);
+        assert_eq!(min_under_replicated(&[row(Active, 4), row(Active, 4), row(Active, 4)], 4), 0);
         // A cluster of two nodes keeps only one replica of each range.
-        assert_eq!(lacking(&[row(Active, 4), row(Active, 0), row(Decommissioned, 0)], 4), 0);
+        assert_eq!(
+            min_under_replicated(&[row(Active, 4), row(Active, 0), row(Decommissioned, 0)], 4),
+            0
+        );
     }
 }

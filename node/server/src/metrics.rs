@@ -18,9 +18,9 @@ use prometheus_client::registry::Registry;
 
 use crate::node::ClockOffsets;
 
-type Level = Gauge<u64, AtomicU64>;
-type Read = fn(&MetricValues) -> u64;
-type SignedLevel = Gauge<i64, AtomicI64>;
+type UnsignedGauge = Gauge<u64, AtomicU64>;
+type Getter = fn(&MetricValues) -> u64;
+type SignedGauge = Gauge<i64, AtomicI64>;
 
 /// The values of the metrics, collected for each scrape.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -106,9 +106,9 @@ pub(crate) type BatchesSent = Family<Destination, Counter>;
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
-    gauges: Vec<(Level, Read)>,
-    clock_mean: SignedLevel,
-    clock_deviation: SignedLevel,
+    gauges: Vec<(UnsignedGauge, Getter)>,
+    clock_mean: SignedGauge,
+    clock_deviation: SignedGauge,
     lock_waits: LockWaits,
     critical_localities: CriticalLocalities,
     pub(crate) batches_sent: BatchesSent,
@@ -157,8 +157,8 @@ impl Default for Metrics {
         let mut metrics = Self {
             registry: Registry::default(),
             gauges: Vec::new(),
-            clock_mean: SignedLevel::default(),
-            clock_deviation: SignedLevel::default(),
+            clock_mean: SignedGauge::default(),
+            clock_deviation: SignedGauge::default(),
             lock_waits: LockWaits::default(),
             critical_localities: CriticalLocalities::default(),
             batches_sent: BatchesSent::default(),
@@ -328,8 +328,8 @@ impl Metrics {
         });
     }
 
-    fn add(&mut self, name: &str, help: &str, read: Read) {
-        let gauge = Level::default();
+    fn add(&mut self, name: &str, help: &str, read: Getter) {
+        let gauge = UnsignedGauge::default();
         self.registry.register(name, help, gauge.clone());
         self.gauges.push((gauge, read));
     }
@@ -339,15 +339,15 @@ impl Metrics {
         *self.critical_localities.0.lock() = localities;
     }
 
-    /// The metrics in the Prometheus text format, with the values of `reading`.
+    /// The metrics in the Prometheus text format, with the values of `values`.
     #[must_use]
-    pub fn encode(&self, reading: &MetricValues) -> String {
+    pub fn encode(&self, values: &MetricValues) -> String {
         for (gauge, read) in &self.gauges {
-            gauge.set(read(reading));
+            gauge.set(read(values));
         }
-        self.clock_mean.set(reading.clock_offsets.mean_nanos);
-        self.clock_deviation.set(reading.clock_offsets.stddev_nanos);
-        *self.lock_waits.0.lock() = reading.contention;
+        self.clock_mean.set(values.clock_offsets.mean_nanos);
+        self.clock_deviation.set(values.clock_offsets.stddev_nanos);
+        *self.lock_waits.0.lock() = values.contention;
         let mut text = String::new();
         if let Err(error) = encode(&mut text, &self.registry) {
             tracing::warn!(%error, "the metrics are incomplete");
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_those_tools_expect() {
+    fn names_match_cockroachdbs() {
         let text =
             Metrics::default().encode(&MetricValues { live_nodes: 3, ..MetricValues::default() });
         assert!(text.contains("\nliveness_livenodes 3\n"), "{text}");
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_for_locks_are_a_histogram() {
+    fn lock_waits_are_a_histogram() {
         let mut contention =
             ContentionCounts { waiting: 2, wait_nanos: 2_500_000_000, ..Default::default() };
         contention.waits[4] = 3;

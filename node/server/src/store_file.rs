@@ -321,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_has_one_user() {
+    fn a_directory_is_locked_by_one_process() {
         let dir = tempfile::tempdir().unwrap();
         let mut store = StoreDir::open(dir.path()).unwrap();
         let owner = LockOwner { pid: 7, listen_address: "localhost:26257".into() };
@@ -346,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn a_store_of_a_cluster_that_went_on_is_refused() {
+    fn a_store_with_a_newer_cluster_version_is_refused() {
         let dir = tempfile::tempdir().unwrap();
         let store = StoreDir::open(dir.path()).unwrap();
         let format = |version: Version| {

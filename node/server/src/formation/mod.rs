@@ -17,9 +17,9 @@
 //!
 //! Invariants:
 //! 1. A node with an outstanding vote neither bootstraps nor votes for another attempt.
-//! 2. A vote is binding for [`PROMISE`]. The candidate writes its `STORE` file within
+//! 2. A vote is binding for [`VOTE_VALIDITY`]. The candidate writes its `STORE` file within
 //!    [`WRITE_WINDOW`] of requesting the first vote that was granted, or starts over.
-//! 3. Votes are not persisted, so a restarted node neither votes nor bootstraps until [`PROMISE`]
+//! 3. Votes are not persisted, so a restarted node neither votes nor bootstraps until [`VOTE_VALIDITY`]
 //!    has passed since its start.
 //! 4. A node that knows of a cluster id among its peers never creates a second cluster.
 
@@ -31,18 +31,18 @@ use crdb_proto::peer::{PromiseRefusal, PromiseRequest, PromiseResponse};
 use crate::address::{Address, JoinList};
 
 /// The time for which a bootstrap vote is binding.
-pub const PROMISE: Duration = Duration::from_secs(10);
+pub const VOTE_VALIDITY: Duration = Duration::from_secs(10);
 /// The time after the first granted vote within which the `STORE` file must be written.
 pub const WRITE_WINDOW: Duration = Duration::from_secs(5);
 /// The delay between two requests to a peer, and before a failed attempt is retried.
-const RETRY: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// A peer that responded within this window counts as reachable.
-const SEEN: Duration = Duration::from_secs(3);
+const REACHABLE_WINDOW: Duration = Duration::from_secs(3);
 /// The timeout for one vote request, after which the peer counts as unreachable.
 pub const VOTE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// The time for which `init` retries unreachable peers. Even with a final request, it stays within
 /// the [`WRITE_WINDOW`].
-const MANUAL_PATIENCE: Duration = Duration::from_secs(3);
+const INIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An action that the state machine's driver must perform.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +119,7 @@ impl VoteOutcome {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Given {
+struct GrantedVote {
     attempt: String,
     to: String,
     until: Duration,
@@ -132,17 +132,17 @@ struct Attempt {
     cluster_id: Option<String>,
     began: Duration,
     /// The send time of the earliest request that was granted.
-    first_promise: Option<Duration>,
-    peers: BTreeMap<Address, Peer>,
+    first_vote: Option<Duration>,
+    peers: BTreeMap<Address, VoterState>,
     writing: bool,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Peer {
-    asked: Option<Duration>,
+struct VoterState {
+    requested_at: Option<Duration>,
     in_flight: bool,
     granted: bool,
-    answered: bool,
+    responded: bool,
 }
 
 /// The bootstrap state machine of one node.
@@ -151,13 +151,13 @@ pub struct Formation {
     own: Address,
     join: JoinList,
     auto: bool,
-    quiet_until: Duration,
+    abstain_until: Duration,
     seed: u64,
     attempts: u64,
-    seen: BTreeMap<Address, Duration>,
+    last_reached: BTreeMap<Address, Duration>,
     /// The entries that did not respond to the latest request.
-    silent: BTreeSet<Address>,
-    given: Option<Given>,
+    unreachable: BTreeSet<Address>,
+    vote: Option<GrantedVote>,
     attempt: Option<Attempt>,
     not_before: Duration,
     cluster_id: Option<String>,
@@ -179,12 +179,12 @@ impl Formation {
             own: own.normalized(),
             join,
             auto,
-            quiet_until: if restarted { now + PROMISE } else { Duration::ZERO },
+            abstain_until: if restarted { now + VOTE_VALIDITY } else { Duration::ZERO },
             seed,
             attempts: 0,
-            seen: BTreeMap::new(),
-            silent: BTreeSet::new(),
-            given: None,
+            last_reached: BTreeMap::new(),
+            unreachable: BTreeSet::new(),
+            vote: None,
             attempt: None,
             not_before: now,
             cluster_id: None,
@@ -195,7 +195,7 @@ impl Formation {
     pub fn set_member(&mut self, cluster_id: String) {
         self.cluster_id = Some(cluster_id);
         self.attempt = None;
-        self.given = None;
+        self.vote = None;
     }
 
     /// Whether this node belongs to a cluster.
@@ -206,19 +206,19 @@ impl Formation {
 
     /// Records that an uninitialized process responded at `peer`.
     pub fn peer_reachable(&mut self, peer: &Address, now: Duration) {
-        self.seen.insert(peer.normalized(), now);
-        self.silent.remove(&peer.normalized());
+        self.last_reached.insert(peer.normalized(), now);
+        self.unreachable.remove(&peer.normalized());
     }
 
     /// Records that `peer` did not respond.
     pub fn peer_unreachable(&mut self, peer: &Address) {
-        self.silent.insert(peer.normalized());
+        self.unreachable.insert(peer.normalized());
     }
 
     /// Whether every entry that was contacted responded to the latest request.
     #[must_use]
     pub fn all_peers_reachable(&self) -> bool {
-        self.silent.is_empty()
+        self.unreachable.is_empty()
     }
 
     /// Whether this node is blocked on an outside event: the start of another node, or a call of
@@ -226,28 +226,28 @@ impl Formation {
     #[must_use]
     pub fn waits_for_others(&self) -> bool {
         let mut others = self.join.entries().iter().filter(|entry| **entry != self.own);
-        let needs_init = !self.auto && others.all(|peer| self.seen.contains_key(peer));
+        let needs_init = !self.auto && others.all(|peer| self.last_reached.contains_key(peer));
         self.cluster_id.is_none() && (needs_init || !self.all_peers_reachable())
     }
 
     /// Advances time to `now` and returns the actions that are due.
     pub fn tick(&mut self, now: Duration) -> Vec<Action> {
-        if self.given.as_ref().is_some_and(|given| given.until <= now) {
-            self.given = None;
+        if self.vote.as_ref().is_some_and(|vote| vote.until <= now) {
+            self.vote = None;
         }
         if self.cluster_id.is_some() {
             return Vec::new();
         }
         if let Some(attempt) = &self.attempt {
-            let lapsed = attempt.first_promise.is_some_and(|first| now >= first + WRITE_WINDOW);
+            let lapsed = attempt.first_vote.is_some_and(|first| now >= first + WRITE_WINDOW);
             if lapsed && !attempt.writing {
-                let told = self.too_slow(now);
-                if !told.is_empty() {
-                    return told;
+                let actions = self.expire_attempt(now);
+                if !actions.is_empty() {
+                    return actions;
                 }
             }
         }
-        if self.attempt.is_none() && self.may_begin_by_itself(now) {
+        if self.attempt.is_none() && self.may_auto_bootstrap(now) {
             self.begin(None, false, now);
         }
         self.drive(now)
@@ -281,24 +281,24 @@ impl Formation {
                 format!("{} is initializing the cluster itself ({})", self.own, attempt.id);
             return refuse(PromiseRefusal::OtherPromise, reason, None);
         }
-        if now < self.quiet_until {
+        if now < self.abstain_until {
             let reason = "this node was restarted a moment ago".to_owned();
             return refuse(PromiseRefusal::RecentlyStarted, reason, None);
         }
-        if let Some(given) = &self.given
-            && now < given.until
-            && given.attempt != request.attempt
+        if let Some(vote) = &self.vote
+            && now < vote.until
+            && vote.attempt != request.attempt
         {
-            let reason = format!("this node promised to {}", given.to);
+            let reason = format!("this node promised to {}", vote.to);
             return refuse(PromiseRefusal::OtherPromise, reason, None);
         }
         // A repeated request does not extend the vote, as the candidate counts from its first
         // request.
-        let until = match &self.given {
-            Some(given) if given.attempt == request.attempt => given.until.max(now),
-            _ => now + PROMISE,
+        let until = match &self.vote {
+            Some(vote) if vote.attempt == request.attempt => vote.until.max(now),
+            _ => now + VOTE_VALIDITY,
         };
-        self.given = Some(Given {
+        self.vote = Some(GrantedVote {
             attempt: request.attempt.clone(),
             to: request.from_address.clone(),
             until,
@@ -319,27 +319,28 @@ impl Formation {
         };
         let Some(state) = current.peers.get_mut(peer) else { return Vec::new() };
         state.in_flight = false;
-        let asked = state.asked.unwrap_or(now);
-        let promised_at = |first: Option<Duration>| Some(first.map_or(asked, |t| t.min(asked)));
+        let requested_at = state.requested_at.unwrap_or(now);
+        let voted_at =
+            |first: Option<Duration>| Some(first.map_or(requested_at, |t| t.min(requested_at)));
         let response = match answer {
             VoteOutcome::Response(response) => response,
             VoteOutcome::Unreachable => return self.drive(now),
             VoteOutcome::Incomplete => {
-                current.first_promise = promised_at(current.first_promise);
+                current.first_vote = voted_at(current.first_vote);
                 return self.drive(now);
             }
         };
         if response.promised {
             state.granted = true;
-            state.answered = true;
-            current.first_promise = promised_at(current.first_promise);
+            state.responded = true;
+            current.first_vote = voted_at(current.first_vote);
             return self.drive(now);
         }
         let refusal = PromiseRefusal::try_from(response.refusal).unwrap_or_default();
         if current.manual && refusal == PromiseRefusal::RecentlyStarted {
             // Not an objection: any candidate that the peer voted for earlier needs this node's
             // vote too.
-            state.answered = true;
+            state.responded = true;
             return self.drive(now);
         }
         let manual = current.manual;
@@ -367,11 +368,11 @@ impl Formation {
         if let Some(id) = &self.cluster_id {
             return Err(InitRefusal::AlreadyInitialized { cluster_id: id.clone() });
         }
-        if now < self.quiet_until {
-            return Err(InitRefusal::RecentlyStarted(self.quiet_until - now));
+        if now < self.abstain_until {
+            return Err(InitRefusal::RecentlyStarted(self.abstain_until - now));
         }
-        if let Some(given) = self.given.as_ref().filter(|given| now < given.until) {
-            return Err(InitRefusal::InProgress(given.to.clone()));
+        if let Some(vote) = self.vote.as_ref().filter(|vote| now < vote.until) {
+            return Err(InitRefusal::InProgress(vote.to.clone()));
         }
         if let Some(attempt) = &self.attempt {
             if attempt.manual || attempt.writing {
@@ -387,7 +388,7 @@ impl Formation {
     #[must_use]
     pub fn may_write(&self, attempt: &str, now: Duration) -> bool {
         self.attempt.as_ref().is_some_and(|current| {
-            let in_time = current.first_promise.is_none_or(|first| now < first + WRITE_WINDOW);
+            let in_time = current.first_vote.is_none_or(|first| now < first + WRITE_WINDOW);
             current.id == attempt && current.writing && in_time
         })
     }
@@ -395,7 +396,7 @@ impl Formation {
     /// Records that the `STORE` file of `attempt` was not written.
     pub fn write_failed(&mut self, attempt: &str, now: Duration) -> Vec<Action> {
         if self.attempt.as_ref().is_some_and(|current| current.id == attempt) {
-            self.too_slow(now)
+            self.expire_attempt(now)
         } else {
             Vec::new()
         }
@@ -403,20 +404,22 @@ impl Formation {
 
     /// Ends an attempt whose write window has passed. `init` fails; an automatic bootstrap is
     /// retried.
-    fn too_slow(&mut self, now: Duration) -> Vec<Action> {
+    fn expire_attempt(&mut self, now: Duration) -> Vec<Action> {
         let manual = self.attempt.as_ref().is_some_and(|attempt| attempt.manual);
         self.fail(now);
         if manual { vec![Action::InitFailed(InitRefusal::TooSlow)] } else { Vec::new() }
     }
 
-    fn may_begin_by_itself(&self, now: Duration) -> bool {
+    fn may_auto_bootstrap(&self, now: Duration) -> bool {
         let peers = || self.join.entries().iter().filter(|entry| **entry != self.own);
         self.auto
             && now >= self.not_before
-            && now >= self.quiet_until
-            && self.given.is_none()
+            && now >= self.abstain_until
+            && self.vote.is_none()
             && self.join.position(&self.own) == Some(0)
-            && peers().all(|peer| self.seen.get(peer).is_some_and(|at| now < *at + SEEN))
+            && peers().all(|peer| {
+                self.last_reached.get(peer).is_some_and(|at| now < *at + REACHABLE_WINDOW)
+            })
     }
 
     fn begin(&mut self, cluster_id: Option<String>, manual: bool, now: Duration) {
@@ -427,15 +430,15 @@ impl Formation {
             manual,
             cluster_id,
             began: now,
-            first_promise: None,
-            peers: peers.map(|peer| (peer.clone(), Peer::default())).collect(),
+            first_vote: None,
+            peers: peers.map(|peer| (peer.clone(), VoterState::default())).collect(),
             writing: false,
         });
     }
 
     fn fail(&mut self, now: Duration) {
         self.attempt = None;
-        self.not_before = now + RETRY;
+        self.not_before = now + RETRY_DELAY;
     }
 
     /// Returns the vote requests that are due, or the bootstrap once no vote is missing.
@@ -444,16 +447,17 @@ impl Formation {
         let Some(attempt) = self.attempt.as_mut().filter(|attempt| !attempt.writing) else {
             return Vec::new();
         };
-        let patience_over = attempt.manual && now >= attempt.began + MANUAL_PATIENCE;
+        let timed_out = attempt.manual && now >= attempt.began + INIT_TIMEOUT;
         // Wait for requests in flight, as a response may name an existing cluster.
-        let given_up = |peer: &Peer| patience_over && !peer.in_flight && peer.asked.is_some();
+        let abandoned =
+            |peer: &VoterState| timed_out && !peer.in_flight && peer.requested_at.is_some();
         let ready = attempt
             .peers
             .values()
-            .all(|peer| peer.granted || (attempt.manual && (peer.answered || given_up(peer))));
+            .all(|peer| peer.granted || (attempt.manual && (peer.responded || abandoned(peer))));
         if ready {
             attempt.writing = true;
-            let silent = attempt.peers.iter().filter(|(_, peer)| !peer.answered);
+            let silent = attempt.peers.iter().filter(|(_, peer)| !peer.responded);
             return vec![Action::Bootstrap {
                 attempt: attempt.id.clone(),
                 cluster_id: attempt.cluster_id.clone(),
@@ -462,12 +466,13 @@ impl Formation {
         }
         let mut actions = Vec::new();
         for (address, peer) in &mut attempt.peers {
-            let due = peer.asked.is_none_or(|asked| now >= asked + RETRY);
-            if peer.answered || peer.in_flight || !due || given_up(peer) {
+            let due =
+                peer.requested_at.is_none_or(|requested_at| now >= requested_at + RETRY_DELAY);
+            if peer.responded || peer.in_flight || !due || abandoned(peer) {
                 continue;
             }
             peer.in_flight = true;
-            peer.asked = Some(now);
+            peer.requested_at = Some(now);
             let request = PromiseRequest {
                 join_hash: hash.clone(),
                 from_address: self.own.to_string(),

@@ -12,16 +12,16 @@ use super::{Action, Formation, VoteOutcome};
 use crate::address::{Address, JoinList};
 
 /// The host name that resolves to all nodes.
-const EVERYBODY: &str = "everybody";
+const ALL_NODES: &str = "everybody";
 
 test_each_path! { in "node/server/src/formation/testscripts" as scripts => run_script }
 
 fn run_script(path: &Path) {
-    goldenscript::run(&mut World::default(), path).expect("the script runs");
+    goldenscript::run(&mut Simulation::default(), path).expect("the script runs");
 }
 
 #[derive(Default)]
-struct World {
+struct Simulation {
     now: Duration,
     nodes: BTreeMap<String, Formation>,
     /// Nodes that do not answer.
@@ -36,7 +36,7 @@ struct World {
     out: String,
 }
 
-impl World {
+impl Simulation {
     fn perform(&mut self, name: &str, actions: Vec<Action>) {
         for action in actions {
             match action {
@@ -70,8 +70,8 @@ impl World {
             self.late.push((name.to_owned(), peer.clone(), request.clone()));
             return;
         }
-        if peer.host == EVERYBODY {
-            return self.ask_everybody(name, peer, request);
+        if peer.host == ALL_NODES {
+            return self.ask_all(name, peer, request);
         }
         let reached = !self.down.contains(&peer.host) && !self.down.iter().any(|n| n == name);
         let answer = match self.nodes.get_mut(&peer.host).filter(|_| reached) {
@@ -91,12 +91,7 @@ impl World {
         self.perform(name, actions);
     }
 
-    fn ask_everybody(
-        &mut self,
-        name: &str,
-        peer: &Address,
-        request: &crdb_proto::peer::PromiseRequest,
-    ) {
+    fn ask_all(&mut self, name: &str, peer: &Address, request: &crdb_proto::peer::PromiseRequest) {
         let mut answers = Vec::new();
         for (host, node) in &mut self.nodes {
             let up = !self.down.contains(host);
@@ -144,7 +139,7 @@ impl World {
     }
 }
 
-impl goldenscript::Runner for World {
+impl goldenscript::Runner for Simulation {
     type Command = Command;
 
     fn run(
@@ -201,7 +196,7 @@ impl goldenscript::Runner for World {
 }
 
 #[test]
-fn a_node_waits_for_silent_peers_and_for_init() {
+fn a_node_waits_for_unreachable_peers_and_for_init() {
     let peer: Address = "b:26257".parse().unwrap();
     let node = |auto: bool| {
         let join = JoinList::parse(&["a,b"]).unwrap();

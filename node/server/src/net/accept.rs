@@ -125,14 +125,14 @@ pub(crate) trait SqlHandler: Send + Sync {
 pub(crate) async fn accept_loop(
     listener: TcpListener,
     accepts: Accepts,
-    bounds: AcceptLimits,
+    accept_limits: AcceptLimits,
     destinations: Destinations,
     tasks: TaskTracker,
     stop: CancellationToken,
 ) {
-    let deadline = bounds.deadline;
+    let deadline = accept_limits.deadline;
     while let Some((mut stream, peer, slot)) =
-        stop.run_until_cancelled(accept(&listener, &bounds.slots)).await
+        stop.run_until_cancelled(accept(&listener, &accept_limits.slots)).await
     {
         let destinations = destinations.clone();
         let stop = stop.clone();
@@ -141,9 +141,9 @@ pub(crate) async fn accept_loop(
             let identify = slot.until_evicted(identify(&mut stream, peer, sql, deadline));
             let Some(identified) = stop.run_until_cancelled(identify).await else { return };
             match identified {
-                Some(Ok((opening, peer))) => {
+                Some(Ok((protocol, peer))) => {
                     let connection = Connection { stream, peer, slot };
-                    dispatch(connection, opening, accepts, destinations, deadline).await;
+                    dispatch(connection, protocol, accepts, destinations, deadline).await;
                 }
                 Some(Err(error)) => {
                     debug!(%peer, %error, "connection closed before it said anything");
@@ -179,7 +179,7 @@ pub(crate) async fn accept(
 
 /// The protocol that a connection's first bytes indicate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Opening {
+enum Protocol {
     Http2,
     Stream,
     Postgres,
@@ -204,28 +204,28 @@ async fn identify(
     remote: SocketAddr,
     sql: &dyn SqlHandler,
     deadline: Duration,
-) -> io::Result<(Opening, RemoteAddress)> {
+) -> io::Result<(Protocol, RemoteAddress)> {
     stream.socket().set_nodelay(true)?;
     let keepalive = TcpKeepalive::new().with_time(KEEPALIVE).with_interval(KEEPALIVE_INTERVAL);
     SockRef::from(stream.socket()).set_tcp_keepalive(&keepalive)?;
     let mut expired = pin!(tokio::time::sleep(deadline));
-    let opening = before(&mut expired, first_bytes(stream)).await?;
-    if opening != Opening::ProxyV2 || !sql.trusts_proxy(remote.ip()) {
-        return Ok((opening, RemoteAddress { client: remote, proxy: None }));
+    let protocol = with_deadline(&mut expired, detect_protocol(stream)).await?;
+    if protocol != Protocol::ProxyV2 || !sql.trusts_proxy(remote.ip()) {
+        return Ok((protocol, RemoteAddress { client: remote, proxy: None }));
     }
-    let header = before(&mut expired, proxy_protocol::read(stream)).await.inspect_err(|error| {
+    let header = with_deadline(&mut expired, proxy_protocol::read(stream)).await.inspect_err(|error| {
         warn!(peer = %remote, %error, "connection refused: truncated or malformed PROXY header");
     })?;
     let proxy = Some(remote.ip());
     let Header::Client(client) = header else {
-        return Ok((Opening::Retire, RemoteAddress { client: remote, proxy }));
+        return Ok((Protocol::Retire, RemoteAddress { client: remote, proxy }));
     };
     let peer = RemoteAddress { client: client.unwrap_or(remote), proxy };
-    Ok((before(&mut expired, first_bytes(stream)).await?, peer))
+    Ok((with_deadline(&mut expired, detect_protocol(stream)).await?, peer))
 }
 
 /// Runs `work` unless `expired` comes first.
-async fn before<T>(
+async fn with_deadline<T>(
     expired: impl Future<Output = ()>,
     work: impl Future<Output = io::Result<T>>,
 ) -> io::Result<T> {
@@ -236,24 +236,24 @@ async fn before<T>(
     }
 }
 
-async fn first_bytes(stream: &NetStream) -> io::Result<Opening> {
+async fn detect_protocol(stream: &NetStream) -> io::Result<Protocol> {
     let mut seen = [0_u8; HTTP2_PREFACE.len()];
     loop {
         let count = stream.socket().peek(&mut seen).await?;
         // A peek does not reveal that the client closed its side after a few bytes; the deadline
         // then ends the wait.
         let seen = seen.get(..count).unwrap_or_default();
-        let openings = [&HTTP2_PREFACE[..], PREFACE, SIGNATURE, SIGNATURE_V1];
+        let prefaces = [&HTTP2_PREFACE[..], PREFACE, SIGNATURE, SIGNATURE_V1];
         match seen {
             [] => return Err(io::ErrorKind::UnexpectedEof.into()),
-            [0, ..] => return Ok(Opening::Postgres),
-            [0x16, ..] => return Ok(Opening::Tls),
-            _ if seen == HTTP2_PREFACE => return Ok(Opening::Http2),
-            _ if seen.starts_with(PREFACE) => return Ok(Opening::Stream),
-            _ if seen.starts_with(SIGNATURE) => return Ok(Opening::ProxyV2),
-            _ if seen.starts_with(SIGNATURE_V1) => return Ok(Opening::ProxyV1),
-            [first, ..] if !openings.iter().any(|opening| opening.starts_with(seen)) => {
-                return Ok(Opening::Unknown(*first));
+            [0, ..] => return Ok(Protocol::Postgres),
+            [0x16, ..] => return Ok(Protocol::Tls),
+            _ if seen == HTTP2_PREFACE => return Ok(Protocol::Http2),
+            _ if seen.starts_with(PREFACE) => return Ok(Protocol::Stream),
+            _ if seen.starts_with(SIGNATURE) => return Ok(Protocol::ProxyV2),
+            _ if seen.starts_with(SIGNATURE_V1) => return Ok(Protocol::ProxyV1),
+            [first, ..] if !prefaces.iter().any(|preface| preface.starts_with(seen)) => {
+                return Ok(Protocol::Unknown(*first));
             }
             _ => {}
         }
@@ -263,14 +263,14 @@ async fn first_bytes(stream: &NetStream) -> io::Result<Opening> {
 
 async fn dispatch(
     connection: Connection,
-    opening: Opening,
+    protocol: Protocol,
     accepts: Accepts,
     destinations: Destinations,
     deadline: Duration,
 ) {
     let Connection { mut stream, peer, slot } = connection;
-    match (opening, accepts) {
-        (Opening::Http2, Accepts::Both | Accepts::Rpc) => {
+    match (protocol, accepts) {
+        (Protocol::Http2, Accepts::Both | Accepts::Rpc) => {
             // From here on the client waits for the node, so it does not count as idle.
             let _busy = slot.activity().busy();
             let own = tokio::time::timeout(deadline, destinations.rpc_slots.acquire());
@@ -281,48 +281,48 @@ async fn dispatch(
                 debug!(%peer, "RPC connection refused: the node is stopping");
             }
         }
-        (Opening::Stream, Accepts::Both | Accepts::Rpc) => {
+        (Protocol::Stream, Accepts::Both | Accepts::Rpc) => {
             if destinations.streams.send((stream, slot)).await.is_err() {
                 debug!(%peer, "stream refused: the node is stopping");
             }
         }
-        (Opening::Postgres, Accepts::Both | Accepts::Sql) => {
+        (Protocol::Postgres, Accepts::Both | Accepts::Sql) => {
             destinations.sql.serve(stream, peer, slot).await;
         }
-        (Opening::Postgres, Accepts::Rpc) => {
+        (Protocol::Postgres, Accepts::Rpc) => {
             let text = "this address serves RPC between nodes, not SQL; use the SQL address";
             let rejected = slot.until_evicted(reject(&mut stream, "08004", text)).await;
             if let Some(Err(error)) = rejected {
                 debug!(%peer, %error, "SQL client on the RPC address left");
             }
         }
-        (Opening::Http2 | Opening::Stream, Accepts::Sql) => {
+        (Protocol::Http2 | Protocol::Stream, Accepts::Sql) => {
             warn!(%peer, "RPC connection refused: this address serves SQL alone");
         }
-        (Opening::Retire, _) => destinations.sql.retire_proxy(peer.client.ip()),
-        (Opening::ProxyV1 | Opening::ProxyV2, _) if peer.proxy.is_some() => {
+        (Protocol::Retire, _) => destinations.sql.retire_proxy(peer.client.ip()),
+        (Protocol::ProxyV1 | Protocol::ProxyV2, _) if peer.proxy.is_some() => {
             warn!(%peer, "connection refused: a second PROXY header follows the first");
         }
-        (Opening::ProxyV1, _) => {
+        (Protocol::ProxyV1, _) => {
             warn!(%peer, "connection refused: PROXY protocol v1; have the proxy send v2");
         }
-        (Opening::ProxyV2, _) => {
+        (Protocol::ProxyV2, _) => {
             warn!(
                 %peer,
                 "connection refused: PROXY header from an address that is not in \
                  server.proxy_protocol.trusted_cidrs"
             );
         }
-        (Opening::Tls, _) => {
+        (Protocol::Tls, _) => {
             warn!(%peer, "TLS connection refused: this node runs with --insecure");
         }
-        (Opening::Unknown(byte), Accepts::Both | Accepts::Sql) => {
+        (Protocol::Unknown(byte), Accepts::Both | Accepts::Sql) => {
             warn!(%peer, "first byte {byte:#04x} belongs to no known protocol");
             // Most likely a startup packet with an invalid length, which the SQL handler reports to
             // the client.
             destinations.sql.serve(stream, peer, slot).await;
         }
-        (Opening::Unknown(byte), Accepts::Rpc) => {
+        (Protocol::Unknown(byte), Accepts::Rpc) => {
             warn!(%peer, "connection refused: first byte {byte:#04x} belongs to no known protocol");
         }
     }
@@ -339,13 +339,13 @@ mod tests {
 
     /// A SQL handler that holds each connection's slot until the test releases it.
     #[derive(Default)]
-    struct Keeper {
-        came: Mutex<Vec<SocketAddr>>,
-        news: Notify,
-        let_go: Notify,
+    struct HoldingHandler {
+        clients: Mutex<Vec<SocketAddr>>,
+        accepted: Notify,
+        release: Notify,
     }
 
-    impl SqlHandler for Keeper {
+    impl SqlHandler for HoldingHandler {
         fn trusts_proxy(&self, _: IpAddr) -> bool {
             true
         }
@@ -359,44 +359,45 @@ mod tests {
             slot: Slot,
         ) -> futures::future::BoxFuture<'static, ()> {
             Box::pin(async move {
-                self.came.lock().push(peer.client);
-                self.news.notify_one();
-                self.let_go.notified().await;
+                self.clients.lock().push(peer.client);
+                self.accepted.notify_one();
+                self.release.notified().await;
                 drop(slot);
             })
         }
     }
 
-    struct World {
+    struct Fixture {
         address: SocketAddr,
-        keeper: Arc<Keeper>,
+        handler: Arc<HoldingHandler>,
         rpc: mpsc::Receiver<io::Result<Evictable>>,
         tasks: TaskTracker,
         stop: CancellationToken,
     }
 
-    async fn world(bounds: AcceptLimits) -> World {
+    async fn fixture(accept_limits: AcceptLimits) -> Fixture {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let (rpc, incoming) = mpsc::channel(4);
-        let keeper = Arc::new(Keeper::default());
+        let handler = Arc::new(HoldingHandler::default());
         let (streams, _) = mpsc::channel(1);
-        let (rpc_slots, sql) = (Slots::new(1, &Limits::default()), Arc::<Keeper>::clone(&keeper));
+        let (rpc_slots, sql) =
+            (Slots::new(1, &Limits::default()), Arc::<HoldingHandler>::clone(&handler));
         let destinations = Destinations { rpc, rpc_slots, streams, sql };
         let (tasks, stop) = (TaskTracker::new(), CancellationToken::new());
         tasks.spawn(accept_loop(
             listener,
             Accepts::Both,
-            bounds,
+            accept_limits,
             destinations,
             tasks.clone(),
             stop.clone(),
         ));
-        World { address, keeper, rpc: incoming, tasks, stop }
+        Fixture { address, handler, rpc: incoming, tasks, stop }
     }
 
-    impl World {
-        async fn say(&self, bytes: &[u8]) -> TcpStream {
+    impl Fixture {
+        async fn connect_and_send(&self, bytes: &[u8]) -> TcpStream {
             let mut stream = TcpStream::connect(self.address).await.unwrap();
             stream.write_all(bytes).await.unwrap();
             stream
@@ -404,96 +405,98 @@ mod tests {
 
         async fn end(self) {
             self.stop.cancel();
-            self.keeper.let_go.notify_waiters();
+            self.handler.release.notify_waiters();
             self.tasks.close();
-            tokio::time::timeout(Duration::from_secs(10), self.tasks.wait()).await.unwrap();
+            tokio::time::timeout(Timeout::Short.duration(), self.tasks.wait()).await.unwrap();
         }
     }
 
-    async fn in_time<T>(what: impl Future<Output = T>) -> T {
-        tokio::time::timeout(Duration::from_secs(10), what).await.unwrap()
+    async fn with_timeout<T>(what: impl Future<Output = T>) -> T {
+        tokio::time::timeout(Timeout::Short.duration(), what).await.unwrap()
     }
 
-    fn bounds() -> AcceptLimits {
+    fn accept_limits() -> AcceptLimits {
         AcceptLimits::new(8, &Limits::default())
     }
 
     #[tokio::test]
-    async fn protocols_are_told_apart_however_the_bytes_arrive() {
-        let mut world = world(bounds()).await;
-        let mut slow = world.say(b"PRI * HT").await;
+    async fn protocols_are_detected_however_the_bytes_are_split() {
+        let mut fixture = fixture(accept_limits()).await;
+        let mut slow = fixture.connect_and_send(b"PRI * HT").await;
         tokio::time::sleep(PREFACE_RECHECK * 3).await;
         slow.write_all(b"TP/2.0\r\n\r\nSM\r\n\r\n and more").await.unwrap();
-        let mut taken = in_time(world.rpc.recv()).await.unwrap().unwrap();
+        let mut taken = with_timeout(fixture.rpc.recv()).await.unwrap().unwrap();
         // The handler reads the stream from its first byte.
         let mut sent = [0; 33];
         taken.read_exact(&mut sent).await.unwrap();
         assert_eq!(sent[..], [&HTTP2_PREFACE[..], b" and more"].concat());
-        for opening in [&[0, 0, 0, 8][..], b"POST / HTTP/1.1\r\n", b"x"] {
-            let client = world.say(opening).await;
-            in_time(world.keeper.news.notified()).await;
-            let last = world.keeper.came.lock().last().copied();
-            assert_eq!(last, Some(client.local_addr().unwrap()), "{opening:?}");
-            world.keeper.let_go.notify_one();
+        for prefix in [&[0, 0, 0, 8][..], b"POST / HTTP/1.1\r\n", b"x"] {
+            let client = fixture.connect_and_send(prefix).await;
+            with_timeout(fixture.handler.accepted.notified()).await;
+            let last = fixture.handler.clients.lock().last().copied();
+            assert_eq!(last, Some(client.local_addr().unwrap()), "{prefix:?}");
+            fixture.handler.release.notify_one();
         }
-        world.end().await;
+        fixture.end().await;
     }
 
     #[tokio::test]
-    async fn who_does_not_say_what_it_speaks_is_let_go() {
-        let bounds = AcceptLimits { deadline: Duration::from_millis(50), ..bounds() };
-        let world = world(bounds).await;
-        for opening in [&b""[..], b"P", b"PRI * HTTP/2.0\r\n", &SIGNATURE[..5], SIGNATURE] {
-            let mut client = world.say(opening).await;
+    async fn a_connection_without_a_protocol_is_closed_at_the_deadline() {
+        let accept_limits = AcceptLimits { deadline: Duration::from_millis(50), ..accept_limits() };
+        let fixture = fixture(accept_limits).await;
+        for prefix in [&b""[..], b"P", b"PRI * HTTP/2.0\r\n", &SIGNATURE[..5], SIGNATURE] {
+            let mut client = fixture.connect_and_send(prefix).await;
             let mut answer = Vec::new();
             // A reset counts as closed.
-            drop(in_time(client.read_to_end(&mut answer)).await);
-            assert!(answer.is_empty(), "{opening:?}: {answer:?}");
+            drop(with_timeout(client.read_to_end(&mut answer)).await);
+            assert!(answer.is_empty(), "{prefix:?}: {answer:?}");
         }
-        assert!(world.keeper.came.lock().is_empty());
-        world.end().await;
+        assert!(fixture.handler.clients.lock().is_empty());
+        fixture.end().await;
     }
 
     #[tokio::test]
-    async fn silent_connections_make_room_long_before_their_deadline() {
-        let world = world(AcceptLimits { deadline: Duration::from_secs(3_600), ..bounds() }).await;
+    async fn silent_connections_are_evicted_long_before_their_deadline() {
+        let fixture =
+            fixture(AcceptLimits { deadline: Duration::from_secs(3_600), ..accept_limits() }).await;
         let mut silent = Vec::new();
         for _ in 0..24 {
-            silent.push(world.say(b"").await);
+            silent.push(fixture.connect_and_send(b"").await);
         }
-        let _client = world.say(&[0]).await;
-        in_time(world.keeper.news.notified()).await;
-        let mut farewell = Vec::new();
-        in_time(silent[0].read_to_end(&mut farewell)).await.unwrap();
-        assert!(String::from_utf8_lossy(&farewell).contains("C53300"), "{farewell:?}");
-        world.end().await;
+        let _client = fixture.connect_and_send(&[0]).await;
+        with_timeout(fixture.handler.accepted.notified()).await;
+        let mut response = Vec::new();
+        with_timeout(silent[0].read_to_end(&mut response)).await.unwrap();
+        assert!(String::from_utf8_lossy(&response).contains("C53300"), "{response:?}");
+        fixture.end().await;
     }
 
     #[tokio::test]
     async fn an_idle_grpc_connection_fails_when_another_needs_its_slot() {
-        let mut world = world(bounds()).await;
-        let _first = world.say(HTTP2_PREFACE).await;
-        let mut idle = in_time(world.rpc.recv()).await.unwrap().unwrap();
-        let _second = world.say(HTTP2_PREFACE).await;
-        let error = in_time(idle.read_to_end(&mut Vec::new())).await.unwrap_err();
+        let mut fixture = fixture(accept_limits()).await;
+        let _first = fixture.connect_and_send(HTTP2_PREFACE).await;
+        let mut idle = with_timeout(fixture.rpc.recv()).await.unwrap().unwrap();
+        let _second = fixture.connect_and_send(HTTP2_PREFACE).await;
+        let error = with_timeout(idle.read_to_end(&mut Vec::new())).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionAborted);
         drop(idle);
-        in_time(world.rpc.recv()).await.unwrap().unwrap();
-        world.end().await;
+        with_timeout(fixture.rpc.recv()).await.unwrap().unwrap();
+        fixture.end().await;
     }
 
     #[tokio::test]
-    async fn strangers_beyond_the_room_wait_until_another_has_said_who_it_is() {
-        let world = world(AcceptLimits::new(1, &Limits::default())).await;
-        let first = world.say(&[0]).await;
-        in_time(world.keeper.news.notified()).await;
-        let second = world.say(&[0]).await;
-        let early = tokio::time::timeout(Duration::from_millis(100), world.keeper.news.notified());
+    async fn a_connection_waits_until_a_slot_is_free() {
+        let fixture = fixture(AcceptLimits::new(1, &Limits::default())).await;
+        let first = fixture.connect_and_send(&[0]).await;
+        with_timeout(fixture.handler.accepted.notified()).await;
+        let second = fixture.connect_and_send(&[0]).await;
+        let early =
+            tokio::time::timeout(Duration::from_millis(100), fixture.handler.accepted.notified());
         assert!(early.await.is_err(), "there was room for one only");
-        world.keeper.let_go.notify_one();
-        in_time(world.keeper.news.notified()).await;
+        fixture.handler.release.notify_one();
+        with_timeout(fixture.handler.accepted.notified()).await;
         let expected = [&first, &second].map(|client| client.local_addr().unwrap());
-        assert_eq!(*world.keeper.came.lock(), expected);
-        world.end().await;
+        assert_eq!(*fixture.handler.clients.lock(), expected);
+        fixture.end().await;
     }
 }

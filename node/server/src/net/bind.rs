@@ -151,8 +151,8 @@ impl AddressLock {
     /// wildcard listener is then mistaken for an owner, which errs on the safe side.
     #[cfg(not(target_os = "linux"))]
     fn take(target: SocketAddr, address: &Address) -> Result<Self, BindError> {
-        let patience = std::time::Duration::from_millis(200);
-        match std::net::TcpStream::connect_timeout(&target, patience) {
+        let timeout = std::time::Duration::from_millis(200);
+        match std::net::TcpStream::connect_timeout(&target, timeout) {
             Ok(_) => Err(BindError::Owned { address: address.clone() }),
             Err(_) => Ok(Self {}),
         }

@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_client_is_read_and_what_follows_is_left() {
+    async fn the_header_is_read_without_consuming_what_follows() {
         let v6 = [&[0xfd; 2][..], &[0; 30], &[0, 80, 0, 81]].concat();
         for (header, client) in [
             (header(PROXY, TCP_V4, V4), Some("192.0.2.7:12345")),

@@ -59,7 +59,7 @@ impl Holders {
 #[derive(Debug)]
 struct Holder {
     idle_since: Instant,
-    /// The number of [`Busy`] guards.
+    /// The number of [`BusyGuard`] guards.
     busy: usize,
     evicted: CancellationToken,
 }
@@ -156,9 +156,9 @@ pub(crate) struct Activity {
 }
 
 impl Activity {
-    pub(crate) fn busy(&self) -> Busy {
+    pub(crate) fn busy(&self) -> BusyGuard {
         self.update(|holder| holder.busy += 1);
-        Busy(self.clone())
+        BusyGuard(self.clone())
     }
 
     fn update(&self, change: impl FnOnce(&mut Holder)) {
@@ -172,9 +172,9 @@ impl Activity {
 
 /// A guard that protects a connection from eviction.
 #[derive(Debug)]
-pub(crate) struct Busy(Activity);
+pub(crate) struct BusyGuard(Activity);
 
-impl Drop for Busy {
+impl Drop for BusyGuard {
     fn drop(&mut self) {
         self.0.update(|holder| {
             holder.busy -= 1;

@@ -157,7 +157,7 @@ impl Shared {
         match self.view.store_of(from) {
             Some(known) if known != descriptor.store_uuid => {
                 let theirs = descriptor.store_uuid.clone();
-                let impostor = HelloRefusal::Impostor { from, known, theirs };
+                let impostor = HelloRefusal::CallerStoreMismatch { from, known, theirs };
                 Err(refused(OTHER_STORE, impostor.to_string()))
             }
             _ => Ok(()),

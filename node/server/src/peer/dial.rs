@@ -38,14 +38,14 @@ pub(super) async fn open_stream(
     let peer = book.peer_address(node).ok_or_else(|| format!("no address of {node} is known"))?;
     let hello = Some(hello::hello(own, node, &peer.store_uuid));
     let offer = StreamOffer { hello, kind: kind.into() };
-    let mut problem = format!("{} resolves to no address", peer.address);
+    let mut last_error = format!("{} resolves to no address", peer.address);
     for target in resolve(&peer.address, limits).await? {
         match offer_stream(target, &offer, limits).await {
             Ok(stream) => return Ok(stream),
-            Err(error) => problem = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(problem)
+    Err(last_error)
 }
 
 async fn offer_stream(
@@ -69,14 +69,14 @@ async fn connect(target: SocketAddr, limits: &Limits) -> Result<Channel, String>
 
 /// Opens a client of the peer service at the first reachable address that `address` resolves to.
 pub async fn dial_any(address: &str, limits: &Limits) -> Result<PeerClient<Channel>, String> {
-    let mut problem = format!("{address} resolves to no address");
+    let mut last_error = format!("{address} resolves to no address");
     for target in resolve(address, limits).await? {
         match dial(target, limits).await {
             Ok(client) => return Ok(client),
-            Err(error) => problem = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(problem)
+    Err(last_error)
 }
 
 /// Makes one call to the admin service on a new connection.
@@ -88,15 +88,15 @@ pub async fn admin_call<T, F>(
 where
     F: Future<Output = Result<tonic::Response<T>, Status>> + Send,
 {
-    let mut problem = format!("{address} resolves to no address");
+    let mut last_error = format!("{address} resolves to no address");
     let mut channel = None;
     for target in resolve(address, limits).await.map_err(Status::unavailable)? {
         match connect(target, limits).await {
             Ok(connected) => channel = channel.or(Some(connected)),
-            Err(error) => problem = error,
+            Err(error) => last_error = error,
         }
     }
-    let channel = channel.ok_or_else(|| Status::unavailable(problem))?;
+    let channel = channel.ok_or_else(|| Status::unavailable(last_error))?;
     match tokio::time::timeout(limits.call_timeout, call(AdminClient::new(channel))).await {
         Ok(answer) => answer.map(tonic::Response::into_inner),
         Err(_) => Err(Status::new(Code::DeadlineExceeded, format!("{address} did not answer"))),
@@ -124,7 +124,7 @@ where
 pub async fn call_each<T, F>(
     address: &str,
     limits: &Limits,
-    patience: Duration,
+    timeout: Duration,
     call: impl Fn(PeerClient<Channel>) -> F,
 ) -> Result<Vec<Result<T, Status>>, Status>
 where
@@ -137,8 +137,8 @@ where
             let client = dial(target, limits).await.map_err(Status::unavailable)?;
             call(client).await.map(tonic::Response::into_inner)
         };
-        let answer = tokio::time::timeout(patience, answer).await;
-        answer.unwrap_or_else(|_| Err(no_answer(target)))
+        let answer = tokio::time::timeout(timeout, answer).await;
+        answer.unwrap_or_else(|_| Err(timed_out(target)))
     });
     Ok(futures::future::join_all(calls).await)
 }
@@ -153,26 +153,26 @@ pub async fn call_any<T, F>(
 where
     F: Future<Output = Result<tonic::Response<T>, Status>>,
 {
-    let mut problem = Status::unavailable(format!("{address} resolves to no address"));
+    let mut last_error = Status::unavailable(format!("{address} resolves to no address"));
     for target in resolve(address, limits).await.map_err(Status::unavailable)? {
         let answer = match dial(target, limits).await {
             Ok(client) => tokio::time::timeout(limits.call_timeout, call(client)).await,
             // A connection error must not replace the more informative error of a call.
-            Err(error) if problem.code() == Code::Unavailable => {
-                problem = Status::unavailable(error);
+            Err(error) if last_error.code() == Code::Unavailable => {
+                last_error = Status::unavailable(error);
                 continue;
             }
             Err(_) => continue,
         };
         match answer {
             Ok(Ok(answer)) => return Ok(answer.into_inner()),
-            Ok(Err(status)) => problem = status,
-            Err(_) => problem = no_answer(target),
+            Ok(Err(status)) => last_error = status,
+            Err(_) => last_error = timed_out(target),
         }
     }
-    Err(problem)
+    Err(last_error)
 }
 
-fn no_answer(target: SocketAddr) -> Status {
+fn timed_out(target: SocketAddr) -> Status {
     Status::new(Code::DeadlineExceeded, format!("{target} did not answer"))
 }

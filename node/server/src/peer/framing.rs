@@ -42,7 +42,7 @@ pub(crate) const PREFACE: &[u8; 8] = b"CRDB/1\r\n";
 const PING: Duration = Duration::from_secs(1);
 const LENGTH_BYTES: usize = 4;
 /// The maximum size of a handshake message, which any client can send.
-const OPENING_BYTES_MAX: usize = 4 << 10;
+const HANDSHAKE_BYTES_MAX: usize = 4 << 10;
 /// The size of one read. Frames up to this size are copied out of the read buffer, and may be
 /// written by their sender.
 const SMALL_BYTES: usize = 64 << 10;
@@ -71,14 +71,14 @@ fn malformed(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
-fn checked(length: u32, max: usize) -> io::Result<usize> {
+fn checked_length(length: u32, max: usize) -> io::Result<usize> {
     let fitting = usize::try_from(length).ok().filter(|length| *length <= max);
     fitting.ok_or_else(|| malformed(format!("a message of {length} bytes, the most is {max}")))
 }
 
 /// Reads one handshake message without reading past its end.
-async fn read_opening<M: Message + Default>(stream: &mut NetStream) -> io::Result<M> {
-    let mut message = vec![0; checked(stream.read_u32().await?, OPENING_BYTES_MAX)?];
+async fn read_handshake<M: Message + Default>(stream: &mut NetStream) -> io::Result<M> {
+    let mut message = vec![0; checked_length(stream.read_u32().await?, HANDSHAKE_BYTES_MAX)?];
     stream.read_exact(&mut message).await?;
     M::decode(&*message).map_err(malformed)
 }
@@ -86,13 +86,13 @@ async fn read_opening<M: Message + Default>(stream: &mut NetStream) -> io::Resul
 /// Performs the client's side of the handshake and returns the server's response.
 pub(super) async fn offer(stream: &mut NetStream, offer: &StreamOffer) -> io::Result<StreamAnswer> {
     stream.write_all(&[PREFACE, &*frame(offer)].concat()).await?;
-    read_opening(stream).await
+    read_handshake(stream).await
 }
 
 /// Reads the client's offer. The connection must be known to start with the preface.
 pub(super) async fn read_offer(stream: &mut NetStream) -> io::Result<StreamOffer> {
     stream.read_exact(&mut [0; PREFACE.len()]).await?;
-    read_opening(stream).await
+    read_handshake(stream).await
 }
 
 /// Sends the server's response to an offer.
@@ -104,7 +104,7 @@ pub(super) async fn answer(stream: &mut NetStream, answer: &StreamAnswer) -> io:
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WriteMode {
     /// The sending thread, if the frame is small. Best when few messages are in flight.
-    Sender,
+    Inline,
     /// The drain task, which batches the frame with all that are queued before it runs.
     Task,
 }
@@ -113,7 +113,7 @@ pub(super) enum WriteMode {
 #[derive(Debug)]
 pub(super) struct FrameWriter {
     socket: OnceLock<WriteHalf>,
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<SendQueue>,
     bytes_max: usize,
     /// Hands the right to write over to `drain`.
     turn: Notify,
@@ -121,7 +121,7 @@ pub(super) struct FrameWriter {
 }
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct SendQueue {
     frames: VecDeque<Bytes>,
     /// The bytes of the queued frames and of those being written.
     bytes: usize,
@@ -186,7 +186,7 @@ impl FrameWriter {
 
     /// Queues the pieces of one frame of `bytes` bytes.
     fn queue(&self, pieces: impl IntoIterator<Item = Bytes>, bytes: usize, mode: WriteMode) {
-        let writes = mode == WriteMode::Sender;
+        let writes = mode == WriteMode::Inline;
         let mut waiting = self.waiting.lock();
         let is_first = waiting.bytes == 0;
         waiting.bytes += bytes;
@@ -268,7 +268,7 @@ impl FrameReader {
     /// The connection has ended or is silent, or a message is too large or malformed.
     pub(super) async fn next<M: Message + Default>(&mut self) -> io::Result<M> {
         loop {
-            match self.cut()? {
+            match self.take_frame()? {
                 Some(message) if message.is_empty() => {}
                 Some(message) => return M::decode(message).map_err(malformed),
                 None => self.read().await?,
@@ -277,9 +277,9 @@ impl FrameReader {
     }
 
     /// Takes the first message from the buffer, or reserves space for it if it is incomplete.
-    fn cut(&mut self) -> io::Result<Option<Bytes>> {
+    fn take_frame(&mut self) -> io::Result<Option<Bytes>> {
         let length = self.buffer.first_chunk().map_or(0, |length| u32::from_be_bytes(*length));
-        let end = LENGTH_BYTES + checked(length, self.bytes_max)?;
+        let end = LENGTH_BYTES + checked_length(length, self.bytes_max)?;
         let Some(message) = self.buffer.get(LENGTH_BYTES..end) else {
             self.buffer.reserve(end.max(SMALL_BYTES) - self.buffer.len());
             return Ok(None);
@@ -305,7 +305,7 @@ impl FrameReader {
                 }
                 self.silence += PING;
                 if self.writer.has_room() {
-                    self.writer.send(&(), WriteMode::Sender);
+                    self.writer.send(&(), WriteMode::Inline);
                 }
             }
             read = self.socket.read_buf(&mut self.buffer) => {
@@ -333,15 +333,15 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frames_of_many_threads_arrive_whole_and_in_order_whoever_writes_them() {
+    async fn frames_of_many_threads_arrive_whole_and_in_order_in_both_modes() {
         let ((near, far), limits) = (pair().await, Limits::default());
         let writer = FrameWriter::new(usize::MAX);
-        writer.send(&vec![9_u8], WriteMode::Sender);
+        writer.send(&vec![9_u8], WriteMode::Inline);
         let _near = writer.connect(near, &limits);
         let mut reader = FrameWriter::new(1).connect(far, &limits);
         let senders = [0, 1, 2].map(|thread| {
             let writer = Arc::clone(&writer);
-            let mode = if thread == 0 { WriteMode::Task } else { WriteMode::Sender };
+            let mode = if thread == 0 { WriteMode::Task } else { WriteMode::Inline };
             std::thread::spawn(move || {
                 for n in 0..1_000 {
                     writer.send(&message(thread, n), mode);
@@ -367,12 +367,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_outlet_has_room_again_once_the_peer_reads() {
+    async fn a_full_writer_has_room_again_once_the_peer_reads() {
         let ((near, far), limits) = (pair().await, Limits::default());
         let writer = FrameWriter::new(1_000);
         let _near = writer.connect(near, &limits);
         let mut reader = FrameWriter::new(1).connect(far, &limits);
-        writer.send(&vec![1_u8; 32 << 20], WriteMode::Sender);
+        writer.send(&vec![1_u8; 32 << 20], WriteMode::Inline);
         assert!(!writer.has_room());
         tokio::select! {
             ((), got) = async { tokio::join!(writer.room(), reader.next::<Vec<u8>>()) } => {
@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_is_no_message_ends_the_stream_with_the_reason() {
+    async fn an_invalid_frame_ends_the_stream_with_the_reason() {
         for (bytes, why) in [
             (&[0xff, 0, 0, 0][..], "a message of 4278190080 bytes, the most is 67108864"),
             (&[0, 0, 0, 0, 0, 0, 0, 2, 0xff, 0xff], "failed to decode"),
@@ -399,7 +399,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_has_nothing_to_say_is_kept_and_one_that_is_silent_is_not() {
+    async fn pings_keep_an_idle_stream_open_and_a_silent_one_times_out() {
         let limits = Limits { stream_idle_timeout: PING * 3, ..Limits::default() };
         let (near, far) = pair().await;
         let [mut near, mut far] =

@@ -28,7 +28,7 @@ pub enum HelloRefusal {
     #[error(
         "this is {own}, the stream is meant for {meant}: check the advertised address of {meant}, and that no balancer listens there"
     )]
-    OtherAddressee {
+    WrongRecipient {
         /// This node's id.
         own: NodeId,
         /// The id of the intended recipient.
@@ -46,10 +46,10 @@ pub enum HelloRefusal {
     },
     /// The caller claims this node's id, or id 0.
     #[error("the caller says it is n{0}")]
-    ImpossibleCaller(u32),
+    InvalidCaller(u32),
     /// The caller's node id belongs to another store.
     #[error("{from} is known by store {known}, the caller has store {theirs}")]
-    Impostor {
+    CallerStoreMismatch {
         /// The node id that the caller claims.
         from: NodeId,
         /// The UUID of the store that owns this id.
@@ -74,14 +74,14 @@ impl From<HelloRefusal> for Status {
     fn from(refusal: HelloRefusal) -> Self {
         let text = refusal.to_string();
         match refusal {
-            HelloRefusal::Missing | HelloRefusal::ImpossibleCaller(_) => {
+            HelloRefusal::Missing | HelloRefusal::InvalidCaller(_) => {
                 Status::invalid_argument(text)
             }
             HelloRefusal::Uninitialized => Status::unavailable(text),
             HelloRefusal::OtherCluster { .. }
-            | HelloRefusal::OtherAddressee { .. }
+            | HelloRefusal::WrongRecipient { .. }
             | HelloRefusal::OtherStore { .. }
-            | HelloRefusal::Impostor { .. }
+            | HelloRefusal::CallerStoreMismatch { .. }
             | HelloRefusal::TooOld { .. }
             | HelloRefusal::OwnTooOld(_) => Status::failed_precondition(text),
         }
@@ -119,7 +119,7 @@ pub fn check(
     }
     let (from, meant) = (NodeId(hello.from_node), NodeId(hello.to_node));
     if meant != own.node_id {
-        return Err(HelloRefusal::OtherAddressee { own: own.node_id, meant });
+        return Err(HelloRefusal::WrongRecipient { own: own.node_id, meant });
     }
     if !hello.to_store_uuid.is_empty() && hello.to_store_uuid != own.store_uuid {
         return Err(HelloRefusal::OtherStore {
@@ -129,14 +129,14 @@ pub fn check(
         });
     }
     if from.get() == 0 || from == own.node_id {
-        return Err(HelloRefusal::ImpossibleCaller(from.get()));
+        return Err(HelloRefusal::InvalidCaller(from.get()));
     }
     if let Some(known) = known_store(from)
         && !known.is_empty()
         && known != hello.from_store_uuid
     {
         let theirs = hello.from_store_uuid.clone();
-        return Err(HelloRefusal::Impostor { from, known, theirs });
+        return Err(HelloRefusal::CallerStoreMismatch { from, known, theirs });
     }
     let theirs = Version::named(hello.newest_version);
     let fits = own.version.get().check(Version::FIRST, theirs);

@@ -42,22 +42,22 @@ pub(super) struct Call {
 
 /// A caller that waits for the response to a batch.
 pub(super) struct Caller {
-    pub(super) answer: oneshot::Sender<Result<BatchResponse, TransportError>>,
+    pub(super) response: oneshot::Sender<Result<BatchResponse, TransportError>>,
     /// Called for each keepalive that the peer sends for the batch.
-    pub(super) sign: Sign,
+    pub(super) on_keepalive: OnKeepalive,
 }
 
 /// The callback for the keepalives of a batch.
-pub(super) type Sign = Box<dyn Fn() + Send + Sync>;
+pub(super) type OnKeepalive = Box<dyn Fn() + Send + Sync>;
 
 impl Caller {
-    fn is_gone(&self) -> bool {
-        self.answer.is_closed()
+    fn has_cancelled(&self) -> bool {
+        self.response.is_closed()
     }
 
-    fn tell(self, answer: Result<BatchResponse, TransportError>) {
+    fn respond(self, response: Result<BatchResponse, TransportError>) {
         // The send fails only if the caller has cancelled.
-        drop(self.answer.send(answer));
+        drop(self.response.send(response));
     }
 }
 
@@ -70,12 +70,12 @@ const STOPPING: &str = "the peer is stopping";
 pub(super) struct KvLink {
     /// Calls that wait for a stream to open, or for space in its send queue.
     queue: mpsc::Sender<Call>,
-    stream: Mutex<Option<Stream>>,
+    stream: Mutex<Option<OpenStream>>,
     limits: Limits,
 }
 
 /// An open stream and its batches in flight.
-struct Stream {
+struct OpenStream {
     writer: Arc<FrameWriter>,
     pending: HashMap<u64, Caller>,
     /// The id of the latest batch.
@@ -106,7 +106,7 @@ impl KvLink {
         let bytes = call.batch.encoded_len() + FRAME_BYTES;
         if bytes > max {
             // The peer would close the connection, failing all other batches on it.
-            call.caller.tell(Ok(too_large(bytes, max)));
+            call.caller.respond(Ok(too_large(bytes, max)));
             return None;
         }
         let mut guard = self.stream.lock();
@@ -123,7 +123,7 @@ impl KvLink {
         let few = stream.pending.len() <= self.limits.kv_direct_max;
         let writer = Arc::clone(&stream.writer);
         drop(guard);
-        writer.send(&frame, if few { WriteMode::Sender } else { WriteMode::Task });
+        writer.send(&frame, if few { WriteMode::Inline } else { WriteMode::Task });
         None
     }
 
@@ -143,11 +143,11 @@ impl KvLink {
                     failed.as_ref().filter(|it| it.0.elapsed() < self.limits.kv_reconnect_backoff);
                 if let Some((_, reason)) = recent {
                     refuse(first, reason);
-                } else if !first.caller.is_gone() {
+                } else if !first.caller.has_cancelled() {
                     match open_stream(node, StreamKind::Kv, &own, &*book, &self.limits).await {
                         Ok(stream) => {
                             info!(peer = %node, "key-value stream open");
-                            let reason = self.carry(stream, first, &mut queue).await;
+                            let reason = self.pump(stream, first, &mut queue).await;
                             debug!(peer = %node, %reason, "key-value stream closed");
                             self.end(&reason);
                         }
@@ -167,7 +167,7 @@ impl KvLink {
     }
 
     /// Sends queued batches and delivers responses until the stream ends; returns the reason.
-    async fn carry(
+    async fn pump(
         &self,
         stream: NetStream,
         first: Call,
@@ -176,11 +176,15 @@ impl KvLink {
         let writer = FrameWriter::new(self.limits.kv_link_bytes);
         let reader = writer.connect(stream, &self.limits);
         let (shared, pending) = (Arc::clone(&writer), HashMap::new());
-        *self.stream.lock() = Some(Stream { writer: shared, pending, id: 0, is_closing: false });
+        *self.stream.lock() =
+            Some(OpenStream { writer: shared, pending, id: 0, is_closing: false });
         let mut next = Some(first);
         let send = async {
             loop {
-                next = next.take().filter(|it| !it.caller.is_gone()).and_then(|it| self.send(it));
+                next = next
+                    .take()
+                    .filter(|it| !it.caller.has_cancelled())
+                    .and_then(|it| self.send(it));
                 match next {
                     Some(_) => writer.room().await,
                     None => next = Some(queue.recv().await?),
@@ -191,7 +195,7 @@ impl KvLink {
             None::<()> = send => "this node is stopping".to_owned(),
             error = writer.drain() => error.to_string(),
             reason = self.receive(reader) => reason,
-            () = self.tell_given_up() => "unreachable".to_owned(),
+            () = self.send_cancellations() => "unreachable".to_owned(),
         };
         if let Some(call) = next {
             refuse(call, &reason);
@@ -204,7 +208,7 @@ impl KvLink {
     fn end(&self, reason: &str) {
         let stream = self.stream.lock().take();
         for caller in stream.into_iter().flat_map(|stream| stream.pending.into_values()) {
-            caller.tell(Err(TransportError::Lost(reason.to_owned())));
+            caller.respond(Err(TransportError::Lost(reason.to_owned())));
         }
     }
 
@@ -220,13 +224,13 @@ impl KvLink {
             let Some(stream) = guard.as_mut() else { return STOPPING.to_owned() };
             stream.is_closing |= frame.closing;
             for caller in frame.working.iter().filter_map(|id| stream.pending.get(id)) {
-                (caller.sign)();
+                (caller.on_keepalive)();
             }
             let caller = stream.pending.remove(&frame.id);
             let is_done = stream.is_closing && stream.pending.is_empty();
             drop(guard);
             if let (Some(caller), Some(response)) = (caller, frame.response) {
-                caller.tell(Ok(response));
+                caller.respond(Ok(response));
             }
             if is_done {
                 return STOPPING.to_owned();
@@ -235,26 +239,26 @@ impl KvLink {
     }
 
     /// Periodically sends the peer a cancellation for each batch whose caller is gone.
-    async fn tell_given_up(&self) {
+    async fn send_cancellations(&self) {
         loop {
             tokio::time::sleep(self.limits.kv_cancel_check_interval).await;
             let mut guard = self.stream.lock();
-            let Some(Stream { writer, pending, .. }) = guard.as_mut() else { return };
+            let Some(OpenStream { writer, pending, .. }) = guard.as_mut() else { return };
             pending.retain(|id, caller| {
                 // If the send queue is full, the next sweep retries.
-                let tells = caller.is_gone() && writer.has_room();
-                if tells {
+                let cancel = caller.has_cancelled() && writer.has_room();
+                if cancel {
                     let frame = KvFrame { id: *id, given_up: true, ..KvFrame::default() };
                     writer.send(&frame, WriteMode::Task);
                 }
-                !tells
+                !cancel
             });
         }
     }
 }
 
 fn refuse(call: Call, reason: &str) {
-    call.caller.tell(Err(TransportError::NotSent(reason.to_owned())));
+    call.caller.respond(Err(TransportError::NotSent(reason.to_owned())));
 }
 
 /// The error response for a batch that exceeds the message size limit and was not sent.

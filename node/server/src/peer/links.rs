@@ -16,12 +16,12 @@ use tokio_util::task::TaskTracker;
 
 use super::kv_link::{Call, Caller, KvLink};
 use super::raft_link::RaftLink;
-use super::streams::is_sign_of_life;
+use super::streams::is_heartbeat_batch;
 use super::{AddressBook, Identity, PeerHandler, SnapshotLink, snapshot};
 use crate::limits::Limits;
 
 /// The largest row limit with which a scan still uses the quick lane.
-const ROWS_QUICK: u64 = 16;
+const QUICK_ROWS_MAX: u64 = 16;
 
 /// The outgoing side of the peer transport.
 pub struct PeerLinks {
@@ -41,7 +41,7 @@ struct Link {
     raft_bulk: Arc<RaftLink>,
     /// The lane for liveness and transaction heartbeats. It never carries rows, which can have 16
     /// MiB each.
-    vital: Arc<KvLink>,
+    heartbeat: Arc<KvLink>,
     /// The lane for small batches whose responses are usually small too.
     quick: Arc<KvLink>,
     bulk: Arc<KvLink>,
@@ -75,14 +75,14 @@ impl PeerLinks {
         &self,
         to: NodeId,
         batch: BatchRequest,
-        sign: impl Fn() + Send + Sync + 'static,
+        on_keepalive: impl Fn() + Send + Sync + 'static,
     ) -> Result<BatchResponse, TransportError> {
-        let (answer, answered) = oneshot::channel();
-        let caller = Caller { answer, sign: Box::new(sign) };
+        let (response, receiver) = oneshot::channel();
+        let caller = Caller { response, on_keepalive: Box::new(on_keepalive) };
         let call = Call { batch, caller };
         let link = self.link(to);
         let lane = match &call.batch {
-            batch if is_sign_of_life(batch) => &link.vital,
+            batch if is_heartbeat_batch(batch) => &link.heartbeat,
             batch if is_bulk(batch, &self.limits) => &link.bulk,
             _ => &link.quick,
         };
@@ -92,7 +92,7 @@ impl PeerLinks {
         }
         // A dropped sender means that the link's task was stopped, perhaps after it sent the batch.
         let stopped = || TransportError::Lost("this node is stopping".to_owned());
-        answered.await.unwrap_or_else(|_| Err(stopped()))
+        receiver.await.unwrap_or_else(|_| Err(stopped()))
     }
 
     /// Offers a snapshot on a connection of its own, and waits until the peer has room for it.
@@ -124,8 +124,8 @@ impl PeerLinks {
             self.tasks.spawn_on(run, &self.io);
             lane
         };
-        let (vital, quick, bulk) = (kv_lane(), kv_lane(), kv_lane());
-        Link { raft: raft_lane(), raft_bulk: raft_lane(), vital, quick, bulk }
+        let (heartbeat, quick, bulk) = (kv_lane(), kv_lane(), kv_lane());
+        Link { raft: raft_lane(), raft_bulk: raft_lane(), heartbeat, quick, bulk }
     }
 }
 
@@ -135,7 +135,7 @@ fn is_bulk(batch: &BatchRequest, limits: &Limits) -> bool {
     let reads_rows = |request: &Request| match &request.kind {
         Some(request::Kind::Scan(scan)) => {
             scan.start.first().is_some_and(|first| *first >= layout::TABLE_PREFIX)
-                && !(1..=ROWS_QUICK).contains(&scan.max_rows)
+                && !(1..=QUICK_ROWS_MAX).contains(&scan.max_rows)
         }
         _ => false,
     };

@@ -24,40 +24,40 @@ use crate::clock::elapsed;
 use crate::limits::Limits;
 
 /// The addresses of a name, or the resolver's error.
-type Found = Result<Vec<SocketAddr>, String>;
+type LookupResult = Result<Vec<SocketAddr>, String>;
 
 /// The lookup state of each name. Its size is bounded by the names that nodes have ever advertised
 /// and those in `--join`.
 #[derive(Debug, Default)]
-struct Names(Mutex<HashMap<String, Name>>);
+struct Resolver(Mutex<HashMap<String, NameState>>);
 
 #[derive(Debug)]
-struct Name {
+struct NameState {
     /// The outcome of the latest lookup; `None` while it is in flight.
-    latest: watch::Receiver<Option<Found>>,
+    latest: watch::Receiver<Option<LookupResult>>,
     begun: Duration,
     /// The minimum time between the start of the latest lookup and the next, if it fails.
-    pause: Duration,
+    backoff: Duration,
     /// Its reference count, less one, is the number of lookups in flight.
-    under_way: Arc<()>,
+    in_flight: Arc<()>,
 }
 
 /// A lookup to perform. It counts as in flight until it is dropped.
 #[derive(Debug)]
-struct Order {
-    outcome: watch::Sender<Option<Found>>,
-    _under_way: Arc<()>,
+struct Lookup {
+    outcome: watch::Sender<Option<LookupResult>>,
+    _in_flight: Arc<()>,
 }
 
-impl Order {
+impl Lookup {
     /// Publishes the outcome. Takes `self` whole, so that the lookup counts as in flight until
     /// then.
-    fn end(self, found: Found) {
+    fn end(self, found: LookupResult) {
         self.outcome.send_replace(Some(found));
     }
 }
 
-impl Names {
+impl Resolver {
     /// Returns a receiver for the outcome of the latest lookup of `name`, after starting a new one
     /// with `look_up` if that is due at `now`.
     fn find(
@@ -65,41 +65,41 @@ impl Names {
         name: &str,
         now: Duration,
         limits: &Limits,
-        look_up: impl FnOnce(Order),
-    ) -> watch::Receiver<Option<Found>> {
+        look_up: impl FnOnce(Lookup),
+    ) -> watch::Receiver<Option<LookupResult>> {
         let mut names = self.0.lock();
         let known = names.get(name);
         if let Some(known) = known.filter(|known| !known.is_due(now, limits)) {
             return known.latest.clone();
         }
-        let pause = known.map_or(limits.lookup_pause_min, |known| known.next_pause(limits));
-        let under_way = known.map(|known| Arc::clone(&known.under_way)).unwrap_or_default();
+        let backoff = known.map_or(limits.lookup_pause_min, |known| known.next_backoff(limits));
+        let in_flight = known.map(|known| Arc::clone(&known.in_flight)).unwrap_or_default();
         let (outcome, latest) = watch::channel(None);
-        look_up(Order { outcome, _under_way: Arc::clone(&under_way) });
-        let next = Name { latest: latest.clone(), begun: now, pause, under_way };
+        look_up(Lookup { outcome, _in_flight: Arc::clone(&in_flight) });
+        let next = NameState { latest: latest.clone(), begun: now, backoff, in_flight };
         names.insert(name.to_owned(), next);
         latest
     }
 }
 
-impl Name {
+impl NameState {
     fn is_due(&self, now: Duration, limits: &Limits) -> bool {
-        let pause = match &*self.latest.borrow() {
+        let backoff = match &*self.latest.borrow() {
             Some(Ok(_)) => Duration::ZERO,
-            Some(Err(_)) => self.pause,
+            Some(Err(_)) => self.backoff,
             // The lookup never ran, because its runtime shut down.
             None if self.latest.has_changed().is_err() => Duration::ZERO,
             // The lookup hangs, but a new one may reach a name server that responds.
-            None => self.pause.max(limits.connect_timeout),
+            None => self.backoff.max(limits.connect_timeout),
         };
-        let under_way = Arc::strong_count(&self.under_way) - 1;
-        under_way < limits.lookups_max && now.saturating_sub(self.begun) >= pause
+        let in_flight = Arc::strong_count(&self.in_flight) - 1;
+        in_flight < limits.lookups_max && now.saturating_sub(self.begun) >= backoff
     }
 
-    fn next_pause(&self, limits: &Limits) -> Duration {
+    fn next_backoff(&self, limits: &Limits) -> Duration {
         match &*self.latest.borrow() {
             Some(Ok(_)) => limits.lookup_pause_min,
-            _ => (self.pause * 2).min(limits.lookup_pause_max),
+            _ => (self.backoff * 2).min(limits.lookup_pause_max),
         }
     }
 }
@@ -107,16 +107,16 @@ impl Name {
 /// Resolves `address`, given as `host:port`.
 pub(super) async fn resolve(address: &str, limits: &Limits) -> Result<Vec<SocketAddr>, String> {
     // Shared by all nodes in the process, as they share its threads.
-    static NAMES: LazyLock<Names> = LazyLock::new(Names::default);
+    static RESOLVER: LazyLock<Resolver> = LazyLock::new(Resolver::default);
     if let Ok(address) = address.parse() {
         return Ok(vec![address]);
     }
-    let mut latest = NAMES.find(address, elapsed(), limits, |order| {
+    let mut latest = RESOLVER.find(address, elapsed(), limits, |lookup| {
         let name = address.to_owned();
         // The thread is detached; it publishes its result through the lookup.
         drop(tokio::task::spawn_blocking(move || {
             let found = name.to_socket_addrs().map(Iterator::collect);
-            order.end(found.map_err(|error| error.to_string()));
+            lookup.end(found.map_err(|error| error.to_string()));
         }));
     });
     let found = tokio::time::timeout(limits.connect_timeout, latest.wait_for(Option::is_some));
@@ -134,77 +134,77 @@ mod tests {
 
     /// A fake resolver whose lookups complete when the test decides.
     #[derive(Default)]
-    struct World {
-        names: Names,
-        orders: Vec<Order>,
+    struct FakeResolver {
+        names: Resolver,
+        lookups: Vec<Lookup>,
         begun: Vec<u64>,
     }
 
-    impl World {
+    impl FakeResolver {
         /// Resolves the name at time `millis`, and returns the outcome so far.
-        fn ask(&mut self, millis: u64) -> Option<Found> {
-            let Self { names, orders, begun } = self;
+        fn ask(&mut self, millis: u64) -> Option<LookupResult> {
+            let Self { names, lookups, begun } = self;
             let now = Duration::from_millis(millis);
-            let latest = names.find("gone:1", now, &Limits::default(), |order| {
-                orders.push(order);
+            let latest = names.find("gone:1", now, &Limits::default(), |lookup| {
+                lookups.push(lookup);
                 begun.push(millis);
             });
             latest.borrow().clone()
         }
 
-        fn answer(&mut self, found: &Found) {
-            for order in self.orders.drain(..) {
-                order.end(found.clone());
+        fn answer(&mut self, found: &LookupResult) {
+            for lookup in self.lookups.drain(..) {
+                lookup.end(found.clone());
             }
         }
     }
 
     #[test]
-    fn a_name_nobody_answers_for_keeps_few_threads() {
-        let mut world = World::default();
+    fn hanging_lookups_of_a_name_use_few_threads() {
+        let mut resolver = FakeResolver::default();
         for millis in (0..600_000).step_by(10) {
-            assert_eq!(world.ask(millis), None);
+            assert_eq!(resolver.ask(millis), None);
         }
-        assert_eq!(world.orders.len(), Limits::default().lookups_max);
+        assert_eq!(resolver.lookups.len(), Limits::default().lookups_max);
         // Each lookup had one second before the next began.
-        assert_eq!(world.begun[..4], [0, 1_000, 2_000, 3_000]);
+        assert_eq!(resolver.begun[..4], [0, 1_000, 2_000, 3_000]);
         // The name server is back.
-        world.answer(&Err("no such name".into()));
-        world.ask(700_000);
-        assert_eq!(world.orders.len(), 1);
+        resolver.answer(&Err("no such name".into()));
+        resolver.ask(700_000);
+        assert_eq!(resolver.lookups.len(), 1);
     }
 
     #[test]
-    fn a_name_that_is_not_there_is_looked_up_less_and_less_often() {
-        let mut world = World::default();
+    fn lookups_of_an_unknown_name_back_off() {
+        let mut resolver = FakeResolver::default();
         let (gone, there) =
             (Err("no such name".to_owned()), Ok(vec!["10.0.0.1:1".parse().unwrap()]));
         for millis in (0..8_000).step_by(10) {
-            let found = world.ask(millis);
+            let found = resolver.ask(millis);
             assert!(found.is_none_or(|found| found == gone));
-            world.answer(&gone);
+            resolver.answer(&gone);
         }
-        assert_eq!(world.begun, [0, 100, 300, 700, 1_500, 3_100, 5_100, 7_100]);
+        assert_eq!(resolver.begun, [0, 100, 300, 700, 1_500, 3_100, 5_100, 7_100]);
         // Once the name resolves again, every call looks it up, as the address may change.
-        world.begun.clear();
+        resolver.begun.clear();
         for millis in 9_100..9_103 {
-            world.ask(millis);
-            world.answer(&there);
+            resolver.ask(millis);
+            resolver.answer(&there);
         }
-        assert_eq!(world.begun, [9_100, 9_101, 9_102]);
+        assert_eq!(resolver.begun, [9_100, 9_101, 9_102]);
     }
 
     #[test]
-    fn all_who_ask_at_once_wait_for_one_look_up() {
-        let mut world = World::default();
+    fn concurrent_callers_share_one_lookup() {
+        let mut resolver = FakeResolver::default();
         for _ in 0..100 {
-            world.ask(5);
+            resolver.ask(5);
         }
-        assert_eq!(world.begun, [5]);
+        assert_eq!(resolver.begun, [5]);
         // The runtime shut down before the lookup ran.
-        world.orders.clear();
-        world.ask(6);
-        assert_eq!(world.begun, [5, 6]);
+        resolver.lookups.clear();
+        resolver.ask(6);
+        assert_eq!(resolver.begun, [5, 6]);
     }
 
     #[tokio::test]

@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pieces_are_the_message_and_its_large_values_are_no_copies() {
+    fn the_pieces_form_the_message_and_share_its_large_values() {
         let row = |bytes| KeyValue { key: "k".into(), value: vec![7; bytes].into() };
         let rows = [SHARED_BYTES, 0, SHARED_BYTES - 1, 1 << 20].map(row).to_vec();
         let message = ScanResponse { rows, ..ScanResponse::default() };

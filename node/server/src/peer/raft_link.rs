@@ -31,7 +31,7 @@ impl RaftLink {
         let writer = Arc::clone(&self.writer.lock());
         if writer.has_room() {
             // The store has already batched all messages of its step, so waiting gains nothing.
-            writer.send(batch, WriteMode::Sender);
+            writer.send(batch, WriteMode::Inline);
         }
     }
 
@@ -53,7 +53,7 @@ impl RaftLink {
                     Ok(stream) => {
                         backoff = limits.raft_backoff_min;
                         info!(peer = %node, "raft stream open");
-                        self.carry(stream, &limits).await
+                        self.pump(stream, &limits).await
                     }
                     Err(reason) => reason,
                 };
@@ -71,12 +71,12 @@ impl RaftLink {
     }
 
     /// Sends batches until either side closes the stream; returns the reason.
-    async fn carry(&self, stream: NetStream, limits: &Limits) -> String {
+    async fn pump(&self, stream: NetStream, limits: &Limits) -> String {
         let writer = Arc::clone(&self.writer.lock());
         let mut reader = writer.connect(stream, limits);
         tokio::select! {
             error = writer.drain() => error.to_string(),
-            answer = reader.next::<()>() => match answer {
+            response = reader.next::<()>() => match response {
                 Ok(()) => "the peer sent a message on a stream that has no answers".to_owned(),
                 Err(error) => error.to_string(),
             },

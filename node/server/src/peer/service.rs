@@ -27,7 +27,7 @@ use crate::limits::Limits;
 use crate::net::slots::Activity;
 
 /// The minimum interval between log entries for refused peers, which retry continually.
-const REFUSAL_LOG_PAUSE: Duration = Duration::from_secs(5);
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Serves the streams and calls of peers.
 pub struct PeerService {
@@ -80,7 +80,7 @@ impl PeerService {
         let from = hello::check(hello, own.as_ref(), |node| self.handler.known_store(node));
         from.map_err(|refusal| {
             let mut last = self.refusal_logged.lock();
-            if last.is_none_or(|at| at.elapsed() > REFUSAL_LOG_PAUSE) {
+            if last.is_none_or(|at| at.elapsed() > REFUSAL_LOG_INTERVAL) {
                 *last = Some(Instant::now());
                 warn!(%refusal, "stream of a peer refused");
             }

@@ -49,7 +49,7 @@ impl SnapshotSlots {
 pub struct SnapshotLink {
     /// None once the last frame was sent.
     frames: Option<mpsc::Sender<SnapshotFrame>>,
-    answers: Streaming<SnapshotResult>,
+    responses: Streaming<SnapshotResult>,
     stall: Duration,
 }
 
@@ -70,10 +70,10 @@ pub(super) async fn offer(
     // Cannot fail, as the channel is new and empty.
     frames.try_send(opening).map_err(|error| error.to_string())?;
     let call = timeout(limits.call_timeout, client.snapshot(ReceiverStream::new(stream)));
-    let answers = call.await.map_err(|_| format!("{to} did not answer"))?;
-    let answers = answers.map_err(|status| status.message().to_owned())?.into_inner();
-    let mut link = SnapshotLink { frames: Some(frames), answers, stall: limits.snapshot_stall };
-    link.answer().await?;
+    let responses = call.await.map_err(|_| format!("{to} did not answer"))?;
+    let responses = responses.map_err(|status| status.message().to_owned())?.into_inner();
+    let mut link = SnapshotLink { frames: Some(frames), responses, stall: limits.snapshot_stall };
+    link.response().await?;
     Ok(link)
 }
 
@@ -97,12 +97,12 @@ impl SnapshotLink {
 
     async fn last(&mut self) -> Result<(), String> {
         let stall = self.stall;
-        let answer = timeout(stall, self.answer()).await;
-        answer.unwrap_or_else(|_| Err(format!("the peer said nothing for {stall:?}")))
+        let response = timeout(stall, self.response()).await;
+        response.unwrap_or_else(|_| Err(format!("the peer said nothing for {stall:?}")))
     }
 
-    async fn answer(&mut self) -> Result<(), String> {
-        match self.answers.message().await {
+    async fn response(&mut self) -> Result<(), String> {
+        match self.responses.message().await {
             Ok(Some(SnapshotResult { accepted: true, .. })) => Ok(()),
             Ok(Some(refused)) => Err(refused.message),
             Ok(None) => Err("the peer hung up".to_owned()),
@@ -119,26 +119,26 @@ pub(super) async fn receive(
     offer: SnapshotOffer,
     mut stream: Streaming<SnapshotFrame>,
     room: Arc<Semaphore>,
-    answers: mpsc::Sender<Result<SnapshotResult, Status>>,
+    responses: mpsc::Sender<Result<SnapshotResult, Status>>,
     limits: Limits,
 ) {
     let _turn = tokio::select! {
         turn = room.acquire() => turn,
-        () = answers.closed() => return,
+        () = responses.closed() => return,
     };
     let refused = |message| SnapshotResult { accepted: false, message };
     if let Err(why) = handler.has_room(&offer) {
         // The sender may have disconnected.
-        drop(answers.send(Ok(refused(why))).await);
+        drop(responses.send(Ok(refused(why))).await);
         return;
     }
     let accepted = SnapshotResult { accepted: true, message: String::new() };
-    if answers.send(Ok(accepted)).await.is_err() {
+    if responses.send(Ok(accepted)).await.is_err() {
         return;
     }
     let (frames, queue) = mpsc::channel(limits.snapshot_frames);
     let fence = Arc::clone(&handler);
-    let carry = async move {
+    let forward = async move {
         // The handler detects a truncated snapshot by itself.
         while let Ok(Ok(Some(frame))) = timeout(limits.snapshot_stall, stream.message()).await {
             let removed = fence.removed(NodeId(from.get())).is_some();
@@ -150,7 +150,7 @@ pub(super) async fn receive(
     let mut taken = handler.snapshot(from, queue);
     let result = tokio::select! {
         result = &mut taken => result,
-        () = carry => taken.await,
+        () = forward => taken.await,
     };
-    drop(answers.send(Ok(result)).await);
+    drop(responses.send(Ok(result)).await);
 }

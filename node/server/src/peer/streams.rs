@@ -23,7 +23,7 @@ use crate::net::slots::Slot;
 use crate::net::stream::NetStream;
 
 /// The maximum number of requests in a heartbeat batch, which is evaluated on the I/O runtime.
-const SIGN_REQUESTS: usize = 4;
+const HEARTBEAT_REQUESTS_MAX: usize = 4;
 
 /// The task that evaluates one batch.
 struct Task {
@@ -34,7 +34,7 @@ struct Task {
 /// The batches in flight on one stream. A cancelled batch leaves the queues that it waits in, but a
 /// command that it has proposed proceeds.
 #[derive(Default)]
-struct Running {
+struct InFlight {
     tasks: HashMap<u64, Task>,
     /// The number of tasks above which the finished ones are removed.
     sweep_at: usize,
@@ -42,7 +42,7 @@ struct Running {
     unanswered: Arc<()>,
 }
 
-impl Running {
+impl InFlight {
     fn add(&mut self, id: u64, task: Task) {
         self.tasks.insert(id, task);
         if self.tasks.len() > self.sweep_at {
@@ -64,7 +64,7 @@ impl Running {
         self.tasks.len() < max
     }
 
-    fn give_up(&mut self, id: u64) {
+    fn cancel(&mut self, id: u64) {
         if let Some(task) = self.tasks.remove(&id) {
             task.handle.abort();
         }
@@ -81,7 +81,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for InFlight {
     fn drop(&mut self) {
         self.tasks.values().for_each(|task| task.handle.abort());
     }
@@ -89,9 +89,9 @@ impl Drop for Running {
 
 /// Whether a batch is small and only writes or checks the heartbeat of a node or transaction.
 /// Delaying it could make a live node or transaction appear dead.
-pub(super) fn is_sign_of_life(batch: &BatchRequest) -> bool {
+pub(super) fn is_heartbeat_batch(batch: &BatchRequest) -> bool {
     let liveness = layout::liveness_span();
-    (1..=SIGN_REQUESTS).contains(&batch.requests.len())
+    (1..=HEARTBEAT_REQUESTS_MAX).contains(&batch.requests.len())
         && batch.requests.iter().all(|request| match &request.kind {
             Some(Request::HeartbeatTxn(_) | Request::PushTxn(_) | Request::QueryTxn(_)) => true,
             Some(Request::Get(get)) => liveness.contains_key(&get.key),
@@ -109,14 +109,14 @@ fn failed(message: String, kind: Kind) -> BatchResponse {
 }
 
 /// The error response for a batch that exceeds the in-flight limit and was not evaluated.
-fn refused(max: usize) -> BatchResponse {
+fn overloaded(max: usize) -> BatchResponse {
     let message = format!("{max} batches of the node are not answered yet");
     failed(message, Kind::Unavailable(Unavailable {}))
 }
 
 /// Returns `frame`, or an error frame if it exceeds the message size limit and would end the stream
 /// with all its batches. The error is ambiguous if the batch `writes`, as its writes stand.
-fn sendable(frame: KvFrame, writes: bool, max: usize) -> KvFrame {
+fn within_size_limit(frame: KvFrame, writes: bool, max: usize) -> KvFrame {
     let bytes = frame.encoded_len();
     if bytes <= max {
         return frame;
@@ -178,8 +178,8 @@ impl PeerService {
         let reader = writer.connect(stream, &self.limits);
         let take = async {
             match offer.kind() {
-                StreamKind::Raft => self.take_raft(from, reader).await,
-                _ => self.take_batches(reader, &writer).await,
+                StreamKind::Raft => self.receive_raft(from, reader).await,
+                _ => self.receive_batches(reader, &writer).await,
             }
         };
         tokio::select! {
@@ -204,7 +204,7 @@ impl PeerService {
         checked.map_err(|status| status.message().to_owned())
     }
 
-    async fn take_raft(&self, from: NodeId, mut reader: FrameReader) -> io::Result<()> {
+    async fn receive_raft(&self, from: NodeId, mut reader: FrameReader) -> io::Result<()> {
         loop {
             let batch = reader.next().await?;
             // When the peer reconnects, the handshake reports the reason.
@@ -215,14 +215,14 @@ impl PeerService {
         }
     }
 
-    async fn take_batches(
+    async fn receive_batches(
         &self,
         mut reader: FrameReader,
         writer: &Arc<FrameWriter>,
     ) -> io::Result<()> {
-        let (mut running, mut warned) = (Running::default(), false);
-        let mut signs = tokio::time::interval(self.limits.keepalive_interval);
-        signs.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut in_flight, mut warned) = (InFlight::default(), false);
+        let mut keepalives = tokio::time::interval(self.limits.keepalive_interval);
+        keepalives.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut closing = std::pin::pin!(self.kv_streams.closing.cancelled());
         loop {
             let KvFrame { id, request, given_up, .. } = tokio::select! {
@@ -232,8 +232,8 @@ impl PeerService {
                     writer.send(&KvFrame { closing: true, ..KvFrame::default() }, WriteMode::Task);
                     continue;
                 }
-                _ = signs.tick() => {
-                    let working = running.working(|range| self.handler.serves(range));
+                _ = keepalives.tick() => {
+                    let working = in_flight.working(|range| self.handler.serves(range));
                     // If the send queue is full, the responses in it serve as keepalives.
                     if !working.is_empty() && writer.has_room() {
                         writer.send(&KvFrame { working, ..KvFrame::default() }, WriteMode::Task);
@@ -242,16 +242,16 @@ impl PeerService {
                 }
             };
             if given_up {
-                running.give_up(id);
+                in_flight.cancel(id);
             }
             let Some(batch) = request else { continue };
             let max = self.limits.batches_max * if batch.ends_waits() { 2 } else { 1 };
-            if running.has_room(max) {
-                let task = self.evaluate(id, batch, writer, &running.unanswered);
-                running.add(id, task);
+            if in_flight.has_room(max) {
+                let task = self.evaluate(id, batch, writer, &in_flight.unanswered);
+                in_flight.add(id, task);
             } else {
                 writer.room().await;
-                let response = Some(refused(max));
+                let response = Some(overloaded(max));
                 writer.send(&KvFrame { id, response, ..KvFrame::default() }, WriteMode::Task);
             }
         }
@@ -267,16 +267,20 @@ impl PeerService {
         unanswered: &Arc<()>,
     ) -> Task {
         let range = RangeId(batch.header.as_ref().map_or(0, |header| header.range_id));
-        let (writes, here) = (batch.has_writes(), is_sign_of_life(&batch));
+        let (writes, here) = (batch.has_writes(), is_heartbeat_batch(&batch));
         let (handler, writer) = (Arc::clone(&self.handler), Arc::clone(writer));
         let (bytes_max, direct_max) = (self.limits.message_bytes_max, self.limits.kv_direct_max);
         let unanswered = Arc::clone(unanswered);
         let work = async move {
             let response = Some(handler.batch(batch).await);
-            let frame = sendable(KvFrame { id, response, ..KvFrame::default() }, writes, bytes_max);
+            let frame = within_size_limit(
+                KvFrame { id, response, ..KvFrame::default() },
+                writes,
+                bytes_max,
+            );
             writer.room().await;
             let few = Arc::strong_count(&unanswered) - 1 <= direct_max;
-            writer.send(&frame, if few { WriteMode::Sender } else { WriteMode::Task });
+            writer.send(&frame, if few { WriteMode::Inline } else { WriteMode::Task });
         };
         let task = match here {
             true => self.tasks.spawn(work),
@@ -300,10 +304,10 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_too_large_says_so_and_never_that_nothing_was_written() {
-        assert_eq!(sendable(answer(500), false, 1_000), answer(500));
+    fn an_oversized_response_is_an_error_and_ambiguous_for_writes() {
+        assert_eq!(within_size_limit(answer(500), false, 1_000), answer(500));
         let kind = |writes| {
-            let frame = sendable(answer(1_000), writes, 1_000);
+            let frame = within_size_limit(answer(1_000), writes, 1_000);
             assert_eq!(frame.id, 3);
             frame.response.unwrap().error.unwrap().kind.unwrap()
         };
@@ -312,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_waits_for_nobody_is_taken_beyond_the_bound() {
+    fn only_batches_that_end_waits_may_exceed_the_limit() {
         let batch = |kinds: Vec<Request>| BatchRequest {
             header: None,
             requests: kinds

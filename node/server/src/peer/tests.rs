@@ -37,7 +37,7 @@ use crate::net::accept::{
 use crate::net::slots::{Slot, Slots};
 use crate::net::stream::NetStream;
 
-struct Notes {
+struct RecordingHandler {
     identity: Identity,
     /// If set, batches get no response.
     silent: bool,
@@ -48,18 +48,18 @@ struct Notes {
     batches: Mutex<Vec<u64>>,
     got_batch: Notify,
     /// Notified when a batch is dropped without a response.
-    given_up: Notify,
+    cancelled: Notify,
 }
 
-struct GivenUp<'a>(&'a Notify);
+struct NotifyOnDrop<'a>(&'a Notify);
 
-impl Drop for GivenUp<'_> {
+impl Drop for NotifyOnDrop<'_> {
     fn drop(&mut self) {
         self.0.notify_one();
     }
 }
 
-impl PeerHandler for Notes {
+impl PeerHandler for RecordingHandler {
     fn identity(&self) -> Option<Identity> {
         Some(self.identity.clone())
     }
@@ -85,7 +85,7 @@ impl PeerHandler for Notes {
             self.batches.lock().push(batch.header.map_or(0, |header| header.range_id));
             self.got_batch.notify_one();
             if self.silent {
-                let _unanswered = GivenUp(&self.given_up);
+                let _unanswered = NotifyOnDrop(&self.cancelled);
                 std::future::pending::<()>().await;
             }
             let large_row = |request: &Request| {
@@ -162,21 +162,21 @@ fn identity(node: u32) -> Identity {
     }
 }
 
-fn notes(node: u32, silent: bool) -> Arc<Notes> {
-    Arc::new(Notes {
+fn handler(node: u32, silent: bool) -> Arc<RecordingHandler> {
+    Arc::new(RecordingHandler {
         identity: identity(node),
         silent,
         removed: AtomicBool::new(false),
         raft: Mutex::default(),
         batches: Mutex::default(),
         got_batch: Notify::new(),
-        given_up: Notify::new(),
+        cancelled: Notify::new(),
     })
 }
 
-struct Book(String);
+struct FixedAddress(String);
 
-impl AddressBook for Book {
+impl AddressBook for FixedAddress {
     fn peer_address(&self, _: NodeId) -> Option<PeerAddress> {
         Some(PeerAddress { address: self.0.clone(), store_uuid: "store-2".into() })
     }
@@ -196,7 +196,7 @@ impl SqlHandler for NoSql {
     }
 }
 
-struct World {
+struct Fixture {
     tasks: TaskTracker,
     stop: CancellationToken,
     server_stop: CancellationToken,
@@ -205,12 +205,12 @@ struct World {
 }
 
 /// Connects node 1's links to `server`, which listens at the address of node 2.
-async fn world(server: &Arc<Notes>) -> World {
-    world_with(server, Handle::current()).await
+async fn fixture(server: &Arc<RecordingHandler>) -> Fixture {
+    fixture_with(server, Handle::current()).await
 }
 
-/// Like [`world`], but the server evaluates batches on `evaluators`.
-async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
+/// Like [`fixture`], but the server evaluates batches on `evaluators`.
+async fn fixture_with(server: &Arc<RecordingHandler>, evaluators: Handle) -> Fixture {
     let limits = Limits { keepalive_interval: Duration::from_millis(50), ..Limits::default() };
     let (tasks, stop, server_stop) =
         (TaskTracker::new(), CancellationToken::new(), CancellationToken::new());
@@ -242,32 +242,32 @@ async fn world_with(server: &Arc<Notes>, evaluators: Handle) -> World {
     tasks.spawn(async move {
         serving.await.unwrap();
     });
-    let book = Arc::new(Book(address));
-    let own = notes(1, false);
+    let book = Arc::new(FixedAddress(address));
+    let own = handler(1, false);
     let links = PeerLinks::new(identity(1), limits, book, own, here, tasks.clone(), stop.clone());
-    World { tasks, stop, server_stop, streams, links }
+    Fixture { tasks, stop, server_stop, streams, links }
 }
 
-impl World {
+impl Fixture {
     async fn end(self) {
         self.stop.cancel();
         self.server_stop.cancel();
         self.tasks.close();
-        tokio::time::timeout(Duration::from_secs(10), self.tasks.wait()).await.unwrap();
+        tokio::time::timeout(Timeout::Short.duration(), self.tasks.wait()).await.unwrap();
     }
 }
 
 #[tokio::test]
-async fn batches_and_raft_reach_their_addressee() {
-    let server = notes(2, false);
-    let world = world(&server).await;
+async fn kv_and_raft_batches_reach_their_recipient() {
+    let server = handler(2, false);
+    let fixture = fixture(&server).await;
     for _ in 0..3 {
-        world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap();
+        fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap();
     }
     for sequence in 1..=3 {
-        world.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
+        fixture.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
     }
-    tokio::time::timeout(Duration::from_secs(10), async {
+    tokio::time::timeout(Timeout::Short.duration(), async {
         while server.raft.lock().len() < 3 {
             tokio::task::yield_now().await;
         }
@@ -275,35 +275,36 @@ async fn batches_and_raft_reach_their_addressee() {
     .await
     .unwrap();
     assert_eq!(*server.raft.lock(), [1, 2, 3].map(|n| (StoreId(1), n)));
-    world.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
 async fn a_peer_that_closes_before_it_stops_loses_no_batch() {
-    let server = notes(2, false);
-    let world = world(&server).await;
+    let server = handler(2, false);
+    let fixture = fixture(&server).await;
     let send_until_refused = async |_| loop {
-        if let Err(error) = world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await
+        if let Err(error) =
+            fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await
         {
             return error;
         }
     };
     let stop = async {
         server.got_batch.notified().await;
-        world.streams.close().await;
-        world.server_stop.cancel();
+        fixture.streams.close().await;
+        fixture.server_stop.cancel();
     };
     let (errors, ()) =
         tokio::join!(futures::future::join_all((0..8).map(send_until_refused)), stop);
     assert!(errors.iter().all(|error| matches!(error, TransportError::NotSent(_))), "{errors:?}");
-    world.end().await;
+    fixture.end().await;
 }
 
 /// Sends raft batches numbered from `first` until the server receives one, and returns its number.
-async fn heard(world: &World, server: &Notes, first: u64) -> u64 {
+async fn await_raft(fixture: &Fixture, server: &RecordingHandler, first: u64) -> u64 {
     let sending = async {
         for sequence in first.. {
-            world.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
+            fixture.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
             tokio::time::sleep(Duration::from_millis(5)).await;
             let known = server.raft.lock().last().map(|(_, sequence)| *sequence);
             if let Some(known) = known.filter(|known| *known >= first) {
@@ -312,76 +313,76 @@ async fn heard(world: &World, server: &Notes, first: u64) -> u64 {
         }
         0
     };
-    tokio::time::timeout(Duration::from_secs(10), sending).await.unwrap()
+    tokio::time::timeout(Timeout::Short.duration(), sending).await.unwrap()
 }
 
 #[tokio::test]
-async fn a_decommissioned_node_is_cut_off_from_ranges_but_for_its_batches() {
-    let server = notes(2, false);
-    let world = world(&server).await;
-    let last = heard(&world, &server, 1).await;
+async fn a_decommissioned_node_is_fenced_except_for_kv_batches() {
+    let server = handler(2, false);
+    let fixture = fixture(&server).await;
+    let last = await_raft(&fixture, &server, 1).await;
     server.removed.store(true, Ordering::SeqCst);
     // Raft batches are refused on the open stream and on every new one.
     for sequence in last + 1_000..last + 1_050 {
-        world.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
-        world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap();
+        fixture.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
+        fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap();
     }
     let offer = SnapshotOffer { range_id: 7, bytes: 5, ..SnapshotOffer::default() };
-    let refused = world.links.offer_snapshot(NodeId(2), offer).await.err().unwrap();
+    let refused = fixture.links.offer_snapshot(NodeId(2), offer).await.err().unwrap();
     assert!(refused.starts_with("n1 was permanently removed from the cluster at "), "{refused}");
     assert!(server.raft.lock().iter().all(|(_, sequence)| *sequence < last + 1_000));
     // The node is recommissioned.
     server.removed.store(false, Ordering::SeqCst);
-    heard(&world, &server, last + 2_000).await;
-    world.end().await;
+    await_raft(&fixture, &server, last + 2_000).await;
+    fixture.end().await;
 }
 
 #[tokio::test]
-async fn a_stranger_at_the_addressees_place_gets_nothing() {
-    let stranger = notes(3, false);
-    let world = world(&stranger).await;
+async fn another_node_at_the_recipients_address_receives_nothing() {
+    let other = handler(3, false);
+    let fixture = fixture(&other).await;
     let error =
-        world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap_err();
+        fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap_err();
     let TransportError::NotSent(reason) = error else { panic!("{error:?}") };
     assert!(reason.contains("this is n3, the stream is meant for n2"), "{reason}");
-    world.links.send_raft(NodeId(2), &RaftBatch { sequence: 1, ..RaftBatch::default() });
+    fixture.links.send_raft(NodeId(2), &RaftBatch { sequence: 1, ..RaftBatch::default() });
     let error =
-        world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap_err();
+        fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await.unwrap_err();
     assert!(matches!(error, TransportError::NotSent(_)), "{error:?}");
-    assert!(stranger.raft.lock().is_empty());
-    world.end().await;
+    assert!(other.raft.lock().is_empty());
+    fixture.end().await;
 }
 
 #[tokio::test]
-async fn a_batch_under_way_is_lost_with_the_stream_and_a_later_one_is_not_sent() {
-    let server = notes(2, true);
-    let world = world(&server).await;
-    let call = world.links.send_batch(NodeId(2), BatchRequest::default(), || {});
+async fn a_batch_in_flight_is_lost_with_the_stream_and_a_later_one_is_not_sent() {
+    let server = handler(2, true);
+    let fixture = fixture(&server).await;
+    let call = fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {});
     let kill = async {
         server.got_batch.notified().await;
-        world.server_stop.cancel();
+        fixture.server_stop.cancel();
     };
     let (answer, ()) = tokio::join!(call, kill);
     assert!(matches!(answer, Err(TransportError::Lost(_))), "{answer:?}");
-    let deadline = tokio::time::Instant::now() + Duration::from_secs(10);
+    let deadline = tokio::time::Instant::now() + Timeout::Short.duration();
     loop {
-        let answer = world.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await;
+        let answer = fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await;
         if matches!(answer, Err(TransportError::NotSent(_))) {
             break;
         }
         assert!(tokio::time::Instant::now() < deadline, "{answer:?}");
     }
-    world.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
-async fn the_peer_stops_what_its_caller_gave_up() {
-    let server = notes(2, true);
-    let world = world(&server).await;
+async fn the_peer_aborts_a_cancelled_batch() {
+    let server = handler(2, true);
+    let fixture = fixture(&server).await;
     let (first, second) = (BatchRequest::default(), BatchRequest::default());
-    let patient = world.links.send_batch(NodeId(2), first, || {});
+    let patient = fixture.links.send_batch(NodeId(2), first, || {});
     let hasty = async {
-        let call = world.links.send_batch(NodeId(2), second, || {});
+        let call = fixture.links.send_batch(NodeId(2), second, || {});
         tokio::select! {
             answer = call => panic!("{answer:?}"),
             () = async {
@@ -389,16 +390,16 @@ async fn the_peer_stops_what_its_caller_gave_up() {
                 server.got_batch.notified().await;
             } => {}
         }
-        tokio::time::timeout(Duration::from_secs(10), server.given_up.notified()).await.unwrap();
+        tokio::time::timeout(Timeout::Short.duration(), server.cancelled.notified()).await.unwrap();
         // The batch that still has a caller runs until the stream ends.
-        let other = tokio::time::timeout(Duration::from_millis(300), server.given_up.notified());
+        let other = tokio::time::timeout(Duration::from_millis(300), server.cancelled.notified());
         assert!(other.await.is_err(), "a batch was stopped that nobody gave up");
-        world.stop.cancel();
-        tokio::time::timeout(Duration::from_secs(10), server.given_up.notified()).await.unwrap();
+        fixture.stop.cancel();
+        tokio::time::timeout(Timeout::Short.duration(), server.cancelled.notified()).await.unwrap();
     };
     let (answer, ()) = tokio::join!(patient, hasty);
     assert!(matches!(answer, Err(TransportError::Lost(_))), "{answer:?}");
-    world.end().await;
+    fixture.end().await;
 }
 
 /// An empty batch addressed to `range_id`.
@@ -408,19 +409,19 @@ fn batch_to(range_id: u64) -> BatchRequest {
 }
 
 #[tokio::test]
-async fn a_batch_that_is_worked_on_gives_signs_of_life_while_its_range_is_served() {
-    let server = notes(2, true);
-    let world = world(&server).await;
+async fn a_running_batch_gets_keepalives_while_its_range_is_served() {
+    let server = handler(2, true);
+    let fixture = fixture(&server).await;
     let (sign, signs) = mpsc::channel(100);
     let (served, other) = (sign.clone(), sign);
-    let served = world.links.send_batch(NodeId(2), batch_to(7), move || {
+    let served = fixture.links.send_batch(NodeId(2), batch_to(7), move || {
         let _room = served.try_send(7);
     });
-    let other = world.links.send_batch(NodeId(2), batch_to(8), move || {
+    let other = fixture.links.send_batch(NodeId(2), batch_to(8), move || {
         let _room = other.try_send(8);
     });
     let mut signs = signs;
-    let heard = async {
+    let await_raft = async {
         for _ in 0..3 {
             assert_eq!(signs.recv().await, Some(7), "a range that is not served gave a sign");
         }
@@ -428,30 +429,30 @@ async fn a_batch_that_is_worked_on_gives_signs_of_life_while_its_range_is_served
     tokio::select! {
         answer = served => panic!("{answer:?}"),
         answer = other => panic!("{answer:?}"),
-        heard = tokio::time::timeout(Duration::from_secs(10), heard) => heard.unwrap(),
+        await_raft = tokio::time::timeout(Timeout::Short.duration(), await_raft) => await_raft.unwrap(),
     }
-    world.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
-async fn what_no_message_can_hold_is_answered_and_the_stream_goes_on() {
-    let server = notes(2, false);
-    let world = world(&server).await;
+async fn an_oversized_batch_fails_without_ending_the_stream() {
+    let server = handler(2, false);
+    let fixture = fixture(&server).await;
     let put = PutRequest { key: "k".into(), value: vec![0; 65 << 20].into() };
     let requests = vec![Request { kind: Some(request::Kind::Put(put)) }];
     let large = BatchRequest { header: None, requests };
-    let answer = world.links.send_batch(NodeId(2), large, || {}).await.unwrap();
+    let answer = fixture.links.send_batch(NodeId(2), large, || {}).await.unwrap();
     let error = answer.error.unwrap();
     assert!(error.message.contains("too large to send"), "{error:?}");
-    let answer = world.links.send_batch(NodeId(2), batch_to(7), || {}).await;
+    let answer = fixture.links.send_batch(NodeId(2), batch_to(7), || {}).await;
     assert_eq!(answer.unwrap().error, None);
-    world.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
-async fn what_is_small_does_not_wait_behind_what_is_long() {
-    let server = notes(2, false);
-    let world = world(&server).await;
+async fn small_batches_do_not_queue_behind_large_ones() {
+    let server = handler(2, false);
+    let fixture = fixture(&server).await;
     // Open both connections first.
     let long = |range_id, bytes| {
         let put = PutRequest { key: "k".into(), value: vec![0; bytes].into() };
@@ -459,30 +460,30 @@ async fn what_is_small_does_not_wait_behind_what_is_long() {
         BatchRequest { requests, ..batch_to(range_id) }
     };
     for batch in [long(1, 100_000), batch_to(2)] {
-        world.links.send_batch(NodeId(2), batch, || {}).await.unwrap();
+        fixture.links.send_batch(NodeId(2), batch, || {}).await.unwrap();
     }
-    let bulk = (0..8).map(|_| world.links.send_batch(NodeId(2), long(1, 32 << 20), || {}));
+    let bulk = (0..8).map(|_| fixture.links.send_batch(NodeId(2), long(1, 32 << 20), || {}));
     let bulk = futures::future::join_all(bulk);
     let small = async {
         for _ in 0..3 {
-            world.links.send_batch(NodeId(2), batch_to(2), || {}).await.unwrap();
+            fixture.links.send_batch(NodeId(2), batch_to(2), || {}).await.unwrap();
         }
     };
     let (all, ()) = tokio::join!(bulk, small);
     assert!(all.iter().all(Result::is_ok), "{all:?}");
     let order = server.batches.lock().clone();
     assert_eq!(order.last(), Some(&1), "{order:?}");
-    world.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
-async fn signs_of_life_do_not_wait_behind_large_rows() {
-    let server = notes(2, false);
-    let world = world(&server).await;
+async fn heartbeats_do_not_queue_behind_large_rows() {
+    let server = handler(2, false);
+    let fixture = fixture(&server).await;
     let answered = Mutex::new(Vec::new());
     let send = async |name, kind| {
         let batch = BatchRequest { requests: vec![Request { kind: Some(kind) }], header: None };
-        world.links.send_batch(NodeId(2), batch, || {}).await.unwrap();
+        fixture.links.send_batch(NodeId(2), batch, || {}).await.unwrap();
         answered.lock().push(name);
     };
     let get = || send("row", request::Kind::Get(GetRequest::default()));
@@ -497,19 +498,19 @@ async fn signs_of_life_do_not_wait_behind_large_rows() {
     tokio::join!(futures::future::join_all((0..16).map(|_| get())), beats);
     let order = answered.lock().clone();
     assert_eq!(order.last(), Some(&"row"), "{order:?}");
-    world.end().await;
+    fixture.end().await;
 }
 
 #[tokio::test]
-async fn signs_of_life_do_not_wait_for_evaluations() {
+async fn heartbeats_do_not_wait_for_evaluations() {
     let busy = tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().unwrap();
     let (done, until) = std::sync::mpsc::channel::<()>();
     let evaluation = busy.spawn(async move { until.recv().is_err() });
-    let server = notes(2, false);
-    let world = world_with(&server, busy.handle().clone()).await;
+    let server = handler(2, false);
+    let fixture = fixture_with(&server, busy.handle().clone()).await;
     let send = async |kind| {
         let batch = BatchRequest { requests: vec![Request { kind: Some(kind) }], header: None };
-        world.links.send_batch(NodeId(2), batch, || {}).await
+        fixture.links.send_batch(NodeId(2), batch, || {}).await
     };
     let liveness = layout::liveness_span();
     let put = ConditionalPutRequest { key: layout::liveness_key(NodeId(1)), ..Default::default() };
@@ -525,16 +526,16 @@ async fn signs_of_life_do_not_wait_for_evaluations() {
     drop(done);
     send(request::Kind::Put(PutRequest::default())).await.unwrap();
     assert!(evaluation.await.unwrap());
-    world.end().await;
+    fixture.end().await;
     busy.shutdown_background();
 }
 
 #[tokio::test]
 async fn a_snapshot_waits_for_room_and_is_taken_whole_or_not_at_all() {
-    let server = notes(2, false);
-    let world = world(&server).await;
+    let server = handler(2, false);
+    let fixture = fixture(&server).await;
     let offer_in = |queue: SnapshotQueue, bytes| {
-        world
+        fixture
             .links
             .offer_snapshot(NodeId(2), SnapshotOffer { range_id: 7, bytes, queue: queue.into() })
     };
@@ -549,15 +550,15 @@ async fn a_snapshot_waits_for_room_and_is_taken_whole_or_not_at_all() {
     let early = tokio::time::timeout(Duration::from_millis(200), &mut third);
     assert!(early.await.is_err(), "more are taken than there is room for");
     for queue in [SnapshotQueue::Small, SnapshotQueue::Quorum] {
-        tokio::time::timeout(Duration::from_secs(10), offer_in(queue, 5)).await.unwrap().unwrap();
+        tokio::time::timeout(Timeout::Short.duration(), offer_in(queue, 5)).await.unwrap().unwrap();
     }
     first.send(SnapshotFrame { done: true, ..SnapshotFrame::default() }).await.unwrap();
     first.close().await.unwrap();
-    tokio::time::timeout(Duration::from_secs(10), &mut third).await.unwrap().unwrap();
+    tokio::time::timeout(Timeout::Short.duration(), &mut third).await.unwrap().unwrap();
     drop(third);
     second.send(SnapshotFrame::default()).await.unwrap();
     assert_eq!(second.close().await.unwrap_err(), "it has no end");
-    world.end().await;
+    fixture.end().await;
 }
 
 #[test]
@@ -573,11 +574,11 @@ fn a_hello_is_checked_in_every_part() {
     assert_eq!(verdict(&|_| {}, ""), Ok(NodeId(1)));
     assert_eq!(verdict(&|h| h.to_store_uuid.clear(), "store-1"), Ok(NodeId(1)));
     assert!(matches!(verdict(&|h| h.cluster_id = "x".into(), ""), Err(R::OtherCluster { .. })));
-    assert!(matches!(verdict(&|h| h.to_node = 3, ""), Err(R::OtherAddressee { .. })));
+    assert!(matches!(verdict(&|h| h.to_node = 3, ""), Err(R::WrongRecipient { .. })));
     assert!(matches!(verdict(&|h| h.to_store_uuid = "x".into(), ""), Err(R::OtherStore { .. })));
-    assert!(matches!(verdict(&|h| h.from_node = 2, ""), Err(R::ImpossibleCaller(2))));
-    assert!(matches!(verdict(&|h| h.from_node = 0, ""), Err(R::ImpossibleCaller(0))));
-    assert!(matches!(verdict(&|_| {}, "other"), Err(R::Impostor { .. })));
+    assert!(matches!(verdict(&|h| h.from_node = 2, ""), Err(R::InvalidCaller(2))));
+    assert!(matches!(verdict(&|h| h.from_node = 0, ""), Err(R::InvalidCaller(0))));
+    assert!(matches!(verdict(&|_| {}, "other"), Err(R::CallerStoreMismatch { .. })));
     let later = Version::new(99, 1, 0);
     let own_too_old = verdict(&|h| h.active_version = later.bits(), "").unwrap_err().to_string();
     assert!(own_too_old.contains("the cluster is at version 99.1"), "{own_too_old}");

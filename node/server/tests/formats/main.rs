@@ -74,8 +74,8 @@ async fn formats_change_only_behind_a_version_gate() {
     let forms: Vec<Form> =
         [source::forms(), samples::forms(), node::forms(&versions).await].concat();
 
-    let additions = rules::check(&forms, &released, &gates).unwrap_or_else(|offences| {
-        panic!("\n{}\n\nThe rule is in docs/upgrades.md.\n", offences.join("\n"))
+    let additions = rules::check(&forms, &released, &gates).unwrap_or_else(|violations| {
+        panic!("\n{}\n\nThe rule is in docs/upgrades.md.\n", violations.join("\n"))
     });
     let text = format!("# Formats added up to version {}\n{additions}", Version::NEWEST);
     let path = compat("formats/unreleased.txt");

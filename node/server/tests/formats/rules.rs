@@ -77,30 +77,32 @@ pub(crate) fn check(
     released: &Released,
     gates: &[Gate],
 ) -> Result<String, Vec<String>> {
-    let (mut additions, mut offences) = (Vec::new(), Vec::new());
+    let (mut additions, mut violations) = (Vec::new(), Vec::new());
     let mut names = BTreeSet::new();
     for form @ Form { name, value, origin, .. } in forms {
         assert!(names.insert(name.as_str()), "{origin}: a second form is called `{name}`");
         match released.0.get(name) {
             Some(frozen) if frozen == value => {}
-            Some(frozen) => offences.push(format!(
+            Some(frozen) => violations.push(format!(
                 "{origin}: `{name}` was released as `{frozen}` and is now `{value}`. Restore it, \
                  and add a new form behind a version gate."
             )),
             None => match justify(form, forms, released, gates) {
                 Ok(reason) => additions.push(format!("{name} = {value}  # {reason}\n")),
-                Err(remedy) => offences.push(format!("{origin}: `{name}` is new. {remedy}")),
+                Err(remedy) => violations.push(format!("{origin}: `{name}` is new. {remedy}")),
             },
         }
     }
-    offences.extend(released.0.keys().filter(|name| !names.contains(name.as_str())).map(|name| {
-        format!(
-            "`{name}` was released and is gone. Restore it, or list its new name in RENAMED in \
+    violations.extend(released.0.keys().filter(|name| !names.contains(name.as_str())).map(
+        |name| {
+            format!(
+                "`{name}` was released and is gone. Restore it, or list its new name in RENAMED in \
              node/server/tests/formats/main.rs."
-        )
-    }));
+            )
+        },
+    ));
     additions.sort();
-    if offences.is_empty() { Ok(additions.concat()) } else { Err(offences) }
+    if violations.is_empty() { Ok(additions.concat()) } else { Err(violations) }
 }
 
 /// Returns the reason why a new form is allowed, or else an error that explains the fix.
@@ -155,19 +157,19 @@ mod tests {
         let forms = proto_forms("p.proto", &format!("package p;\n{}", proto.replace("| ", "\n")));
         let gate = Gate { name: "NEXT".to_owned(), version: Version::new(9, 1, 0), checked };
         let released = Released::parse(RELEASED, &[("Get", "Read")]);
-        check(&forms, &released, &[gate]).map_err(|offences| offences.concat())
+        check(&forms, &released, &[gate]).map_err(|violations| violations.concat())
     }
 
     #[test]
     fn a_released_field_keeps_its_number_and_type() {
         assert_eq!(verdict("message Read {| bytes renamed = 1;| }", true).unwrap(), "");
-        for (field, offence) in [
+        for (field, violation) in [
             ("string key = 1;", "was released as `bytes`"),
             ("repeated bytes key = 1;", "was released as `bytes`"),
             ("bytes key = 2;", "`p.Read.1` was released and is gone"),
         ] {
             let said = verdict(&format!("message Read {{| {field}| }}"), true).unwrap_err();
-            assert!(said.contains(offence), "{field}: {said}");
+            assert!(said.contains(violation), "{field}: {said}");
         }
     }
 
