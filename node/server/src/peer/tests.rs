@@ -19,6 +19,7 @@ use crdb_proto::peer::{
 };
 use crdb_settings::{ActiveVersion, Version};
 use crdb_sql::CancelTarget;
+use crdb_testkit::Timeout;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::net::TcpListener;
@@ -267,13 +268,11 @@ async fn kv_and_raft_batches_reach_their_recipient() {
     for sequence in 1..=3 {
         fixture.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
     }
-    tokio::time::timeout(Timeout::Short.duration(), async {
-        while server.raft.lock().len() < 3 {
-            tokio::task::yield_now().await;
-        }
-    })
-    .await
-    .unwrap();
+    let all_arrived = async || match server.raft.lock().len() {
+        3.. => Ok(()),
+        count => Err(count),
+    };
+    Timeout::Short.poll("three raft batches arrive").until_async(all_arrived).await.unwrap();
     assert_eq!(*server.raft.lock(), [1, 2, 3].map(|n| (StoreId(1), n)));
     fixture.end().await;
 }
@@ -302,18 +301,14 @@ async fn a_peer_that_closes_before_it_stops_loses_no_batch() {
 
 /// Sends raft batches numbered from `first` until the server receives one, and returns its number.
 async fn await_raft(fixture: &Fixture, server: &RecordingHandler, first: u64) -> u64 {
-    let sending = async {
-        for sequence in first.. {
-            fixture.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
-            tokio::time::sleep(Duration::from_millis(5)).await;
-            let known = server.raft.lock().last().map(|(_, sequence)| *sequence);
-            if let Some(known) = known.filter(|known| *known >= first) {
-                return known;
-            }
-        }
-        0
+    let mut sequence = first;
+    let send = async || {
+        fixture.links.send_raft(NodeId(2), &RaftBatch { sequence, ..RaftBatch::default() });
+        sequence += 1;
+        let last = server.raft.lock().last().map(|(_, sequence)| *sequence);
+        last.filter(|last| *last >= first).ok_or("none has arrived")
     };
-    tokio::time::timeout(Timeout::Short.duration(), sending).await.unwrap()
+    Timeout::Short.poll("a raft batch arrives").until_async(send).await.unwrap()
 }
 
 #[tokio::test]
@@ -364,14 +359,12 @@ async fn a_batch_in_flight_is_lost_with_the_stream_and_a_later_one_is_not_sent()
     };
     let (answer, ()) = tokio::join!(call, kill);
     assert!(matches!(answer, Err(TransportError::Lost(_))), "{answer:?}");
-    let deadline = tokio::time::Instant::now() + Timeout::Short.duration();
-    loop {
-        let answer = fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await;
-        if matches!(answer, Err(TransportError::NotSent(_))) {
-            break;
-        }
-        assert!(tokio::time::Instant::now() < deadline, "{answer:?}");
-    }
+    let send =
+        async || match fixture.links.send_batch(NodeId(2), BatchRequest::default(), || {}).await {
+            Err(TransportError::NotSent(_)) => Ok(()),
+            other => Err(format!("{other:?}")),
+        };
+    Timeout::Short.poll("a batch fails as not sent").until_async(send).await.unwrap();
     fixture.end().await;
 }
 

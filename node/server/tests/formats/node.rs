@@ -21,6 +21,7 @@ use crdb_server::{AllLimits, HttpAddress, Node, NodeConfig, StartMode, StoreDir}
 use crdb_settings::Version;
 use crdb_sql::catalog::{Descriptor, FIRST_USER_ID, TableDesc};
 use crdb_storage::{Family, Reader as _, mvcc};
+use crdb_testkit::Timeout;
 use futures::future::join_all;
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -28,12 +29,11 @@ use tokio::net::TcpStream;
 
 use crate::rules::Form;
 
-const TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_OFFSET: Duration = Duration::from_millis(500);
 
 /// Returns the forms of the first version, and those that differ in each later one.
 pub(crate) async fn forms(versions: &[Version]) -> Vec<Form> {
-    let run = |version: &Version| tokio::time::timeout(TIMEOUT, run_at(*version));
+    let run = |version: &Version| tokio::time::timeout(Timeout::Short.duration(), run_at(*version));
     let (mut forms, mut before) = (Vec::new(), BTreeMap::new());
     for (version, found) in versions.iter().zip(join_all(versions.iter().map(run)).await) {
         for form in found.unwrap() {
