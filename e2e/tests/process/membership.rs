@@ -183,7 +183,7 @@ async fn of_two_nodes_that_leave_at_once_one_stays_and_the_other_never_returns()
 /// The liveness record of the killed node is still valid during both calls.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
-    const DOWN: &str = "its replicas on n3 stay, and do not answer";
+    const DOWN: &str = "a quorum needs its replicas on n3, which are not responding";
     let mut cluster = TestCluster::start(3).await?;
     let client = company(&mut cluster).await?;
     let mut admin = AdminClient::connect(format!("http://{}", cluster.node(1)?.address())).await?;

@@ -49,7 +49,7 @@ pub fn notice_period() -> Duration {
 
 /// The error for a name with characters that are unsafe in a configuration file.
 #[derive(Debug, thiserror::Error)]
-#[error("{0:?} is not a name of letters, digits and the signs . - _ :")]
+#[error("{0:?} is not a valid name: use only letters, digits and the characters . - _ :")]
 pub struct InvalidName(String);
 
 /// The name of a host or a server.

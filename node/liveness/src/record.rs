@@ -62,7 +62,7 @@ pub enum DecodeError {
     /// The record has a format that this binary does not know.
     #[error(
         "liveness record has format {0}, this version reads formats up to {FORMAT}; run this node \
-         with the binary of the others"
+         with the same binary as the other nodes"
     )]
     Format(u8),
     /// The bytes are not a valid record.

@@ -70,7 +70,7 @@ pub enum HeartbeatError {
     },
     /// The node id belongs to another store.
     #[error(
-        "{node} is the node of store {theirs}, not of store {ours}; start it with an empty --store"
+        "{node} belongs to store {theirs}, not to store {ours}; start it with an empty --store"
     )]
     OtherStore {
         /// The node.

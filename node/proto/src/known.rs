@@ -8,7 +8,7 @@ use crate::kv;
 
 /// The error for an enum value that this binary does not know.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{what} {value} is not known to this version of the binary, a newer one wrote it")]
+#[error("{what} {value} is unknown to this binary; it was written by a newer version")]
 pub struct UnknownValue {
     what: &'static str,
     value: i32,
@@ -39,20 +39,20 @@ impl<T: CheckKnown> CheckKnown for [T] {
 impl CheckKnown for kv::RangeDescriptor {
     fn check_known(&self) -> Result<(), UnknownValue> {
         let mut types = self.replicas.iter().map(|replica| replica.r#type);
-        types.try_for_each(|value| check::<kv::ReplicaType>("the type of replica", value))
+        types.try_for_each(|value| check::<kv::ReplicaType>("replica type", value))
     }
 }
 
 impl CheckKnown for kv::TxnMeta {
     fn check_known(&self) -> Result<(), UnknownValue> {
-        check::<kv::TxnPriority>("the priority", self.priority)?;
-        check::<kv::Isolation>("the isolation", self.isolation)
+        check::<kv::TxnPriority>("transaction priority", self.priority)?;
+        check::<kv::Isolation>("isolation level", self.isolation)
     }
 }
 
 impl CheckKnown for kv::TxnRecord {
     fn check_known(&self) -> Result<(), UnknownValue> {
-        check::<kv::TxnStatus>("the status of a transaction", self.status)?;
+        check::<kv::TxnStatus>("transaction status", self.status)?;
         self.meta.check_known()
     }
 }
@@ -72,8 +72,8 @@ impl CheckKnown for kv::LockInfo {
 
 impl CheckKnown for kv::BatchHeader {
     fn check_known(&self) -> Result<(), UnknownValue> {
-        check::<kv::WaitPolicy>("the wait policy", self.wait_policy)?;
-        check::<kv::Routing>("the routing", self.routing)?;
+        check::<kv::WaitPolicy>("wait policy", self.wait_policy)?;
+        check::<kv::Routing>("routing policy", self.routing)?;
         self.txn.check_known()
     }
 }
@@ -82,16 +82,16 @@ impl CheckKnown for kv::Request {
     fn check_known(&self) -> Result<(), UnknownValue> {
         use kv::request::Kind;
         match &self.kind {
-            None => Err(UnknownValue { what: "the kind of a request", value: 0 }),
+            None => Err(UnknownValue { what: "request kind", value: 0 }),
             Some(Kind::Get(get)) => check_lock(get.lock),
             Some(Kind::Scan(scan)) => check_lock(scan.lock),
-            Some(Kind::EndTxn(end)) => check::<kv::EndTxnAction>("the end", end.action),
+            Some(Kind::EndTxn(end)) => check::<kv::EndTxnAction>("EndTxn action", end.action),
             Some(Kind::PushTxn(push)) => {
                 push.pushee.check_known()?;
                 push.pusher.check_known()
             }
             Some(Kind::ResolveIntent(resolve)) => {
-                check::<kv::TxnStatus>("the status of a transaction", resolve.status)
+                check::<kv::TxnStatus>("transaction status", resolve.status)
             }
             Some(_) => Ok(()),
         }
@@ -109,7 +109,7 @@ impl CheckKnown for kv::Response {
     fn check_known(&self) -> Result<(), UnknownValue> {
         use kv::response::Kind;
         match &self.kind {
-            None => Err(UnknownValue { what: "the kind of a response", value: 0 }),
+            None => Err(UnknownValue { what: "response kind", value: 0 }),
             Some(Kind::HeartbeatTxn(response)) => response.record.check_known(),
             Some(Kind::PushTxn(response)) => response.record.check_known(),
             Some(Kind::QueryTxn(response)) => response.record.check_known(),
@@ -130,7 +130,7 @@ impl CheckKnown for kv::BatchResponse {
 }
 
 fn check_lock(strength: i32) -> Result<(), UnknownValue> {
-    check::<kv::LockStrength>("the strength of a lock", strength)
+    check::<kv::LockStrength>("lock strength", strength)
 }
 
 #[cfg(test)]
@@ -148,7 +148,7 @@ mod tests {
         let error = read.check_known().unwrap_err().to_string();
         assert_eq!(
             error,
-            "the type of replica 9 is not known to this version of the binary, a newer one wrote it"
+            "replica type 9 is unknown to this binary; it was written by a newer version"
         );
     }
 

@@ -47,7 +47,7 @@ impl FromStr for PartialAddress {
         let (host, port) = if let Some(rest) = trimmed.strip_prefix('[') {
             let (host, after) = rest.split_once(']').ok_or_else(|| error("missing ]"))?;
             if host.parse::<std::net::Ipv6Addr>().is_err() {
-                return Err(error("what stands in brackets is not an IPv6 address"));
+                return Err(error("the text in brackets is not an IPv6 address"));
             }
             match after.strip_prefix(':') {
                 Some(port) => (host, Some(port)),

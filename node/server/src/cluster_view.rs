@@ -76,7 +76,7 @@ impl ClusterView {
                 node = descriptor.node_id,
                 known,
                 claimed = descriptor.store_uuid,
-                "another store claims the number of a known node; ignored"
+                "ignoring a node descriptor: its node id belongs to another store"
             );
             return false;
         }

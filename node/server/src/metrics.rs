@@ -165,20 +165,24 @@ impl Default for Metrics {
             sql_connections_refused: Counter::default(),
         };
         let sent = metrics.batches_sent.clone();
-        metrics.registry.register("distsender_rpc_sent", "Batches sent to other nodes", sent);
+        metrics.registry.register(
+            "distsender_rpc_sent",
+            "Number of key-value batches sent to other nodes",
+            sent,
+        );
         metrics.registry.register(
             "sql_conns_refused",
-            "SQL connections that arrived while sql_conns_max were open",
+            "Number of SQL connections refused because sql_conns_max was reached",
             metrics.sql_connections_refused.clone(),
         );
         metrics.registry.register(
             "clock_offset_meannanos",
-            "Mean offset of the clocks of the other nodes in nanoseconds",
+            "Mean clock offset to the other nodes, in nanoseconds",
             metrics.clock_mean.clone(),
         );
         metrics.registry.register(
             "clock_offset_stddevnanos",
-            "Standard deviation of the offsets in nanoseconds",
+            "Standard deviation of the clock offsets to the other nodes, in nanoseconds",
             metrics.clock_deviation.clone(),
         );
         metrics.add_ranges();
@@ -192,7 +196,7 @@ impl Default for Metrics {
 impl Metrics {
     fn add_ranges(&mut self) {
         self.add("liveness_livenodes", "Number of live nodes", |r| r.live_nodes);
-        self.add("ranges", "Number of ranges known", |r| r.ranges);
+        self.add("ranges", "Number of ranges known to this node", |r| r.ranges);
         self.add(
             "ranges_unavailable",
             "Number of ranges in the cluster that this node knows to be unavailable",
@@ -200,59 +204,79 @@ impl Metrics {
         );
         self.add(
             "ranges_underreplicated",
-            "Number of ranges led from here with fewer live voters than wanted",
+            "Number of ranges led by this store with fewer live voters than configured",
             |r| r.ranges_underreplicated,
         );
         self.add(
             "ranges_overreplicated",
-            "Number of ranges led from here with more replicas than configured",
+            "Number of ranges led by this store with more replicas than configured",
             |r| r.ranges_overreplicated,
         );
         self.add(
             "ranges_violating_constraints",
-            "Number of ranges led from here that violate a constraint of their zone",
+            "Number of ranges led by this store that violate a constraint of their zone",
             |r| r.ranges_violating,
         );
         self.registry.register(
             "critical_locality_ranges",
-            "Number of ranges led from here that would lose their quorum with this locality",
+            "Number of ranges led by this store that would lose quorum if this locality failed",
             self.critical_localities.clone(),
         );
-        self.add("queue_replicate_process", "Number of looks at a range", |r| r.queue_looks);
-        self.add("queue_replicate_addreplica", "Number of replicas added", |r| r.replicas_added);
-        self.add("rebalancing_queriespersecond", "Batches a second of the leases", |r| r.load);
-        self.add("replicas", "Number of replicas", |r| r.replicas);
-        self.add("replicas_leaders", "Number of raft leaders", |r| r.leaders);
-        self.add("replicas_leaseholders", "Number of lease holders", |r| r.leases);
-        self.add("raft_commandsproposed", "Number of commands proposed", |r| r.proposals);
-        self.add("raft_log_syncs", "Number of synced writes of the log", |r| r.log_syncs);
-        self.add("raftlog_size_total", "Bytes of all raft logs", |r| r.log_bytes);
-        self.add("raftlog_size_max", "Bytes of the longest raft log", |r| r.log_bytes_longest);
+        self.add(
+            "queue_replicate_process",
+            "Number of ranges processed by the replicate queue",
+            |r| r.queue_looks,
+        );
+        self.add(
+            "queue_replicate_addreplica",
+            "Number of replicas added by the replicate queue",
+            |r| r.replicas_added,
+        );
+        self.add(
+            "rebalancing_queriespersecond",
+            "Key-value batches per second served by this store's leaseholders",
+            |r| r.load,
+        );
+        self.add("replicas", "Number of replicas on this store", |r| r.replicas);
+        self.add("replicas_leaders", "Number of raft leaders on this store", |r| r.leaders);
+        self.add("replicas_leaseholders", "Number of leaseholders on this store", |r| r.leases);
+        self.add("raft_commandsproposed", "Number of raft commands proposed", |r| r.proposals);
+        self.add("raft_log_syncs", "Number of raft log syncs to disk", |r| r.log_syncs);
+        self.add("raftlog_size_total", "Total size of all raft logs, in bytes", |r| r.log_bytes);
+        self.add("raftlog_size_max", "Size of the largest raft log, in bytes", |r| {
+            r.log_bytes_longest
+        });
     }
 
     fn add_resources(&mut self) {
         self.add("sql_conns", "Number of open SQL connections", |r| r.sql_connections);
-        self.add("sql_conns_max", "Limit of SQL connections", |r| r.sql_connections_max);
-        self.add("sql_conns_aged_out", "Number of SQL connections ended for their age", |r| {
-            r.sql_connections_aged_out
-        });
-        self.add("sql_statements_active", "Number of SQL statements that run", |r| {
-            r.sql_statements
-        });
+        self.add(
+            "sql_conns_max",
+            "Maximum number of SQL connections, derived from the limit of open files",
+            |r| r.sql_connections_max,
+        );
+        self.add(
+            "sql_conns_aged_out",
+            "Number of SQL connections closed for reaching server.sql.connection_max_age",
+            |r| r.sql_connections_aged_out,
+        );
+        self.add("sql_statements_active", "Number of running SQL statements", |r| r.sql_statements);
         self.add("sql_txns_open", "Number of open SQL transactions", |r| r.sql_transactions);
         self.add(
             "sql_mem_root_current",
-            "Bytes of --max-sql-memory that statements and their results hold",
+            "Bytes of --max-sql-memory in use by statements and their results",
             |r| r.sql_memory_bytes,
         );
-        self.add("sys_rss", "Bytes of memory the process has", |r| r.resident_bytes);
-        self.add("rocksdb_block_cache_usage", "Bytes of the store's cache", |r| {
+        self.add("sys_rss", "Resident set size of the process, in bytes", |r| r.resident_bytes);
+        self.add("rocksdb_block_cache_usage", "Bytes used by the block cache", |r| {
             r.engine.cache_bytes
         });
-        self.add("rocksdb_block_cache_pinned_usage", "Bytes of it that are being read", |r| {
-            r.engine.pinned_bytes
-        });
-        self.add("rocksdb_memtable_total_size", "Bytes of writes that no file holds", |r| {
+        self.add(
+            "rocksdb_block_cache_pinned_usage",
+            "Bytes of the block cache pinned by readers",
+            |r| r.engine.pinned_bytes,
+        );
+        self.add("rocksdb_memtable_total_size", "Bytes used by memtables", |r| {
             r.engine.write_buffer_bytes
         });
         self.add("sys_uptime", "Process uptime in seconds", |r| r.uptime_seconds);
@@ -262,47 +286,69 @@ impl Metrics {
     }
 
     fn add_transactions(&mut self) {
-        self.add("txn_commits", "Transactions committed", |r| {
+        self.add("txn_commits", "Number of committed transactions", |r| {
             let t = &r.txns;
             t.commits_read_only + t.commits_one_phase + t.commits_parallel + t.commits_explicit
         });
-        self.add("txn_commits_read_only", "Commits without a write", |r| r.txns.commits_read_only);
-        self.add("txn_commits1PC", "Commits in one phase", |r| r.txns.commits_one_phase);
-        self.add("txn_parallelcommits", "Parallel commits", |r| r.txns.commits_parallel);
-        self.add("txn_commits_explicit", "Commits that waited for their record", |r| {
-            r.txns.commits_explicit
+        self.add("txn_commits_read_only", "Number of commits of read-only transactions", |r| {
+            r.txns.commits_read_only
         });
-        self.add("txn_rollbacks", "Transactions rolled back", |r| r.txns.rollbacks);
-        self.add("txn_commit_rounds", "Rounds of consensus that commits waited for", |r| {
+        self.add("txn_commits1PC", "Number of one-phase commits", |r| r.txns.commits_one_phase);
+        self.add("txn_parallelcommits", "Number of parallel commits", |r| r.txns.commits_parallel);
+        self.add(
+            "txn_commits_explicit",
+            "Number of commits that waited for a COMMITTED transaction record",
+            |r| r.txns.commits_explicit,
+        );
+        self.add("txn_rollbacks", "Number of transactions rolled back", |r| r.txns.rollbacks);
+        self.add("txn_commit_rounds", "Number of consensus rounds that commits waited for", |r| {
             r.txns.commit_rounds
         });
-        self.add("txn_flushes", "Batches of intents sent before a commit", |r| r.txns.flushes);
-        self.add("txn_refresh_success", "Refreshes that succeeded", |r| r.txns.refreshes_ok);
-        self.add("txn_refresh_fail", "Refreshes that found a change", |r| r.txns.refreshes_failed);
+        self.add("txn_flushes", "Number of write buffer flushes before a commit", |r| {
+            r.txns.flushes
+        });
+        self.add("txn_refresh_success", "Number of successful read refreshes", |r| {
+            r.txns.refreshes_ok
+        });
+        self.add(
+            "txn_refresh_fail",
+            "Number of read refreshes that failed on a conflicting write",
+            |r| r.txns.refreshes_failed,
+        );
         self.add(
             "sql_transactions_auto_retry_count",
-            "Statements and transactions that the gateway ran again by itself",
+            "Number of automatic retries of statements and transactions",
             |r| r.auto_retries,
         );
-        self.add("txn_restarts_writetooold", "Restarts because of a newer version", |r| {
-            r.txns.retries_write_too_old
+        self.add(
+            "txn_restarts_writetooold",
+            "Number of transaction restarts due to a newer committed write",
+            |r| r.txns.retries_write_too_old,
+        );
+        self.add(
+            "txn_restarts_serializable",
+            "Number of transaction restarts due to a serialization conflict",
+            |r| r.txns.retries_serializable,
+        );
+        self.add(
+            "txn_restarts_readwithinuncertainty",
+            "Number of transaction restarts due to a read within the uncertainty interval",
+            |r| r.txns.retries_uncertainty,
+        );
+        self.add(
+            "txn_restarts_txnaborted",
+            "Number of transaction restarts due to an abort by another transaction",
+            |r| r.txns.retries_aborted,
+        );
+        self.add("txn_ambiguous", "Number of commits with an unknown outcome", |r| {
+            r.txns.ambiguous
         });
-        self.add("txn_restarts_serializable", "Restarts because of a changed read", |r| {
-            r.txns.retries_serializable
-        });
-        self.add("txn_restarts_readwithinuncertainty", "Restarts because of uncertainty", |r| {
-            r.txns.retries_uncertainty
-        });
-        self.add("txn_restarts_txnaborted", "Restarts because another one aborted it", |r| {
-            r.txns.retries_aborted
-        });
-        self.add("txn_ambiguous", "Commits whose outcome is unknown", |r| r.txns.ambiguous);
     }
 
     fn add_contention(&mut self) {
         self.registry.register(
             "kv_concurrency_lock_wait_seconds",
-            "How long requests waited for locks",
+            "Time that requests waited for locks, in seconds",
             self.lock_waits.clone(),
         );
         self.add(
@@ -310,22 +356,34 @@ impl Metrics {
             "Number of requests waiting for locks",
             |r| r.contention.waiting,
         );
-        self.add("txnwaitqueue_deadlocks_total", "Deadlocks broken", |r| r.contention.deadlocks);
-        self.add("txnwaitqueue_pushes_alive", "Pushes of a transaction that goes on", |r| {
-            r.contention.pushes(PushOutcome::Alive)
+        self.add("txnwaitqueue_deadlocks_total", "Number of deadlocks broken", |r| {
+            r.contention.deadlocks
         });
-        self.add("txnwaitqueue_pushes_committed", "Pushes that found a commit", |r| {
-            r.contention.pushes(PushOutcome::Committed)
-        });
-        self.add("txnwaitqueue_pushes_aborted", "Pushes that aborted or found an abort", |r| {
-            r.contention.pushes(PushOutcome::Aborted)
-        });
-        self.add("txnwaitqueue_pushes_recovered", "Pushes that recovered a commit", |r| {
-            r.contention.pushes(PushOutcome::Recovered)
-        });
-        self.add("txnwaitqueue_pushes_failed", "Pushes that did not reach the record", |r| {
-            r.contention.pushes(PushOutcome::Failed)
-        });
+        self.add(
+            "txnwaitqueue_pushes_alive",
+            "Number of pushes that found the transaction still running",
+            |r| r.contention.pushes(PushOutcome::Alive),
+        );
+        self.add(
+            "txnwaitqueue_pushes_committed",
+            "Number of pushes that found the transaction committed",
+            |r| r.contention.pushes(PushOutcome::Committed),
+        );
+        self.add(
+            "txnwaitqueue_pushes_aborted",
+            "Number of pushes that aborted the transaction or found it aborted",
+            |r| r.contention.pushes(PushOutcome::Aborted),
+        );
+        self.add(
+            "txnwaitqueue_pushes_recovered",
+            "Number of pushes that recovered a parallel commit",
+            |r| r.contention.pushes(PushOutcome::Recovered),
+        );
+        self.add(
+            "txnwaitqueue_pushes_failed",
+            "Number of pushes that could not reach the transaction record",
+            |r| r.contention.pushes(PushOutcome::Failed),
+        );
     }
 
     fn add(&mut self, name: &str, help: &str, read: Getter) {

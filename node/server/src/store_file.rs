@@ -46,7 +46,8 @@ pub enum StoreDirError {
     },
     /// The store was written by a newer binary.
     #[error(
-        "store {path} has format version {found}, this binary knows up to {FORMAT_VERSION}; use a newer binary"
+        "store {path} has format version {found}, but this binary supports only up to \
+         {FORMAT_VERSION}; use a newer binary"
     )]
     TooNew {
         /// The directory.

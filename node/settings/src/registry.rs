@@ -68,8 +68,8 @@ settings! {
         "kv.allocator.decommission.allow_degraded",
         Kind::Bool,
         "true",
-        "allow a node to be decommissioned when the nodes that stay are too few for all replicas: \
-         ranges go on with two",
+        "allow a node to be decommissioned even if too few nodes remain for all replicas; ranges \
+         then run with two",
     );
     /// Whether followers serve historical reads.
     FOLLOWER_READS_ENABLED: bool = public(
@@ -90,7 +90,7 @@ settings! {
         "kv.closed_timestamp.target_duration",
         Kind::Duration { min: Duration::from_millis(10) },
         "3s",
-        "how far behind the present ranges close timestamps, below which followers serve reads",
+        "the target lag of closed timestamps; followers can serve reads that are older than this",
     );
     /// The rate limit for all snapshots that a node sends, in bytes per second.
     SNAPSHOT_MAX_RATE: ByteSize = public(
@@ -113,8 +113,8 @@ settings! {
         "server.decommission.recommission_window",
         Kind::Window,
         "-1",
-        "the time for which a decommissioned node can be recommissioned while its process lives on; \
-         0: never; -1: as long as it lives",
+        "the time within which a decommissioned node that is still running can be recommissioned; \
+         0: never; -1: no limit",
     );
     /// The addresses from which PROXY protocol headers are accepted.
     PROXY_TRUSTED_CIDRS: Networks = public(
@@ -150,7 +150,7 @@ settings! {
             "server.shutdown.lease_transfer_iteration.timeout",
             ANY_DURATION,
             "5s",
-            "the time a draining node waits for its leases to find other holders",
+            "the time a draining node waits for its leases to be transferred",
         ),
         "server.shutdown.lease_transfer_wait",
     );
@@ -169,15 +169,16 @@ settings! {
         "server.sql.connection_max_age",
         ANY_DURATION,
         "0s",
-        "the age by which a session ends with 57P01 between transactions, so that its client \
-         reconnects and new nodes get work; 0: never",
+        "the maximum age of a SQL connection; it is closed with 57P01 between transactions, so \
+         that its client reconnects and new nodes get load; 0: no limit",
     );
     /// The time after which an unresponsive node counts as dead.
     TIME_UNTIL_STORE_DEAD: Duration = public(
         "server.time_until_store_dead",
         Kind::Duration { min: Duration::from_secs(75) },
         "5m0s",
-        "the time after which a node that is not heard of counts as dead, and its replicas as lost",
+        "the time after which an unresponsive node is considered dead and its replicas are \
+         replaced",
     );
     /// The size limit of the results that are buffered, so that a conflict can be retried
     /// transparently.
@@ -185,9 +186,9 @@ settings! {
         "sql.defaults.results_buffer.size",
         Kind::ByteSize { min: 0, max: u64::MAX },
         "512 KiB",
-        "bytes of a result that are held back before the first rows go to the client, and of all \
-         results that a transaction keeps to compare with: up to there it runs again unseen by its \
-         client when it met a concurrent change, beyond it fails with 40001",
+        "the size of the buffer that holds results before they are sent to the client, and of the \
+         results that a transaction keeps for comparison; within this size a conflict is retried \
+         automatically, beyond it the client gets error 40001",
     );
     /// Whether partition columns must lead the declared primary key.
     STRICT_PARTITION_PREFIX: bool = public(
@@ -217,7 +218,8 @@ settings! {
         "version",
         Kind::Version,
         "0.1-3",
-        "the version of the cluster: what newer binaries write is written once all nodes can read it",
+        "the active cluster version; new storage and wire formats are used only once all nodes \
+         support them",
     );
 }
 

@@ -76,7 +76,7 @@ impl Admin {
                 outcome => return outcome,
             }
             if !std::mem::replace(&mut warned, true) {
-                print_error("warning: the node does not listen yet, waiting for it\n");
+                print_error("warning: the node is not listening yet; waiting for it\n");
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
@@ -128,7 +128,7 @@ impl Admin {
             if left.is_zero() {
                 let text = format!("the node at {} is not initialized", self.address);
                 return Err(Failure::new(text).hint(
-                    "start the other nodes it joins, or run 'crdb init' against one of them.",
+                    "start the other nodes in its --join list, or run 'crdb init' on one of them.",
                 ));
             }
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -140,11 +140,11 @@ impl Admin {
     pub(crate) fn failure(&self, status: &Status) -> Failure {
         match status.code() {
             Code::Unimplemented => Failure::new(format!(
-                "the node at {} does not serve this call: {}",
+                "the node at {} does not support this call: {}",
                 self.address,
                 status.message()
             ))
-            .hint("is it of another version, or is this the address of something else?"),
+            .hint("it may run another version, or the address may not be that of a crdb node."),
             Code::Unavailable | Code::Cancelled | Code::DeadlineExceeded | Code::Unknown => {
                 let cause = status.source().map(root_cause);
                 let cause = cause.unwrap_or_else(|| status.message().to_owned());

@@ -34,9 +34,9 @@ impl DebugCommand {
 /// Flags of `debug range`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "Examples:
-  crdb debug range --insecure              the ranges that lack something, and why
-  crdb debug range 12 --insecure           one range
-  crdb debug range 12 --enqueue --insecure have it look at its replicas first")]
+  crdb debug range --insecure              list the ranges that need attention, and why
+  crdb debug range 12 --insecure           show one range
+  crdb debug range 12 --enqueue --insecure run its replicate queue first")]
 pub(crate) struct RangeArgs {
     /// Ranges to show, such as 4 or r4 [default: all that are unavailable or have replica changes
     /// pending]
@@ -75,7 +75,7 @@ async fn range(args: &RangeArgs) -> Result<ExitCode, Failure> {
     let response = client.ranges(request).await.map_err(|status| admin.failure(&status))?;
     let ranges = response.into_inner().ranges;
     if lacking && ranges.is_empty() {
-        print_error("every range has what it should have\n");
+        print_error("all ranges are available and have no pending replica changes\n");
     }
     print(&table(client::format_or_default(args.format), &ranges))
 }
@@ -98,7 +98,7 @@ fn row(range: &RangeReport) -> Vec<Cell> {
     let descriptor = range.descriptor.clone().unwrap_or_default();
     let replicas: Vec<String> = descriptor.replicas.iter().map(replica).collect();
     let waits = match (range.answers, range.waits_for.as_str()) {
-        (false, _) => Some("the range does not answer: too few of its nodes run".to_owned()),
+        (false, _) => Some("the range is unavailable: too few nodes are running".to_owned()),
         (true, "") => None,
         (true, what) => Some(format!("{what} (for {} s)", range.waiting_seconds)),
     };
@@ -162,7 +162,7 @@ mod tests {
               range_id | start_key  |  end_key   | lease_holder |   replicas    | live_voters | bytes |                      waits_for
             -----------+------------+------------+--------------+---------------+-------------+-------+------------------------------------------------------
                     12 | /Table/104 | /Table/105 | n1           | n1 n4:learner | 1 of 3      |  1000 | other ranges are being moved (for 7 s)
-                    12 | /Table/104 | /Table/105 | NULL         | n1 n4:learner | NULL        |  NULL | the range does not answer: too few of its nodes run
+                    12 | /Table/104 | /Table/105 | NULL         | n1 n4:learner | NULL        |  NULL | the range is unavailable: too few nodes are running
             (2 rows)
         "#]].assert_eq(&table(Format::Table, &[moving, silent]));
     }

@@ -18,8 +18,8 @@ use super::failure::Failure;
 The store is only read, and its node may be running.
 
 Examples:
-  crdb debug keys node1 | grep '\"eu-central\"'   the rows of one partition
-  crdb debug keys node1 --values                with the bytes of each row"
+  crdb debug keys node1 | grep '\"eu-central\"'   list the rows of one partition
+  crdb debug keys node1 --values                also print the bytes of each row"
 )]
 pub(crate) struct KeysArgs {
     /// Data directory of a node: DIR or path=DIR
@@ -46,7 +46,7 @@ pub(super) fn run(args: &KeysArgs) -> Result<ExitCode, Failure> {
     })
     .map_err(|error| {
         Failure::new(error.to_string())
-            .hint("name the --store directory of a node; if that node is running, try again")
+            .hint("pass the --store directory of a node; if that node is running, try again")
     })?;
     match written.and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {

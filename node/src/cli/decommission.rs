@@ -218,7 +218,7 @@ impl DecommissionClient {
                 return Ok(found);
             }
             if left == REPAIR_TIMEOUT {
-                print_error("waiting for ranges that are getting replicas");
+                print_error("waiting for range repairs to finish");
             }
             print_error(".");
             tokio::time::sleep(REPAIR_POLL_INTERVAL).await;
@@ -308,7 +308,8 @@ async fn watch(
         if let Some(row) = rows.iter().find(|row| row.membership() == Membership::Active) {
             let node = row.node_id;
             let text = format!("n{node} was recommissioned while this command waited for it");
-            let others = if rows.len() > 1 { "; other nodes go on leaving" } else { "" };
+            let others =
+                if rows.len() > 1 { "; the other nodes are still decommissioning" } else { "" };
             return Err(Failure::new(text).hint(format!("n{node} stays in the cluster{others}.")));
         }
         let reasons = blocked_replicas(&rows);

@@ -82,7 +82,7 @@ async fn start_and_use(
     }
     let first = nodes.first().ok_or_else(|| Failure::new("a demo needs a node"))?;
     let mut text = format!(
-        "#\n# Welcome to the crdb demo: {} node(s), data in {}, gone when you leave.\n",
+        "#\n# Welcome to the crdb demo: {} node(s), data in {}, deleted on exit.\n",
         nodes.len(),
         stores.path().display()
     );

@@ -80,7 +80,7 @@ impl DrainOptions {
                     "the node is not drained after {timeout:?}: {} leases and {} clients are left",
                     response.leases, response.clients
                 ))
-                .hint("--drain-wait gives it more time, the settings server.shutdown.* bound each step."));
+                .hint("raise --drain-wait, or the server.shutdown.* settings for each step."));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
             left = left.saturating_sub(POLL_INTERVAL);

@@ -22,13 +22,13 @@ pub(crate) enum GenCommand {
     /// Write haproxy.cfg, which balances SQL connections over the ready nodes
     #[command(after_help = "Examples:
   crdb gen haproxy --insecure --host=db1 && haproxy -f haproxy.cfg
-  crdb gen haproxy --insecure --listen-port=26000          on the machine of a node
+  crdb gen haproxy --insecure --listen-port=26000          if a local node uses port 26257
   crdb gen haproxy --insecure --locality='region=us.*' --out=-")]
     Haproxy(GenArgs),
     /// Write envoy.yaml, which balances SQL connections over the ready nodes
     #[command(after_help = "Examples:
   crdb gen envoy --insecure --host=db1 && envoy -c envoy.yaml
-  crdb gen envoy --insecure --listen-port=26000            on the machine of a node
+  crdb gen envoy --insecure --listen-port=26000            if a local node uses port 26257
   crdb gen envoy --insecure --locality='region=us.*' --out=-")]
     Envoy(GenArgs),
 }
@@ -71,7 +71,7 @@ struct TierFilter {
 
 fn tier_filter(text: &str) -> Result<TierFilter, String> {
     let tier = text.split_once('=').filter(|(key, value)| !key.is_empty() && !value.is_empty());
-    let (key, value) = tier.ok_or("a tier has the form key=regex")?;
+    let (key, value) = tier.ok_or("each tier must have the form key=regex")?;
     let value = Regex::new(&format!("^(?:{value})$")).map_err(|error| error.to_string())?;
     Ok(TierFilter { written: text.to_owned(), key: key.to_owned(), value })
 }

@@ -46,7 +46,7 @@ pub(crate) fn from_env() -> Result<AllLimits, Failure> {
     let Some(text) = std::env::var_os(VARIABLE) else { return Ok(AllLimits::default()) };
     let bad = |why: String| {
         Failure::bad_flag(format!("invalid {VARIABLE}: {why}"))
-            .hint("see 'crdb limits --list' for those there are")
+            .hint("'crdb limits --list' lists the valid limits")
     };
     let text = text.into_string().map_err(|_| bad("it is not UTF-8".to_owned()))?;
     AllLimits::parse(&text).map_err(|error| bad(error.to_string()))

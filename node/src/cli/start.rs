@@ -136,7 +136,7 @@ impl clap::builder::TypedValueParser for LocalityParser {
 
 fn parse_max_offset(text: &str) -> Result<Duration, String> {
     match parse_duration(text)? {
-        Duration::ZERO => Err("clocks are never quite the same: give a time above zero".to_owned()),
+        Duration::ZERO => Err("the maximum clock offset must be above zero".to_owned()),
         offset => Ok(offset),
     }
 }
@@ -183,7 +183,9 @@ fn run(args: NodeArgs, mode: StartMode) -> Result<ExitCode, Failure> {
     let config = config(&args, mode, locality(&args)?, limits::from_env()?);
     if config.sql_memory_bytes < SQL_MEMORY_MIN {
         let (given, least) = (config.sql_memory_bytes, SQL_MEMORY_MIN >> 20);
-        let text = format!("invalid --max-sql-memory: {given} bytes are less than {least} MiB");
+        let text = format!(
+            "invalid --max-sql-memory: {given} bytes is less than the minimum of {least} MiB"
+        );
         return Err(Failure::bad_flag(text));
     }
     if let Some(code) = already_running(&config)? {
@@ -421,7 +423,7 @@ fn failure(error: StartError) -> Failure {
 }
 
 fn fatal(error: impl std::fmt::Display) -> Failure {
-    tracing::error!(%error, "the node cannot go on");
+    tracing::error!(%error, "fatal error; the node is stopping");
     Failure::new(error.to_string()).exit_code(7)
 }
 

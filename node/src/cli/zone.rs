@@ -185,6 +185,7 @@ async fn find(client: &mut Client, zone: &Zone) -> Result<ZoneRow, Failure> {
     let mut all = list_zones(client).await?.into_iter();
     all.find(|known| is_same(zone, &known.zone) || source.as_ref() == Some(&known.target))
         .ok_or_else(|| {
-            Failure::new("the zone configuration was removed meanwhile").hint("repeat the command")
+            Failure::new("the zone configuration was removed concurrently")
+                .hint("repeat the command")
         })
 }

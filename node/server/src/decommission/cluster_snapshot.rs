@@ -103,7 +103,7 @@ impl<'a> ClusterSnapshot<'a> {
             self.remaining_stores().filter(|it| it.status == StoreStatus::Suspect && holds(it));
         let down: Vec<_> = down.collect();
         (waits && !down.is_empty())
-            .then(|| format!("it waits for {} to answer again, or to count as dead", names(&down)))
+            .then(|| format!("waiting for {} to come back or be declared dead", names(&down)))
     }
 
     /// Predicts the outcome for a range that has replicas on the nodes to be decommissioned.
@@ -113,7 +113,7 @@ impl<'a> ClusterSnapshot<'a> {
         options: PreflightOptions,
     ) -> RangeOutcome {
         if range.status.is_none() {
-            let text = "the range does not answer: first start the nodes that hold its replicas";
+            let text = "the range is unavailable: first start the nodes that hold its replicas";
             return RangeOutcome::Blocked(text.to_owned());
         }
         let config = self.configs.at(&range.descriptor.start_key);
@@ -156,15 +156,15 @@ impl<'a> ClusterSnapshot<'a> {
         match violated.min() {
             Some((left, set)) if left > 0 && tolerant => RangeOutcome::Misplaced(set),
             Some((left, set)) => RangeOutcome::Blocked(format!(
-                "{left} of the nodes that stay can meet the constraint {set}: add a node that does, \
-                 or change the zone configuration"
+                "{left} of the remaining nodes can meet the constraint {set}: add a node that \
+                 does, or change the zone configuration"
             )),
             None if config.non_voters == 0 || replicas >= wanted.min(before.len()) => {
                 RangeOutcome::FullyReplicated
             }
             None if tolerant => RangeOutcome::Degraded { replicas, wanted },
             None => RangeOutcome::Blocked(format!(
-                "no node is left for a non-voter of its {wanted} replicas"
+                "too few nodes remain for the non-voters among its {wanted} replicas"
             )),
         }
     }
@@ -183,7 +183,9 @@ impl<'a> ClusterSnapshot<'a> {
                 Some(store) if store.is_bad() || !config.allows_voter(store) => {}
                 Some(store) => stay.push(store),
                 None => {
-                    return RangeOutcome::Blocked(format!("nothing is known here of n{node} yet"));
+                    return RangeOutcome::Blocked(format!(
+                        "this node has no information about n{node} yet"
+                    ));
                 }
             }
         }
@@ -203,11 +205,11 @@ impl<'a> ClusterSnapshot<'a> {
         let sure = stay.len().max(wanted) - unsure.len();
         if sure * 2 <= wanted {
             let state = match unsure.iter().any(|store| store.status != StoreStatus::Live) {
-                true => "do not answer",
-                false => "their nodes are draining",
+                true => "are not responding",
+                false => "are draining",
             };
             return RangeOutcome::Blocked(format!(
-                "its replicas on {} stay, and {state}",
+                "a quorum needs its replicas on {}, which {state}",
                 names(&unsure)
             ));
         }
@@ -244,7 +246,7 @@ impl<'a> ClusterSnapshot<'a> {
         let (live, wanted) = (live.count(), lacks_below(range, self.stores, config));
         if options.strict && live < wanted {
             return RangeOutcome::Blocked(format!(
-                "the range has {live} of {wanted} replicas already"
+                "the range has only {live} of {wanted} replicas"
             ));
         }
         RangeOutcome::FullyReplicated

@@ -99,7 +99,7 @@ impl PreflightReport {
         let warning = |(&(replicas, wanted), &ranges): (&(usize, usize), &u64)| {
             let noun = if ranges == 1 { "range" } else { "ranges" };
             let so = match replicas {
-                1 => "the loss of the node that holds it is the loss of their data",
+                1 => "their data is lost if that replica's node is lost",
                 2 => "they do not survive the failure of a node until there is another one",
                 _ => "they lack non-voters until there is another node",
             };
@@ -270,12 +270,12 @@ mod tests {
             verdict("1 2 3", "1,3 1,3,2*", &[3], DEFAULT).starts_with("Degraded 2 in repair; ")
         );
         let lacking = verdict("1 2 3 4", "1,3", &[3], STRICT);
-        assert_eq!(lacking, "Refused 1 in repair; n3 [1]: the range has 2 of 3 replicas already");
+        assert_eq!(lacking, "Refused 1 in repair; n3 [1]: the range has only 2 of 3 replicas");
     }
 
     #[test]
     fn a_decommission_that_needs_a_down_node_for_quorum_is_refused() {
-        let silent = "the range does not answer: first start the nodes that hold its replicas";
+        let silent = "the range is unavailable: first start the nodes that hold its replicas";
         assert_eq!(verdict("1 2 3", "x1,2,3", &[2], DEFAULT), format!("Refused; n2 [1]: {silent}"));
         for down in ["1 2 3?", "1 2 3!"] {
             let refused = verdict(down, "1,2,3", &[2], DEFAULT);
@@ -283,7 +283,7 @@ mod tests {
         }
         assert_eq!(
             verdict("1 2 3?", "1,2,3", &[2], DEFAULT),
-            "Refused; n2 [1]: its replicas on n3 stay, and do not answer"
+            "Refused; n2 [1]: a quorum needs its replicas on n3, which are not responding"
         );
         // With a fourth node there is a majority without the one that is down.
         assert_eq!(verdict("1 2 3? 4", "1,2,3", &[2], DEFAULT), "Ready");
@@ -300,7 +300,7 @@ mod tests {
         // The node went down after it was chosen for the new replica.
         assert_eq!(
             verdict("1 2 3- 4? 5", "1,2,3,4*", &[3], DEFAULT),
-            "Refused; n3 [1]: it waits for n4 to answer again, or to count as dead"
+            "Refused; n3 [1]: waiting for n4 to come back or be declared dead"
         );
         assert_eq!(verdict("1 2 3- 4! 5", "1,2,3,4*", &[3], DEFAULT), "Ready");
         assert_eq!(verdict("1 2? 3- 4 5", "1,2,3,4*", &[3], DEFAULT), "Ready");
@@ -324,7 +324,7 @@ mod tests {
     fn a_draining_node_does_not_count_towards_a_quorum() {
         assert_eq!(
             verdict("1 2 3~", "1,2,3", &[2], DEFAULT),
-            "Refused; n2 [1]: its replicas on n3 stay, and their nodes are draining"
+            "Refused; n2 [1]: a quorum needs its replicas on n3, which are draining"
         );
         assert_eq!(verdict("1 2 3~ 4", "1,2,3", &[2], DEFAULT), "Ready");
         assert!(verdict("1 2~ 3", "1,2,3", &[2], DEFAULT).starts_with("Degraded"));
@@ -356,7 +356,7 @@ mod tests {
         assert!(of("1us 2us 3eu 4eu", 2, NO_DEGRADED).starts_with("Refused"));
         assert_eq!(
             of("1us 2us 3eu 4us", 3, DEFAULT),
-            "Refused; n3 [1]: 0 of the nodes that stay can meet the constraint {+region=eu:1}: add \
+            "Refused; n3 [1]: 0 of the remaining nodes can meet the constraint {+region=eu:1}: add \
              a node that does, or change the zone configuration"
         );
     }
@@ -367,8 +367,8 @@ mod tests {
         let not_eu = config(&[(true, "eu")]);
         assert_eq!(
             verdict_of(&not_eu, places, "1,2", &[1], DEFAULT),
-            "Degraded; 1 range will run with 1 of 3 replicas: the loss of the node that holds it is \
-             the loss of their data"
+            "Degraded; 1 range will run with 1 of 3 replicas: their data is lost if that \
+             replica's node is lost"
         );
         let only_eu = config(&[(false, "eu")]);
         assert_eq!(

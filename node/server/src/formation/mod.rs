@@ -289,7 +289,8 @@ impl Formation {
             && now < vote.until
             && vote.attempt != request.attempt
         {
-            let reason = format!("this node promised to {}", vote.to);
+            let reason =
+                format!("this node has already voted for {} to initialize the cluster", vote.to);
             return refuse(PromiseRefusal::OtherPromise, reason, None);
         }
         // A repeated request does not extend the vote, as the candidate counts from its first

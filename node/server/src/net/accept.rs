@@ -146,10 +146,10 @@ pub(crate) async fn accept_loop(
                     dispatch(connection, protocol, accepts, destinations, deadline).await;
                 }
                 Some(Err(error)) => {
-                    debug!(%peer, %error, "connection closed before it said anything");
+                    debug!(%peer, %error, "connection closed before its protocol was detected");
                 }
                 None => {
-                    debug!(%peer, "silent connection closed to make room");
+                    debug!(%peer, "idle connection of unknown protocol evicted to free a slot");
                     if accepts != Accepts::Rpc {
                         // It is most likely a SQL client in a burst.
                         reject_now(&stream, "53300", "sorry, too many clients already");
@@ -293,11 +293,11 @@ async fn dispatch(
             let text = "this address serves RPC between nodes, not SQL; use the SQL address";
             let rejected = slot.until_evicted(reject(&mut stream, "08004", text)).await;
             if let Some(Err(error)) = rejected {
-                debug!(%peer, %error, "SQL client on the RPC address left");
+                debug!(%peer, %error, "SQL client on the RPC address disconnected");
             }
         }
         (Protocol::Http2 | Protocol::Stream, Accepts::Sql) => {
-            warn!(%peer, "RPC connection refused: this address serves SQL alone");
+            warn!(%peer, "RPC connection refused: this address serves only SQL");
         }
         (Protocol::Retire, _) => destinations.sql.retire_proxy(peer.client.ip()),
         (Protocol::ProxyV1 | Protocol::ProxyV2, _) if peer.proxy.is_some() => {

@@ -52,7 +52,7 @@ pub(super) async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<He
         (PROXY, _) => return Err(invalid(format!("transport {family:#04x} is not TCP"))),
         _ => return Err(invalid(format!("unknown version and command {command:#04x}"))),
     };
-    let client = client.ok_or_else(|| invalid("the addresses are cut short".to_owned()))?;
+    let client = client.ok_or_else(|| invalid("the address block is truncated".to_owned()))?;
     Ok(Header::Client(Some(client)))
 }
 

@@ -73,7 +73,8 @@ fn malformed(why: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
 
 fn checked_length(length: u32, max: usize) -> io::Result<usize> {
     let fitting = usize::try_from(length).ok().filter(|length| *length <= max);
-    fitting.ok_or_else(|| malformed(format!("a message of {length} bytes, the most is {max}")))
+    fitting
+        .ok_or_else(|| malformed(format!("a message of {length} bytes exceeds the limit of {max}")))
 }
 
 /// Reads one handshake message without reading past its end.
@@ -300,7 +301,7 @@ impl FrameReader {
             biased;
             _ = self.pings.tick() => {
                 if self.silence >= self.stream_idle_timeout {
-                    let why = format!("the peer was silent for {:?}", self.silence);
+                    let why = format!("nothing received from the peer for {:?}", self.silence);
                     return Err(io::Error::new(io::ErrorKind::TimedOut, why));
                 }
                 self.silence += PING;
@@ -310,7 +311,7 @@ impl FrameReader {
             }
             read = self.socket.read_buf(&mut self.buffer) => {
                 if read? == 0 {
-                    let why = "the peer ended the stream";
+                    let why = "the peer closed the stream";
                     return Err(io::Error::new(io::ErrorKind::UnexpectedEof, why));
                 }
                 self.silence = Duration::ZERO;
@@ -385,9 +386,9 @@ mod tests {
     #[tokio::test]
     async fn an_invalid_frame_ends_the_stream_with_the_reason() {
         for (bytes, why) in [
-            (&[0xff, 0, 0, 0][..], "a message of 4278190080 bytes, the most is 67108864"),
+            (&[0xff, 0, 0, 0][..], "a message of 4278190080 bytes exceeds the limit of 67108864"),
             (&[0, 0, 0, 0, 0, 0, 0, 2, 0xff, 0xff], "failed to decode"),
-            (&[0, 0, 0, 9, 1], "the peer ended the stream"),
+            (&[0, 0, 0, 9, 1], "the peer closed the stream"),
         ] {
             let (mut near, far) = pair().await;
             near.write_all(bytes).await.unwrap();
@@ -412,7 +413,7 @@ mod tests {
             ended = near.next::<()>() => panic!("{ended:?}"),
             ended = far.next::<()>() => panic!("{ended:?}"),
             ended = alone.next::<()>() => {
-                assert_eq!(ended.unwrap_err().to_string(), "the peer was silent for 4s");
+                assert_eq!(ended.unwrap_err().to_string(), "nothing received from the peer for 4s");
             }
         }
     }

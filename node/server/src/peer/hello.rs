@@ -45,10 +45,10 @@ pub enum HelloRefusal {
         meant: String,
     },
     /// The caller claims this node's id, or id 0.
-    #[error("the caller says it is n{0}")]
+    #[error("the caller claims the invalid node id n{0}")]
     InvalidCaller(u32),
     /// The caller's node id belongs to another store.
-    #[error("{from} is known by store {known}, the caller has store {theirs}")]
+    #[error("{from} belongs to store {known}, but the caller has store {theirs}")]
     CallerStoreMismatch {
         /// The node id that the caller claims.
         from: NodeId,
@@ -66,7 +66,7 @@ pub enum HelloRefusal {
         error: VersionError,
     },
     /// This node's binary is too old for the cluster version.
-    #[error("this node cannot take part any more: {0}")]
+    #[error("this node's binary does not support the cluster version: {0}")]
     OwnTooOld(VersionError),
 }
 

@@ -263,7 +263,7 @@ fn refuse(call: Call, reason: &str) {
 
 /// The error response for a batch that exceeds the message size limit and was not sent.
 fn too_large(bytes: usize, max: usize) -> BatchResponse {
-    let message = format!("a batch of {bytes} bytes is too large to send, the most is {max}");
+    let message = format!("a batch of {bytes} bytes is too large to send; the limit is {max}");
     let kind = Some(Kind::Invalid(Invalid {}));
     BatchResponse { error: Some(Error { message, kind }), ..BatchResponse::default() }
 }

@@ -87,7 +87,7 @@ impl PeerLinks {
             _ => &link.quick,
         };
         if !lane.call(call) {
-            let reason = format!("too many batches wait for the connection to {to}");
+            let reason = format!("too many batches are queued for {to}");
             return Err(TransportError::NotSent(reason));
         }
         // A dropped sender means that the link's task was stopped, perhaps after it sent the batch.

@@ -122,7 +122,7 @@ pub(super) async fn resolve(address: &str, limits: &Limits) -> Result<Vec<Socket
     let found = tokio::time::timeout(limits.connect_timeout, latest.wait_for(Option::is_some));
     let found = match found.await {
         Ok(Ok(found)) => found.clone().unwrap_or_else(|| Ok(Vec::new())),
-        Ok(Err(_)) => Err("the look-up was stopped".to_owned()),
+        Ok(Err(_)) => Err("the lookup was cancelled".to_owned()),
         Err(_) => Err("timed out".to_owned()),
     };
     found.map_err(|reason| format!("cannot resolve {address}: {reason}"))

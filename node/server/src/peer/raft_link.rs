@@ -77,7 +77,7 @@ impl RaftLink {
         tokio::select! {
             error = writer.drain() => error.to_string(),
             response = reader.next::<()>() => match response {
-                Ok(()) => "the peer sent a message on a stream that has no answers".to_owned(),
+                Ok(()) => "the peer sent an unexpected message on a one-way raft stream".to_owned(),
                 Err(error) => error.to_string(),
             },
         }

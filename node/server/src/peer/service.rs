@@ -82,7 +82,7 @@ impl PeerService {
             let mut last = self.refusal_logged.lock();
             if last.is_none_or(|at| at.elapsed() > REFUSAL_LOG_INTERVAL) {
                 *last = Some(Instant::now());
-                warn!(%refusal, "stream of a peer refused");
+                warn!(%refusal, "peer connection refused");
             }
             refusal.into()
         })
@@ -93,7 +93,7 @@ impl PeerService {
         let from = self.check(hello)?;
         match self.handler.removed(from) {
             Some(removed) => {
-                debug!(%removed, "stream of a peer refused");
+                debug!(%removed, "peer connection refused");
                 Err(Status::failed_precondition(removed.to_string()))
             }
             None => Ok(from),
@@ -114,7 +114,7 @@ impl Peer for PeerService {
         let opening = frames.message().await?.unwrap_or_default();
         let from = StoreId(self.check_member(opening.hello.as_ref())?.get());
         let offer = opening.offer.ok_or_else(|| {
-            Status::failed_precondition("this node takes no snapshot that was not offered")
+            Status::failed_precondition("a snapshot stream must begin with an offer")
         })?;
         let (answers, stream) = mpsc::channel(2);
         let (handler, room) = (Arc::clone(&self.handler), self.snapshots.of(offer.queue()));
@@ -186,7 +186,7 @@ impl Peer for PeerService {
             return Ok(Response::new(CancelSqlResponse { found }));
         }
         let id = <[u8; 16]>::try_from(&*request.id).map(u128::from_be_bytes);
-        let id = id.map_err(|_| Status::invalid_argument("an id has 16 bytes"))?;
+        let id = id.map_err(|_| Status::invalid_argument("the id must be 16 bytes long"))?;
         let target =
             if request.session { CancelTarget::Session(id) } else { CancelTarget::Query(id) };
         Ok(Response::new(CancelSqlResponse { found: self.handler.cancel_sql(target) }))

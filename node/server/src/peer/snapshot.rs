@@ -80,12 +80,16 @@ pub(super) async fn offer(
 impl SnapshotLink {
     /// Sends the next frame, waiting while the peer falls behind.
     pub async fn send(&mut self, frame: SnapshotFrame) -> Result<(), String> {
-        let Some(frames) = &self.frames else { return Err("it has ended".to_owned()) };
+        let Some(frames) = &self.frames else {
+            return Err("the snapshot stream is already closed".to_owned());
+        };
         match timeout(self.stall, frames.send(frame)).await {
             Ok(Ok(())) => Ok(()),
             // The peer closed the stream; its response has the reason.
-            Ok(Err(_)) => self.last().await.and(Err("the peer wants no more of it".to_owned())),
-            Err(_) => Err(format!("the peer took nothing for {:?}", self.stall)),
+            Ok(Err(_)) => {
+                self.last().await.and(Err("the peer closed the snapshot stream early".to_owned()))
+            }
+            Err(_) => Err(format!("the peer accepted no snapshot data for {:?}", self.stall)),
         }
     }
 
@@ -98,14 +102,14 @@ impl SnapshotLink {
     async fn last(&mut self) -> Result<(), String> {
         let stall = self.stall;
         let response = timeout(stall, self.response()).await;
-        response.unwrap_or_else(|_| Err(format!("the peer said nothing for {stall:?}")))
+        response.unwrap_or_else(|_| Err(format!("no response from the peer for {stall:?}")))
     }
 
     async fn response(&mut self) -> Result<(), String> {
         match self.responses.message().await {
             Ok(Some(SnapshotResult { accepted: true, .. })) => Ok(()),
             Ok(Some(refused)) => Err(refused.message),
-            Ok(None) => Err("the peer hung up".to_owned()),
+            Ok(None) => Err("the peer closed the connection".to_owned()),
             Err(status) => Err(status.message().to_owned()),
         }
     }

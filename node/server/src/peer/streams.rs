@@ -110,7 +110,7 @@ fn failed(message: String, kind: Kind) -> BatchResponse {
 
 /// The error response for a batch that exceeds the in-flight limit and was not evaluated.
 fn overloaded(max: usize) -> BatchResponse {
-    let message = format!("{max} batches of the node are not answered yet");
+    let message = format!("too many batches in flight from this peer; the limit is {max}");
     failed(message, Kind::Unavailable(Unavailable {}))
 }
 
@@ -121,7 +121,7 @@ fn within_size_limit(frame: KvFrame, writes: bool, max: usize) -> KvFrame {
     if bytes <= max {
         return frame;
     }
-    let message = format!("the answer of {bytes} bytes is too large to send, the most is {max}");
+    let message = format!("a response of {bytes} bytes is too large to send; the limit is {max}");
     let kind = if writes { Kind::Ambiguous(Ambiguous {}) } else { Kind::Invalid(Invalid {}) };
     KvFrame { response: Some(failed(message, kind)), ..frame }
 }
@@ -198,7 +198,7 @@ impl PeerService {
             }
             StreamKind::Kv => self.check(hello),
             StreamKind::Unknown => {
-                return Err(format!("this node knows no stream of kind {}", offer.kind));
+                return Err(format!("this node does not support streams of kind {}", offer.kind));
             }
         };
         checked.map_err(|status| status.message().to_owned())
