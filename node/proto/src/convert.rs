@@ -35,7 +35,7 @@ impl kv::ReplicaDescriptor {
 }
 
 impl kv::RangeDescriptor {
-    /// Whether a change of replicas is under way: there is a learner or a joint configuration.
+    /// Whether a change of replicas is in progress: there is a learner or a joint configuration.
     #[must_use]
     pub fn is_changing(&self) -> bool {
         let stays = |kind| matches!(kind, ReplicaType::Voter | ReplicaType::NonVoter);

@@ -12,7 +12,7 @@ use crate::version::Version;
 pub enum Kind {
     /// A boolean.
     Bool,
-    /// An integer within bounds.
+    /// An integer within a range.
     Int {
         /// The minimum value.
         min: i64,

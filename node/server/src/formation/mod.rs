@@ -19,8 +19,8 @@
 //! 1. A node with an outstanding vote neither bootstraps nor votes for another attempt.
 //! 2. A vote is binding for [`VOTE_VALIDITY`]. The candidate writes its `STORE` file within
 //!    [`WRITE_WINDOW`] of requesting the first vote that was granted, or starts over.
-//! 3. Votes are not persisted, so a restarted node neither votes nor bootstraps until [`VOTE_VALIDITY`]
-//!    has passed since its start.
+//! 3. Votes are not persisted, so a restarted node neither votes nor bootstraps until
+//!    [`VOTE_VALIDITY`] has passed since its start.
 //! 4. A node that knows of a cluster id among its peers never creates a second cluster.
 
 use std::collections::{BTreeMap, BTreeSet};

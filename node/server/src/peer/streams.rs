@@ -207,7 +207,7 @@ impl PeerService {
     async fn receive_raft(&self, from: NodeId, mut reader: FrameReader) -> io::Result<()> {
         loop {
             let batch = reader.next().await?;
-            // When the peer reconnects, the handshake reports the reason.
+            // The next handshake reports the reason to the peer.
             if self.handler.removed(from).is_some() {
                 return Ok(());
             }

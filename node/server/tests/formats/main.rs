@@ -6,7 +6,7 @@
 //!
 //! | module | role |
 //! |---|---|
-//! | `source` | extracts protobuf schemas, tags, key prefixes and column types from the source text |
+//! | `source` | extracts protobuf schemas, tags, key prefixes and column types from source |
 //! | `samples` | encodes fixed values with the hand-written encodings |
 //! | `node` | records what a running node stores and sends, at each released cluster version |
 //! | `rules` | decides which changes are allowed |
