@@ -9,64 +9,11 @@
 //! since the last sync. A failed write or sync poisons the engine permanently and is never retried,
 //! because the state of the disk is then unknown.
 
-use std::fmt;
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
 
-use crate::{Error, SpanFiles, WriteBatch};
-
-/// A column family: a separate key space of the store, tuned for its contents.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Family {
-    /// Raft log entries, hard states and truncation marks.
-    Raft,
-    /// MVCC versions of user keys, see [`crate::mvcc`].
-    State,
-    /// Intents and transaction records, see [`crate::lock`].
-    Lock,
-    /// Applied states, range descriptors, replica tombstones and store-wide metadata.
-    Local,
-}
-
-impl Family {
-    /// Every family.
-    pub const ALL: [Self; 4] = [Self::Raft, Self::State, Self::Lock, Self::Local];
-
-    /// The family's name on disk.
-    #[must_use]
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Raft => "raft",
-            Self::State => "state",
-            Self::Lock => "lock",
-            Self::Local => "local",
-        }
-    }
-
-    /// The family's number in encoded batches and snapshots. It must never change.
-    #[must_use]
-    pub fn code(self) -> u8 {
-        match self {
-            Self::Raft => 0,
-            Self::State => 1,
-            Self::Lock => 2,
-            Self::Local => 3,
-        }
-    }
-
-    /// The family with number `code`.
-    #[must_use]
-    pub fn from_code(code: u8) -> Option<Self> {
-        Self::ALL.into_iter().find(|family| family.code() == code)
-    }
-}
-
-impl fmt::Display for Family {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.name())
-    }
-}
+use crate::{Error, Family, FamilySpan, WriteBatch};
 
 /// Whether a write waits until it is durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,4 +138,20 @@ pub trait Engine: Reader + Clone + Send + Sync + 'static {
     /// else was written to those spans. An error is fatal, like that of a write. The call may be
     /// slow, but does not block other writers.
     fn ingest(&self, id: u64, family: Family) -> Result<(), Error>;
+}
+
+/// An engine's writer of external files. [`SpanWriter`] enforces the order of the entries. Dropping
+/// an unfinished writer removes its files.
+pub trait SpanFiles: Send + 'static {
+    /// Begins a span.
+    fn begin(&mut self, span: &FamilySpan) -> Result<(), Error>;
+
+    /// Adds an entry, whose key must be greater than the previous one.
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error>;
+
+    /// Ends a span.
+    fn end(&mut self, span: &FamilySpan) -> Result<(), Error>;
+
+    /// Makes all files durable.
+    fn finish(self) -> Result<(), Error>;
 }

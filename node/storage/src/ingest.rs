@@ -15,40 +15,7 @@
 
 use bytes::Bytes;
 
-use crate::{Engine, Error, Family};
-
-/// The keys of one family from `start` up to, not including, `end`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FamilySpan {
-    /// Family of the keys.
-    pub family: Family,
-    /// First key.
-    pub start: Bytes,
-    /// The exclusive end.
-    pub end: Bytes,
-}
-
-impl FamilySpan {
-    fn holds(&self, family: Family, key: &[u8]) -> bool {
-        self.family == family && self.start <= key && key < self.end.as_ref()
-    }
-}
-
-/// An engine's writer of external files. [`SpanWriter`] enforces the order of the entries. Dropping
-/// an unfinished writer removes its files.
-pub trait SpanFiles: Send + 'static {
-    /// Begins a span.
-    fn begin(&mut self, span: &FamilySpan) -> Result<(), Error>;
-
-    /// Adds an entry, whose key must be greater than the previous one.
-    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error>;
-
-    /// Ends a span.
-    fn end(&mut self, span: &FamilySpan) -> Result<(), Error>;
-
-    /// Makes all files durable.
-    fn finish(self) -> Result<(), Error>;
-}
+use crate::{Engine, Error, Family, FamilySpan, SpanFiles};
 
 /// Writes the replacement of some spans to external files, one entry at a time.
 pub struct SpanWriter<F: SpanFiles> {

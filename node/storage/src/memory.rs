@@ -13,8 +13,7 @@ use parking_lot::Mutex;
 
 use crate::batch::Op;
 use crate::engine::Visitor;
-use crate::ingest::{FamilySpan, SpanFiles};
-use crate::{Durability, Engine, Error, Family, Reader, WriteBatch};
+use crate::{Durability, Engine, Error, Family, FamilySpan, Reader, SpanFiles, WriteBatch};
 
 type Map = BTreeMap<Bytes, Bytes>;
 

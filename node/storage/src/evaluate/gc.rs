@@ -21,6 +21,7 @@
 //!    the threshold, and however many intents the span holds.
 //! 2. A command that stops early has removed something or advanced by at least one key.
 
+mod budget;
 mod records;
 mod versions;
 
@@ -30,32 +31,12 @@ use std::ops::ControlFlow;
 use crdb_keys::{Key, Span, Timestamp, encoding};
 use crdb_proto::kv;
 
+use self::budget::ReadBudget;
 pub use self::records::ABANDONED_AFTER;
 use self::versions::VersionScan;
-use super::{EvalError, Evaluation, check_span, invalid};
-use crate::{Family, Limits, MvccStats, Reader, mvcc};
-
-/// The entries and bytes that one scan may still read.
-#[derive(Clone, Copy)]
-struct ReadBudget {
-    entries: u64,
-    bytes: usize,
-}
-
-impl ReadBudget {
-    fn new(limits: &Limits) -> Self {
-        Self { entries: limits.gc_read_entries, bytes: limits.gc_read_bytes }
-    }
-
-    fn spend(&mut self, bytes: usize) {
-        self.entries = self.entries.saturating_sub(1);
-        self.bytes = self.bytes.saturating_sub(bytes);
-    }
-
-    fn is_spent(self) -> bool {
-        self.entries == 0 || self.bytes == 0
-    }
-}
+use super::error::{EvalError, check_span, invalid};
+use super::evaluation::Evaluation;
+use crate::{Family, MvccStats, Reader, mvcc};
 
 impl<R: Reader> Evaluation<'_, R> {
     pub(super) fn gc(&mut self, gc: &kv::GcRequest) -> Result<kv::GcResponse, EvalError> {

@@ -38,8 +38,12 @@
 //! 6. Replaying a batch with the same sequence number does not change its intents.
 
 mod arena;
+mod args;
 mod covered;
+mod error;
+mod evaluation;
 mod gc;
+mod output;
 mod read;
 mod record;
 mod resolve;
@@ -48,174 +52,21 @@ mod validate;
 mod write;
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use bytes::Bytes;
 pub use crdb_keys::Access;
+use crdb_keys::Timestamp;
 use crdb_keys::pretty::Pretty;
-use crdb_keys::{Key, Span, Timestamp};
-use crdb_proto::kv;
-use crdb_proto::kv::{BatchRequest, error, request, response};
+use crdb_proto::kv::{self, BatchRequest, error, request, response};
 
+pub use self::args::{BatchTimestamps, EvalArgs};
+pub use self::error::{EvalError, kv_error};
+use self::error::{TXN_ID_LEN, failed, invalid, retry, write_timestamp};
+use self::evaluation::{Evaluation, Newer, Writes};
 pub use self::gc::ABANDONED_AFTER;
+pub use self::output::{Evaluated, ServedRead};
 pub use self::record::{EXPIRES_AFTER, RECORD_WINDOW};
 pub use self::spans::{latch_spans, out_of_bounds};
-use self::write::Written;
-use crate::{Error, Limits, MvccStats, Reader, WriteBatch};
-
-const TXN_ID_LEN: usize = 16;
-
-/// The read and write timestamps of a batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BatchTimestamps {
-    /// Timestamp of the reads.
-    pub read: Timestamp,
-    /// Timestamp of the versions written.
-    pub write: Timestamp,
-}
-
-/// The inputs of an evaluation other than the snapshot and the batch.
-#[derive(Clone, Copy)]
-pub struct EvalArgs<'a> {
-    /// The timestamps of the batch. `write` applies to batches that write versions:
-    /// non-transactional ones and those with `one_phase`. A batch with `exact_timestamp` uses
-    /// `txn.write_timestamp` instead. So do intents, which are then raised above `floor`.
-    pub at: BatchTimestamps,
-    /// The leaseholder's clock reading, used to expire transaction records.
-    pub now: Timestamp,
-    /// The GC threshold. Reads below it fail, because their versions may have been removed.
-    pub gc_threshold: Timestamp,
-    /// Returns the timestamp that a write to a key must exceed, apart from its versions: the
-    /// maximum of other transactions' reads, the closed timestamp and the lease start. Called once
-    /// for each key written.
-    pub floor: &'a dyn Fn(&[u8]) -> Timestamp,
-    /// The observed timestamp: versions above it were written after the reader began, so they are
-    /// not uncertain. Intents up to the uncertainty limit still conflict.
-    pub certain_above: Timestamp,
-    /// Whether another transaction holds an unreplicated lock on a key that conflicts with the
-    /// given strength. Called for the rows of SKIP LOCKED reads.
-    pub skip: &'a dyn Fn(&[u8], kv::LockStrength) -> bool,
-    /// Returns a transaction's commit timestamp, if it is known to have committed. Non-locking
-    /// reads treat its intents as versions at that timestamp and need not wait for their
-    /// resolution.
-    pub committed: &'a dyn Fn(&[u8]) -> Option<Timestamp>,
-    /// The limits at which the evaluation stops early.
-    pub limits: Limits,
-}
-
-impl EvalArgs<'_> {
-    /// Creates arguments without leaseholder state: no timestamp cache and no lock table.
-    #[must_use]
-    pub fn standalone(at: BatchTimestamps, now: Timestamp) -> Self {
-        Self {
-            at,
-            now,
-            gc_threshold: Timestamp::ZERO,
-            floor: &|_| Timestamp::ZERO,
-            certain_above: Timestamp::MAX,
-            skip: &|_, _| false,
-            committed: &|_| None,
-            limits: Limits::default(),
-        }
-    }
-}
-
-impl fmt::Debug for EvalArgs<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("EvalArgs")
-            .field("at", &self.at)
-            .field("now", &self.now)
-            .field("gc_threshold", &self.gc_threshold)
-            .finish_non_exhaustive()
-    }
-}
-
-/// A span that was read, for the timestamp cache: nothing may be written to it at or below
-/// `timestamp` any more.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ServedRead {
-    /// The span that was read, truncated where a limit stopped the read.
-    pub span: Span,
-    /// The timestamp of the read. A one-phase batch validates at its write timestamp, so this is
-    /// not always the read timestamp of the batch.
-    pub timestamp: Timestamp,
-    /// Whether the read is attributed to the batch's transaction, whose own writes it then does not
-    /// push. If false, it pushes the writes of every transaction.
-    pub by_txn: bool,
-}
-
-/// The result of a successful evaluation.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Evaluated {
-    /// One response for each request. There are fewer if a read-only batch reached its byte limit;
-    /// the remaining requests were then not evaluated.
-    pub responses: Vec<kv::Response>,
-    /// The writes; empty for a batch that changes nothing.
-    pub batch: WriteBatch,
-    /// The timestamp at which the reads were served. It exceeds the one in the arguments if the
-    /// batch allowed that and found newer versions. The caller must then advance its clock and
-    /// check again that its lease covers the timestamp.
-    pub read_timestamp: Timestamp,
-    /// The highest timestamp of any version, intent or transaction end that was written, or `None`
-    /// if there was none. If it exceeds the one in the arguments, the caller must check again that
-    /// its lease covers it.
-    pub write_timestamp: Option<Timestamp>,
-    /// The change in the range's MVCC statistics.
-    pub stats: MvccStats,
-    /// The spans that were read. They must be added to the timestamp cache before the latches are
-    /// released.
-    pub reads: Vec<ServedRead>,
-    /// The unreplicated locks that the batch's transaction acquired. They must be added to the lock
-    /// table before the latches are released.
-    pub locks: Vec<(Key, kv::LockStrength)>,
-    /// The highest commit timestamp of a resolved intent that had been written at a lower
-    /// timestamp.
-    pub moved: Option<Timestamp>,
-    /// Transaction ids, each with a span in which the transaction has no intents once the batch is
-    /// applied.
-    pub resolved: Vec<(Bytes, Span)>,
-    /// The id of the transaction that this batch commits in one phase. Its locks in this range can
-    /// be released once the batch is applied.
-    pub released: Option<Bytes>,
-}
-
-/// The reason why an evaluation produced no result.
-#[derive(Clone, Debug, PartialEq, thiserror::Error)]
-pub enum EvalError {
-    /// An error to return to the client.
-    #[error("{}", .0.message)]
-    Kv(Box<kv::Error>),
-    /// A key was written or read at or above the timestamp of a new version. The caller advances
-    /// its clock past `newest` and evaluates again.
-    #[error("the key {} was written or read at {newest}, not below the write", Pretty(.key))]
-    WriteTooOld {
-        /// The key.
-        key: Key,
-        /// The timestamp of the key's newest version or read.
-        newest: Timestamp,
-    },
-    /// Conflicting intents of other transactions, in key order and possibly incomplete. The caller
-    /// waits for these transactions or pushes them, and evaluates again.
-    #[error("intents of {} other transactions are in the way", .0.len())]
-    Intents(Vec<(Key, kv::TxnMeta)>),
-    /// The snapshot could not be read.
-    #[error(transparent)]
-    Storage(#[from] Error),
-}
-
-/// Creates a KV error with the given kind and message.
-#[must_use]
-pub fn kv_error(kind: error::Kind, message: impl Into<String>) -> kv::Error {
-    kv::Error { message: message.into(), kind: Some(kind) }
-}
-
-fn invalid(message: impl Into<String>) -> EvalError {
-    failed(error::Kind::Invalid(kv::Invalid {}), message)
-}
-
-fn failed(kind: error::Kind, message: impl Into<String>) -> EvalError {
-    EvalError::Kv(Box::new(kv_error(kind, message)))
-}
+use crate::Reader;
 
 /// Evaluates `batch` against `reader`.
 pub fn evaluate(
@@ -243,60 +94,10 @@ pub fn evaluate(
 /// Returns the timestamp of the newer version that made a read fail, if `error` is of that kind.
 fn newer_version(error: &kv::Error) -> Option<Timestamp> {
     match &error.kind {
-        Some(error::Kind::ReadUncertain(met)) => met.existing.map(Into::into),
-        Some(error::Kind::WriteTooOld(met)) => met.existing.map(Into::into),
+        Some(kv::error::Kind::ReadUncertain(met)) => met.existing.map(Into::into),
+        Some(kv::error::Kind::WriteTooOld(met)) => met.existing.map(Into::into),
         _ => None,
     }
-}
-
-/// The form in which a batch stores its writes.
-#[derive(Clone, Copy)]
-enum Writes<'a> {
-    /// Committed versions.
-    Versions {
-        at: Timestamp,
-        /// Whether the caller fixed the timestamp, so that it must not be raised.
-        exact: bool,
-    },
-    /// Intents of this transaction.
-    Intents(&'a kv::TxnMeta),
-}
-
-/// A version above the read timestamp that makes the read fail.
-struct Newer {
-    key: Key,
-    existing: Timestamp,
-    locking: bool,
-}
-
-struct Evaluation<'a, R> {
-    reader: &'a R,
-    header: &'a kv::BatchHeader,
-    args: &'a EvalArgs<'a>,
-    txn: Option<&'a kv::TxnMeta>,
-    writes: Writes<'a>,
-    read: Timestamp,
-    /// Whether a request of the batch may write.
-    writing: bool,
-    /// The writes of this batch so far, by key.
-    written: BTreeMap<Key, Written>,
-    /// The approximate encoded size of `written`.
-    bytes: usize,
-    /// Bytes of keys and values in the responses.
-    answered: u64,
-    /// The transaction records that this batch has written, by anchor and id. `None` is a deletion.
-    records: BTreeMap<(Key, Bytes), Option<kv::TxnRecord>>,
-    /// The changes in MVCC statistics from the intents that this batch resolves or reverts.
-    tidied: BTreeMap<Key, MvccStats>,
-    /// The conflicting intents of other transactions found so far.
-    blocking: BTreeMap<Key, kv::TxnMeta>,
-    /// The highest version found that makes a read fail.
-    newer: Option<Newer>,
-    /// The key with the highest version or read at or above the write timestamp, if any.
-    too_old: Option<(Key, Timestamp)>,
-    /// Highest timestamp of an intent or record of the batch.
-    highest: Option<Timestamp>,
-    out: Evaluated,
 }
 
 impl<'a, R: Reader> Evaluation<'a, R> {
@@ -438,9 +239,9 @@ impl<'a, R: Reader> Evaluation<'a, R> {
         );
         let existing = Some(existing.into());
         let kind = if locking {
-            error::Kind::WriteTooOld(kv::WriteTooOld { key, existing })
+            kv::error::Kind::WriteTooOld(kv::WriteTooOld { key, existing })
         } else {
-            error::Kind::ReadUncertain(kv::ReadUncertain { key, existing })
+            kv::error::Kind::ReadUncertain(kv::ReadUncertain { key, existing })
         };
         Err(failed(kind, message))
     }
@@ -462,42 +263,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
         );
         let would_be = Some(would_be.into());
         let kind = kv::DeadlineExceeded { deadline: Some(deadline), would_be };
-        Err(failed(error::Kind::DeadlineExceeded(kind), message))
-    }
-
-    /// Whether the intent belongs to the batch's transaction.
-    fn is_own(&self, intent: &kv::Intent) -> bool {
-        match (self.txn, &intent.txn) {
-            (Some(own), Some(holder)) => own.id == holder.id,
-            _ => false,
-        }
-    }
-
-    /// Records a conflict with another transaction's intent.
-    fn block(&mut self, key: &Key, holder: kv::TxnMeta) {
-        self.blocking.insert(key.clone(), holder);
-    }
-
-    fn served(&mut self, span: Span, timestamp: Timestamp) {
-        let by_txn = self.txn.is_some();
-        self.out.reads.push(ServedRead { span, timestamp, by_txn });
-    }
-
-    /// Records that an intent or a transaction record is written at `timestamp`.
-    fn reaches(&mut self, timestamp: Timestamp) {
-        self.highest = self.highest.max(Some(timestamp));
-    }
-
-    fn check_threshold(&self, read: Timestamp) -> Result<(), EvalError> {
-        let threshold = self.args.gc_threshold;
-        if read >= threshold {
-            return Ok(());
-        }
-        let message = format!(
-            "a read at {read} is below {threshold}, before which versions are no longer kept"
-        );
-        let kind = kv::ReadBelowThreshold { threshold: Some(threshold.into()) };
-        Err(failed(error::Kind::ReadBelowThreshold(kind), message))
+        Err(failed(kv::error::Kind::DeadlineExceeded(kind), message))
     }
 }
 
@@ -517,42 +283,6 @@ fn check_mixture(batch: &BatchRequest, header: &kv::BatchHeader) -> Result<(), E
         return Err(invalid("a one-phase batch commits without an end of its transaction"));
     }
     Ok(())
-}
-
-fn write_timestamp(txn: &kv::TxnMeta) -> Result<Timestamp, EvalError> {
-    txn.write_timestamp
-        .map(Timestamp::from)
-        .filter(|timestamp| !timestamp.is_zero())
-        .ok_or_else(|| invalid("a transaction that writes has no write timestamp"))
-}
-
-fn retry(needed: Timestamp) -> EvalError {
-    let kind = kv::TxnRetry { needed: Some(needed.into()) };
-    failed(
-        error::Kind::TxnRetry(kind),
-        format!("the transaction can commit at {needed}, not before"),
-    )
-}
-
-fn check_key(key: &Key) -> Result<(), EvalError> {
-    if key.is_empty() { Err(invalid("a request has an empty key")) } else { Ok(()) }
-}
-
-fn check_span(start: &Key, end: &Key) -> Result<Span, EvalError> {
-    if start.is_empty() || start >= end {
-        let (start, end) = (Pretty(start), Pretty(end));
-        return Err(invalid(format!("a request has the empty span [{start}, {end})")));
-    }
-    Ok(Span::new(start.clone(), end.clone()))
-}
-
-/// Validates the span of a request in which an empty end means the single key `start`.
-fn check_span_or_point(start: &Key, end: &Key) -> Result<Span, EvalError> {
-    if !end.is_empty() {
-        return check_span(start, end);
-    }
-    check_key(start)?;
-    Ok(Span::point(start.clone()))
 }
 
 #[cfg(test)]

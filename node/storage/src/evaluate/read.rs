@@ -29,8 +29,8 @@ use crdb_keys::{Key, Span, Timestamp, encoding};
 use crdb_proto::kv::{self, LockStrength};
 
 use super::arena::Arena;
-use super::write::Written;
-use super::{EvalError, Evaluation, Newer, check_key, check_span, invalid};
+use super::error::{EvalError, check_key, check_span, invalid};
+use super::evaluation::{Evaluation, Newer, Written};
 use crate::mvcc::{self, Direction};
 use crate::{Reader, lock};
 

@@ -28,7 +28,8 @@ use crdb_proto::abort::{PUSHER_ABORTED, TOO_OLD};
 use crdb_proto::kv::{self, EndTxnAction, TxnMeta, TxnRecord, TxnStatus, error};
 
 use super::covered::Covered;
-use super::{EvalError, Evaluation, TXN_ID_LEN, failed, invalid, retry, write_timestamp};
+use super::error::{EvalError, TXN_ID_LEN, failed, invalid, retry, write_timestamp};
+use super::evaluation::Evaluation;
 use crate::{Reader, lock};
 
 /// The time without a heartbeat after which a blocked request may abort a transaction.

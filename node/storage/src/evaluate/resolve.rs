@@ -12,11 +12,12 @@ use crdb_keys::{Key, Span, Timestamp, encoding};
 use crdb_proto::kv::{self, TxnStatus};
 use prost::Message as _;
 
-use super::write::sequence;
-use super::{
-    EvalError, Evaluation, ServedRead, TXN_ID_LEN, Writes, check_key, check_span_or_point, invalid,
-    write_timestamp,
+use super::error::{
+    EvalError, TXN_ID_LEN, check_key, check_span_or_point, invalid, write_timestamp,
 };
+use super::evaluation::{Evaluation, Writes};
+use super::output::ServedRead;
+use super::write::sequence;
 use crate::mvcc::{self, Direction};
 use crate::stats::Newest;
 use crate::{MvccStats, Reader, lock};

@@ -4,7 +4,7 @@ use crdb_keys::pretty::Pretty;
 use crdb_keys::{Access, Key, Span};
 use crdb_proto::kv::{self, BatchRequest, error, request};
 
-use super::kv_error;
+use super::error::kv_error;
 
 /// Returns the spans that a batch must latch, with their access modes, in request order.
 #[must_use]

@@ -11,7 +11,8 @@ use crdb_keys::pretty::Pretty;
 use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::kv::{self, error};
 
-use super::{EvalError, Evaluation, Writes, check_span_or_point, failed, invalid};
+use super::error::{EvalError, check_span_or_point, failed, invalid};
+use super::evaluation::{Evaluation, Writes};
 use crate::mvcc::{self, Direction};
 use crate::{Reader, lock};
 

@@ -13,35 +13,12 @@ use crdb_keys::{Key, Timestamp};
 use crdb_proto::kv::{self, error};
 use prost::Message as _;
 
+use super::error::{EvalError, check_key, check_span, failed, invalid, write_timestamp};
+use super::evaluation::{Evaluation, Provisional, Writes, Written};
 use super::read::{Above, Seen};
-use super::{
-    EvalError, Evaluation, Writes, check_key, check_span, failed, invalid, write_timestamp,
-};
 use crate::mvcc::{self, Direction, Version};
 use crate::stats::Newest;
 use crate::{MvccStats, Reader, lock};
-
-/// A write of the current batch that has not been moved to the write batch yet.
-pub(super) struct Written {
-    /// `None` is a deletion.
-    pub(super) value: Option<Bytes>,
-    /// The newest existing version, for the statistics of a new version.
-    below: Newest,
-    /// Set if the write becomes an intent.
-    intent: Option<Box<Provisional>>,
-}
-
-impl Written {
-    /// Whether the write replaces a stored intent of the same transaction.
-    pub(super) fn has_intent(&self) -> bool {
-        self.intent.as_ref().is_some_and(|intent| intent.own.is_some())
-    }
-}
-
-struct Provisional {
-    own: Option<kv::Intent>,
-    timestamp: Timestamp,
-}
 
 /// The current state of a key that is about to be written.
 struct Base {

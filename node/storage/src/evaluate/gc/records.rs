@@ -11,8 +11,8 @@ use std::time::Duration;
 use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::kv::{self, TxnStatus};
 
-use super::ReadBudget;
-use crate::evaluate::Evaluation;
+use super::budget::ReadBudget;
+use crate::evaluate::evaluation::Evaluation;
 use crate::evaluate::record::{EXPIRES_AFTER, RECORD_WINDOW, after};
 use crate::lock::{self, LockKey};
 use crate::{Error, Family, Reader, mvcc};

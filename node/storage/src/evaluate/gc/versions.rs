@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use crdb_keys::{Key, Span, Timestamp, encoding};
 use crdb_proto::kv;
 
-use super::ReadBudget;
+use super::budget::ReadBudget;
 use crate::{Error, Family, Limits, MvccStats, Reader, WriteBatch, mvcc};
 
 /// The result of a scan.

@@ -8,8 +8,12 @@ mod recovery;
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
+use crdb_keys::{Key, Span};
+use crdb_proto::kv::error;
+
 use super::*;
-use crate::{Durability, Engine, MemoryEngine, lock};
+use crate::{Durability, Engine, Error, Limits, MemoryEngine, WriteBatch, lock};
 
 fn ts(wall: u64) -> Timestamp {
     Timestamp::new(wall, 0)
