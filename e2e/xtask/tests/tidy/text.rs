@@ -133,7 +133,7 @@ const GOES_ON: &[&str] = &[
     "node/kv/src/look_up.rs",
     "node/kv/src/scripts/",
     "node/kv/src/txn/buffer.rs",
-    "node/kv/src/txn/coordinator.rs",
+    "node/kv/src/txn/read.rs",
     "node/kv/src/txn/tests/",
     "node/sql/src/kv.rs",
     "node/server/src/node/queues/gc.rs",

@@ -3,10 +3,6 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crdb_raftstore::Mono;
-
-use super::EvalHost;
-
 /// Upper bounds of the buckets of wait times in milliseconds; the last bucket has none.
 pub const WAIT_BUCKETS_MS: [u64; 10] = [1, 5, 10, 50, 100, 500, 1_000, 5_000, 10_000, 60_000];
 const BUCKETS: usize = WAIT_BUCKETS_MS.len() + 1;
@@ -103,7 +99,12 @@ impl ContentionMetrics {
         self.deadlocks.fetch_add(1, Ordering::Relaxed);
     }
 
-    fn waited(&self, duration: Duration) {
+    pub(super) fn wait_started(&self) {
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn wait_ended(&self, duration: Duration) {
+        self.waiting.fetch_sub(1, Ordering::Relaxed);
         let (millis, nanos) = (duration.as_millis(), duration.as_nanos());
         let bucket = WAIT_BUCKETS_MS.partition_point(|bound| u128::from(*bound) < millis);
         if let Some(counter) = self.waits.get(bucket) {
@@ -111,29 +112,5 @@ impl ContentionMetrics {
         }
         let nanos = u64::try_from(nanos).unwrap_or(u64::MAX);
         self.wait_nanos.fetch_add(nanos, Ordering::Relaxed);
-    }
-}
-
-/// A guard that counts a request as waiting for a lock, and records the duration when dropped.
-pub(super) struct Waiting<'a> {
-    host: &'a dyn EvalHost,
-    since: Mono,
-}
-
-impl<'a> Waiting<'a> {
-    pub(super) fn begin(host: &'a dyn EvalHost) -> Self {
-        if let Some(metrics) = host.metrics() {
-            metrics.waiting.fetch_add(1, Ordering::Relaxed);
-        }
-        Self { host, since: host.mono() }
-    }
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        if let Some(metrics) = self.host.metrics() {
-            metrics.waiting.fetch_sub(1, Ordering::Relaxed);
-            metrics.waited(self.host.mono().since(self.since));
-        }
     }
 }

@@ -32,95 +32,25 @@
 //! 4. A push runs only while the evaluation waits for a lock or has finished. A push may hold or
 //!    await latches itself, so one that is no longer polled would block the very request it serves.
 
+mod host;
 mod metrics;
 mod push;
 
 use std::future::poll_fn;
-use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::Bytes;
-use crdb_keys::RangeId;
-use crdb_proto::kv;
-use crdb_proto::kv::{BatchRequest, BatchResponse, TxnMeta, request};
-use crdb_raftstore::{Evaluation, LockWait, Mono, Progress, Proposal, StoreHandle, YieldPoint};
+use crdb_proto::kv::{self, BatchRequest, BatchResponse};
+use crdb_raftstore::{Evaluation, LockWait, Mono, Progress, StoreHandle};
 use crdb_storage::Engine;
 use futures::future::BoxFuture;
 
-use self::metrics::Waiting;
+pub use self::host::EvalHost;
 pub use self::metrics::{ContentionCounts, ContentionMetrics, PushOutcome, WAIT_BUCKETS_MS};
-use crate::{Limits, Sender};
+pub use self::push::Waiter;
 
 /// The interval at which a request that waits for a lease is polled again, even if not woken.
 const LEASE_RECHECK: Duration = Duration::from_millis(100);
-
-/// The services that the driver needs from the node that hosts the store.
-pub trait EvalHost: Send + Sync {
-    /// Reads the monotonic clock.
-    fn mono(&self) -> Mono;
-
-    /// Submits a proposal to the store.
-    fn propose(&self, proposal: Proposal);
-
-    /// Completes after `duration`.
-    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()>;
-
-    /// The sender for requests to transaction records. Without one, lock holders are never pushed.
-    fn sender(&self) -> Option<Arc<dyn Sender>>;
-
-    /// Called at each yield point of an evaluation; `range` is the request's range, once known. The
-    /// driver awaits the returned future, which lets the simulator interleave other work.
-    fn at(&self, _point: YieldPoint, _range: Option<RangeId>) -> Option<BoxFuture<'static, ()>> {
-        None
-    }
-
-    /// The limits for pushes and intent resolution.
-    fn limits(&self) -> Limits {
-        Limits::default()
-    }
-
-    /// The counters for lock waits and pushes, if the host keeps any.
-    fn metrics(&self) -> Option<&ContentionMetrics> {
-        None
-    }
-
-    /// Whether to treat a STAGING transaction as aborted. This is a planted bug that the checkers
-    /// must find.
-    #[cfg(feature = "planted-bugs")]
-    fn staging_is_aborted(&self) -> bool {
-        false
-    }
-}
-
-/// The properties of a batch that the driver needs in order to push lock holders on its behalf.
-#[derive(Debug, Clone, Default)]
-pub struct Waiter {
-    txn: Option<TxnMeta>,
-    /// The largest end key of the batch's spans, up to which a holder's intents may block it. Empty
-    /// if the batch has only point requests.
-    end: Bytes,
-    /// Whether the batch writes. Its sender cannot know the outcome of a write until it gets a
-    /// response, so a lock conflict is then returned at once, without a possibly slow push.
-    writes: bool,
-}
-
-impl Waiter {
-    /// Describes `batch` as a waiter.
-    #[must_use]
-    pub fn of(batch: &BatchRequest) -> Self {
-        let end = |request: &kv::Request| match &request.kind {
-            Some(request::Kind::Scan(scan)) => Some(scan.end.clone()),
-            Some(request::Kind::DeleteRange(delete)) => Some(delete.end.clone()),
-            _ => None,
-        };
-        Self {
-            txn: batch.header.as_ref().and_then(|header| header.txn.clone()),
-            end: batch.requests.iter().filter_map(end).max().unwrap_or_default(),
-            writes: batch.has_writes(),
-        }
-    }
-}
 
 /// The next action of [`drive`] after a poll.
 enum Next {
@@ -262,5 +192,28 @@ impl<'a> Beside<'a> {
         }
         let (waiter, host, met) = (self.waiter, self.host, self.met);
         self.push.get_or_insert_with(|| Box::pin(push::until_gone(host, waiter, wait, met)))
+    }
+}
+
+/// A guard that counts a request as waiting for a lock, and records the duration when dropped.
+struct Waiting<'a> {
+    host: &'a dyn EvalHost,
+    since: Mono,
+}
+
+impl<'a> Waiting<'a> {
+    fn begin(host: &'a dyn EvalHost) -> Self {
+        if let Some(metrics) = host.metrics() {
+            metrics.wait_started();
+        }
+        Self { host, since: host.mono() }
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if let Some(metrics) = self.host.metrics() {
+            metrics.wait_ended(self.host.mono().since(self.since));
+        }
     }
 }

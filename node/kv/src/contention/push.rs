@@ -13,13 +13,43 @@ use crdb_proto::kv::{
 };
 use crdb_raftstore::LockWait;
 
-use super::{ContentionMetrics, EvalHost, PushOutcome, Waiter};
+use super::host::EvalHost;
+use super::metrics::{ContentionMetrics, PushOutcome};
 use crate::{SendError, Sender, recovery};
 
 /// The delay before the first push. Most holders release their lock sooner.
 const FIRST_AFTER: Duration = Duration::from_millis(50);
 /// The interval between two pushes.
 const EVERY: Duration = Duration::from_millis(100);
+
+/// The properties of a batch that the driver needs in order to push lock holders on its behalf.
+#[derive(Debug, Clone, Default)]
+pub struct Waiter {
+    txn: Option<TxnMeta>,
+    /// The largest end key of the batch's spans, up to which a holder's intents may block it. Empty
+    /// if the batch has only point requests.
+    end: Bytes,
+    /// Whether the batch writes. Its sender cannot know the outcome of a write until it gets a
+    /// response, so a lock conflict is then returned at once, without a possibly slow push.
+    pub(super) writes: bool,
+}
+
+impl Waiter {
+    /// Describes `batch` as a waiter.
+    #[must_use]
+    pub fn of(batch: &BatchRequest) -> Self {
+        let end = |request: &kv::Request| match &request.kind {
+            Some(request::Kind::Scan(scan)) => Some(scan.end.clone()),
+            Some(request::Kind::DeleteRange(delete)) => Some(delete.end.clone()),
+            _ => None,
+        };
+        Self {
+            txn: batch.header.as_ref().and_then(|header| header.txn.clone()),
+            end: batch.requests.iter().filter_map(end).max().unwrap_or_default(),
+            writes: batch.has_writes(),
+        }
+    }
+}
 
 /// Pushes the holder repeatedly. The caller drops this future when the lock table ends the wait. It
 /// returns only if the waiter's own transaction was aborted.

@@ -25,7 +25,7 @@ use futures::channel::oneshot;
 use futures::future::{Either, select};
 
 use super::coordinator::{State, Txn};
-use super::types::ReadOptions;
+use super::options::ReadOptions;
 use crate::SendError;
 
 /// The maximum number of prefetches of a transaction: the read that it needs next and the one

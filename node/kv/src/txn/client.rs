@@ -8,17 +8,11 @@ use bytes::Bytes;
 use crdb_keys::hlc::Clock;
 use crdb_keys::{NodeId, Timestamp};
 use crdb_proto::kv::{BatchRequest, BatchResponse};
-use futures::future::BoxFuture;
 
 use super::background::Background;
-use super::coordinator::Txn;
-use super::metrics::{TxnCounts, TxnMetrics, add};
+use super::metrics::{TxnCounts, TxnMetrics};
 use super::open_reads::{OpenRead, OpenReads};
-use super::types::TxnOptions;
 use crate::{Limits, SendError, Sender};
-
-/// A function that returns a future which completes after a duration.
-pub type Sleep = Arc<dyn Fn(Duration) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The configuration of a [`TxnClient`].
 pub struct TxnClientConfig {
@@ -126,13 +120,6 @@ impl TxnClient {
         self.shared.buffer_bytes.load(Ordering::Relaxed)
     }
 
-    /// Begins a transaction. Nothing is sent.
-    #[must_use]
-    pub fn begin(&self, options: TxnOptions) -> Txn {
-        add(&self.metrics().begun, 1);
-        Txn::new(self.clone(), options)
-    }
-
     /// Sends a non-transactional batch. If it writes, it must lie in one range and commits
     /// atomically.
     pub async fn send_non_txn(&self, batch: BatchRequest) -> Result<BatchResponse, SendError> {
@@ -186,12 +173,6 @@ impl TxnClient {
     /// While it is not running, transactions clean up before they return.
     pub async fn run_cleanup(&self) {
         self.background().work().await;
-    }
-
-    /// Sends the heartbeats of open transactions until [`TxnClient::close`]. Run it on a thread
-    /// that nothing blocks for long, because a transaction without heartbeats can be aborted.
-    pub async fn run_heartbeats(&self, sleep: Sleep) {
-        super::heartbeat::run_heartbeats(self, sleep).await;
     }
 
     /// Makes [`TxnClient::run_cleanup`] return once its queue is empty, and

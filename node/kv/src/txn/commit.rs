@@ -14,11 +14,12 @@ use prost::Message as _;
 
 use super::buffer::Batch;
 use super::committer::{Committer, Event, Step};
-use super::coordinator::{State, Txn, aborted, after};
+use super::coordinator::{State, Txn, after};
+use super::error::{TxnError, aborted};
 use super::footprint::in_flight;
-use super::lease::goes_on_at;
 use super::metrics::add;
-use super::types::{CommitInfo, CommitKind, CommitOutcome, SavepointId, TxnError};
+use super::options::SavepointId;
+use super::outcome::{CommitInfo, CommitKind, CommitOutcome};
 use crate::resolution::pieces;
 use crate::{PlantedTxnBug, SendError, recovery};
 
@@ -362,7 +363,7 @@ impl Txn {
     /// If the commit must continue at a later timestamp after `event`, waits for the deadline to
     /// cover it.
     async fn wait_to_go_on(&self, event: &Event) {
-        if let Some(at) = goes_on_at(event) {
+        if let Some(at) = event.next_timestamp() {
             self.may_act_at(at).await;
         }
     }

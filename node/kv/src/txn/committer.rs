@@ -38,8 +38,8 @@
 
 use crdb_keys::Timestamp;
 
-use super::coordinator::aborted;
-use super::types::{CommitKind, RetryCause, TxnError};
+use super::error::{RetryCause, TxnError, aborted};
+use super::outcome::CommitKind;
 use crate::SendError;
 
 /// The maximum age of a refresh target in nanoseconds. An older one is replaced by the current
@@ -84,6 +84,22 @@ pub(crate) enum Event {
     /// The record's commit timestamp, `Some(None)` if it is aborted, or `None` if it could not be
     /// queried.
     Learned(Option<Option<Timestamp>>),
+}
+
+impl Event {
+    /// Returns the timestamp at which a commit must continue after this event, if it was pushed or
+    /// delayed.
+    pub(super) fn next_timestamp(&self) -> Option<Timestamp> {
+        match self {
+            Self::Flushed(at)
+            | Self::Failed(
+                SendError::DeadlineExceeded { would_be: at, .. }
+                | SendError::TxnRetry { needed: at },
+            ) => Some(*at),
+            Self::Staged { staged, highest } if highest > staged => Some(*highest),
+            _ => None,
+        }
+    }
 }
 
 /// The commit state of one transaction; see the module documentation.

@@ -7,27 +7,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::Timestamp;
-use crdb_proto::abort;
-use crdb_proto::kv::{
-    BatchHeader, BatchRequest, BatchResponse, GetResponse, Isolation, LockStrength, Request,
-    Response, Routing, ScanRequest, ScanResponse, TxnMeta, TxnStatus, WaitPolicy, request,
-    response,
-};
-use crdb_storage::evaluate::RECORD_WINDOW;
+use crdb_proto::kv::{Isolation, TxnMeta};
 use parking_lot::Mutex;
 
 use super::ahead::Ahead;
 use super::background::Alive;
 use super::buffer::{WriteBuffer, own};
 use super::client::TxnClient;
+use super::error::{RetryCause, TxnError};
 use super::footprint::Footprint;
 use super::lease::{TxnDeadline, TxnDeadlines};
 use super::metrics::add;
 use super::open_reads::OpenRead;
+use super::options::{SavepointId, TxnOptions};
 use super::refresh::Refresher;
-use super::types::{ReadOptions, RetryCause, SavepointId, TxnError, TxnOptions};
-use crate::split::row_bytes;
-use crate::{PlantedTxnBug, SendError, recovery};
 
 /// A transaction that takes its first lock within this time after it began omits `known_since`.
 /// Pushers then measure its expiry from its start, which leaves enough time for a heartbeat.
@@ -56,7 +49,7 @@ pub struct Txn {
     pub(super) read_timestamp: Option<Timestamp>,
     pub(super) uncertainty_limit: Option<Timestamp>,
     /// The gateway's clock reading when the uncertainty limit was set.
-    observed: Timestamp,
+    pub(super) observed: Timestamp,
     deadline: Option<Timestamp>,
     /// The lock timeout for writes, or zero for none.
     lock_timeout: Duration,
@@ -93,8 +86,17 @@ pub struct Txn {
     _open: OpenRead,
 }
 
+impl TxnClient {
+    /// Begins a transaction. Nothing is sent.
+    #[must_use]
+    pub fn begin(&self, options: TxnOptions) -> Txn {
+        add(&self.metrics().begun, 1);
+        Txn::new(self.clone(), options)
+    }
+}
+
 impl Txn {
-    pub(super) fn new(client: TxnClient, mut options: TxnOptions) -> Self {
+    fn new(client: TxnClient, mut options: TxnOptions) -> Self {
         options.read_only |= options.as_of.is_some();
         let now = client.clock().now();
         let (number, id) = client.next_id();
@@ -246,202 +248,11 @@ impl Txn {
         Ok(())
     }
 
-    /// Executes gets and scans at one timestamp, overlaid with the transaction's own writes.
-    ///
-    /// A scan with a limit may return a resume span even with fewer rows than the limit.
-    pub async fn read(
-        &mut self,
-        requests: Vec<Request>,
-        options: ReadOptions,
-    ) -> Result<Vec<Response>, TxnError> {
-        let outcome = self.read_inner(requests, options).await;
-        if let Err(error) = &outcome {
-            self.heard(error);
-        }
-        outcome
-    }
-
     /// Records an error that is about to be returned to the caller.
     pub(super) fn heard(&mut self, error: &TxnError) {
         self.client.metrics().failed(error);
         // The transaction that aborted it left a record that says so.
         self.recorded |= matches!(error, TxnError::Retry { cause: RetryCause::Aborted(_) });
-    }
-
-    async fn read_inner(
-        &mut self,
-        requests: Vec<Request>,
-        options: ReadOptions,
-    ) -> Result<Vec<Response>, TxnError> {
-        self.check_active()?;
-        let stray_locks = self.stray_locks;
-        let given_up = self.unanswered;
-        let (sent, plan) = self.plan_read(&requests)?;
-        let mut answers = if sent.is_empty() {
-            Vec::new().into_iter()
-        } else {
-            // An error leaves `unanswered` set, because other ranges may still be executing their
-            // part.
-            let answer = self.send_read(sent, options).await?;
-            self.unanswered = given_up;
-            answer.responses.into_iter()
-        };
-        let at = self.read_timestamp.unwrap_or_default();
-        let mut vague = false;
-        let mut responses = Vec::with_capacity(requests.len());
-        for (request, from_buffer) in requests.into_iter().zip(plan) {
-            let response = match from_buffer {
-                Some(value) => response::Kind::Get(GetResponse { value, own_intent: true }),
-                None => {
-                    vague |= self.is_vague(&request);
-                    self.overlay(
-                        request,
-                        answers.next(),
-                        at,
-                        options.wait_policy == WaitPolicy::WaitSkip,
-                    )?
-                }
-            };
-            responses.push(Response { kind: Some(response) });
-        }
-        if vague {
-            self.check_intents_stay().await?;
-        }
-        self.stray_locks = stray_locks;
-        Ok(responses)
-    }
-
-    /// Returns the requests to send and, for each original request, its value if the buffer has it.
-    #[expect(clippy::type_complexity, reason = "two lists that exist between two lines")]
-    fn plan_read(
-        &mut self,
-        requests: &[Request],
-    ) -> Result<(Vec<Request>, Vec<Option<Option<Bytes>>>), TxnError> {
-        let mut sent = Vec::with_capacity(requests.len());
-        let mut plan = Vec::with_capacity(requests.len());
-        for request in requests {
-            let (start, end, lock) = match &request.kind {
-                Some(request::Kind::Get(get)) => {
-                    if let Some(value) = self.buffer.get(&get.key) {
-                        plan.push(Some(value.cloned()));
-                        continue;
-                    }
-                    sent.push(request.clone());
-                    (&get.key, Bytes::new(), get.lock())
-                }
-                Some(request::Kind::Scan(scan)) => {
-                    let mut scan_sent = scan.clone();
-                    // Counting rows that overlap buffered writes needs their keys.
-                    scan_sent.count_only &= !self.buffer.touches(&scan.start, &scan.end);
-                    sent.push(Request { kind: Some(request::Kind::Scan(scan_sent)) });
-                    (&scan.start, scan.end.clone(), scan.lock())
-                }
-                _ => return Err(TxnError::invalid("a transaction reads by get and scan alone")),
-            };
-            plan.push(None);
-            if lock != LockStrength::LockNone {
-                self.check_writable()?;
-                self.be_known_at(start.clone());
-                self.footprint.lock(start.clone(), end, self.client.limits());
-                // Reset once the response has arrived and its spans are recorded for validation.
-                self.stray_locks = true;
-                self.unanswered = true;
-            }
-        }
-        Ok((sent, plan))
-    }
-
-    /// Overlays the buffered writes on a response and records the span that was read.
-    ///
-    /// A read that `skips` locked rows makes no claim about the rows that it omits, so only the
-    /// rows that it locks are validated. Otherwise the workers of a job queue would invalidate each
-    /// other.
-    fn overlay(
-        &mut self,
-        request: Request,
-        answer: Option<Response>,
-        at: Timestamp,
-        skips: bool,
-    ) -> Result<response::Kind, TxnError> {
-        self.unread = false;
-        match (request.kind, answer.and_then(|answer| answer.kind)) {
-            (Some(request::Kind::Get(get)), Some(response::Kind::Get(value))) => {
-                if self.footprint.is_laid(&get.key) && !value.own_intent {
-                    return Err(self.found_aborted());
-                }
-                let locked = get.lock() != LockStrength::LockNone;
-                if !skips || locked && (value.value.is_some() || get.lock_absent) {
-                    self.note(get.key, Bytes::new(), at, locked);
-                }
-                Ok(response::Kind::Get(value))
-            }
-            (Some(request::Kind::Scan(scan)), Some(response::Kind::Scan(read))) => {
-                let (start, end) = served(&scan, &read);
-                if read.own_intents < self.footprint.count_laid(start, end) {
-                    return Err(self.found_aborted());
-                }
-                let locked = scan.lock() != LockStrength::LockNone;
-                if skips && locked {
-                    for row in &read.rows {
-                        self.note(row.key.clone(), Bytes::new(), at, true);
-                    }
-                }
-                let read = if self.buffer.touches(&scan.start, &scan.end) {
-                    self.buffer.overlay(&scan, read)
-                } else {
-                    read
-                };
-
-                let (start, end) = served(&scan, &read);
-                if start < end && !skips {
-                    self.note(start.clone(), end.clone(), at, locked);
-                    self.refresher.weigh(read.count, row_bytes(&read), locked);
-                }
-                Ok(response::Kind::Scan(read))
-            }
-            _ => Err(TxnError::invalid("a range gave an answer of another kind")),
-        }
-    }
-
-    /// Whether a read overlaps a condensed span, in which the number of own intents is unknown.
-    fn is_vague(&self, request: &Request) -> bool {
-        match &request.kind {
-            Some(request::Kind::Get(get)) => self.footprint.is_vague(&get.key, &Bytes::new()),
-            Some(request::Kind::Scan(scan)) => self.footprint.is_vague(&scan.start, &scan.end),
-            _ => false,
-        }
-    }
-
-    /// Fails if the transaction was aborted, because the preceding read may then have missed its
-    /// own writes. A pusher writes the ABORTED record before it removes intents, and that record
-    /// stays for as long as the transaction could create one.
-    async fn check_intents_stay(&self) -> Result<(), TxnError> {
-        let answer = recovery::query(&**self.client.sender(), &self.meta).await?;
-        match answer.record.map(|record| record.status()) {
-            Some(TxnStatus::Aborted) => Err(self.found_aborted()),
-            Some(TxnStatus::Pending | TxnStatus::Staging | TxnStatus::Committed) => Ok(()),
-            None => {
-                let began = self.meta.min_timestamp.map(Timestamp::from).unwrap_or_default();
-                let now = after(self.client.clock().now(), self.client.max_offset());
-                if now < after(began, RECORD_WINDOW) { Ok(()) } else { Err(self.found_aborted()) }
-            }
-        }
-    }
-
-    /// Marks the transaction as aborted and returns the error. Only an abort removes one of its
-    /// intents, and then others may be missing too.
-    fn found_aborted(&self) -> TxnError {
-        if let Some(alive) = &self.alive {
-            alive.aborted.lock().get_or_insert_with(|| abort::RECORD_FOUND.to_owned());
-        }
-        aborted()
-    }
-
-    fn note(&mut self, start: Bytes, end: Bytes, at: Timestamp, locked: bool) {
-        // Historical reads cannot be invalidated.
-        if self.options.as_of.is_none() {
-            self.refresher.add(start, end, at, locked);
-        }
     }
 
     /// Anchors the transaction at `key` and starts its heartbeats. Must precede its first lock or
@@ -469,90 +280,6 @@ impl Txn {
         self.alive = Some(alive);
     }
 
-    /// Sends reads, refreshing to a later timestamp if they find an uncertain or newer version.
-    async fn send_read(
-        &mut self,
-        requests: Vec<Request>,
-        options: ReadOptions,
-    ) -> Result<BatchResponse, TxnError> {
-        let mut batch = BatchRequest { header: None, requests };
-        for _ in 0..self.client.limits().read_moves {
-            batch.header = Some(self.read_header(&batch.requests, options));
-            let outcome = match self.sent_ahead(&batch.requests, options).await {
-                Some(outcome) => outcome,
-                None => self.client.sender().send(batch.clone()).await,
-            };
-            let error = match outcome {
-                Ok(response) => {
-                    self.served_at(&response)?;
-                    return Ok(response);
-                }
-                Err(error) => error,
-            };
-            let needed = match &error {
-                // The read waited for a lock past its deadline, which has since been extended.
-                SendError::DeadlineExceeded { would_be, .. }
-                    if self.may_act_at(*would_be).await =>
-                {
-                    continue;
-                }
-                SendError::ReadUncertain { existing, .. }
-                | SendError::WriteTooOld { existing, .. } => *existing,
-                _ => return Err(error.into()),
-            };
-            let cause = TxnError::from(error);
-            if self.options.as_of.is_some() || !self.refresh(needed).await? {
-                return Err(cause);
-            }
-        }
-        Err(TxnError::Retry { cause: RetryCause::WriteTooOld })
-    }
-
-    /// Whether all requests repeat earlier reads. Any newer version was then written after this
-    /// transaction began, and is not uncertain.
-    fn reads_again(&self, requests: &[Request]) -> bool {
-        requests.iter().all(|request| match &request.kind {
-            Some(request::Kind::Get(get)) => self.refresher.has_read(&get.key, &Bytes::new()),
-            Some(request::Kind::Scan(scan)) => self.refresher.has_read(&scan.start, &scan.end),
-            _ => false,
-        })
-    }
-
-    pub(super) fn read_header(&self, requests: &[Request], options: ReadOptions) -> BatchHeader {
-        let uncertainty_limit = if self.client.has(PlantedTxnBug::SkipUncertaintyRestart) {
-            // Zero instead of `None`, because a multi-range read would otherwise get a default
-            // limit.
-            Some(Timestamp::ZERO)
-        } else {
-            self.uncertainty_limit.filter(|_| self.unread || !self.reads_again(requests))
-        };
-        let historical = self.options.as_of;
-        let nearest = historical.is_some_and(|as_of| as_of.nearest);
-        BatchHeader {
-            read_timestamp: self.read_timestamp.map(Into::into),
-            deadline: self.deadline().map(Into::into),
-            txn: historical.is_none().then(|| self.meta.clone()),
-            uncertainty_limit: uncertainty_limit.map(Into::into),
-            observed: historical.is_none().then(|| self.observed.into()),
-            can_forward_read_timestamp: historical.is_none() && self.unread,
-            wait_policy: options.wait_policy.into(),
-            routing: if nearest { Routing::Nearest } else { Routing::Leaseholder }.into(),
-            lock_timeout_ms: millis(options.lock_timeout),
-            budget_bytes: options.budget_bytes,
-            ..BatchHeader::default()
-        }
-    }
-
-    fn served_at(&mut self, response: &BatchResponse) -> Result<(), TxnError> {
-        let at = response.read_timestamp.map(Timestamp::from).unwrap_or_default();
-        if at.is_zero() {
-            return Err(TxnError::invalid("a range did not say when its reads were served"));
-        }
-        self.read_timestamp = Some(at);
-        self.raise_write_timestamp(at);
-        Ok(())
-    }
-
     pub(super) fn raise_write_timestamp(&mut self, at: Timestamp) {
         if self.write_timestamp() < at {
             self.meta.write_timestamp = Some(at.into());
@@ -561,61 +288,6 @@ impl Txn {
 
     pub(super) fn write_timestamp(&self) -> Timestamp {
         self.meta.write_timestamp.map(Timestamp::from).unwrap_or_default()
-    }
-
-    /// Refreshes the reads to `timestamp`. Returns `false` if any of them has changed.
-    pub(super) async fn refresh(&mut self, timestamp: Timestamp) -> Result<bool, TxnError> {
-        let metrics = self.client.metrics();
-        let validations = self.refresher.validations(timestamp);
-        if !validations.is_empty() && !self.client.has(PlantedTxnBug::SkipRefresh) {
-            let requests = validations
-                .into_iter()
-                .map(|validate| Request { kind: Some(request::Kind::Validate(validate)) })
-                .collect();
-            match self.validate(requests, timestamp).await {
-                Ok(()) => add(&metrics.refreshes_ok, 1),
-                Err(SendError::ReadConflict { .. }) => {
-                    add(&metrics.refreshes_failed, 1);
-                    return Ok(false);
-                }
-                Err(error) => return Err(error.into()),
-            }
-            self.refresher.refreshed(timestamp);
-        }
-        self.read_timestamp = self.read_timestamp.max(Some(timestamp));
-        self.raise_write_timestamp(timestamp);
-        Ok(true)
-    }
-
-    /// Validates reads up to `timestamp`, and retries if a missed deadline has been extended.
-    async fn validate(
-        &self,
-        requests: Vec<Request>,
-        timestamp: Timestamp,
-    ) -> Result<(), SendError> {
-        for _ in 0..self.client.limits().commit_moves {
-            match self.send_validations(requests.clone(), timestamp).await {
-                Err(SendError::DeadlineExceeded { would_be, .. })
-                    if self.may_act_at(would_be).await => {}
-                end => return end,
-            }
-        }
-        self.send_validations(requests, timestamp).await
-    }
-
-    async fn send_validations(
-        &self,
-        requests: Vec<Request>,
-        timestamp: Timestamp,
-    ) -> Result<(), SendError> {
-        let header = BatchHeader {
-            read_timestamp: Some(timestamp.into()),
-            deadline: self.deadline().map(Into::into),
-            txn: Some(self.meta.clone()),
-            ..BatchHeader::default()
-        };
-        let batch = BatchRequest { header: Some(header), requests };
-        self.client.sender().send(batch).await.map(|_| ())
     }
 
     fn next_sequence(&mut self) -> u32 {
@@ -670,21 +342,7 @@ impl Txn {
     }
 }
 
-/// Returns the part of a scan's span that the response covers.
-fn served<'a>(scan: &'a ScanRequest, read: &'a ScanResponse) -> (&'a Bytes, &'a Bytes) {
-    match &read.resume {
-        None => (&scan.start, &scan.end),
-        Some(resume) if scan.reverse => (&resume.end, &scan.end),
-        Some(resume) => (&scan.start, &resume.start),
-    }
-}
-
-/// The error for a transaction that another one has aborted.
-pub(super) fn aborted() -> TxnError {
-    TxnError::Retry { cause: RetryCause::Aborted(abort::RECORD_FOUND.to_owned()) }
-}
-
-fn millis(duration: Duration) -> u64 {
+pub(super) fn millis(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 

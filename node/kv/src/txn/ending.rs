@@ -29,9 +29,10 @@ use prost::Message as _;
 
 use super::client::TxnClient;
 use super::coordinator::{State, Txn};
+use super::error::TxnError;
 use super::footprint::Footprint;
 use super::metrics::add;
-use super::types::{CommitInfo, CommitKind, TxnError};
+use super::outcome::{CommitInfo, CommitKind};
 use crate::resolution::{Ended, pieces};
 use crate::{PlantedTxnBug, SendError};
 

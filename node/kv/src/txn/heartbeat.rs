@@ -17,11 +17,11 @@ use crdb_proto::abort;
 use crdb_proto::kv::{
     BatchHeader, BatchRequest, HeartbeatTxnRequest, Request, TxnStatus, request, response,
 };
-use futures::future::{Either, select};
+use futures::future::{BoxFuture, Either, select};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 
 use super::background::Alive;
-use super::client::{Sleep, TxnClient};
+use super::client::TxnClient;
 use crate::SendError;
 
 /// Time between two checks for heartbeats that are due.
@@ -29,25 +29,32 @@ const ROUND: Duration = Duration::from_millis(250);
 /// The time between two heartbeats of a transaction.
 const INTERVAL_NANOS: u64 = 1_000_000_000;
 
-pub(super) async fn run_heartbeats(client: &TxnClient, sleep: Sleep) {
-    let mut beats = FuturesUnordered::new();
-    while !client.background().is_closed() {
-        let mut round = sleep(ROUND);
-        loop {
-            if beats.is_empty() {
-                round.await;
-                break;
+/// A function that returns a future which completes after a duration.
+pub type Sleep = Arc<dyn Fn(Duration) -> BoxFuture<'static, ()> + Send + Sync>;
+
+impl TxnClient {
+    /// Sends the heartbeats of open transactions until [`TxnClient::close`]. Run it on a thread
+    /// that nothing blocks for long, because a transaction without heartbeats can be aborted.
+    pub async fn run_heartbeats(&self, sleep: Sleep) {
+        let mut beats = FuturesUnordered::new();
+        while !self.background().is_closed() {
+            let mut round = sleep(ROUND);
+            loop {
+                if beats.is_empty() {
+                    round.await;
+                    break;
+                }
+                match select(round, beats.next()).await {
+                    Either::Left(_) => break,
+                    Either::Right((_, rest)) => round = rest,
+                }
             }
-            match select(round, beats.next()).await {
-                Either::Left(_) => break,
-                Either::Right((_, rest)) => round = rest,
-            }
+            let now = Timestamp::new(self.clock().wall_nanos(), 0);
+            let before = Timestamp::new(now.wall_nanos.saturating_sub(INTERVAL_NANOS), 0);
+            let due = self.background().silent_since(before).into_iter();
+            let idle = due.filter(|alive| !alive.beating.swap(true, Ordering::AcqRel));
+            beats.extend(idle.map(|alive| beat_once(self, alive)));
         }
-        let now = Timestamp::new(client.clock().wall_nanos(), 0);
-        let before = Timestamp::new(now.wall_nanos.saturating_sub(INTERVAL_NANOS), 0);
-        let due = client.background().silent_since(before).into_iter();
-        let idle = due.filter(|alive| !alive.beating.swap(true, Ordering::AcqRel));
-        beats.extend(idle.map(|alive| beat_once(client, alive)));
     }
 }
 

@@ -6,9 +6,6 @@ use std::sync::Arc;
 use crdb_keys::Timestamp;
 use futures::future::BoxFuture;
 
-use super::committer::Event;
-use crate::SendError;
-
 /// A deadline for a transaction's reads and its commit, which its owner may extend while the
 /// transaction runs. The SQL layer's catalog lease is one.
 pub trait TxnDeadline: Send + Sync + 'static {
@@ -50,18 +47,5 @@ impl TxnDeadlines {
             }
         }
         true
-    }
-}
-
-/// Returns the timestamp at which a commit must continue after `event`, if it was pushed or
-/// delayed.
-pub(super) fn goes_on_at(event: &Event) -> Option<Timestamp> {
-    match event {
-        Event::Flushed(at)
-        | Event::Failed(
-            SendError::DeadlineExceeded { would_be: at, .. } | SendError::TxnRetry { needed: at },
-        ) => Some(*at),
-        Event::Staged { staged, highest } if highest > staged => Some(*highest),
-        _ => None,
     }
 }

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use super::types::{CommitInfo, CommitKind, RetryCause, TxnError};
+use super::error::{RetryCause, TxnError};
+use super::outcome::{CommitInfo, CommitKind};
 
 macro_rules! counters {
     ($($(#[$doc:meta])* $name:ident,)*) => {

@@ -60,21 +60,24 @@ mod commit;
 pub(crate) mod committer;
 mod coordinator;
 mod ending;
+mod error;
 mod footprint;
 mod heartbeat;
 mod lease;
 mod metrics;
 mod open_reads;
+mod options;
+mod outcome;
+mod read;
 pub(crate) mod refresh;
 #[cfg(test)]
 mod tests;
-mod types;
 
-pub use client::{Sleep, TxnClient, TxnClientConfig};
+pub use client::{TxnClient, TxnClientConfig};
 pub use coordinator::Txn;
+pub use error::{RetryCause, TxnError};
+pub use heartbeat::Sleep;
 pub use lease::TxnDeadline;
 pub use metrics::TxnCounts;
-pub use types::{
-    AsOf, CommitInfo, CommitKind, CommitOutcome, ReadOptions, RetryCause, SavepointId, TxnError,
-    TxnOptions,
-};
+pub use options::{AsOf, ReadOptions, SavepointId, TxnOptions};
+pub use outcome::{CommitInfo, CommitKind, CommitOutcome};

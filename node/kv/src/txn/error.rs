@@ -1,93 +1,12 @@
-//! What goes into a transaction and what comes out of it.
+//! The errors of a transaction, and the causes of its restarts.
 
 use std::fmt;
-use std::time::Duration;
 
 use bytes::Bytes;
 use crdb_keys::Timestamp;
-use crdb_proto::kv::{Isolation, TxnPriority, WaitPolicy};
+use crdb_proto::abort;
 
 use crate::SendError;
-
-/// The options of a transaction, fixed when it begins.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct TxnOptions {
-    /// The isolation level.
-    pub isolation: Isolation,
-    /// The priority, which decides which of two conflicting transactions may abort the other.
-    pub priority: TxnPriority,
-    /// Writes and locking reads are refused.
-    pub read_only: bool,
-    /// Makes the transaction a historical read (AS OF SYSTEM TIME). Implies `read_only`.
-    pub as_of: Option<AsOf>,
-    /// Whether this is an auto-commit statement, of which the client has seen no result yet.
-    pub implicit: bool,
-}
-
-/// A timestamp in the past that a transaction reads at.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct AsOf {
-    /// All reads are served at this timestamp.
-    pub timestamp: Timestamp,
-    /// Whether the nearest replica may serve the reads as follower reads.
-    pub nearest: bool,
-}
-
-/// The lock handling and the byte budget of one call of [`super::Txn::read`].
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct ReadOptions {
-    /// Whether to wait for a lock, fail with [`TxnError::LockConflict`], or skip the locked rows.
-    pub wait_policy: WaitPolicy,
-    /// The timeout for each lock, or zero for none.
-    pub lock_timeout: Duration,
-    /// The total size of values above which gets fail with [`TxnError::OverBudget`], or zero for no
-    /// limit. A single value never fails, nor does a response that completes the read.
-    pub budget_bytes: u64,
-}
-
-/// A savepoint for [`super::Txn::rollback_to`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct SavepointId {
-    /// The sequence number of the latest write before the savepoint.
-    pub(crate) sequence: u32,
-    /// The number of locking reads before the savepoint.
-    pub(crate) locks: u64,
-}
-
-/// The protocol by which a transaction committed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CommitKind {
-    /// Nothing was written.
-    ReadOnly,
-    /// One batch in one range, without intents and record.
-    OnePhase,
-    /// Intents and a STAGING record at once.
-    Parallel,
-    /// A COMMITTED record after the intents.
-    Explicit,
-}
-
-/// The details of a successful commit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct CommitInfo {
-    /// The commit timestamp, or the read timestamp if nothing was written, or `None` if nothing was
-    /// read either.
-    pub timestamp: Option<Timestamp>,
-    /// The commit protocol that was used.
-    pub kind: CommitKind,
-    /// The number of sequential consensus rounds that [`super::Txn::commit`] waited for.
-    pub rounds: u32,
-}
-
-/// The result of one call of [`super::Txn::try_commit`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CommitOutcome {
-    /// The transaction is committed.
-    Committed(CommitInfo),
-    /// Another transaction holds a lock on a written key. Nothing has changed, and the transaction
-    /// is still open.
-    Blocked,
-}
 
 /// The reason why a transaction must restart.
 ///
@@ -195,7 +114,7 @@ pub enum TxnError {
         /// The maximum command size.
         limit: u64,
     },
-    /// The gets returned more than [`ReadOptions::budget_bytes`], and nothing counts as read. Retry
+    /// The gets returned more than [`crate::ReadOptions::budget_bytes`], and nothing counts as read. Retry
     /// with fewer keys.
     #[error("the keys of one read hold more than its budget, in values of up to {largest} bytes")]
     OverBudget {
@@ -257,4 +176,9 @@ impl From<SendError> for TxnError {
             }
         }
     }
+}
+
+/// The error for a transaction that another one has aborted.
+pub(super) fn aborted() -> TxnError {
+    TxnError::Retry { cause: RetryCause::Aborted(abort::RECORD_FOUND.to_owned()) }
 }
