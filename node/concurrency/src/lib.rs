@@ -25,6 +25,8 @@ mod latches;
 mod limits;
 mod lock_table;
 mod locks;
+#[cfg(test)]
+mod script;
 mod timestamp_cache;
 mod txn_waits;
 mod write_tracker;

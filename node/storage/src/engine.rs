@@ -140,8 +140,8 @@ pub trait Engine: Reader + Clone + Send + Sync + 'static {
     fn ingest(&self, id: u64, family: Family) -> Result<(), Error>;
 }
 
-/// An engine's writer of external files. [`SpanWriter`] enforces the order of the entries. Dropping
-/// an unfinished writer removes its files.
+/// An engine's writer of external files. [`crate::SpanWriter`] enforces the order of the entries.
+/// Dropping an unfinished writer removes its files.
 pub trait SpanFiles: Send + 'static {
     /// Begins a span.
     fn begin(&mut self, span: &FamilySpan) -> Result<(), Error>;

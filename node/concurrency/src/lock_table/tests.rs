@@ -1,24 +1,24 @@
 //! Golden scripts and a property test for the lock table.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::fmt::Write as _;
 use std::path::Path;
 
 use bytes::Bytes;
 use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::kv::{LockStrength, TxnMeta};
-use goldenscript::{ArgumentConsumer as Args, Command};
 use proptest::prelude::*;
+use proptest::test_runner::TestCaseResult;
 use test_each_file::test_each_path;
 
 use super::{LockRequest, LockTable, LockTicket, LockUse, LockWait};
 use crate::Limits;
+use crate::script::{self, Args, Commands, Result, next, span};
 
 test_each_path! { in "node/concurrency/src/testscripts/lock_table" as scripts => run_script }
 
 fn run_script(path: &Path) {
-    goldenscript::run(&mut Script::default(), path).expect("script failed");
+    script::run::<Script>(path);
 }
 
 fn table_of(locks_max: usize) -> LockTable {
@@ -41,13 +41,6 @@ fn name_of(txn: &TxnMeta) -> &str {
     }
 }
 
-fn span(text: &str) -> Span {
-    match text.split_once('-') {
-        Some((start, end)) => Span::new(start.to_owned(), end.to_owned()),
-        None => Span::point(text.to_owned()),
-    }
-}
-
 /// The commands, each of which prints the requests that it unblocks:
 ///
 /// * `request NAME [txn] r=SPAN@TS s=SPAN x=SPAN...` checks for a blocker and queues;
@@ -64,7 +57,7 @@ struct Script {
 }
 
 impl Script {
-    fn try_request(&mut self, name: &str, out: &mut String) -> Result<(), Box<dyn Error>> {
+    fn try_request(&mut self, name: &str, out: &mut String) -> Result {
         let (request, ticket) = self.requests.get_mut(name).ok_or("no such request")?;
         let Some((wait, wanted)) = self.table.check(request, *ticket) else {
             writeln!(out, "{name} passes")?;
@@ -77,7 +70,7 @@ impl Script {
         self.show_free(&free, out)
     }
 
-    fn show_free(&self, free: &[LockTicket], out: &mut String) -> Result<(), Box<dyn Error>> {
+    fn show_free(&self, free: &[LockTicket], out: &mut String) -> Result {
         for ticket in free {
             let found = self.requests.iter().find(|(_, known)| known.1 == Some(*ticket));
             writeln!(out, "  {} may go", found.ok_or("an unknown ticket")?.0)?;
@@ -85,17 +78,12 @@ impl Script {
         Ok(())
     }
 
-    fn change(
-        &mut self,
-        name: &str,
-        args: &mut Args<'_>,
-    ) -> Result<Vec<LockTicket>, Box<dyn Error>> {
-        let mut next = || args.next_pos().map(str::to_owned);
+    fn change(&mut self, name: &str, args: &mut Args<'_>) -> Result<Vec<LockTicket>> {
         Ok(match name {
             "lock" => {
-                let holder = txn(&next().ok_or("who?")?, 0);
-                let key = Key::from(next().ok_or("what?")?);
-                let strength = match next().as_deref() {
+                let holder = txn(next(args)?, 0);
+                let key = Key::from(next(args)?.to_owned());
+                let strength = match args.next_pos() {
                     Some("shared") => LockStrength::LockShared,
                     _ => LockStrength::LockExclusive,
                 };
@@ -109,35 +97,35 @@ impl Script {
                 }
             }
             "intent" => {
-                let name = next().ok_or("who?")?;
-                let key = Key::from(next().ok_or("what?")?);
-                let holder = txn(&name, next().ok_or("at?")?.parse()?);
+                let name = next(args)?;
+                let key = Key::from(next(args)?.to_owned());
+                let holder = txn(name, next(args)?.parse()?);
                 self.table.add_intent(&key, &holder, LockUse::Exclusive, 0)
             }
             "commit" => {
-                let id = Bytes::from(next().ok_or("who?")?);
-                self.table.commit(&id, Timestamp::new(next().ok_or("at?")?.parse()?, 0))
+                let id = Bytes::from(next(args)?.to_owned());
+                self.table.commit(&id, Timestamp::new(next(args)?.parse()?, 0))
             }
             "release" => {
-                let id = Bytes::from(next().ok_or("who?")?);
-                let within = next().as_deref().map(span);
+                let id = Bytes::from(next(args)?.to_owned());
+                let within = args.next_pos().map(span);
                 self.table.release(&id, within.as_ref())
             }
             "clear" => {
-                let within = next().as_deref().map(span);
+                let within = args.next_pos().map(span);
                 self.table.clear(within.as_ref())
             }
             "import" => self.table.import(&self.exported, 0),
             "done" => {
-                let name = next().ok_or("who?")?;
-                let (_, ticket) = self.requests.remove(&name).ok_or("no such request")?;
+                let name = next(args)?;
+                let (_, ticket) = self.requests.remove(name).ok_or("no such request")?;
                 ticket.map(|ticket| self.table.leave(ticket)).unwrap_or_default()
             }
             other => return Err(format!("no such command: {other}").into()),
         })
     }
 
-    fn list(&self, out: &mut String) -> Result<(), Box<dyn Error>> {
+    fn list(&self, out: &mut String) -> Result {
         for (key, state) in &self.table.keys {
             write!(out, "{}:", String::from_utf8_lossy(key))?;
             if let Some(intent) = &state.intent {
@@ -158,7 +146,7 @@ impl Script {
     }
 }
 
-fn show_wait(wait: &LockWait, out: &mut String) -> Result<(), std::fmt::Error> {
+fn show_wait(wait: &LockWait, out: &mut String) -> std::fmt::Result {
     let what = if wait.replicated { "intent" } else { strength(wait.strength) };
     writeln!(out, "{} {what} on {}", name_of(&wait.holder), String::from_utf8_lossy(&wait.key))
 }
@@ -171,19 +159,11 @@ fn strength(strength: LockStrength) -> &'static str {
     }
 }
 
-impl goldenscript::Runner for Script {
-    type Command = Command;
-
-    fn run(
-        &mut self,
-        command: &Command,
-        _context: &goldenscript::Context,
-    ) -> Result<String, Box<dyn Error>> {
-        let mut out = String::new();
-        let mut args = command.consume_args();
-        match command.name.as_str() {
+impl Commands for Script {
+    fn execute(&mut self, command: &str, args: &mut Args<'_>, out: &mut String) -> Result {
+        match command {
             "request" => {
-                let name = args.next_pos().ok_or("which request?")?.to_owned();
+                let name = next(args)?.to_owned();
                 let txn = args.next_pos().map(|name| txn(name, 0));
                 let mut request = LockRequest { txn, spans: Vec::new() };
                 while let Some((wanted, what)) = args.next_key() {
@@ -196,17 +176,17 @@ impl goldenscript::Runner for Script {
                     request.spans.push((span(what), wanted));
                 }
                 self.requests.insert(name.clone(), (request, None));
-                self.try_request(&name, &mut out)?;
+                self.try_request(&name, out)?;
             }
             "retry" => {
-                let name = args.next_pos().ok_or("which request?")?.to_owned();
-                self.try_request(&name, &mut out)?;
+                let name = next(args)?.to_owned();
+                self.try_request(&name, out)?;
             }
             "limit" => {
-                let limit = args.next_pos().ok_or("how many?")?.parse()?;
+                let limit = next(args)?.parse()?;
                 self.table = table_of(limit);
             }
-            "list" => self.list(&mut out)?,
+            "list" => self.list(out)?,
             "export" => {
                 let bytes = args.take_key("bytes").map_or(Ok(usize::MAX), str::parse)?;
                 let within = args.next_pos().map(span);
@@ -217,13 +197,12 @@ impl goldenscript::Runner for Script {
                     writeln!(out, "{key} {holder} {}", strength(kind))?;
                 }
             }
-            name => match self.change(name, &mut args) {
-                Ok(free) => self.show_free(&free, &mut out)?,
+            name => match self.change(name, args) {
+                Ok(free) => self.show_free(&free, out)?,
                 Err(error) => writeln!(out, "refused: {}", error.to_string().trim_end())?,
             },
         }
-        args.reject_next()?;
-        Ok(out)
+        Ok(())
     }
 }
 
@@ -277,7 +256,7 @@ fn blocked(table: &LockTable) -> Vec<LockTicket> {
     table.waiting.keys().copied().filter(|ticket| table.blocker(*ticket).is_some()).collect()
 }
 
-fn check_invariants(table: &LockTable) -> Result<(), TestCaseError> {
+fn check_invariants(table: &LockTable) -> TestCaseResult {
     let mut locks = 0;
     for (key, state) in &table.keys {
         prop_assert!(!state.is_empty(), "an empty key is dropped");

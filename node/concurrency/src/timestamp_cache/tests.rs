@@ -1,21 +1,20 @@
 //! Golden scripts and property tests for the timestamp cache.
 
-use std::error::Error;
 use std::fmt::Write as _;
 use std::path::Path;
 
 use crdb_keys::{Span, Timestamp};
-use goldenscript::Command;
 use proptest::prelude::*;
 use test_each_file::test_each_path;
 
 use super::{ReaderId, TimestampCache, hash};
 use crate::Limits;
+use crate::script::{self, Args, Commands, Result, next, span};
 
 test_each_path! { in "node/concurrency/src/testscripts/timestamp_cache" as scripts => run_script }
 
 fn run_script(path: &Path) {
-    goldenscript::run(&mut Script::default(), path).expect("script failed");
+    script::run::<Script>(path);
 }
 
 fn cache_of(read_points_max: usize, read_spans_max: usize) -> TimestampCache {
@@ -28,13 +27,6 @@ fn reader(name: &str) -> Option<ReaderId> {
     ReaderId::new(&id)
 }
 
-fn span(text: &str) -> Span {
-    match text.split_once('-') {
-        Some((start, end)) => Span::new(start.to_owned(), end.to_owned()),
-        None => Span::point(text.to_owned()),
-    }
-}
-
 /// Commands: `bounds POINTS SPANS`, `read SPAN TS [by=TXN]`, `floor SPAN [by=TXN]`, `reset TS`, and
 /// `move MAX [bytes=N]`, which replaces the cache with its own summary of at most that many reads
 /// and bytes.
@@ -43,36 +35,27 @@ struct Script {
     cache: TimestampCache,
 }
 
-impl goldenscript::Runner for Script {
-    type Command = Command;
-
-    fn run(
-        &mut self,
-        command: &Command,
-        _context: &goldenscript::Context,
-    ) -> Result<String, Box<dyn Error>> {
-        let mut out = String::new();
-        let mut args = command.consume_args();
+impl Commands for Script {
+    fn execute(&mut self, command: &str, args: &mut Args<'_>, out: &mut String) -> Result {
         let by = args.take_key("by").and_then(reader);
         let bytes = args.take_key("bytes").map_or(Ok(usize::MAX), str::parse)?;
-        let mut next = || args.next_pos().ok_or("an argument is missing");
-        match command.name.as_str() {
+        match command {
             "bounds" => {
-                let (points, spans) = (next()?.parse()?, next()?.parse()?);
+                let (points, spans) = (next(args)?.parse()?, next(args)?.parse()?);
                 self.cache = cache_of(points, spans);
             }
             "read" => {
-                let span = span(next()?);
-                self.cache.add(&span, Timestamp::new(next()?.parse()?, 0), by);
+                let span = span(next(args)?);
+                self.cache.add(&span, Timestamp::new(next(args)?.parse()?, 0), by);
             }
             "floor" => {
-                let floor = self.cache.floor(&span(next()?), by);
+                let floor = self.cache.floor(&span(next(args)?), by);
                 let (at, above) = (floor.wall_nanos, floor.logical > 0);
                 writeln!(out, "{} {at}", if above { "above" } else { "from" })?;
             }
-            "reset" => self.cache.reset(Timestamp::new(next()?.parse()?, 0)),
+            "reset" => self.cache.reset(Timestamp::new(next(args)?.parse()?, 0)),
             "move" => {
-                let summary = self.cache.summary(next()?.parse()?, bytes);
+                let summary = self.cache.summary(next(args)?.parse()?, bytes);
                 writeln!(
                     out,
                     "{} points, {} spans, low water {}",
@@ -85,8 +68,7 @@ impl goldenscript::Runner for Script {
             }
             other => return Err(format!("no such command: {other}").into()),
         }
-        args.reject_next()?;
-        Ok(out)
+        Ok(())
     }
 }
 

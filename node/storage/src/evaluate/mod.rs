@@ -56,7 +56,7 @@ use std::collections::BTreeMap;
 pub use crdb_keys::Access;
 use crdb_keys::Timestamp;
 use crdb_keys::pretty::Pretty;
-use crdb_proto::kv::{self, BatchRequest, error, request, response};
+use crdb_proto::kv::{self, BatchRequest, request, response};
 
 pub use self::args::{BatchTimestamps, EvalArgs};
 pub use self::error::{EvalError, kv_error};
