@@ -3,22 +3,15 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
 use super::*;
 
 const ACCOUNTS: usize = 9;
 const START: i64 = 100;
 const THREADS: u64 = 6;
 const TRANSFERS: usize = 60;
-
-struct Dice(u64);
-
-impl Dice {
-    fn below(&mut self, n: usize) -> usize {
-        self.0 =
-            self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        usize::try_from(self.0 >> 33).unwrap() % n
-    }
-}
 
 fn account(n: usize) -> String {
     format!("{}", char::from(b'a' + u8::try_from(n * 2).unwrap()))
@@ -29,34 +22,34 @@ fn balance(response: Response) -> i64 {
 }
 
 /// Moves money from one account to another. Returns whether the transfer committed.
-async fn transfer(client: &TxnClient, dice: &mut Dice) -> Result<bool, TxnError> {
+async fn transfer(client: &TxnClient, rng: &mut StdRng) -> Result<bool, TxnError> {
     let mut txn = client.begin(TxnOptions::default());
-    let outcome = moves(&mut txn, dice).await;
+    let outcome = moves(&mut txn, rng).await;
     if outcome != Ok(true) {
         txn.rollback().await;
     }
     outcome
 }
 
-async fn moves(txn: &mut Txn, dice: &mut Dice) -> Result<bool, TxnError> {
-    let from = dice.below(ACCOUNTS);
-    let to = (from + 1 + dice.below(ACCOUNTS - 1)) % ACCOUNTS;
-    let locking = dice.below(3) > 0;
+async fn moves(txn: &mut Txn, rng: &mut StdRng) -> Result<bool, TxnError> {
+    let from = rng.random_range(0..ACCOUNTS);
+    let to = (from + 1 + rng.random_range(0..ACCOUNTS - 1)) % ACCOUNTS;
+    let locking = rng.random_range(0..3) > 0;
     let read = |n: usize| if locking { lock(&account(n)) } else { get(&account(n)) };
     let answers = txn.read(vec![read(from), read(to)], ReadOptions::default()).await?;
     let [have, has] = answers.try_into().map(|both: [Response; 2]| both.map(balance)).unwrap();
     let savepoint = txn.savepoint();
     txn.put(key(&account(from)), "-1000".into())?;
-    if dice.below(4) == 0 {
+    if rng.random_range(0..4) == 0 {
         txn.flush().await?;
     }
     txn.rollback_to(savepoint).await?;
     txn.put(key(&account(from)), (have - 1).to_string().into())?;
-    if dice.below(4) == 0 {
+    if rng.random_range(0..4) == 0 {
         txn.flush().await?;
     }
     txn.put(key(&account(to)), (has + 1).to_string().into())?;
-    if dice.below(8) == 0 {
+    if rng.random_range(0..8) == 0 {
         return Ok(false);
     }
     txn.commit().await?;
@@ -87,17 +80,19 @@ fn the_sum_of_all_accounts_never_changes() {
     split(&sender, "f", 50);
     split(&sender, "l", 51);
     let expected = START * i64::try_from(ACCOUNTS).unwrap();
+    let first_seed = crdb_testkit::seed();
     let busy = AtomicBool::new(true);
     std::thread::scope(|scope| {
         let writers: Vec<_> = (0..THREADS)
-            .map(|seed| {
+            .map(|thread| {
+                let seed = first_seed.wrapping_add(thread);
                 let client = client.clone();
                 scope.spawn(move || {
-                    let mut dice = Dice(seed);
+                    let mut rng = StdRng::seed_from_u64(seed);
                     let mut done = 0;
                     run(async {
                         for _ in 0..TRANSFERS {
-                            match transfer(&client, &mut dice).await {
+                            match transfer(&client, &mut rng).await {
                                 Ok(moved) => done += usize::from(moved),
                                 Err(TxnError::Retry { .. }) => {}
                                 Err(error) => panic!("seed {seed}: {error}"),

@@ -390,7 +390,8 @@ async fn paged(txn: &mut Txn, rng: &mut StdRng) -> Rows {
 
 #[tokio::test]
 async fn whatever_the_bounds_a_transaction_is_whole_and_reads_what_it_wrote() {
-    for seed in 0..60 {
+    let first_seed = crdb_testkit::seed();
+    for seed in (0..60).map(|run| first_seed.wrapping_add(run)) {
         let mut rng = StdRng::seed_from_u64(seed);
         let mut below = |number: u64| rng.random_range(0..number);
         let storage = crdb_storage::Limits::draw(&mut below);

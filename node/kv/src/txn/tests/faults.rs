@@ -1,5 +1,6 @@
 //! Tests of crashed coordinators and lost responses.
 
+use crdb_testkit::Timeout;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
@@ -199,6 +200,14 @@ async fn a_reader_undoes_the_commit_of_which_a_write_is_missing() {
     }
 }
 
+async fn wait_until_empty<T>(condition: &str, pending: impl Fn() -> Vec<T>) {
+    let check = async || match pending().len() {
+        0 => Ok(()),
+        left => Err(format!("{left} left")),
+    };
+    Timeout::Short.poll(condition).until_async(check).await.unwrap();
+}
+
 #[tokio::test]
 async fn a_transaction_that_gives_signs_of_life_keeps_its_locks() {
     let world = world();
@@ -213,9 +222,10 @@ async fn a_transaction_that_gives_signs_of_life_keeps_its_locks() {
             for _ in 0..4 {
                 world.wall.advance(Duration::from_secs(2));
                 let due = Timestamp::new(world.local.clock().wall_nanos() - 1_000_000_000, 0);
-                while !world.client.background().silent_since(due).is_empty() {
-                    tokio::time::sleep(Duration::from_millis(1)).await;
-                }
+                wait_until_empty("a heartbeat is sent", || {
+                    world.client.background().silent_since(due)
+                })
+                .await;
             }
             let mut other = world.other.begin(TxnOptions::default());
             let patience = Duration::from_millis(300);
@@ -225,14 +235,12 @@ async fn a_transaction_that_gives_signs_of_life_keeps_its_locks() {
             txn.put(key("a"), "1".into()).unwrap();
             txn.commit().await.unwrap();
             assert_eq!(world.read("a").await.as_deref(), Some("1"));
-            while !left_behind(&world.local).is_empty() {
-                tokio::time::sleep(Duration::from_millis(1)).await;
-            }
+            wait_until_empty("the cleanup is done", || left_behind(&world.local)).await;
             stop.close();
         };
         tokio::join!(working, main);
     });
-    tokio::time::timeout(Duration::from_secs(20), work).await.unwrap();
+    tokio::time::timeout(Timeout::Medium.duration(), work).await.unwrap();
 }
 
 #[tokio::test]
