@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_locks_are_named() {
+    fn errors_for_corrupt_locks_name_the_key() {
         let engine = crate::MemoryEngine::new();
         let mut batch = WriteBatch::new();
         batch.put(Family::Lock, intent_key(b"a"), "\u{7f}");

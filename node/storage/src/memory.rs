@@ -309,10 +309,10 @@ impl Maps {
                     self.map_mut(*family).remove(key);
                 }
                 Op::DeleteRange { family, start, end } => {
-                    let doomed: Vec<Bytes> =
+                    let to_delete: Vec<Bytes> =
                         self.range(*family, start, end).map(|(key, _)| key.clone()).collect();
                     let map = self.map_mut(*family);
-                    for key in doomed {
+                    for key in to_delete {
                         map.remove(&key);
                     }
                 }

@@ -203,7 +203,7 @@ pub(crate) fn scan_old_versions(
 }
 
 /// The continuation of a reverse scan after its engine iterator is dropped.
-enum Next {
+enum ReverseScanStep {
     Done,
     SeekTo(Vec<u8>),
 }
@@ -259,7 +259,7 @@ fn scan_reverse(
     visit: &mut VersionVisitor<'_>,
 ) -> Result<(), Error> {
     loop {
-        let mut next = Next::Done;
+        let mut next = ReverseScanStep::Done;
         // Versions arrive oldest first, so the newest visible one is buffered until the key
         // changes.
         let mut current: Vec<u8> = Vec::new();
@@ -290,18 +290,18 @@ fn scan_reverse(
             }
             // The key has many versions, so find the visible one with a forward seek.
             seen = None;
-            next = Next::SeekTo(escaped.to_vec());
+            next = ReverseScanStep::SeekTo(escaped.to_vec());
             Ok(ControlFlow::Break(()))
         })?;
         match next {
-            Next::Done => {
+            ReverseScanStep::Done => {
                 if let Some((version, value)) = seen {
                     // This is the last key, so the visitor's control flow does not matter.
                     visit_one(&mut key, &current, version, &value, visit).map(drop)?;
                 }
                 return Ok(());
             }
-            Next::SeekTo(escaped) => {
+            ReverseScanStep::SeekTo(escaped) => {
                 let mut first = escaped.clone();
                 push_version(&mut first, timestamp);
                 let mut last = escaped.clone();

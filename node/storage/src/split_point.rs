@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_is_cut_at_the_row_nearest_to_the_middle() {
+    fn a_range_splits_at_the_row_nearest_to_the_target() {
         for entries in [1, 3, u64::MAX] {
             let cut = |versions: &[u64], wanted| cut(versions, &[], wanted, entries);
             assert_eq!(cut(&[1; 10], 5 * 137), Some(5));

@@ -61,7 +61,7 @@ pub struct MvccStats {
 
 /// The newest version of a key that is about to get another one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Newest {
+pub(crate) enum NewestVersion {
     /// The key has no version.
     #[default]
     Absent,
@@ -71,7 +71,7 @@ pub(crate) enum Newest {
     Value(usize),
 }
 
-impl Newest {
+impl NewestVersion {
     pub(crate) fn of(version: Option<&Version>) -> Self {
         match version.map(|version| &version.value) {
             None => Self::Absent,
@@ -89,12 +89,12 @@ fn signed(len: usize) -> i64 {
 impl MvccStats {
     /// Returns the change caused by a new version of a key of `key` bytes. A `value` of `None` is a
     /// tombstone.
-    pub(crate) fn of_version(key: usize, below: Newest, value: Option<usize>) -> Self {
+    pub(crate) fn of_version(key: usize, below: NewestVersion, value: Option<usize>) -> Self {
         let mut stats = Self::of_versions(1, value.unwrap_or(0));
-        if below == Newest::Absent {
+        if below == NewestVersion::Absent {
             (stats.key_count, stats.key_bytes) = (1, signed(key));
         }
-        if let Newest::Value(old) = below {
+        if let NewestVersion::Value(old) = below {
             (stats.live_count, stats.live_bytes) = (-1, -signed(key + old));
         }
         if let Some(value) = value {
@@ -276,7 +276,7 @@ impl SpanCount {
         });
         let value = mvcc::is_value(key, value)?.then(|| value.len().saturating_sub(1));
         self.stats += if is_newest {
-            MvccStats::of_version(key.len(), Newest::Absent, value)
+            MvccStats::of_version(key.len(), NewestVersion::Absent, value)
         } else {
             MvccStats::of_versions(1, value.unwrap_or(0))
         };
@@ -309,7 +309,7 @@ mod tests {
     use crate::{Durability, Engine as _, MemoryEngine, WriteBatch};
 
     #[test]
-    fn a_count_in_pages_is_the_count_at_once() {
+    fn a_paged_count_equals_a_single_pass() {
         let engine = MemoryEngine::new();
         let mut batch = WriteBatch::new();
         let at = |wall| Timestamp::new(wall, 0);

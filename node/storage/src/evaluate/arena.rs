@@ -5,8 +5,8 @@ use crdb_proto::kv::KeyValue;
 
 /// The size of the first chunk. Each further chunk doubles, up to `CHUNK_MAX`. A row that outlives
 /// the others keeps its whole chunk alive.
-const PIECE_MIN: usize = 256;
-const PIECE_MAX: usize = 64 << 10;
+const CHUNK_MIN: usize = 256;
+const CHUNK_MAX: usize = 64 << 10;
 
 /// The memory for the rows of one response.
 ///
@@ -15,7 +15,7 @@ const PIECE_MAX: usize = 64 << 10;
 #[derive(Debug, Default)]
 pub(super) struct Arena {
     rows: Vec<KeyValue>,
-    piece: Vec<u8>,
+    chunk: Vec<u8>,
     /// The key length and value length of each row in `chunk`.
     lengths: Vec<(usize, usize)>,
     /// The size of the latest chunk.
@@ -27,19 +27,19 @@ impl Arena {
     #[inline]
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
         let bytes = key.len() + value.len();
-        if bytes > self.piece.capacity() - self.piece.len() {
+        if bytes > self.chunk.capacity() - self.chunk.len() {
             self.cut();
             // A large row gets its own allocation.
-            if bytes > PIECE_MAX / 8 {
+            if bytes > CHUNK_MAX / 8 {
                 let (key, value) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
                 self.rows.push(KeyValue { key, value });
                 return;
             }
-            self.size = (2 * self.size).clamp(PIECE_MIN, PIECE_MAX).max(bytes);
-            self.piece = Vec::with_capacity(self.size);
+            self.size = (2 * self.size).clamp(CHUNK_MIN, CHUNK_MAX).max(bytes);
+            self.chunk = Vec::with_capacity(self.size);
         }
-        self.piece.extend_from_slice(key);
-        self.piece.extend_from_slice(value);
+        self.chunk.extend_from_slice(key);
+        self.chunk.extend_from_slice(value);
         self.lengths.push((key.len(), value.len()));
     }
 
@@ -51,14 +51,14 @@ impl Arena {
 
     fn cut(&mut self) {
         // If a large row ends a chunk early, release its unused capacity and start small again.
-        if self.piece.len() < self.piece.capacity() / 2 {
-            self.piece.shrink_to_fit();
-            self.size = self.piece.len();
+        if self.chunk.len() < self.chunk.capacity() / 2 {
+            self.chunk.shrink_to_fit();
+            self.size = self.chunk.len();
         }
-        let mut piece = Bytes::from(std::mem::take(&mut self.piece));
+        let mut chunk = Bytes::from(std::mem::take(&mut self.chunk));
         self.rows.extend(self.lengths.drain(..).map(|(key, value)| KeyValue {
-            key: piece.split_to(key),
-            value: piece.split_to(value),
+            key: chunk.split_to(key),
+            value: chunk.split_to(value),
         }));
     }
 }
@@ -74,7 +74,7 @@ mod tests {
             key: n.to_string().into(),
             value: vec![u8::try_from(n % 251).unwrap(); n].into(),
         };
-        let rows: Vec<KeyValue> = sizes.chain([0, PIECE_MAX, PIECE_MAX + 1, 1]).map(row).collect();
+        let rows: Vec<KeyValue> = sizes.chain([0, CHUNK_MAX, CHUNK_MAX + 1, 1]).map(row).collect();
         let mut arena = Arena::default();
         for row in &rows {
             arena.push(&row.key, &row.value);

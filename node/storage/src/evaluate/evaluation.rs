@@ -9,12 +9,12 @@ use crdb_proto::kv::{self, error};
 use super::args::EvalArgs;
 use super::error::{EvalError, failed};
 use super::output::{Evaluated, ServedRead};
-use crate::stats::Newest;
+use crate::stats::NewestVersion;
 use crate::{MvccStats, Reader};
 
 /// The form in which a batch stores its writes.
 #[derive(Clone, Copy)]
-pub(super) enum Writes<'a> {
+pub(super) enum WriteMode<'a> {
     /// Committed versions.
     Versions {
         at: Timestamp,
@@ -26,7 +26,7 @@ pub(super) enum Writes<'a> {
 }
 
 /// A version above the read timestamp that makes the read fail.
-pub(super) struct Newer {
+pub(super) struct NewerVersion {
     pub(super) key: Key,
     pub(super) existing: Timestamp,
     pub(super) locking: bool,
@@ -38,24 +38,24 @@ pub(super) struct Evaluation<'a, R> {
     pub(super) header: &'a kv::BatchHeader,
     pub(super) args: &'a EvalArgs<'a>,
     pub(super) txn: Option<&'a kv::TxnMeta>,
-    pub(super) writes: Writes<'a>,
+    pub(super) writes: WriteMode<'a>,
     pub(super) read: Timestamp,
     /// Whether a request of the batch may write.
     pub(super) writing: bool,
     /// The writes of this batch so far, by key.
-    pub(super) written: BTreeMap<Key, Written>,
+    pub(super) written: BTreeMap<Key, PendingWrite>,
     /// The approximate encoded size of `written`.
     pub(super) bytes: usize,
     /// Bytes of keys and values in the responses.
-    pub(super) answered: u64,
+    pub(super) response_bytes: u64,
     /// The transaction records that this batch has written, by anchor and id. `None` is a deletion.
     pub(super) records: BTreeMap<(Key, Bytes), Option<kv::TxnRecord>>,
     /// The changes in MVCC statistics from the intents that this batch resolves or reverts.
-    pub(super) tidied: BTreeMap<Key, MvccStats>,
+    pub(super) resolution_stats: BTreeMap<Key, MvccStats>,
     /// The conflicting intents of other transactions found so far.
     pub(super) blocking: BTreeMap<Key, kv::TxnMeta>,
     /// The highest version found that makes a read fail.
-    pub(super) newer: Option<Newer>,
+    pub(super) newer: Option<NewerVersion>,
     /// The key with the highest version or read at or above the write timestamp, if any.
     pub(super) too_old: Option<(Key, Timestamp)>,
     /// Highest timestamp of an intent or record of the batch.
@@ -64,16 +64,16 @@ pub(super) struct Evaluation<'a, R> {
 }
 
 /// A write of the current batch that has not been moved to the write batch yet.
-pub(super) struct Written {
+pub(super) struct PendingWrite {
     /// `None` is a deletion.
     pub(super) value: Option<Bytes>,
     /// The newest existing version, for the statistics of a new version.
-    pub(super) below: Newest,
+    pub(super) below: NewestVersion,
     /// Set if the write becomes an intent.
-    pub(super) intent: Option<Box<Provisional>>,
+    pub(super) intent: Option<Box<PendingIntent>>,
 }
 
-impl Written {
+impl PendingWrite {
     /// Whether the write replaces a stored intent of the same transaction.
     pub(super) fn has_intent(&self) -> bool {
         self.intent.as_ref().is_some_and(|intent| intent.own.is_some())
@@ -81,7 +81,7 @@ impl Written {
 }
 
 /// The timestamp of a new intent, and the stored intent that it replaces.
-pub(super) struct Provisional {
+pub(super) struct PendingIntent {
     pub(super) own: Option<kv::Intent>,
     pub(super) timestamp: Timestamp,
 }
@@ -106,7 +106,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     /// Records that an intent or a transaction record is written at `timestamp`.
-    pub(super) fn reaches(&mut self, timestamp: Timestamp) {
+    pub(super) fn raise_highest(&mut self, timestamp: Timestamp) {
         self.highest = self.highest.max(Some(timestamp));
     }
 

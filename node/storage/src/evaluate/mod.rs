@@ -39,7 +39,6 @@
 
 mod arena;
 mod args;
-mod covered;
 mod error;
 mod evaluation;
 mod gc;
@@ -47,6 +46,7 @@ mod output;
 mod read;
 mod record;
 mod resolve;
+mod span_union;
 mod spans;
 mod validate;
 mod write;
@@ -61,7 +61,7 @@ use crdb_proto::kv::{self, BatchRequest, request, response};
 pub use self::args::{BatchTimestamps, EvalArgs};
 pub use self::error::{EvalError, kv_error};
 use self::error::{TXN_ID_LEN, failed, invalid, retry, write_timestamp};
-use self::evaluation::{Evaluation, Newer, Writes};
+use self::evaluation::{Evaluation, NewerVersion, WriteMode};
 pub use self::gc::ABANDONED_AFTER;
 pub use self::output::{Evaluated, ServedRead};
 pub use self::record::{EXPIRES_AFTER, RECORD_WINDOW};
@@ -113,16 +113,16 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             return Err(invalid(format!("the id of a transaction is not of {TXN_ID_LEN} bytes")));
         }
         let writes = match txn {
-            Some(txn) if !header.one_phase => Writes::Intents(txn),
+            Some(txn) if !header.one_phase => WriteMode::Intents(txn),
             Some(txn) if header.exact_timestamp => {
-                Writes::Versions { at: write_timestamp(txn)?, exact: true }
+                WriteMode::Versions { at: write_timestamp(txn)?, exact: true }
             }
             None if header.exact_timestamp => {
                 return Err(invalid("an exact timestamp is for transactions"));
             }
-            _ => Writes::Versions { at: args.at.write, exact: false },
+            _ => WriteMode::Versions { at: args.at.write, exact: false },
         };
-        check_mixture(batch, header)?;
+        check_request_mix(batch, header)?;
         Ok(Self {
             reader,
             header,
@@ -133,9 +133,9 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             writing: batch.has_writes(),
             written: BTreeMap::new(),
             bytes: 0,
-            answered: 0,
+            response_bytes: 0,
             records: BTreeMap::new(),
-            tidied: BTreeMap::new(),
+            resolution_stats: BTreeMap::new(),
             blocking: BTreeMap::new(),
             newer: None,
             too_old: None,
@@ -160,7 +160,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             if self.blocking.is_empty() {
                 self.check_newer()?;
             }
-            if !self.writing && self.answered >= self.args.limits.response_bytes {
+            if !self.writing && self.response_bytes >= self.args.limits.response_bytes {
                 break;
             }
         }
@@ -213,14 +213,14 @@ impl<'a, R: Reader> Evaluation<'a, R> {
         self.check_newer()?;
         if let Some((key, newest)) = self.too_old.take() {
             return Err(match self.writes {
-                Writes::Versions { exact: true, .. } => retry(newest.next()),
+                WriteMode::Versions { exact: true, .. } => retry(newest.next()),
                 _ => EvalError::WriteTooOld { key, newest },
             });
         }
         self.flush_written()?;
         self.flush_records();
-        let tidied = std::mem::take(&mut self.tidied);
-        tidied.into_values().for_each(|stats| self.out.stats += stats);
+        let resolution_stats = std::mem::take(&mut self.resolution_stats);
+        resolution_stats.into_values().for_each(|stats| self.out.stats += stats);
         self.out.read_timestamp = self.read;
         self.out.write_timestamp = self.highest;
         self.check_deadline(batch)?;
@@ -231,7 +231,9 @@ impl<'a, R: Reader> Evaluation<'a, R> {
     }
 
     fn check_newer(&mut self) -> Result<(), EvalError> {
-        let Some(Newer { key, existing, locking }) = self.newer.take() else { return Ok(()) };
+        let Some(NewerVersion { key, existing, locking }) = self.newer.take() else {
+            return Ok(());
+        };
         let message = format!(
             "the key {} was written at {existing}, above the read at {}",
             Pretty(&key),
@@ -269,14 +271,14 @@ impl<'a, R: Reader> Evaluation<'a, R> {
 
 /// Rejects batches that would not see their own effects. Reads and writes look up intents in the
 /// snapshot, so they would miss the resolutions and reverts of the same batch.
-fn check_mixture(batch: &BatchRequest, header: &kv::BatchHeader) -> Result<(), EvalError> {
+fn check_request_mix(batch: &BatchRequest, header: &kv::BatchHeader) -> Result<(), EvalError> {
     use request::Kind;
     let has = |is: fn(&Kind) -> bool| {
         batch.requests.iter().filter_map(|request| request.kind.as_ref()).any(is)
     };
-    let tidies =
+    let is_cleanup =
         |kind: &Kind| matches!(kind, Kind::ResolveIntent(_) | Kind::RevertIntent(_) | Kind::Gc(_));
-    if has(tidies) && has(|kind| kind.has_deadline() && !matches!(kind, Kind::EndTxn(_))) {
+    if has(is_cleanup) && has(|kind| kind.has_deadline() && !matches!(kind, Kind::EndTxn(_))) {
         return Err(invalid("a batch reads or writes keys and also resolves intents or collects"));
     }
     if header.one_phase && has(|kind| matches!(kind, Kind::EndTxn(_))) {

@@ -30,12 +30,12 @@ use crdb_proto::kv::{self, LockStrength};
 
 use super::arena::Arena;
 use super::error::{EvalError, check_key, check_span, invalid};
-use super::evaluation::{Evaluation, Newer, Written};
+use super::evaluation::{Evaluation, NewerVersion, PendingWrite};
 use crate::mvcc::{self, Direction};
 use crate::{Reader, lock};
 
 /// The entry that a merged scan yields for a key.
-pub(super) enum Seen<'a> {
+pub(super) enum MergedEntry<'a> {
     /// A committed version, or a tombstone.
     Version(Timestamp, Option<&'a [u8]>),
     /// A write of the batch or of its transaction.
@@ -45,7 +45,7 @@ pub(super) enum Seen<'a> {
 }
 
 /// An intent or an earlier write of the batch, which shadows the versions of its key.
-pub(super) enum Above {
+pub(super) enum Overlay {
     Own(Option<Bytes>),
     Foreign(kv::TxnMeta),
     /// The intent of a transaction that has committed.
@@ -53,10 +53,10 @@ pub(super) enum Above {
 }
 
 /// The leading part of a span, holding at most one page of intents.
-struct Part {
+struct IntentPage {
     span: Span,
     /// The intents and batch writes within `span`.
-    above: BTreeMap<Key, Above>,
+    overlay: BTreeMap<Key, Overlay>,
     /// The remainder of the original span.
     left: Option<Span>,
 }
@@ -74,7 +74,7 @@ impl<R: Reader> Evaluation<'_, R> {
         };
         self.served(Span::point(get.key.clone()), self.read);
         let bytes = value.as_ref().filter(|_| !get.lock_only).map_or(0, Bytes::len);
-        self.answered += (get.key.len() + bytes) as u64;
+        self.response_bytes += (get.key.len() + bytes) as u64;
         if let Some(strength) = lock
             && (value.is_some() || get.lock_absent)
         {
@@ -98,14 +98,14 @@ impl<R: Reader> Evaluation<'_, R> {
                 return Ok(Some((intent.value, true)));
             }
             match self.foreign(intent, lock) {
-                None | Some(Above::Own(_)) => {}
-                Some(Above::Version(at, _)) if at > self.read => {
-                    self.met_newer(key, at, lock);
+                None | Some(Overlay::Own(_)) => {}
+                Some(Overlay::Version(at, _)) if at > self.read => {
+                    self.record_newer_version(key, at, lock);
                     return Ok(None);
                 }
-                Some(Above::Version(_, value)) => return Ok(Some((value, false))),
-                Some(Above::Foreign(holder)) => {
-                    if lock.is_none() || !self.leaves_out_locked() {
+                Some(Overlay::Version(_, value)) => return Ok(Some((value, false))),
+                Some(Overlay::Foreign(holder)) => {
+                    if lock.is_none() || !self.is_skip_locked() {
                         self.block(key, holder);
                     }
                     return Ok(None);
@@ -115,7 +115,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let version = mvcc::get_version(self.reader, key, self.version_ceiling(lock))?;
         match version {
             Some(version) if version.timestamp > self.read => {
-                self.met_newer(key, version.timestamp, lock);
+                self.record_newer_version(key, version.timestamp, lock);
                 Ok(None)
             }
             Some(version) => Ok(Some((version.value, false))),
@@ -130,12 +130,12 @@ impl<R: Reader> Evaluation<'_, R> {
         let direction = if scan.reverse { Direction::Reverse } else { Direction::Forward };
         let rows = self.rows(scan, &span, direction, lock)?;
         let read = rows.served(&span, direction);
-        let Rows { mut response, arena, locked, newer, foreign, bytes, .. } = rows;
+        let ScanState { mut response, arena, locked, newer, foreign, bytes, .. } = rows;
         response.rows = arena.into_rows();
-        self.answered += bytes;
+        self.response_bytes += bytes;
         self.blocking.extend(foreign);
         if let Some((key, existing)) = newer {
-            self.met_newer(&key, existing, lock);
+            self.record_newer_version(&key, existing, lock);
         }
         self.served(read, self.read);
         if let Some(strength) = lock {
@@ -155,19 +155,19 @@ impl<R: Reader> Evaluation<'_, R> {
         span: &Span,
         direction: Direction,
         lock: Option<LockStrength>,
-    ) -> Result<Rows<'s>, EvalError> {
+    ) -> Result<ScanState<'s>, EvalError> {
         let ceiling = self.version_ceiling(lock);
         let foreign = |intent: kv::Intent| self.foreign(intent, lock);
-        let mut rows = Rows::new(self, scan, lock);
+        let mut rows = ScanState::new(self, scan, lock);
         let mut left = span.clone();
         let mut times = 1_u64;
         loop {
             let mut page = left.clone();
             if self.written.is_empty() {
-                let mut plain = Rows::new(self, scan, lock);
+                let mut plain = ScanState::new(self, scan, lock);
                 plain.max_rows = plain.max_rows.saturating_mul(times);
                 mvcc::scan(self.reader, &left, ceiling, direction, &mut |key, version, value| {
-                    Ok(plain.visit(self, key, &Seen::Version(version, value)))
+                    Ok(plain.visit(self, key, &MergedEntry::Version(version, value)))
                 })?;
                 page = plain.served(&left, direction);
                 let mut found = false;
@@ -179,7 +179,7 @@ impl<R: Reader> Evaluation<'_, R> {
                     return Ok(plain);
                 }
             }
-            let mut visit = |key: &[u8], seen: Seen<'_>| rows.visit(self, key, &seen);
+            let mut visit = |key: &[u8], entry: MergedEntry<'_>| rows.visit(self, key, &entry);
             self.merged(&page, ceiling, direction, &foreign, &mut visit)?;
             left = match direction {
                 Direction::Forward => Span::new(page.end, span.end.clone()),
@@ -203,20 +203,20 @@ impl<R: Reader> Evaluation<'_, R> {
         span: &Span,
         timestamp: Timestamp,
         direction: Direction,
-        foreign: &impl Fn(kv::Intent) -> Option<Above>,
-        visit: &mut impl FnMut(&[u8], Seen<'_>) -> ControlFlow<()>,
+        foreign: &impl Fn(kv::Intent) -> Option<Overlay>,
+        visit: &mut impl FnMut(&[u8], MergedEntry<'_>) -> ControlFlow<()>,
     ) -> Result<(), EvalError> {
         let mut rest = Some(span.clone());
         while let Some(span) = rest.take() {
-            let Part { span, above, left } = self.above(span, direction, foreign)?;
+            let IntentPage { span, overlay, left } = self.overlay(span, direction, foreign)?;
             let flow = match direction {
                 Direction::Forward => {
-                    let above = above.iter().peekable();
-                    merge(self.reader, &span, timestamp, direction, above, visit)?
+                    let overlay = overlay.iter().peekable();
+                    merge(self.reader, &span, timestamp, direction, overlay, visit)?
                 }
                 Direction::Reverse => {
-                    let above = above.iter().rev().peekable();
-                    merge(self.reader, &span, timestamp, direction, above, visit)?
+                    let overlay = overlay.iter().rev().peekable();
+                    merge(self.reader, &span, timestamp, direction, overlay, visit)?
                 }
             };
             if flow.is_continue() {
@@ -227,27 +227,27 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     /// Reads the leading part of `span`, up to one page of intents.
-    fn above(
+    fn overlay(
         &self,
         span: Span,
         direction: Direction,
-        foreign: &impl Fn(kv::Intent) -> Option<Above>,
-    ) -> Result<Part, EvalError> {
+        foreign: &impl Fn(kv::Intent) -> Option<Overlay>,
+    ) -> Result<IntentPage, EvalError> {
         let page = self.args.limits.intent_page;
-        let mut above = BTreeMap::new();
+        let mut overlay = BTreeMap::new();
         let mut last = None;
-        let mut seen = 0;
+        let mut count = 0;
         lock::scan_intents(self.reader, &span, direction, &mut |key, intent| {
-            seen += 1;
-            if seen == page {
+            count += 1;
+            if count == page {
                 last = Some(key.clone());
             }
             if self.is_own(&intent) {
-                above.insert(key, Above::Own(intent.value));
+                overlay.insert(key, Overlay::Own(intent.value));
             } else if let Some(intent) = foreign(intent) {
-                above.insert(key, intent);
+                overlay.insert(key, intent);
             }
-            if seen < page { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            if count < page { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         let (part, left) = match (last, direction) {
             (None, _) => (span, None),
@@ -262,9 +262,10 @@ impl<R: Reader> Evaluation<'_, R> {
             }
         };
         let written = self.written.range(part.start.clone()..part.end.clone());
-        above
-            .extend(written.map(|(key, written)| (key.clone(), Above::Own(written.value.clone()))));
-        Ok(Part { span: part, above, left })
+        overlay.extend(
+            written.map(|(key, written)| (key.clone(), Overlay::Own(written.value.clone()))),
+        );
+        Ok(IntentPage { span: part, overlay, left })
     }
 
     /// Returns the lock strength that a read requests, or `None` for a plain read.
@@ -283,17 +284,17 @@ impl<R: Reader> Evaluation<'_, R> {
     /// Whether a scan's own write at `key` corresponds to a stored intent, and not only to a write
     /// of this batch.
     fn has_own_intent(&self, key: &[u8]) -> bool {
-        self.written.get(key).is_none_or(Written::has_intent)
+        self.written.get(key).is_none_or(PendingWrite::has_intent)
     }
 
-    fn leaves_out_locked(&self) -> bool {
+    fn is_skip_locked(&self) -> bool {
         self.header.wait_policy == kv::WaitPolicy::WaitSkip as i32
     }
 
     /// Whether a SKIP LOCKED read omits the key because another transaction holds an unreplicated
     /// lock on it.
     fn skips_locked(&self, key: &[u8], strength: LockStrength) -> bool {
-        self.leaves_out_locked() && (self.args.skip)(key, strength)
+        self.is_skip_locked() && (self.args.skip)(key, strength)
     }
 
     /// Returns the highest timestamp at which an intent can affect a read.
@@ -323,7 +324,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     /// Classifies another transaction's intent as a conflict, a visible version, or irrelevant.
-    fn foreign(&self, intent: kv::Intent, lock: Option<LockStrength>) -> Option<Above> {
+    fn foreign(&self, intent: kv::Intent, lock: Option<LockStrength>) -> Option<Overlay> {
         let kv::Intent { txn, value, .. } = intent;
         let holder = txn.unwrap_or_default();
         if lock.is_none() {
@@ -334,29 +335,29 @@ impl<R: Reader> Evaluation<'_, R> {
             // The observed timestamp does not apply to intents: this node's clock learns the commit
             // timestamp only when they are resolved.
             if let Some(at) = self.committed_at(&holder) {
-                return (at <= ceiling).then_some(Above::Version(at, value));
+                return (at <= ceiling).then_some(Overlay::Version(at, value));
             }
         }
-        Some(Above::Foreign(holder))
+        Some(Overlay::Foreign(holder))
     }
 
-    fn met_newer(&mut self, key: &Key, existing: Timestamp, lock: Option<LockStrength>) {
+    fn record_newer_version(&mut self, key: &Key, existing: Timestamp, lock: Option<LockStrength>) {
         if self.newer.as_ref().is_none_or(|newer| newer.existing < existing) {
-            self.newer = Some(Newer { key: key.clone(), existing, locking: lock.is_some() });
+            self.newer = Some(NewerVersion { key: key.clone(), existing, locking: lock.is_some() });
         }
     }
 }
 
 /// The state of a scan in progress.
-struct Rows<'a> {
+struct ScanState<'a> {
     scan: &'a kv::ScanRequest,
     lock: Option<LockStrength>,
     read: Timestamp,
-    leaves_out_locked: bool,
+    is_skip_locked: bool,
     max_rows: u64,
     max_bytes: u64,
     /// The number of keys that the scan may still visit.
-    looks: u64,
+    keys_left: u64,
     conflicting_intents: usize,
     response: kv::ScanResponse,
     /// The rows, which are moved into the response at the end.
@@ -369,7 +370,7 @@ struct Rows<'a> {
     foreign: BTreeMap<Key, kv::TxnMeta>,
 }
 
-impl<'a> Rows<'a> {
+impl<'a> ScanState<'a> {
     fn new<R: Reader>(
         evaluation: &Evaluation<'_, R>,
         scan: &'a kv::ScanRequest,
@@ -379,10 +380,10 @@ impl<'a> Rows<'a> {
         let limits = evaluation.args.limits;
         // A batch with writes cannot be resumed by a second batch, so the range's limits do not
         // apply.
-        let (room, looks) = match evaluation.writing {
+        let (room, keys_left) = match evaluation.writing {
             true => (u64::MAX, u64::MAX),
             false => {
-                let room = limits.response_bytes.saturating_sub(evaluation.answered).max(1);
+                let room = limits.response_bytes.saturating_sub(evaluation.response_bytes).max(1);
                 (room, limits.scan_keys)
             }
         };
@@ -390,10 +391,10 @@ impl<'a> Rows<'a> {
             scan,
             lock,
             read: evaluation.read,
-            leaves_out_locked: evaluation.leaves_out_locked(),
+            is_skip_locked: evaluation.is_skip_locked(),
             max_rows: unless_zero(scan.max_rows),
             max_bytes: unless_zero(scan.max_bytes).min(room),
-            looks,
+            keys_left,
             conflicting_intents: limits.conflicting_intents,
             response: kv::ScanResponse::default(),
             arena: Arena::default(),
@@ -409,19 +410,19 @@ impl<'a> Rows<'a> {
         &mut self,
         evaluation: &Evaluation<'_, R>,
         key: &[u8],
-        seen: &Seen<'_>,
+        entry: &MergedEntry<'_>,
     ) -> ControlFlow<()> {
-        let nothing = match seen {
-            Seen::Own(value) => value.is_none(),
-            Seen::Version(at, value) => *at <= self.read && value.is_none(),
-            Seen::Foreign(_) => self.lock.is_some() && self.leaves_out_locked,
+        let nothing = match entry {
+            MergedEntry::Own(value) => value.is_none(),
+            MergedEntry::Version(at, value) => *at <= self.read && value.is_none(),
+            MergedEntry::Foreign(_) => self.lock.is_some() && self.is_skip_locked,
         };
-        let own = u64::from(matches!(seen, Seen::Own(_)) && evaluation.has_own_intent(key));
-        if self.looks == 0 {
+        let own = u64::from(matches!(entry, MergedEntry::Own(_)) && evaluation.has_own_intent(key));
+        if self.keys_left == 0 {
             self.response.resume = Some(self.rest(key));
             return ControlFlow::Break(());
         }
-        self.looks -= 1;
+        self.keys_left -= 1;
         if nothing || self.lock.is_some_and(|strength| evaluation.skips_locked(key, strength)) {
             self.response.own_intents += own;
             return ControlFlow::Continue(());
@@ -433,8 +434,8 @@ impl<'a> Rows<'a> {
         // Conflicts count as rows too, so a limited scan does not wait for locks beyond its limit.
         self.response.count += 1;
         self.response.own_intents += own;
-        let value = match seen {
-            Seen::Foreign(holder) => {
+        let value = match entry {
+            MergedEntry::Foreign(holder) => {
                 self.foreign.insert(Bytes::copy_from_slice(key), (*holder).clone());
                 return if self.foreign.len() < self.conflicting_intents {
                     ControlFlow::Continue(())
@@ -442,13 +443,13 @@ impl<'a> Rows<'a> {
                     ControlFlow::Break(())
                 };
             }
-            Seen::Version(at, _) if *at > self.read => {
+            MergedEntry::Version(at, _) if *at > self.read => {
                 if self.newer.as_ref().is_none_or(|(_, newer)| newer < at) {
                     self.newer = Some((Bytes::copy_from_slice(key), *at));
                 }
                 return ControlFlow::Continue(());
             }
-            Seen::Own(value) | Seen::Version(_, value) => value.unwrap_or_default(),
+            MergedEntry::Own(value) | MergedEntry::Version(_, value) => value.unwrap_or_default(),
         };
         if self.scan.count_only && self.lock.is_none() {
             return ControlFlow::Continue(());
@@ -467,7 +468,7 @@ impl<'a> Rows<'a> {
     /// Whether the scan has reached a limit on rows, bytes, visited keys or conflicting intents.
     fn is_full(&self) -> bool {
         let enough = self.response.count >= self.max_rows || self.bytes >= self.max_bytes;
-        enough || self.looks == 0 || self.foreign.len() >= self.conflicting_intents
+        enough || self.keys_left == 0 || self.foreign.len() >= self.conflicting_intents
     }
 
     /// Returns the part of `span` that the response covers.
@@ -494,8 +495,8 @@ fn merge<'a>(
     span: &Span,
     timestamp: Timestamp,
     direction: Direction,
-    mut above: Peekable<impl Iterator<Item = (&'a Key, &'a Above)>>,
-    visit: &mut impl FnMut(&[u8], Seen<'_>) -> ControlFlow<()>,
+    mut overlay: Peekable<impl Iterator<Item = (&'a Key, &'a Overlay)>>,
+    visit: &mut impl FnMut(&[u8], MergedEntry<'_>) -> ControlFlow<()>,
 ) -> Result<ControlFlow<()>, EvalError> {
     let comes_first = |a: &[u8], b: &[u8]| match direction {
         Direction::Forward => a < b,
@@ -503,33 +504,33 @@ fn merge<'a>(
     };
     let mut flow = ControlFlow::Continue(());
     mvcc::scan(reader, span, timestamp, direction, &mut |key, version, value| {
-        while let Some((own, above)) = above.next_if(|(own, _)| comes_first(own, key)) {
-            flow = visit(own, above.seen());
+        while let Some((own, overlay)) = overlay.next_if(|(own, _)| comes_first(own, key)) {
+            flow = visit(own, overlay.entry());
             if flow.is_break() {
                 return Ok(flow);
             }
         }
-        flow = match above.next_if(|(own, _)| **own == *key) {
-            Some((own, above)) => visit(own, above.seen()),
-            None => visit(key, Seen::Version(version, value)),
+        flow = match overlay.next_if(|(own, _)| **own == *key) {
+            Some((own, overlay)) => visit(own, overlay.entry()),
+            None => visit(key, MergedEntry::Version(version, value)),
         };
         Ok(flow)
     })?;
-    for (own, above) in above {
+    for (own, overlay) in overlay {
         if flow.is_break() {
             break;
         }
-        flow = visit(own, above.seen());
+        flow = visit(own, overlay.entry());
     }
     Ok(flow)
 }
 
-impl Above {
-    fn seen(&self) -> Seen<'_> {
+impl Overlay {
+    fn entry(&self) -> MergedEntry<'_> {
         match self {
-            Self::Own(value) => Seen::Own(value.as_deref()),
-            Self::Foreign(holder) => Seen::Foreign(holder),
-            Self::Version(at, value) => Seen::Version(*at, value.as_deref()),
+            Self::Own(value) => MergedEntry::Own(value.as_deref()),
+            Self::Foreign(holder) => MergedEntry::Foreign(holder),
+            Self::Version(at, value) => MergedEntry::Version(*at, value.as_deref()),
         }
     }
 }

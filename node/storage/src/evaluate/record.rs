@@ -27,9 +27,9 @@ use crdb_keys::{Key, Timestamp};
 use crdb_proto::abort::{PUSHER_ABORTED, TOO_OLD};
 use crdb_proto::kv::{self, EndTxnAction, TxnMeta, TxnRecord, TxnStatus, error};
 
-use super::covered::Covered;
 use super::error::{EvalError, TXN_ID_LEN, failed, invalid, retry, write_timestamp};
 use super::evaluation::Evaluation;
+use super::span_union::SpanUnion;
 use crate::{Reader, lock};
 
 /// The time without a heartbeat after which a blocked request may abort a transaction.
@@ -47,8 +47,8 @@ impl<R: Reader> Evaluation<'_, R> {
             .map_err(|_| invalid("a transaction is to end in a way this node does not know"))?;
         let txn = check_txn(self.txn)?;
         let record = self.record(txn)?;
-        let there = record.as_ref().map(TxnRecord::status);
-        let record = match (action, there) {
+        let existing = record.as_ref().map(TxnRecord::status);
+        let record = match (action, existing) {
             (_, None) => {
                 self.check_may_create(txn)?;
                 None
@@ -56,7 +56,7 @@ impl<R: Reader> Evaluation<'_, R> {
             (EndTxnAction::EndAbort, Some(TxnStatus::Committed)) => {
                 return Err(invalid("the transaction has committed, it cannot be aborted"));
             }
-            (_, Some(TxnStatus::Committed)) if self.writes_anew() => {
+            (_, Some(TxnStatus::Committed)) if self.has_new_writes() => {
                 return Err(invalid("the transaction has committed, it cannot write any more"));
             }
             // A replayed request, or a recovery finalized the record first.
@@ -92,20 +92,20 @@ impl<R: Reader> Evaluation<'_, R> {
         let record = if action == EndTxnAction::EndCommit {
             // A commit counts as a heartbeat, so that GC does not treat the record as abandoned
             // right away.
-            let last_heartbeat = heard_of(record.as_ref(), self.args.now);
+            let last_heartbeat = latest_heartbeat(record.as_ref(), self.args.now);
             let committed = ended(meta, TxnStatus::Committed, end.intents.clone(), record);
             TxnRecord { last_heartbeat, ..committed }
         } else {
             TxnRecord {
                 meta: Some(meta),
                 status: TxnStatus::Staging.into(),
-                last_heartbeat: heard_of(record.as_ref(), self.args.now),
+                last_heartbeat: latest_heartbeat(record.as_ref(), self.args.now),
                 in_flight: end.in_flight.clone(),
                 intents: end.intents.clone(),
             }
         };
         self.put_record(txn, record);
-        self.reaches(needed);
+        self.raise_highest(needed);
         Ok(kv::EndTxnResponse { write_timestamp: Some(needed.into()) })
     }
 
@@ -123,7 +123,7 @@ impl<R: Reader> Evaluation<'_, R> {
             }
         };
         if matches!(record.status(), TxnStatus::Pending | TxnStatus::Staging) {
-            record.last_heartbeat = heard_of(Some(&record), now);
+            record.last_heartbeat = latest_heartbeat(Some(&record), now);
             self.put_record(txn, record.clone());
         }
         Ok(kv::HeartbeatTxnResponse { record: Some(record) })
@@ -134,9 +134,9 @@ impl<R: Reader> Evaluation<'_, R> {
         push: &kv::PushTxnRequest,
     ) -> Result<kv::PushTxnResponse, EvalError> {
         let pushee = check_txn(push.pushee.as_ref())?;
-        let there = self.record(pushee)?;
+        let existing = self.record(pushee)?;
         let pending = TxnRecord { meta: Some(pushee.clone()), ..TxnRecord::default() };
-        let record = there.clone().unwrap_or(pending);
+        let record = existing.clone().unwrap_or(pending);
         let yields = push.force || self.is_expired(pushee, &record);
         let answer = |record| Ok(kv::PushTxnResponse { record: Some(record), recover: false });
         match record.status() {
@@ -151,7 +151,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 let meta = record.meta.clone().unwrap_or_else(|| pushee.clone());
                 let aborted = ended(meta, TxnStatus::Aborted, Vec::new(), Some(record));
                 // A transaction that has no record and is too old to create one is already aborted.
-                if there.is_some() || self.may_create(pushee) {
+                if existing.is_some() || self.may_create(pushee) {
                     self.put_record(pushee, aborted.clone());
                 }
                 answer(aborted)
@@ -203,8 +203,8 @@ impl<R: Reader> Evaluation<'_, R> {
         let Some(record) = self.record(txn)? else { return Ok(Default::default()) };
         match record.status() {
             TxnStatus::Committed => {
-                let resolved = Covered::new(&remove.resolved);
-                let left = record.intents.into_iter().filter(|span| !resolved.cover(span));
+                let resolved = SpanUnion::new(&remove.resolved);
+                let left = record.intents.into_iter().filter(|span| !resolved.contains(span));
                 let left: Vec<kv::Span> = left.collect();
                 if !left.is_empty() {
                     return Ok(kv::RemoveTxnRecordResponse { left });
@@ -216,7 +216,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 return Err(invalid("the record of a transaction that has not ended stays"));
             }
         }
-        self.records.insert(name(txn), None);
+        self.records.insert(record_id(txn), None);
         Ok(kv::RemoveTxnRecordResponse::default())
     }
 
@@ -235,7 +235,7 @@ impl<R: Reader> Evaluation<'_, R> {
     fn record(&self, txn: &TxnMeta) -> Result<Option<TxnRecord>, EvalError> {
         // Most batches have written no record, so skip the lookup.
         if !self.records.is_empty()
-            && let Some(record) = self.records.get(&name(txn))
+            && let Some(record) = self.records.get(&record_id(txn))
         {
             return Ok(record.clone());
         }
@@ -243,7 +243,7 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     fn put_record(&mut self, txn: &TxnMeta, record: TxnRecord) {
-        self.records.insert(name(txn), Some(record));
+        self.records.insert(record_id(txn), Some(record));
     }
 
     fn may_create(&self, txn: &TxnMeta) -> bool {
@@ -257,12 +257,13 @@ impl<R: Reader> Evaluation<'_, R> {
     /// Whether the transaction has gone without a heartbeat for longer than [`EXPIRES_AFTER`].
     fn is_expired(&self, txn: &TxnMeta, record: &TxnRecord) -> bool {
         let known = known_since(txn).max(record.meta.as_ref().map_or(Timestamp::ZERO, known_since));
-        let heard = record.last_heartbeat.map_or(known, |heard| known.max(heard.into()));
-        after(heard, EXPIRES_AFTER) < self.args.now
+        let last_active =
+            record.last_heartbeat.map_or(known, |last_active| known.max(last_active.into()));
+        after(last_active, EXPIRES_AFTER) < self.args.now
     }
 }
 
-fn name(txn: &TxnMeta) -> (Key, Bytes) {
+fn record_id(txn: &TxnMeta) -> (Key, Bytes) {
     (txn.anchor.clone(), txn.id.clone())
 }
 
@@ -297,7 +298,7 @@ fn record_timestamp(record: &TxnRecord) -> Timestamp {
 }
 
 /// Returns the `last_heartbeat` of a record after a heartbeat at `now`. It never decreases.
-fn heard_of(record: Option<&TxnRecord>, now: Timestamp) -> Option<kv::Timestamp> {
+fn latest_heartbeat(record: Option<&TxnRecord>, now: Timestamp) -> Option<kv::Timestamp> {
     let before = record.and_then(|record| record.last_heartbeat);
     Some(before.map_or(now, |before| now.max(before.into())).into())
 }

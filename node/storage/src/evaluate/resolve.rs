@@ -15,18 +15,18 @@ use prost::Message as _;
 use super::error::{
     EvalError, TXN_ID_LEN, check_key, check_span_or_point, invalid, write_timestamp,
 };
-use super::evaluation::{Evaluation, Writes};
+use super::evaluation::{Evaluation, WriteMode};
 use super::output::ServedRead;
 use super::write::sequence;
 use crate::mvcc::{self, Direction};
-use crate::stats::Newest;
+use crate::stats::NewestVersion;
 use crate::{MvccStats, Reader, lock};
 
 type Intents = Vec<(Key, kv::Intent)>;
 
 /// The outcome of resolving an intent: a version at the commit timestamp, or removal.
 #[derive(Clone, Copy)]
-enum Fate {
+enum IntentOutcome {
     Version(Timestamp),
     Removed,
 }
@@ -66,11 +66,11 @@ impl<R: Reader> Evaluation<'_, R> {
             return Err(invalid("a resolution does not name its transaction"));
         }
         let fate = match (resolve.status(), resolve.commit_timestamp.map(Timestamp::from)) {
-            (TxnStatus::Committed, Some(at)) if !at.is_zero() => Fate::Version(at),
+            (TxnStatus::Committed, Some(at)) if !at.is_zero() => IntentOutcome::Version(at),
             (TxnStatus::Committed, _) => {
                 return Err(invalid("a resolution of committed intents has no timestamp"));
             }
-            (TxnStatus::Aborted, _) => Fate::Removed,
+            (TxnStatus::Aborted, _) => IntentOutcome::Removed,
             (TxnStatus::Pending | TxnStatus::Staging, _) => {
                 return Err(invalid("intents of a transaction that has not ended stay"));
             }
@@ -80,7 +80,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let resolved = intents.len() as u64;
         for (key, intent) in intents {
             let mut stats = MvccStats::default() - MvccStats::of_intent(key.len(), &intent);
-            if let Fate::Version(at) = fate {
+            if let IntentOutcome::Version(at) = fate {
                 let written = lock::timestamp(&intent);
                 // Reads below the intent have ignored it, so its version must not appear below it.
                 if written > at {
@@ -92,13 +92,13 @@ impl<R: Reader> Evaluation<'_, R> {
                 if written < at {
                     self.out.moved = self.out.moved.max(Some(at));
                 }
-                let below = Newest::of(mvcc::newest(self.reader, &key)?.as_ref());
+                let below = NewestVersion::of(mvcc::newest(self.reader, &key)?.as_ref());
                 let bytes = intent.value.as_ref().map(Bytes::len);
                 stats += MvccStats::of_version(key.len(), below, bytes);
                 mvcc::put(&mut self.out.batch, &key, at, intent.value.as_deref());
             }
             lock::delete_intent(&mut self.out.batch, &key);
-            self.tidied.insert(key, stats);
+            self.resolution_stats.insert(key, stats);
         }
         let done = done(span, resume.as_ref());
         self.out.resolved.extend(done.clone().map(|done| (resolve.txn_id.clone(), done)));
@@ -111,7 +111,7 @@ impl<R: Reader> Evaluation<'_, R> {
         revert: &kv::RevertIntentRequest,
     ) -> Result<kv::RevertIntentResponse, EvalError> {
         let span = check_span_or_point(&revert.start, &revert.end)?;
-        let (Some(txn), Writes::Intents(_)) = (self.txn, self.writes) else {
+        let (Some(txn), WriteMode::Intents(_)) = (self.txn, self.writes) else {
             return Err(invalid("only a transaction takes back its intents"));
         };
         let to = revert.to_sequence;
@@ -136,7 +136,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 }
             }
             // If several requests revert the same intent, the last one wins, as in the write batch.
-            self.tidied.insert(key, stats);
+            self.resolution_stats.insert(key, stats);
         }
         Ok(kv::RevertIntentResponse { resume })
     }

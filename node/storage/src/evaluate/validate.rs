@@ -12,26 +12,26 @@ use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::kv::{self, error};
 
 use super::error::{EvalError, check_span_or_point, failed, invalid};
-use super::evaluation::{Evaluation, Writes};
+use super::evaluation::{Evaluation, WriteMode};
 use crate::mvcc::{self, Direction};
 use crate::{Reader, lock};
 
 /// The keys and bytes that a validation may still visit.
 #[derive(Clone, Copy)]
-struct Budget {
+struct ValidationBudget {
     keys: u64,
     bytes: u64,
 }
 
-impl Budget {
-    const ENDLESS: Self = Self { keys: u64::MAX, bytes: u64::MAX };
+impl ValidationBudget {
+    const UNLIMITED: Self = Self { keys: u64::MAX, bytes: u64::MAX };
 
     fn is_spent(self) -> bool {
         self.keys == 0 || self.bytes == 0
     }
 
     /// Charges one key of `bytes` bytes. Returns `false` if the budget was already spent.
-    fn pay(&mut self, bytes: usize) -> bool {
+    fn charge(&mut self, bytes: usize) -> bool {
         let can = !self.is_spent();
         self.keys = self.keys.saturating_sub(1);
         self.bytes = self.bytes.saturating_sub(bytes as u64);
@@ -57,14 +57,17 @@ impl<R: Reader> Evaluation<'_, R> {
         // GC may have removed a later deletion without a trace.
         self.check_threshold(since)?;
         let (until, waits) = match self.writes {
-            Writes::Versions { at, .. } if self.writing => (at, true),
+            WriteMode::Versions { at, .. } if self.writing => (at, true),
             _ => (self.read, false),
         };
         let limits = self.args.limits;
         let stops = validate.may_stop && !self.writing;
-        let room = limits.response_bytes.saturating_sub(self.answered).max(1);
-        let mut budget =
-            if stops { Budget { keys: limits.scan_keys, bytes: room } } else { Budget::ENDLESS };
+        let room = limits.response_bytes.saturating_sub(self.response_bytes).max(1);
+        let mut budget = if stops {
+            ValidationBudget { keys: limits.scan_keys, bytes: room }
+        } else {
+            ValidationBudget::UNLIMITED
+        };
         let mut rest = Vec::new();
         for wire in &validate.spans {
             let span = check_span_or_point(&wire.start, &wire.end)?;
@@ -84,7 +87,7 @@ impl<R: Reader> Evaluation<'_, R> {
         }
         if stops {
             // Later requests of the batch share the byte limit.
-            self.answered += room - budget.bytes;
+            self.response_bytes += room - budget.bytes;
         }
         Ok(kv::ValidateResponse { rest })
     }
@@ -95,20 +98,20 @@ impl<R: Reader> Evaluation<'_, R> {
         &self,
         span: &Span,
         (since, until): (Timestamp, Timestamp),
-        budget: &mut Budget,
+        budget: &mut ValidationBudget,
     ) -> Result<Span, EvalError> {
         let mut page = span.clone();
         let mut found = None;
         if span.is_point() {
             let version = mvcc::get_version(self.reader, &span.start, until)?;
-            budget.pay(version.as_ref().and_then(|it| it.value.as_ref()).map_or(0, Bytes::len));
+            budget.charge(version.as_ref().and_then(|it| it.value.as_ref()).map_or(0, Bytes::len));
             let newer = version.filter(|version| version.timestamp > since);
             found = newer.map(|version| (span.start.clone(), version.timestamp));
         } else {
             mvcc::scan(self.reader, span, until, Direction::Forward, &mut |key, newest, value| {
                 if newest > since {
                     found = Some((Bytes::copy_from_slice(key), newest));
-                } else if budget.pay(key.len() + value.map_or(0, <[u8]>::len)) {
+                } else if budget.charge(key.len() + value.map_or(0, <[u8]>::len)) {
                     return Ok(ControlFlow::Continue(()));
                 } else {
                     page.end = Bytes::copy_from_slice(key);
@@ -126,7 +129,7 @@ impl<R: Reader> Evaluation<'_, R> {
         span: Span,
         (since, until): (Timestamp, Timestamp),
         waits: bool,
-        budget: &mut Budget,
+        budget: &mut ValidationBudget,
     ) -> Result<Span, EvalError> {
         let mut end = span.end.clone();
         let most = self.args.limits.conflicting_intents;
@@ -135,7 +138,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let mut committed = None;
         let mut visit = |key: Key, intent: kv::Intent| {
             // The transaction's own intents are charged too, because a large one has millions.
-            if !budget.pay(key.len() + intent.value.as_ref().map_or(0, Bytes::len)) {
+            if !budget.charge(key.len() + intent.value.as_ref().map_or(0, Bytes::len)) {
                 end = key;
                 return ControlFlow::Break(());
             }

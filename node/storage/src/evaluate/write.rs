@@ -14,29 +14,29 @@ use crdb_proto::kv::{self, error};
 use prost::Message as _;
 
 use super::error::{EvalError, check_key, check_span, failed, invalid, write_timestamp};
-use super::evaluation::{Evaluation, Provisional, Writes, Written};
-use super::read::{Above, Seen};
+use super::evaluation::{Evaluation, PendingIntent, PendingWrite, WriteMode};
+use super::read::{MergedEntry, Overlay};
 use crate::mvcc::{self, Direction, Version};
-use crate::stats::Newest;
+use crate::stats::NewestVersion;
 use crate::{MvccStats, Reader, lock};
 
 /// The current state of a key that is about to be written.
-struct Base {
+struct WriteBase {
     /// The value that conditional writes compare against.
     value: Option<Bytes>,
     /// The timestamp of the newest version, or zero if it was already checked or need not be.
     newest: Timestamp,
     /// The kind and size of the newest version.
-    below: Newest,
+    below: NewestVersion,
     /// The intent of the batch's own transaction.
     own: Option<kv::Intent>,
 }
 
-impl Base {
+impl WriteBase {
     /// Creates a base without a version to check: the key has none, or the transaction or batch has
     /// already written it.
     fn of(value: Option<Bytes>, own: Option<kv::Intent>) -> Self {
-        Self { value, newest: Timestamp::ZERO, below: Newest::Absent, own }
+        Self { value, newest: Timestamp::ZERO, below: NewestVersion::Absent, own }
     }
 }
 
@@ -75,7 +75,7 @@ impl<R: Reader> Evaluation<'_, R> {
         match self.writes {
             // There is nothing to delete, so recording a read is enough to keep later writes above
             // it.
-            Writes::Versions { at, .. } if !existed => {
+            WriteMode::Versions { at, .. } if !existed => {
                 self.check_above(&delete.key, base.newest, at);
                 self.served(crdb_keys::Span::point(delete.key.clone()), at);
             }
@@ -109,12 +109,12 @@ impl<R: Reader> Evaluation<'_, R> {
         delete: &kv::DeleteRangeRequest,
     ) -> Result<kv::DeleteRangeResponse, EvalError> {
         let span = check_span(&delete.start, &delete.end)?;
-        let Writes::Versions { at, .. } = self.writes else {
+        let WriteMode::Versions { at, .. } = self.writes else {
             return Err(invalid(
                 "a transaction deletes a span only in one phase, not with intents",
             ));
         };
-        let mut doomed: Vec<(Key, Timestamp, Newest)> = Vec::new();
+        let mut to_delete: Vec<(Key, Timestamp, NewestVersion)> = Vec::new();
         let mut foreign = Vec::new();
         let mut own_intent = false;
         let mut resume = None;
@@ -125,25 +125,32 @@ impl<R: Reader> Evaluation<'_, R> {
             0 => (u64::MAX, usize::MAX),
             keys => (keys, limits.delete_range_bytes),
         };
-        let mut visit = |key: &[u8], seen: Seen<'_>| {
-            let (newest, below) = match seen {
-                Seen::Version(_, None) | Seen::Own(None) => return ControlFlow::Continue(()),
-                Seen::Version(newest, Some(value)) => (newest, Newest::Value(value.len())),
+        let mut visit = |key: &[u8], entry: MergedEntry<'_>| {
+            let (newest, below) = match entry {
+                MergedEntry::Version(_, None) | MergedEntry::Own(None) => {
+                    return ControlFlow::Continue(());
+                }
+                MergedEntry::Version(newest, Some(value)) => {
+                    (newest, NewestVersion::Value(value.len()))
+                }
                 // An earlier write of this batch has already recorded the version below it.
-                Seen::Own(Some(_)) | Seen::Foreign(_) => (Timestamp::ZERO, Newest::Absent),
+                MergedEntry::Own(Some(_)) | MergedEntry::Foreign(_) => {
+                    (Timestamp::ZERO, NewestVersion::Absent)
+                }
             };
-            if doomed.len() as u64 >= limit || bytes >= limit_bytes {
+            if to_delete.len() as u64 >= limit || bytes >= limit_bytes {
                 let start = Bytes::copy_from_slice(key);
                 resume = Some(kv::Span { start, end: delete.end.clone() });
                 return ControlFlow::Break(());
             }
             let key = Bytes::copy_from_slice(key);
-            if let Seen::Foreign(holder) = seen {
+            if let MergedEntry::Foreign(holder) = entry {
                 foreign.push((key, holder.clone()));
             } else {
-                own_intent |= matches!(seen, Seen::Own(_)) && !self.written.contains_key(&key);
+                own_intent |=
+                    matches!(entry, MergedEntry::Own(_)) && !self.written.contains_key(&key);
                 bytes += key.len();
-                doomed.push((key, newest, below));
+                to_delete.push((key, newest, below));
             }
             // The writes below report a command that is too large.
             if bytes > limits.command_bytes || foreign.len() >= limits.conflicting_intents {
@@ -152,7 +159,7 @@ impl<R: Reader> Evaluation<'_, R> {
                 ControlFlow::Continue(())
             }
         };
-        let blocks = |intent: kv::Intent| Some(Above::Foreign(intent.txn.unwrap_or_default()));
+        let blocks = |intent: kv::Intent| Some(Overlay::Foreign(intent.txn.unwrap_or_default()));
         self.merged(&span, Timestamp::MAX, Direction::Forward, &blocks, &mut visit)?;
         if own_intent {
             return Err(one_phase_with_intents());
@@ -161,9 +168,9 @@ impl<R: Reader> Evaluation<'_, R> {
             self.blocking.extend(foreign);
             return Ok(kv::DeleteRangeResponse::default());
         }
-        let deleted = doomed.len() as u64;
-        for (key, newest, below) in doomed {
-            self.write(&key, None, Base { value: None, newest, below, own: None })?;
+        let deleted = to_delete.len() as u64;
+        for (key, newest, below) in to_delete {
+            self.write(&key, None, WriteBase { value: None, newest, below, own: None })?;
         }
         let end = resume.as_ref().map_or(span.end, |resume| resume.start.clone());
         self.served(crdb_keys::Span::new(span.start, end), at);
@@ -172,36 +179,36 @@ impl<R: Reader> Evaluation<'_, R> {
 
     /// Reads the current state of a key that is about to be written. If another transaction has an
     /// intent there, records the conflict and returns `None`.
-    fn base(&mut self, key: &Key) -> Result<Option<Base>, EvalError> {
+    fn base(&mut self, key: &Key) -> Result<Option<WriteBase>, EvalError> {
         check_key(key)?;
         if let Some(written) = self.written.get(key) {
-            return Ok(Some(Base::of(written.value.clone(), None)));
+            return Ok(Some(WriteBase::of(written.value.clone(), None)));
         }
         if let Some(intent) = lock::get_intent(self.reader, key)? {
             if !self.is_own(&intent) {
                 self.block(key, intent.txn.unwrap_or_default());
                 return Ok(None);
             }
-            let Writes::Intents(txn) = self.writes else { return Err(one_phase_with_intents()) };
+            let WriteMode::Intents(txn) = self.writes else { return Err(one_phase_with_intents()) };
             if let Some(value) = value_below(&intent, txn.sequence) {
                 let value = value.clone();
-                return Ok(Some(Base::of(value, Some(intent))));
+                return Ok(Some(WriteBase::of(value, Some(intent))));
             }
             let version = mvcc::newest(self.reader, key)?;
             let value = version.and_then(|version| version.value);
-            return Ok(Some(Base::of(value, Some(intent))));
+            return Ok(Some(WriteBase::of(value, Some(intent))));
         }
         let version = mvcc::newest(self.reader, key)?;
-        let below = Newest::of(version.as_ref());
+        let below = NewestVersion::of(version.as_ref());
         Ok(Some(match version {
             Some(Version { timestamp, value }) => {
-                Base { value, newest: timestamp, below, own: None }
+                WriteBase { value, newest: timestamp, below, own: None }
             }
-            None => Base::of(None, None),
+            None => WriteBase::of(None, None),
         }))
     }
 
-    fn write(&mut self, key: &Key, value: Option<Bytes>, base: Base) -> Result<(), EvalError> {
+    fn write(&mut self, key: &Key, value: Option<Bytes>, base: WriteBase) -> Result<(), EvalError> {
         // Estimate the size of the entry in the write batch.
         self.bytes += key.len() + value.as_ref().map_or(0, Bytes::len) + mvcc::VERSION_LEN + 8;
         self.bytes += base.own.as_ref().map_or(0, kv::Intent::encoded_len);
@@ -214,25 +221,25 @@ impl<R: Reader> Evaluation<'_, R> {
         }
         let below = base.below;
         let intent = match self.writes {
-            Writes::Versions { at, .. } => {
+            WriteMode::Versions { at, .. } => {
                 let floor = (self.args.floor)(key);
                 self.check_above(key, base.newest.max(floor), at);
                 None
             }
-            Writes::Intents(txn) => Some(Box::new(self.provisional(key, txn, base)?)),
+            WriteMode::Intents(txn) => Some(Box::new(self.pending_intent(key, txn, base)?)),
         };
-        self.written.insert(key.clone(), Written { value, below, intent });
+        self.written.insert(key.clone(), PendingWrite { value, below, intent });
         Ok(())
     }
 
     /// Chooses the timestamp of an intent: the transaction's, raised above the key's versions and
     /// floor.
-    fn provisional(
+    fn pending_intent(
         &mut self,
         key: &Key,
         txn: &kv::TxnMeta,
-        base: Base,
-    ) -> Result<Provisional, EvalError> {
+        base: WriteBase,
+    ) -> Result<PendingIntent, EvalError> {
         if txn.sequence == 0 || txn.anchor.is_empty() {
             return Err(invalid("a transaction that writes has no anchor or no sequence number"));
         }
@@ -247,8 +254,8 @@ impl<R: Reader> Evaluation<'_, R> {
                 asked.max(own).max(base.newest.max(floor).next())
             }
         };
-        self.reaches(timestamp);
-        Ok(Provisional { own: base.own, timestamp })
+        self.raise_highest(timestamp);
+        Ok(PendingIntent { own: base.own, timestamp })
     }
 
     /// Records a write-too-old conflict unless `at` is above `highest`, the key's newest version or
@@ -262,28 +269,28 @@ impl<R: Reader> Evaluation<'_, R> {
     /// Moves the pending writes into the write batch.
     pub(super) fn flush_written(&mut self) -> Result<(), EvalError> {
         let written = std::mem::take(&mut self.written);
-        if let (false, Writes::Versions { at, .. }) = (written.is_empty(), self.writes) {
-            self.reaches(at);
+        if let (false, WriteMode::Versions { at, .. }) = (written.is_empty(), self.writes) {
+            self.raise_highest(at);
         }
-        for (key, Written { value, below, intent }) in written {
+        for (key, PendingWrite { value, below, intent }) in written {
             match (self.writes, intent) {
-                (Writes::Intents(txn), Some(provisional)) => {
-                    let own = provisional.own.as_ref();
+                (WriteMode::Intents(txn), Some(pending_intent)) => {
+                    let own = pending_intent.own.as_ref();
                     let before = own.map(|own| MvccStats::of_intent(key.len(), own));
                     if let Some(intent) =
-                        next_intent(&key, txn, self.savepoints(), *provisional, value)?
+                        next_intent(&key, txn, self.savepoints(), *pending_intent, value)?
                     {
                         let after = MvccStats::of_intent(key.len(), &intent);
                         self.out.stats += after - before.unwrap_or_default();
                         lock::put_intent(&mut self.out.batch, &key, &intent);
                     }
                 }
-                (Writes::Versions { at, .. }, _) => {
+                (WriteMode::Versions { at, .. }, _) => {
                     let bytes = value.as_ref().map(Bytes::len);
                     self.out.stats += MvccStats::of_version(key.len(), below, bytes);
                     mvcc::put(&mut self.out.batch, &key, at, value.as_deref());
                 }
-                (Writes::Intents(_), None) => {
+                (WriteMode::Intents(_), None) => {
                     return Err(invalid("a write of a transaction has no timestamp"));
                 }
             }
@@ -297,10 +304,10 @@ impl<R: Reader> Evaluation<'_, R> {
     }
 
     /// Whether the batch contains a write that is not a replay.
-    pub(super) fn writes_anew(&self) -> bool {
+    pub(super) fn has_new_writes(&self) -> bool {
         self.written.values().any(|written| match (&written.intent, self.writes) {
-            (Some(provisional), Writes::Intents(txn)) => {
-                provisional.own.as_ref().is_none_or(|own| sequence(own) < txn.sequence)
+            (Some(pending_intent), WriteMode::Intents(txn)) => {
+                pending_intent.own.as_ref().is_none_or(|own| sequence(own) < txn.sequence)
             }
             _ => true,
         })
@@ -340,20 +347,20 @@ fn next_intent(
     key: &Key,
     txn: &kv::TxnMeta,
     savepoints: Option<&[u32]>,
-    Provisional { own, timestamp }: Provisional,
+    PendingIntent { own, timestamp }: PendingIntent,
     value: Option<Bytes>,
 ) -> Result<Option<kv::Intent>, EvalError> {
     let mut history = Vec::new();
     if let Some(own) = own {
         let latest = sequence(&own);
         if latest >= txn.sequence {
-            let there = if latest == txn.sequence {
+            let existing = if latest == txn.sequence {
                 Some(&own.value)
             } else {
                 let same = own.history.iter().find(|write| write.sequence == txn.sequence);
                 same.map(|write| &write.value)
             };
-            if there == Some(&value) {
+            if existing == Some(&value) {
                 return Ok(None);
             }
             return Err(invalid(format!(
@@ -364,7 +371,7 @@ fn next_intent(
         }
         history = own.history;
         if let Some(savepoints) = savepoints {
-            let_go(&mut history, latest, savepoints);
+            prune_history(&mut history, latest, savepoints);
         }
         history.push(kv::SequencedValue { sequence: latest, value: own.value });
     }
@@ -373,7 +380,7 @@ fn next_intent(
 }
 
 /// Removes the writes before `latest` that no savepoint can roll back to.
-fn let_go(history: &mut Vec<kv::SequencedValue>, latest: u32, savepoints: &[u32]) {
+fn prune_history(history: &mut Vec<kv::SequencedValue>, latest: u32, savepoints: &[u32]) {
     let ends: Vec<u32> = history.iter().skip(1).map(|w| w.sequence).chain([latest]).collect();
     let mut ends = ends.into_iter();
     history.retain(|write| {

@@ -25,7 +25,7 @@ pub const ABANDONED_AFTER: Duration = Duration::from_secs(2 * RECORD_WINDOW.as_s
 
 /// The result of a scan for records.
 #[derive(Default)]
-pub(super) struct Records {
+pub(super) struct RecordScan {
     /// Records for the caller to clean up.
     pub(super) abandoned: Vec<kv::TxnRecord>,
     /// Whether any record remains, including the abandoned ones.
@@ -41,8 +41,8 @@ impl<R: Reader> Evaluation<'_, R> {
         start: &Key,
         end: &Key,
         threshold: Timestamp,
-    ) -> Result<Records, Error> {
-        let mut found = Records::default();
+    ) -> Result<RecordScan, Error> {
+        let mut found = RecordScan::default();
         if start >= end {
             return Ok(found);
         }
@@ -83,14 +83,16 @@ fn is_old(record: &kv::TxnRecord, threshold: Timestamp, now: Timestamp) -> bool 
     let or_zero = |at: Option<kv::Timestamp>| at.map_or(Timestamp::ZERO, Timestamp::from);
     let meta = record.meta.as_ref();
     let began = or_zero(meta.and_then(|meta| meta.min_timestamp));
-    let heard = began.max(or_zero(record.last_heartbeat));
+    let last_active = began.max(or_zero(record.last_heartbeat));
     let too_old = began < threshold && after(began, RECORD_WINDOW) < now;
     match record.status() {
         TxnStatus::Aborted => too_old,
-        TxnStatus::Pending => too_old && heard < threshold && after(heard, EXPIRES_AFTER) < now,
+        TxnStatus::Pending => {
+            too_old && last_active < threshold && after(last_active, EXPIRES_AFTER) < now
+        }
         TxnStatus::Staging | TxnStatus::Committed => {
             let written = or_zero(meta.and_then(|meta| meta.write_timestamp));
-            after(heard.max(written), ABANDONED_AFTER) < now
+            after(last_active.max(written), ABANDONED_AFTER) < now
         }
     }
 }

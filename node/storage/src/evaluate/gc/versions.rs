@@ -10,7 +10,7 @@ use crate::{Error, Family, Limits, MvccStats, Reader, WriteBatch, mvcc};
 
 /// The result of a scan.
 #[derive(Default)]
-pub(super) struct Collected {
+pub(super) struct VersionScanResult {
     /// The deletions of versions.
     pub(super) batch: WriteBatch,
     /// The statistics of the deleted versions.
@@ -35,7 +35,7 @@ struct KeyVersions {
     tombstone: Option<Timestamp>,
     /// The timestamps of the versions to remove, newest first. Once there are enough for a range
     /// deletion, the middle ones are omitted.
-    doomed: Vec<Timestamp>,
+    to_delete: Vec<Timestamp>,
     /// The number of versions to remove, and the bytes of their values.
     count: usize,
     value_bytes: usize,
@@ -63,7 +63,7 @@ pub(super) struct VersionScan {
     run: DeadRun,
     /// Bytes of the keys in `out.bare` and `out.dead`.
     reported_bytes: usize,
-    out: Collected,
+    out: VersionScanResult,
 }
 
 impl VersionScan {
@@ -77,11 +77,15 @@ impl VersionScan {
             current: KeyVersions::default(),
             run: DeadRun::default(),
             reported_bytes: 0,
-            out: Collected::default(),
+            out: VersionScanResult::default(),
         }
     }
 
-    pub(super) fn run(mut self, reader: &impl Reader, span: &Span) -> Result<Collected, Error> {
+    pub(super) fn run(
+        mut self,
+        reader: &impl Reader,
+        span: &Span,
+    ) -> Result<VersionScanResult, Error> {
         let threshold = self.threshold;
         mvcc::scan_old_versions(reader, span, threshold, &mut |key, at, value| {
             self.visit(key, at, value)
@@ -113,9 +117,9 @@ impl VersionScan {
             current.tombstone = value.is_none().then_some(at);
         } else {
             if current.count >= self.limits.gc_range_versions {
-                current.doomed.pop();
+                current.to_delete.pop();
             }
-            current.doomed.push(at);
+            current.to_delete.push(at);
             current.count += 1;
             current.value_bytes += bytes;
         }
@@ -139,7 +143,7 @@ impl VersionScan {
                 return;
             }
             Some(at) => {
-                key.doomed.insert(0, at);
+                key.to_delete.insert(0, at);
                 key.count += 1;
             }
             None => {}
@@ -167,13 +171,16 @@ impl VersionScan {
 
     fn delete_versions(&mut self, key: &KeyVersions) {
         let version = |at: &Timestamp| mvcc::version_key(&key.key, *at);
-        match key.doomed.first().zip(key.doomed.last()) {
+        match key.to_delete.first().zip(key.to_delete.last()) {
             // No version that must be kept lies between these two.
             Some((newest, oldest)) if self.is_range(key.count) => {
                 let end = encoding::next_key(&version(oldest));
                 self.out.batch.delete_range(Family::State, version(newest), end);
             }
-            _ => key.doomed.iter().for_each(|at| self.out.batch.delete(Family::State, version(at))),
+            _ => key
+                .to_delete
+                .iter()
+                .for_each(|at| self.out.batch.delete(Family::State, version(at))),
         }
         self.out.removed += MvccStats::of_versions(key.count, key.value_bytes);
     }

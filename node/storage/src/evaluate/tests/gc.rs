@@ -44,7 +44,7 @@ fn check_reads(engine: &MemoryEngine, versions: &Versions, from: u64) -> Result<
 }
 
 /// Checks that each key has at most one version at or below the threshold, and no tombstone there.
-fn check_nothing_to_do(engine: &MemoryEngine, threshold: u64) -> Result<(), TestCaseError> {
+fn check_no_garbage_left(engine: &MemoryEngine, threshold: u64) -> Result<(), TestCaseError> {
     let (start, end) = all_keys();
     let mut below: BTreeMap<Vec<u8>, Vec<Option<Vec<u8>>>> = BTreeMap::new();
     mvcc::scan_versions(engine, &Span::new(start, end), &mut |key, at, value| {
@@ -94,7 +94,7 @@ fn write<'a>(
 
 proptest! {
     #[test]
-    fn a_collection_is_not_seen_by_reads_at_its_threshold(
+    fn gc_is_invisible_to_reads_at_or_above_its_threshold(
         versions in any_versions(),
         mut thresholds in prop::collection::vec(1..TIMES, 1..4),
         max_versions in 0..5_u64,
@@ -134,7 +134,7 @@ proptest! {
                     (None, None) => break,
                 };
             }
-            check_nothing_to_do(&engine, threshold)?;
+            check_no_garbage_left(&engine, threshold)?;
         }
     }
 }
@@ -179,7 +179,7 @@ fn entries_read(engine: &MemoryEngine, threshold: u64, limits: Limits) -> u64 {
 }
 
 #[test]
-fn a_collection_seeks_past_the_versions_above_its_threshold() {
+fn gc_seeks_past_the_versions_above_its_threshold() {
     let engine = MemoryEngine::new();
     write(&engine, (1..=5_000).map(|at| (0, at, Some("v"))));
     assert_eq!(entries_read(&engine, 10, Limits::default()), 16 + 10);
@@ -191,7 +191,7 @@ fn a_collection_seeks_past_the_versions_above_its_threshold() {
 }
 
 #[test]
-fn the_old_versions_of_a_hot_key_go_by_one_deletion_a_command_and_reads_are_limited() {
+fn gc_of_a_hot_key_uses_range_deletions_and_limits_its_reads() {
     let engine = MemoryEngine::new();
     write(&engine, (1..=5_000).map(|at| (0, at, Some("v"))));
     let few_bytes = Limits { gc_read_bytes: 500, ..Limits::default() };
@@ -205,7 +205,7 @@ fn the_old_versions_of_a_hot_key_go_by_one_deletion_a_command_and_reads_are_limi
 }
 
 #[test]
-fn a_run_of_deleted_keys_goes_by_one_deletion_up_to_a_key_that_was_written_since() {
+fn gc_clears_a_run_of_dead_keys_up_to_a_rewritten_key() {
     let (engine, limits) = (MemoryEngine::new(), Limits::default());
     write(&engine, (0..900).flat_map(|index| [(index, 1, Some("v")), (index, 2, None)]));
     let (scan, done) = collect(&engine, whole(5), limits);
@@ -224,7 +224,7 @@ fn a_run_of_deleted_keys_goes_by_one_deletion_up_to_a_key_that_was_written_since
 }
 
 #[test]
-fn a_collection_reads_a_limited_number_of_intents() {
+fn gc_reads_a_limited_number_of_intents() {
     let engine = many_intents(1_000);
     let limits = Limits { gc_read_entries: 100, ..Limits::default() };
     assert_eq!(entries_read(&engine, 5, limits), 100 + 1);

@@ -12,14 +12,14 @@ const VERSIONS: u64 = 100_000;
 struct Counted<'a>(&'a MemoryEngine, Cell<u64>);
 
 impl Counted<'_> {
-    fn one_more(&self) {
+    fn count_entry(&self) {
         self.1.set(self.1.get() + 1);
     }
 }
 
 impl Reader for Counted<'_> {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.one_more();
+        self.count_entry();
         self.0.get(family, key)
     }
 
@@ -31,7 +31,7 @@ impl Reader for Counted<'_> {
         visit: &mut Visitor<'_>,
     ) -> Result<(), Error> {
         let mut visit = |key: &[u8], value: &[u8]| -> Result<ControlFlow<()>, Error> {
-            self.one_more();
+            self.count_entry();
             visit(key, value)
         };
         self.0.scan(family, start, end, &mut visit)
@@ -45,14 +45,14 @@ impl Reader for Counted<'_> {
         visit: &mut Visitor<'_>,
     ) -> Result<(), Error> {
         let mut visit = |key: &[u8], value: &[u8]| -> Result<ControlFlow<()>, Error> {
-            self.one_more();
+            self.count_entry();
             visit(key, value)
         };
         self.0.scan_reverse(family, start, end, &mut visit)
     }
 
     fn first_version(&self, start: &[u8], end: &[u8]) -> Result<Option<(Bytes, Bytes)>, Error> {
-        self.one_more();
+        self.count_entry();
         self.0.first_version(start, end)
     }
 }
@@ -95,7 +95,7 @@ fn readers_and_writers_seek_past_a_history() {
 }
 
 #[test]
-fn a_scan_of_hot_neighbours_looks_at_few_versions_of_each() {
+fn a_scan_of_adjacent_hot_keys_visits_few_versions_of_each() {
     let engine = MemoryEngine::new();
     let mut batch = WriteBatch::new();
     let key = |index: u8| bytes::Bytes::from(vec![b'k', index]);

@@ -99,7 +99,7 @@ fn a_scan_over_pages_of_own_intents_sees_all_in_order() {
 }
 
 #[test]
-fn the_report_of_intents_is_bounded() {
+fn the_number_of_reported_conflicts_is_limited() {
     let engine = many_intents(1_000);
     let other = || kv::BatchHeader { txn: Some(txn(2, 20, 1)), ..kv::BatchHeader::default() };
     let count = |requests| match run(&engine, other(), requests, &at(20, 0)) {
@@ -119,7 +119,7 @@ fn the_report_of_intents_is_bounded() {
 }
 
 #[test]
-fn a_collection_over_the_end_of_the_range_is_out_of_bounds() {
+fn gc_beyond_the_end_of_the_range_is_out_of_bounds() {
     let descriptor = kv::RangeDescriptor {
         range_id: 7,
         start_key: "k".into(),
@@ -140,7 +140,7 @@ fn a_collection_over_the_end_of_the_range_is_out_of_bounds() {
 }
 
 #[test]
-fn a_command_is_bounded() {
+fn an_oversized_command_is_rejected() {
     let engine = MemoryEngine::new();
     let half = vec![0_u8; Limits::default().command_bytes / 2 + 1];
     let header = || kv::BatchHeader { txn: Some(txn(1, 10, 1)), ..kv::BatchHeader::default() };

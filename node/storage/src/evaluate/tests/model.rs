@@ -313,7 +313,7 @@ impl Model {
     }
 
     /// Checks the reported conflicts against the model. Returns `true` if there are none.
-    fn nobody_waits(
+    fn has_no_conflicts(
         &self,
         writes: &[Write],
         by: Option<u8>,
@@ -349,7 +349,7 @@ impl Model {
         let header = kv::BatchHeader { txn: Some(meta.clone()), ..kv::BatchHeader::default() };
         let (requests, plan) = self.plan(writes, Some(by));
         let outcome = self.run(header, requests.clone(), &at(self.now, 0));
-        if !self.nobody_waits(writes, Some(by), &outcome) {
+        if !self.has_no_conflicts(writes, Some(by), &outcome) {
             return;
         }
         let (values, evaluated) = match (plan, outcome) {
@@ -399,7 +399,7 @@ impl Model {
         }
         let present = ts(self.now);
         let outcome = self.run(kv::BatchHeader::default(), requests, &at(self.now, self.now));
-        if !self.nobody_waits(writes, None, &outcome) {
+        if !self.has_no_conflicts(writes, None, &outcome) {
             return;
         }
         let touched = writes.iter().map(Write::index);

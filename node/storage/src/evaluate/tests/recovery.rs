@@ -30,7 +30,7 @@ enum Act {
     Write(usize),
     Stage,
     /// The coordinator's next step after all three responses have arrived.
-    GoOn,
+    Proceed,
     Crash,
     Push,
     Read(usize),
@@ -64,7 +64,7 @@ struct Actors {
     staged: Option<Result<Timestamp, ()>>,
     coordinator: Coordinator,
     /// The outcome that the coordinator reported to its client.
-    told: Option<Outcome>,
+    reported: Option<Outcome>,
     pusher: Pusher,
 }
 
@@ -96,7 +96,7 @@ impl World {
             writes: [None; 2],
             staged: None,
             coordinator: Coordinator::Sending,
-            told: None,
+            reported: None,
             pusher: Pusher::Push,
         };
         Self { engine: MemoryEngine::new(), actors }
@@ -166,7 +166,7 @@ impl World {
         let sent = self.staged.is_some() && self.writes.iter().all(Option::is_some);
         if self.coordinator != Coordinator::Done {
             if sent {
-                acts.push(Act::GoOn);
+                acts.push(Act::Proceed);
             }
             acts.push(Act::Crash);
         }
@@ -187,7 +187,7 @@ impl World {
                 self.writes[index] = Some(Ok(lock::timestamp(&intent)));
             }
             Act::Stage => self.staged = Some(self.end(kv::EndTxnAction::EndStage, ts(BEGAN))),
-            Act::GoOn => self.go_on(),
+            Act::Proceed => self.proceed(),
             Act::Crash => self.coordinator = Coordinator::Done,
             Act::Push => self.push(),
             Act::Read(index) => {
@@ -220,23 +220,27 @@ impl World {
         }
     }
 
-    fn tell(&mut self, outcome: Outcome) {
-        assert!(self.told.is_none_or(|told| told == outcome), "{:?}, {outcome:?}", self.told);
-        self.told = Some(outcome);
+    fn report(&mut self, outcome: Outcome) {
+        assert!(
+            self.reported.is_none_or(|reported| reported == outcome),
+            "{:?}, {outcome:?}",
+            self.reported
+        );
+        self.reported = Some(outcome);
     }
 
-    fn go_on(&mut self) {
+    fn proceed(&mut self) {
         self.coordinator = match self.coordinator {
             Coordinator::Sending => {
                 let highest = self.writes.iter().flatten().map(|write| write.unwrap()).max();
                 match (self.staged.unwrap(), highest.unwrap()) {
                     (Err(()), _) => {
-                        self.tell(Outcome::Aborted);
+                        self.report(Outcome::Aborted);
                         Coordinator::Resolving { key: 0, outcome: Outcome::Aborted }
                     }
                     (Ok(staged), highest) if highest <= staged => {
                         // Implicitly committed, whatever happens to the record.
-                        self.tell(Outcome::Committed(staged));
+                        self.report(Outcome::Committed(staged));
                         Coordinator::Committing(staged)
                     }
                     (Ok(_), highest) => Coordinator::Committing(highest),
@@ -247,7 +251,7 @@ impl World {
                     Ok(at) => Outcome::Committed(at),
                     Err(()) => Outcome::Aborted,
                 };
-                self.tell(outcome);
+                self.report(outcome);
                 Coordinator::Resolving { key: 0, outcome }
             }
             Coordinator::Resolving { key, outcome } => {
@@ -359,7 +363,7 @@ impl World {
             .map(|version| version.map(|version| version.timestamp))
             .collect();
         assert_eq!(versions[0], versions[1], "half of it: {log:?}");
-        match self.told {
+        match self.reported {
             Some(Outcome::Committed(at)) => assert_eq!(versions[0], Some(at), "{log:?}"),
             Some(Outcome::Aborted) => assert_eq!(versions[0], None, "{log:?}"),
             None => {}
@@ -389,18 +393,18 @@ fn a_parallel_commit_has_one_outcome_in_every_order() {
             left.push((next, log));
         }
         if enabled.is_empty() {
-            let told = match world.told {
+            let reported = match world.reported {
                 Some(Outcome::Committed(at)) if at == ts(BEGAN) => "committed at once",
                 Some(Outcome::Committed(_)) => "committed later",
                 Some(Outcome::Aborted) => "aborted",
                 None => "nothing",
             };
-            *ends.entry(told).or_default() += 1;
+            *ends.entry(reported).or_default() += 1;
             world.check(&log);
         }
     }
     // Guard against an exploration that misses a whole class of outcomes.
-    for told in ["committed at once", "committed later", "aborted", "nothing"] {
-        assert!(ends.contains_key(told), "{told} never happened: {ends:?}");
+    for reported in ["committed at once", "committed later", "aborted", "nothing"] {
+        assert!(ends.contains_key(reported), "{reported} never happened: {ends:?}");
     }
 }

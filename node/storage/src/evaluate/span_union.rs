@@ -5,15 +5,15 @@ use crdb_keys::encoding;
 use crdb_proto::kv;
 
 /// The union of some spans, merged and sorted.
-pub(super) struct Covered {
+pub(super) struct SpanUnion {
     /// The start and exclusive end of each span. No span overlaps or touches the next.
     spans: Vec<(Bytes, Bytes)>,
 }
 
-impl Covered {
+impl SpanUnion {
     /// Builds the union of `spans`. A span with an empty end is a single key.
     pub(super) fn new(spans: &[kv::Span]) -> Self {
-        let mut sorted: Vec<(Bytes, Bytes)> = spans.iter().map(borders).collect();
+        let mut sorted: Vec<(Bytes, Bytes)> = spans.iter().map(bounds).collect();
         sorted.retain(|(start, end)| start < end);
         sorted.sort();
         let mut joined: Vec<(Bytes, Bytes)> = Vec::with_capacity(sorted.len());
@@ -27,8 +27,8 @@ impl Covered {
     }
 
     /// Whether the set contains every key of `span`.
-    pub(super) fn cover(&self, span: &kv::Span) -> bool {
-        let (start, end) = borders(span);
+    pub(super) fn contains(&self, span: &kv::Span) -> bool {
+        let (start, end) = bounds(span);
         let at = self.spans.partition_point(|(from, _)| *from <= start);
         let last = at.checked_sub(1).and_then(|at| self.spans.get(at));
         last.is_some_and(|(_, to)| end <= *to)
@@ -36,7 +36,7 @@ impl Covered {
 }
 
 /// Returns the start and exclusive end of `span`.
-fn borders(span: &kv::Span) -> (Bytes, Bytes) {
+fn bounds(span: &kv::Span) -> (Bytes, Bytes) {
     let end = match span.end.is_empty() {
         true => encoding::next_key(&span.start).into(),
         false => span.end.clone(),
@@ -53,21 +53,21 @@ mod tests {
     }
 
     #[test]
-    fn pieces_that_touch_cover_what_lies_over_them() {
+    fn adjacent_spans_are_merged() {
         let covered =
-            Covered::new(&[span("m", "p"), span("a", ""), span("c", "f"), span("f", "m")]);
+            SpanUnion::new(&[span("m", "p"), span("a", ""), span("c", "f"), span("f", "m")]);
         for whole in [span("a", ""), span("c", "p"), span("d", "e"), span("o", "")] {
-            assert!(covered.cover(&whole), "{whole:?}");
+            assert!(covered.contains(&whole), "{whole:?}");
         }
         let gaps = [span("a", "b"), span("b", ""), span("b", "d"), span("c", "q"), span("p", "")];
         for part in gaps {
-            assert!(!covered.cover(&part), "{part:?}");
+            assert!(!covered.contains(&part), "{part:?}");
         }
-        assert!(!Covered::new(&[]).cover(&span("a", "")));
+        assert!(!SpanUnion::new(&[]).contains(&span("a", "")));
     }
 
     #[test]
-    fn a_span_that_holds_nothing_covers_nothing() {
-        assert!(!Covered::new(&[span("c", "c"), span("d", "a")]).cover(&span("c", "")));
+    fn an_empty_span_contains_nothing() {
+        assert!(!SpanUnion::new(&[span("c", "c"), span("d", "a")]).contains(&span("c", "")));
     }
 }
