@@ -9,14 +9,14 @@ use crate::SendError;
 
 /// The number and size of the values that the gets have returned so far.
 #[derive(Debug, Default)]
-pub(crate) struct Found {
+pub(crate) struct ValuesRead {
     values: usize,
     bytes: u64,
     /// Bytes of the largest value.
     largest: usize,
 }
 
-impl Found {
+impl ValuesRead {
     /// Counts the values in the responses of one range.
     pub(crate) fn add(&mut self, responses: &[Response]) {
         for response in responses {

@@ -32,9 +32,9 @@ use futures::stream::{FuturesUnordered, Stream};
 
 #[cfg(feature = "planted-bugs")]
 use crate::PlantedTxnBug;
+use crate::batch_splitter::{drop_resume_spans, is_complete};
 use crate::range_cache::{CachedRange, RangeCache, holds_replica};
 use crate::span::BatchSpan;
-use crate::split::{forget_rest, is_whole};
 use crate::{LastKeepalive, Limits, SendError, Sender, Transport, TransportError};
 
 /// The timeouts and limits of a [`DistSender`].
@@ -90,11 +90,11 @@ pub struct DistSender {
 /// The number of leaseholder changes that may each extend the timeout of a call.
 const CHANGES_MAX: u32 = 10;
 
-type Answer = Result<BatchResponse, TransportError>;
-type InFlight<'a> = FuturesUnordered<BoxFuture<'a, (NodeId, Answer)>>;
+type TransportResult = Result<BatchResponse, TransportError>;
+type InFlight<'a> = FuturesUnordered<BoxFuture<'a, (NodeId, TransportResult)>>;
 
 /// The sender's next action after a response.
-enum Verdict {
+enum NextAction {
     Done(Box<BatchResponse>),
     Fail(SendError),
     /// The batch was not proposed, so another replica can be tried.
@@ -110,12 +110,12 @@ pub(crate) enum Routed {
     /// The range responded, possibly with a partial response.
     Answered(Arc<CachedRange>, Box<BatchResponse>),
     /// The batch spans several ranges. No part of it was proposed.
-    Apart,
+    MultiRange,
 }
 
 /// The lock timeout of a batch, divided into slices. A caller may wait for a lock forever, but a
 /// call that stays silent too long fails. So the range is asked to wait one slice at a time.
-struct LockPatience {
+struct LockTimeout {
     /// The caller's timeout for each key's lock in milliseconds, or 0 for none.
     allowed: u64,
     /// Milliseconds already waited for the lock on `key`.
@@ -126,7 +126,7 @@ struct LockPatience {
     asked: u64,
 }
 
-impl LockPatience {
+impl LockTimeout {
     fn new(batch: &BatchRequest, part: Duration) -> Self {
         let allowed = batch.header.as_ref().map_or(0, |header| header.lock_timeout_ms);
         let part = u64::try_from(part.as_millis()).unwrap_or(u64::MAX).max(1);
@@ -143,7 +143,7 @@ impl LockPatience {
     }
 
     /// Restores the caller's timeout, for sub-batches that each track their own wait.
-    fn give_back(&self, batch: &mut BatchRequest) {
+    fn restore(&self, batch: &mut BatchRequest) {
         if let Some(header) = &mut batch.header {
             header.lock_timeout_ms = self.allowed;
         }
@@ -151,7 +151,7 @@ impl LockPatience {
 
     /// Records a slice spent waiting for the lock on `key`, and returns whether the caller allows
     /// another.
-    fn wait_on(&mut self, key: &[u8]) -> bool {
+    fn may_keep_waiting(&mut self, key: &[u8]) -> bool {
         if *self.key != *key {
             self.key = key.to_vec();
             self.waited = 0;
@@ -163,14 +163,14 @@ impl LockPatience {
 
 /// An event that a write in flight waits for.
 enum Event {
-    Answer(NodeId, Answer),
-    Probe(NodeId, Answer),
+    TransportResult(NodeId, TransportResult),
+    Probe(NodeId, TransportResult),
     Silence,
 }
 
 /// The retry state of one call. `tried` lists the replicas tried since the last backoff.
 #[derive(Default)]
-struct Round {
+struct RoutingState {
     tried: Vec<NodeId>,
     hint: Option<NodeId>,
     /// Whether a node reported a range mismatch without a newer descriptor.
@@ -179,7 +179,7 @@ struct Round {
     nearest: bool,
     backoff: Duration,
     /// The time at which the call fails, unless progress extends it.
-    give_up: Duration,
+    fail_at: Duration,
     /// The latest reported leaseholder. `changes` counts how often it has changed.
     serves: Option<NodeId>,
     changes: u32,
@@ -204,18 +204,19 @@ impl DistSender {
     pub(crate) async fn route(&self, mut batch: BatchRequest) -> Result<BatchResponse, SendError> {
         let (range, mut response) = match self.route_once(&mut batch).await? {
             Routed::Answered(range, response) => (range, response),
-            Routed::Apart => return Box::pin(self.spread(batch)).await,
+            Routed::MultiRange => return Box::pin(self.send_multi_range(batch)).await,
         };
-        let forgets = self.forgets_rest(&batch) && forget_rest(&batch, &mut response.responses);
-        if forgets || is_whole(&batch, &response.responses) {
+        let forgets =
+            self.drops_resume_spans(&batch) && drop_resume_spans(&batch, &mut response.responses);
+        if forgets || is_complete(&batch, &response.responses) {
             return Ok(*response);
         }
-        Box::pin(self.go_on(batch, &range, *response)).await
+        Box::pin(self.continue_partial(batch, &range, *response)).await
     }
 
     /// Whether a planted bug drops the resume spans of `batch`.
     #[cfg(feature = "planted-bugs")]
-    fn forgets_rest(&self, batch: &BatchRequest) -> bool {
+    fn drops_resume_spans(&self, batch: &BatchRequest) -> bool {
         batch.requests.iter().any(|request| match &request.kind {
             Some(request::Kind::Scan(_)) => self.has(PlantedTxnBug::ForgetRows),
             Some(request::Kind::ResolveIntent(_)) => self.has(PlantedTxnBug::ForgetIntents),
@@ -232,24 +233,24 @@ impl DistSender {
     /// Always false in a build without planted bugs.
     #[cfg(not(feature = "planted-bugs"))]
     #[expect(clippy::unused_self, reason = "same signature as with planted bugs")]
-    fn forgets_rest(&self, _: &BatchRequest) -> bool {
+    fn drops_resume_spans(&self, _: &BatchRequest) -> bool {
         false
     }
 
     /// Sends a batch to the range that holds it. The response may be partial.
     pub(crate) async fn route_once(&self, batch: &mut BatchRequest) -> Result<Routed, SendError> {
         let writes = batch.has_writes();
-        let mut locks = LockPatience::new(batch, self.config.timeout / 2);
+        let mut locks = LockTimeout::new(batch, self.config.timeout / 2);
         let nearest = !writes && batch.header.as_ref().is_some_and(is_nearest);
-        let give_up = self.transport.elapsed() + self.config.timeout;
+        let fail_at = self.transport.elapsed() + self.config.timeout;
         let backoff = self.config.backoff_min;
-        let mut round = Round { backoff, nearest, give_up, ..Round::default() };
+        let mut round = RoutingState { backoff, nearest, fail_at, ..RoutingState::default() };
         let mut reason = String::from("no replica of the range is known");
         loop {
             let Some(range) = self.find_range(batch).await? else {
                 // This can also follow a range mismatch. No part of the batch has been proposed.
-                locks.give_back(batch);
-                return Ok(Routed::Apart);
+                locks.restore(batch);
+                return Ok(Routed::MultiRange);
             };
             address(batch, &range.descriptor, self.transport.local_node());
             locks.apply(batch);
@@ -259,19 +260,19 @@ impl DistSender {
                 self.attempt_read(batch, &range, &mut round).await
             };
             match outcome {
-                Some(Verdict::Done(response)) => {
-                    locks.give_back(batch);
+                Some(NextAction::Done(response)) => {
+                    locks.restore(batch);
                     return Ok(Routed::Answered(range, response));
                 }
                 // The range is available, and only a slice of the lock timeout has passed.
-                Some(Verdict::Fail(SendError::LockConflict { timed_out: true, key }))
-                    if locks.wait_on(&key) =>
+                Some(NextAction::Fail(SendError::LockConflict { timed_out: true, key }))
+                    if locks.may_keep_waiting(&key) =>
                 {
-                    round.give_up = self.transport.elapsed() + self.config.timeout;
+                    round.fail_at = self.transport.elapsed() + self.config.timeout;
                     round.tried.clear();
                 }
-                Some(Verdict::Fail(error)) => return Err(error),
-                Some(Verdict::Next { reason: why, hint, rerouted }) => {
+                Some(NextAction::Fail(error)) => return Err(error),
+                Some(NextAction::Next { reason: why, hint, rerouted }) => {
                     reason = why;
                     self.note_change(&mut round, hint);
                     round.hint = hint.filter(|node| !round.tried.contains(node));
@@ -292,7 +293,7 @@ impl DistSender {
                     round.backoff = (round.backoff * 2).min(self.config.backoff_max);
                 }
             }
-            if self.transport.elapsed() >= round.give_up {
+            if self.transport.elapsed() >= round.fail_at {
                 let id = range.descriptor.range_id;
                 return Err(SendError::Unavailable {
                     message: format!("range r{id} is unavailable: {reason}"),
@@ -303,26 +304,31 @@ impl DistSender {
 
     /// Extends the timeout when a new leaseholder is reported, because a busy cluster may need
     /// several attempts. The number of extensions is limited, in case two nodes name each other.
-    fn note_change(&self, round: &mut Round, serves: Option<NodeId>) {
+    fn note_change(&self, round: &mut RoutingState, serves: Option<NodeId>) {
         if serves.is_some() && serves != round.serves {
             round.serves = serves;
             round.changes += 1;
             if round.changes <= CHANGES_MAX {
-                round.give_up = self.transport.elapsed() + self.config.timeout;
+                round.fail_at = self.transport.elapsed() + self.config.timeout;
             }
         }
     }
 
     /// Whether the call had a keepalive recently. Any keepalive also extends the timeout.
-    fn is_alive(&self, keepalive: &LastKeepalive, round: &mut Round) -> bool {
+    fn is_alive(&self, keepalive: &LastKeepalive, round: &mut RoutingState) -> bool {
         let Some(last) = keepalive.last() else { return false };
-        round.give_up = round.give_up.max(last + self.config.timeout);
+        round.fail_at = round.fail_at.max(last + self.config.timeout);
         self.transport.elapsed() < last + self.config.keepalive_timeout
     }
 
     /// Chooses the next replica: the hint, the cached leaseholder, the local node, then the others.
     /// A follower read first tries the nearest replica, preferring a follower in a tie.
-    fn candidate(&self, range: &CachedRange, round: &Round, pending: &[NodeId]) -> Option<NodeId> {
+    fn candidate(
+        &self,
+        range: &CachedRange,
+        round: &RoutingState,
+        pending: &[NodeId],
+    ) -> Option<NodeId> {
         let free = |node: &NodeId| {
             !round.tried.contains(node)
                 && !pending.contains(node)
@@ -346,8 +352,8 @@ impl DistSender {
         &self,
         batch: &BatchRequest,
         range: &CachedRange,
-        round: &mut Round,
-    ) -> Option<Verdict> {
+        round: &mut RoutingState,
+    ) -> Option<NextAction> {
         let node = self.candidate(range, round, &[])?;
         let keepalive = LastKeepalive::default();
         let mut flight: InFlight<'_> = FuturesUnordered::new();
@@ -356,38 +362,38 @@ impl DistSender {
         let mut timer = None;
         let mut moved_to = None;
         // The deadline for the silent node's response, once another node serves the range.
-        let mut learn_until = Duration::ZERO;
+        let mut outcome_deadline = Duration::ZERO;
         loop {
             match self.next_event(&mut flight, &mut probes, &mut timer).await {
-                Event::Answer(node, answer) => {
-                    return Some(self.judge(node, answer, range, round, true));
+                Event::TransportResult(node, answer) => {
+                    return Some(self.classify(node, answer, range, round, true));
                 }
                 Event::Probe(other, answer) => {
                     if matches!(&answer, Ok(response) if response.error.is_none()) {
                         let start = &range.descriptor.start_key;
                         self.cache.set_leaseholder(range.descriptor.range_id, start, Some(other));
                         if moved_to.replace(other).is_none() {
-                            let patience = match lays_intents(batch) {
+                            let timeout = match writes_intents(batch) {
                                 true => self.config.outcome_wait,
                                 false => self.config.probe_after,
                             };
-                            learn_until = self.transport.elapsed() + patience;
+                            outcome_deadline = self.transport.elapsed() + timeout;
                         }
                         timer = None;
                     }
                 }
-                Event::Silence if self.transport.elapsed() < learn_until => timer = None,
+                Event::Silence if self.transport.elapsed() < outcome_deadline => timer = None,
                 Event::Silence if moved_to.is_none() && self.is_alive(&keepalive, round) => {
                     timer = None
                 }
                 Event::Silence
-                    if moved_to.is_some() || self.transport.elapsed() >= round.give_up =>
+                    if moved_to.is_some() || self.transport.elapsed() >= round.fail_at =>
                 {
                     let message = match moved_to {
                         Some(other) => format!("{node} did not answer and {other} serves now"),
                         None => format!("{node} did not answer in time"),
                     };
-                    return Some(Verdict::Fail(SendError::Ambiguous { message }));
+                    return Some(NextAction::Fail(SendError::Ambiguous { message }));
                 }
                 Event::Silence => {
                     timer = None;
@@ -415,14 +421,14 @@ impl DistSender {
     ) -> Event {
         poll_fn(|cx| {
             if let Poll::Ready(Some((node, answer))) = Pin::new(&mut *flight).poll_next(cx) {
-                return Poll::Ready(Event::Answer(node, answer));
+                return Poll::Ready(Event::TransportResult(node, answer));
             }
             if let Poll::Ready(Some((node, answer))) = Pin::new(&mut *probes).poll_next(cx) {
                 return Poll::Ready(Event::Probe(node, answer));
             }
             // Create the timer lazily, because the response is often ready at once.
-            let patience = self.config.probe_after;
-            let timer = timer.get_or_insert_with(|| self.transport.sleep(patience));
+            let timeout = self.config.probe_after;
+            let timer = timer.get_or_insert_with(|| self.transport.sleep(timeout));
             timer.as_mut().poll(cx).map(|()| Event::Silence)
         })
         .await
@@ -433,8 +439,8 @@ impl DistSender {
         &self,
         batch: &BatchRequest,
         range: &CachedRange,
-        round: &mut Round,
-    ) -> Option<Verdict> {
+        round: &mut RoutingState,
+    ) -> Option<NextAction> {
         let mut flight: InFlight<'_> = FuturesUnordered::new();
         let mut pending: Vec<NodeId> = Vec::new();
         // All copies of the read share one keepalive.
@@ -451,18 +457,18 @@ impl DistSender {
             match self.next_answer(&mut flight, self.config.probe_after).await {
                 Some((node, answer)) => {
                     pending.retain(|n| *n != node);
-                    match self.judge(node, answer, range, round, false) {
+                    match self.classify(node, answer, range, round, false) {
                         // One replica's rejection is not final while another copy is in flight.
-                        Verdict::Next { hint, rerouted: false, .. } if !flight.is_empty() => {
+                        NextAction::Next { hint, rerouted: false, .. } if !flight.is_empty() => {
                             round.hint = hint;
                         }
-                        verdict => return Some(verdict),
+                        action => return Some(action),
                     }
                 }
                 None if self.is_alive(&keepalive, round) => {}
-                None if self.transport.elapsed() >= round.give_up => {
+                None if self.transport.elapsed() >= round.fail_at => {
                     let reason = "no replica answered in time".to_owned();
-                    return Some(Verdict::Next { reason, hint: None, rerouted: false });
+                    return Some(NextAction::Next { reason, hint: None, rerouted: false });
                 }
                 None if self.candidate(range, round, &pending).is_none() => {
                     // The replicas that rejected the read may serve it by now. The silent ones stay
@@ -474,16 +480,16 @@ impl DistSender {
         }
     }
 
-    fn judge(
+    fn classify(
         &self,
         node: NodeId,
-        answer: Answer,
+        answer: TransportResult,
         range: &CachedRange,
-        round: &mut Round,
+        round: &mut RoutingState,
         writes: bool,
-    ) -> Verdict {
+    ) -> NextAction {
         round.tried.push(node);
-        let next = |reason: String, hint, rerouted| Verdict::Next { reason, hint, rerouted };
+        let next = |reason: String, hint, rerouted| NextAction::Next { reason, hint, rerouted };
         let response = match answer {
             Ok(response) => response,
             Err(TransportError::NotSent(why)) => {
@@ -491,13 +497,13 @@ impl DistSender {
             }
             Err(TransportError::Lost(why)) if writes => {
                 let message = format!("connection to {node} lost before it answered: {why}");
-                return Verdict::Fail(SendError::Ambiguous { message });
+                return NextAction::Fail(SendError::Ambiguous { message });
             }
             Err(TransportError::Lost(why)) => return next(format!("{node}: {why}"), None, false),
         };
         if let Err(unknown) = response.check_known() {
             let message = format!("the answer of {node} cannot be read: {unknown}");
-            return Verdict::Fail(match writes {
+            return NextAction::Fail(match writes {
                 true => SendError::Ambiguous { message },
                 false => SendError::Invalid { message },
             });
@@ -508,7 +514,7 @@ impl DistSender {
             if !round.nearest {
                 self.cache.set_leaseholder(id, start, Some(node));
             }
-            return Verdict::Done(Box::new(response));
+            return NextAction::Done(Box::new(response));
         };
         match error.kind {
             Some(Kind::NotLeaseholder(e)) => {
@@ -530,7 +536,7 @@ impl DistSender {
                 next(format!("{node}: {}", error.message), None, rerouted)
             }
             // An error kind from a later version does not prove that nothing was written.
-            None if writes => Verdict::Fail(SendError::Ambiguous { message: error.message }),
+            None if writes => NextAction::Fail(SendError::Ambiguous { message: error.message }),
             Some(Kind::Unavailable(_)) | None => {
                 next(format!("{node}: {}", error.message), None, false)
             }
@@ -551,7 +557,7 @@ impl DistSender {
                 if !round.nearest {
                     self.cache.set_leaseholder(id, start, Some(node));
                 }
-                Verdict::Fail(SendError::from_range(error))
+                NextAction::Fail(SendError::from_range(error))
             }
         }
     }
@@ -561,7 +567,7 @@ impl DistSender {
         node: NodeId,
         batch: BatchRequest,
         keepalive: LastKeepalive,
-    ) -> BoxFuture<'_, (NodeId, Answer)> {
+    ) -> BoxFuture<'_, (NodeId, TransportResult)> {
         let answer = self.transport.send(node, batch, keepalive);
         Box::pin(async move { (node, answer.await) })
     }
@@ -570,8 +576,8 @@ impl DistSender {
     async fn next_answer(
         &self,
         flight: &mut InFlight<'_>,
-        patience: Duration,
-    ) -> Option<(NodeId, Answer)> {
+        timeout: Duration,
+    ) -> Option<(NodeId, TransportResult)> {
         let mut timer: Option<BoxFuture<'static, ()>> = None;
         poll_fn(|cx| {
             if let Poll::Ready(Some(answer)) = Pin::new(&mut *flight).poll_next(cx) {
@@ -580,7 +586,7 @@ impl DistSender {
             if flight.is_empty() {
                 return Poll::Ready(None);
             }
-            let timer = timer.get_or_insert_with(|| self.transport.sleep(patience));
+            let timer = timer.get_or_insert_with(|| self.transport.sleep(timeout));
             timer.as_mut().poll(cx).map(|()| None)
         })
         .await
@@ -600,7 +606,7 @@ impl Sender for DistSender {
 
 /// Whether a batch writes intents of a transaction that continues afterwards. Heartbeats and
 /// `EndTxn` are excluded, because the record would expire during a long wait for their outcome.
-fn lays_intents(batch: &BatchRequest) -> bool {
+fn writes_intents(batch: &BatchRequest) -> bool {
     use request::Kind::{EndTxn, HeartbeatTxn};
     let goes_on = |header: &BatchHeader| header.txn.is_some() && !header.one_phase;
     let is_of_record =

@@ -12,24 +12,24 @@
 //! * A response is complete unless the caller set a limit, in which case it may carry a resume
 //!   span.
 
+mod batch_splitter;
 mod budget;
 pub mod contention;
 mod dist_sender;
 mod error;
 mod limits;
 pub mod local;
-mod look_up;
 mod meta;
+mod multi_range;
 mod planted;
 mod range_cache;
+mod range_lookup;
 mod recovery;
 mod resolution;
-mod rest;
+mod resume_span;
 #[cfg(test)]
 mod scripts;
 mod span;
-mod split;
-mod spread;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -44,7 +44,7 @@ pub use meta::{fetch_descriptor, update_meta};
 pub use planted::PlantedTxnBug;
 pub use range_cache::{CachedRange, RangeCache};
 pub use recovery::{clean_up_abandoned, resolve_abandoned};
-pub use rest::ResumeSpan;
+pub use resume_span::ResumeSpan;
 pub use transport::{LastKeepalive, Transport, TransportError};
 pub use txn::{
     AsOf, CommitInfo, CommitKind, CommitOutcome, ReadOptions, RetryCause, SavepointId, Sleep, Txn,

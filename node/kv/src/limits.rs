@@ -41,14 +41,14 @@ crdb_settings::limits! {
         /// merged.
         pub refresh_spans: usize = 1024, min 1;
         /// Attempts of one read, each after a refresh, before it fails with a retry error.
-        pub read_moves: usize = 8, min 1;
+        pub read_refreshes: usize = 8, min 1;
         /// Timestamp pushes that a commit accepts before it fails with a retry error.
-        pub commit_moves: usize = 8, min 1;
+        pub commit_pushes: usize = 8, min 1;
         /// The maximum number of written keys for which a blocked commit returns to its caller
         /// instead of waiting.
         pub locked_writes: usize = 512, min 1;
         /// Attempts to query the transaction record for the outcome of an ambiguous commit.
-        pub questions: usize = 3, min 3;
+        pub outcome_queries: usize = 3, min 3;
         /// Requests in one batch that resolves intents, reverts them or releases locks.
         pub cleanup_requests: usize = 500, min 1;
         /// Bytes of keys in one cleanup batch, give or take one request.
@@ -56,19 +56,19 @@ crdb_settings::limits! {
         /// In-flight writes that a transaction recovery queries in one batch.
         pub recovery_writes: usize = 200, min 1;
         /// Intents that a blocked request resolves at a time.
-        pub resolved_in_the_way: u64 = 1000, min 1;
+        pub blocking_intents: u64 = 1000, min 1;
         /// Finalized lock holders that one NOWAIT request cleans up before it fails.
-        pub ended_holders: usize = 100, min 1;
+        pub nowait_cleanups: usize = 100, min 1;
         /// Queued cleanup jobs. If the queue is full, a transaction cleans up after itself.
         pub jobs_waiting: usize = 4096, min 1;
         /// Concurrent cleanup jobs. Most take a millisecond, but those that wait for an unreachable
         /// range take seconds and must not starve the others.
         pub jobs_running: usize = 1024, min 1;
         /// Sub-batches of one batch that are in flight at a time.
-        pub parts: usize = 16, min 1;
+        pub parallel_sub_batches: usize = 16, min 1;
         /// Attempts of a non-transactional read across ranges that keeps finding uncertain values.
-        pub raises: usize = 16, min 16;
+        pub uncertainty_retries: usize = 16, min 16;
         /// Bytes of rows that a scan without a limit may return before it fails.
-        pub answer_bytes: u64 = 128 << 20, min 128 << 20;
+        pub scan_response_bytes: u64 = 128 << 20, min 128 << 20;
     }
 }

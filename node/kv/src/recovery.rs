@@ -24,7 +24,7 @@ use crdb_proto::kv::{
     response,
 };
 
-use crate::resolution::{Ended, Resolved, pieces, send};
+use crate::resolution::{FinalizedTxn, Resolved, chunks, send};
 use crate::{Limits, SendError, Sender};
 
 /// Finalizes a STAGING transaction according to whether all its in-flight writes exist. Returns the
@@ -39,7 +39,7 @@ pub(crate) async fn recover(
     let mut committed = true;
     let size = |write: &SequencedWrite| write.key.len();
     let (keys, bytes) = (limits.recovery_writes, limits.cleanup_bytes);
-    for writes in pieces(&record.in_flight, keys, bytes, size) {
+    for writes in chunks(&record.in_flight, keys, bytes, size) {
         let queries = writes.iter().map(|write| {
             request::Kind::QueryIntent(QueryIntentRequest {
                 key: write.key.clone(),
@@ -50,7 +50,7 @@ pub(crate) async fn recover(
         for answer in send(sender, queries).await? {
             match answer {
                 Some(response::Kind::QueryIntent(intent)) => committed &= intent.found,
-                _ => return Err(strange()),
+                _ => return Err(unexpected_response()),
             }
         }
         if !committed {
@@ -60,7 +60,7 @@ pub(crate) async fn recover(
     let recover = RecoverTxnRequest { txn: Some(meta), implicitly_committed: committed };
     match send(sender, [request::Kind::RecoverTxn(recover)]).await?.pop().flatten() {
         Some(response::Kind::RecoverTxn(answer)) => Ok(answer.record),
-        _ => Err(strange()),
+        _ => Err(unexpected_response()),
     }
 }
 
@@ -71,7 +71,7 @@ pub(crate) async fn push(
 ) -> Result<PushTxnResponse, SendError> {
     match send(sender, [request::Kind::PushTxn(push)]).await?.pop().flatten() {
         Some(response::Kind::PushTxn(answer)) => Ok(answer),
-        _ => Err(strange()),
+        _ => Err(unexpected_response()),
     }
 }
 
@@ -83,7 +83,7 @@ pub(crate) async fn query(
     let query = QueryTxnRequest { txn: Some(txn.clone()) };
     match send(sender, [request::Kind::QueryTxn(query)]).await?.pop().flatten() {
         Some(response::Kind::QueryTxn(answer)) => Ok(answer),
-        _ => Err(strange()),
+        _ => Err(unexpected_response()),
     }
 }
 
@@ -109,7 +109,7 @@ pub(crate) async fn outcome(
     match ended {
         Some((TxnStatus::Committed, Some(at))) => Ok(Some(at)),
         Some((TxnStatus::Aborted, _)) => Ok(None),
-        _ => Err(strange()),
+        _ => Err(unexpected_response()),
     }
 }
 
@@ -131,9 +131,9 @@ pub async fn clean_up_abandoned(
         _ => Some(record.clone()),
     };
     let Some(record) = recovered else { return Ok(true) };
-    let Some(commit) = ending(&record) else { return Ok(false) };
+    let Some(commit) = final_outcome(&record) else { return Ok(false) };
     let meta = record.meta.clone().unwrap_or_default();
-    let ended = Ended { id: &meta.id, anchor: &meta.anchor, commit, limits, planted: false };
+    let ended = FinalizedTxn { id: &meta.id, anchor: &meta.anchor, commit, limits, planted: false };
     let resolved: Resolved = ended.resolve(sender, &record.intents).await?;
     ended.remove_record(sender, resolved).await?;
     Ok(true)
@@ -157,8 +157,8 @@ pub async fn resolve_abandoned(
         return Ok(false);
     }
     let record = end_if_expired(sender, txn, &limits).await?;
-    let Some(commit) = record.as_ref().and_then(ending) else { return Ok(false) };
-    let ended = Ended { id: &txn.id, anchor: &txn.anchor, commit, limits, planted: false };
+    let Some(commit) = record.as_ref().and_then(final_outcome) else { return Ok(false) };
+    let ended = FinalizedTxn { id: &txn.id, anchor: &txn.anchor, commit, limits, planted: false };
     ended.resolve(sender, &[span]).await.map(|_| true)
 }
 
@@ -181,7 +181,7 @@ async fn end_if_expired(
 
 /// Returns the commit timestamp of a committed record, `Some(None)` for an aborted one, and `None`
 /// if the record is not finalized.
-fn ending(record: &TxnRecord) -> Option<Option<Timestamp>> {
+fn final_outcome(record: &TxnRecord) -> Option<Option<Timestamp>> {
     match record.status() {
         TxnStatus::Committed => commit_timestamp(record).map(Some),
         TxnStatus::Aborted => Some(None),
@@ -194,6 +194,6 @@ pub(crate) fn commit_timestamp(record: &TxnRecord) -> Option<Timestamp> {
     record.meta.as_ref()?.write_timestamp.map(Into::into)
 }
 
-fn strange() -> SendError {
+fn unexpected_response() -> SendError {
     SendError::Unavailable { message: "the record of a transaction cannot be made out".to_owned() }
 }

@@ -26,10 +26,10 @@ use crdb_proto::kv::{
 use crate::{Limits, SendError, Sender};
 
 /// The number of attempts to remove a record. Its list of intent spans no longer grows.
-const PASSES: usize = 3;
+const REMOVE_ATTEMPTS: usize = 3;
 
 /// A committed or aborted transaction that needs cleanup.
-pub(crate) struct Ended<'a> {
+pub(crate) struct FinalizedTxn<'a> {
     pub(crate) id: &'a Bytes,
     /// The key at which the transaction's record is anchored.
     pub(crate) anchor: &'a Bytes,
@@ -64,7 +64,7 @@ impl Resolved {
     }
 }
 
-impl Ended<'_> {
+impl FinalizedTxn<'_> {
     /// Resolves all intents in `spans`.
     pub(crate) async fn resolve(
         &self,
@@ -87,11 +87,11 @@ impl Ended<'_> {
         };
         let mut resolved = Resolved::default();
         let size = |span: &Span| span.start.len() + span.end.len();
-        for spans in pieces(spans, self.limits.cleanup_requests, self.limits.cleanup_bytes, size) {
+        for spans in chunks(spans, self.limits.cleanup_requests, self.limits.cleanup_bytes, size) {
             for answer in send(sender, spans.iter().map(resolve)).await? {
                 match answer {
                     Some(response::Kind::ResolveIntent(answer)) => resolved.add(answer.done),
-                    _ => return Err(strange("resolution")),
+                    _ => return Err(unexpected_response("resolution")),
                 }
             }
             if self.planted {
@@ -107,7 +107,7 @@ impl Ended<'_> {
         sender: &dyn Sender,
         mut resolved: Resolved,
     ) -> Result<(), SendError> {
-        for _ in 0..PASSES {
+        for _ in 0..REMOVE_ATTEMPTS {
             let remove = RemoveTxnRecordRequest {
                 anchor: self.anchor.clone(),
                 txn_id: self.id.clone(),
@@ -115,7 +115,7 @@ impl Ended<'_> {
             };
             let left = match send(sender, [request::Kind::RemoveTxnRecord(remove)]).await?.pop() {
                 Some(Some(response::Kind::RemoveTxnRecord(answer))) => answer.left,
-                _ => return Err(strange("removal of a record")),
+                _ => return Err(unexpected_response("removal of a record")),
             };
             if left.is_empty() {
                 return Ok(());
@@ -129,7 +129,7 @@ impl Ended<'_> {
 
 /// Splits a list into chunks of at most `items` items and `bytes` bytes. A chunk has at least one
 /// item, even if that exceeds `bytes`.
-pub(crate) fn pieces<'a, T>(
+pub(crate) fn chunks<'a, T>(
     mut list: &'a [T],
     items: usize,
     bytes: usize,
@@ -158,13 +158,13 @@ pub(crate) async fn send(
     let sent = requests.len();
     let response = sender.send(BatchRequest { header: None, requests }).await?;
     if response.responses.len() != sent {
-        return Err(strange("batch"));
+        return Err(unexpected_response("batch"));
     }
     Ok(response.responses.into_iter().map(|response| response.kind).collect())
 }
 
 /// The error for a response that does not match its request.
-pub(crate) fn strange(what: &str) -> SendError {
+pub(crate) fn unexpected_response(what: &str) -> SendError {
     SendError::Unavailable { message: format!("the answer to a {what} cannot be made out") }
 }
 
@@ -173,9 +173,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pieces_are_of_few_items_and_few_bytes_and_leave_nothing_out() {
+    fn chunks_respect_both_limits_and_omit_nothing() {
         let cut = |list: &[usize], items, bytes| -> Vec<Vec<usize>> {
-            pieces(list, items, bytes, |item| *item).map(<[usize]>::to_vec).collect()
+            chunks(list, items, bytes, |item| *item).map(<[usize]>::to_vec).collect()
         };
         assert_eq!(cut(&[1, 1, 1], 2, 10), [vec![1, 1], vec![1]]);
         assert_eq!(cut(&[4, 6, 1, 30, 2], 9, 10), [vec![4, 6], vec![1], vec![30], vec![2]]);
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_on_where_it_stopped_is_one_span() {
+    fn adjacent_resolved_spans_are_merged() {
         let span =
             |start: &'static str, end: &'static str| Span { start: start.into(), end: end.into() };
         let mut resolved = Resolved::default();

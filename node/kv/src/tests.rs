@@ -113,8 +113,8 @@ impl Transport for Script {
                     return Err(TransportError::NotSent("connection refused".into()));
                 }
                 Behaviour::Locked(key) => {
-                    let patience = batch.header.map_or(0, |header| header.lock_timeout_ms);
-                    tokio::time::sleep(Duration::from_millis(patience)).await;
+                    let timeout = batch.header.map_or(0, |header| header.lock_timeout_ms);
+                    tokio::time::sleep(Duration::from_millis(timeout)).await;
                     let (key, timed_out) = (key.into(), true);
                     error::Kind::LockConflict(LockConflict { key, timed_out, holder: None })
                 }
@@ -217,7 +217,7 @@ fn cluster(behaviours: [Behaviour; 3]) -> (Arc<Script>, DistSender) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn who_is_at_work_is_neither_given_up_nor_copied() {
+async fn keepalives_prevent_timeouts_and_duplicate_sends() {
     let none = Behaviour::NotLeaseholder(None);
     let (script, sender) = cluster([none.clone(), Behaviour::Works(60, true), none]);
     sender.cache().set_leaseholder(4, b"a", Some(NodeId(2)));
@@ -232,7 +232,7 @@ async fn who_is_at_work_is_neither_given_up_nor_copied() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn whose_signs_stop_is_given_up_as_if_it_never_gave_one() {
+async fn a_call_times_out_after_its_last_keepalive() {
     let none = Behaviour::NotLeaseholder(None);
     let (script, sender) = cluster([none.clone(), Behaviour::Works(20, false), none]);
     sender.cache().set_leaseholder(4, b"a", Some(NodeId(2)));
@@ -308,7 +308,7 @@ async fn a_silent_write_is_ambiguous_once_another_node_serves_the_range() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_heartbeat_of_a_transaction_does_not_wait_for_who_is_silent() {
+async fn a_heartbeat_does_not_wait_for_a_silent_node() {
     let beat = request::Kind::HeartbeatTxn(HeartbeatTxnRequest::default());
     let mut batch = put("b");
     let txn = TxnMeta { anchor: "b".into(), ..TxnMeta::default() };
@@ -321,7 +321,7 @@ async fn a_heartbeat_of_a_transaction_does_not_wait_for_who_is_silent() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_intent_is_laid_again_once_its_leaseholder_knows_that_it_is_none() {
+async fn an_intent_is_resent_once_the_old_leaseholder_rejects_it() {
     let mut intent = put("b");
     intent.header = Some(BatchHeader { txn: Some(TxnMeta::default()), ..BatchHeader::default() });
     let (script, sender) = cluster([Behaviour::Learns(4), Behaviour::Serves, Behaviour::Refuses]);
@@ -391,7 +391,7 @@ async fn a_range_that_moved_away_is_looked_up_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_meta_entry_that_a_split_left_behind_is_read_again() {
+async fn a_meta_lookup_is_retried_during_a_split() {
     // The right side has its entry already, where the entry of the whole range was.
     let (script, sender) = cluster([1, 2, 3].map(|_| Behaviour::Meta(range(5, "m", "z", 2))));
     sender.cache().evict(b"b");
@@ -408,7 +408,7 @@ async fn a_meta_entry_that_a_split_left_behind_is_read_again() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_key_without_a_meta_entry_is_given_up_in_time() {
+async fn a_lookup_without_a_meta_entry_times_out() {
     let (script, sender) = cluster([1, 2, 3].map(|_| Behaviour::Meta(range(5, "m", "z", 2))));
     sender.cache().evict(b"b");
     sender.cache().insert(range(1, "\x02", "\x03", 1));
@@ -454,7 +454,7 @@ fn an_older_generation_never_replaces_a_newer() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_split_that_is_heard_of_on_the_way_cuts_the_batch() {
+async fn a_batch_is_divided_after_it_discovers_a_range_split() {
     let halves = vec![range(4, "a", "m", 2), range(9, "m", "z", 2)];
     let split = || [1, 2, 3].map(|_| Behaviour::Split(halves.clone()));
     let (script, sender) = cluster(split());
@@ -475,7 +475,7 @@ async fn a_split_that_is_heard_of_on_the_way_cuts_the_batch() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pieces_wait_for_locks_as_long_as_the_whole_may() {
+async fn sub_batches_inherit_the_lock_timeout() {
     let right = RangeDescriptor { replicas: vec![replica(2)], ..range(9, "m", "z", 2) };
     let split = Behaviour::Split(vec![range(4, "a", "m", 2), right]);
     let (script, sender) = cluster([split, Behaviour::Locked(b"n"), Behaviour::Refuses]);
@@ -509,7 +509,7 @@ async fn one_lost_part_makes_the_whole_batch_ambiguous() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_wait_for_a_lock_is_not_silence() {
+async fn a_lock_wait_does_not_time_out_the_call() {
     let (script, sender) =
         cluster([Behaviour::Locked(b"b"), Behaviour::Refuses, Behaviour::Refuses]);
     let release = async {
@@ -529,7 +529,7 @@ async fn a_wait_for_a_lock_is_not_silence() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_lock_of_another_key_is_waited_for_as_long_as_the_first() {
+async fn the_lock_timeout_applies_to_each_key() {
     let (script, sender) =
         cluster([Behaviour::Locked(b"b"), Behaviour::Refuses, Behaviour::Refuses]);
     let mut short = put("b");
@@ -564,7 +564,7 @@ async fn the_nearest_replica_is_asked_first_and_the_leaseholder_next() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn of_the_replicas_elsewhere_one_in_the_own_region_is_nearest() {
+async fn a_follower_read_prefers_a_replica_in_the_same_region() {
     let (script, sender) = cluster([Behaviour::Serves, Behaviour::Serves, Behaviour::Serves]);
     let replicas = [2, 3, 4].map(replica).into();
     let elsewhere = RangeDescriptor { replicas, ..range(4, "a", "z", 2) };

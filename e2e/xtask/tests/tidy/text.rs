@@ -129,8 +129,8 @@ fn no_tabs_and_no_trailing_spaces() {
 /// wraps it in a type that has to be looked at.
 const GOES_ON: &[&str] = &[
     "node/storage/",
-    "node/kv/src/split.rs",
-    "node/kv/src/look_up.rs",
+    "node/kv/src/batch_splitter.rs",
+    "node/kv/src/range_lookup.rs",
     "node/kv/src/scripts/",
     "node/kv/src/txn/buffer.rs",
     "node/kv/src/txn/read.rs",

@@ -56,21 +56,21 @@ const LEASE_RECHECK: Duration = Duration::from_millis(100);
 enum Next {
     Done(Box<BatchResponse>),
     Pause(BoxFuture<'static, ()>),
-    GiveUp(Box<kv::Error>),
+    Fail(Box<kv::Error>),
 }
 
 /// The timers and the push that run concurrently with a blocked evaluation.
-struct Beside<'a> {
+struct LockWaitState<'a> {
     waiter: &'a Waiter,
     host: &'a dyn EvalHost,
     recheck: Option<BoxFuture<'static, ()>>,
     /// The latest lock wait. `repeats` counts the preceding waits for the same holder.
     wait: Option<LockWait>,
-    met: usize,
+    repeats: usize,
     /// The running push of the holder.
     push: Option<BoxFuture<'a, kv::Error>>,
     deadline: Option<BoxFuture<'static, ()>>,
-    waiting: Option<Waiting<'a>>,
+    waiting: Option<WaitGuard<'a>>,
     /// The number of finalized holders that a NOWAIT request has cleaned up.
     ended: usize,
 }
@@ -93,15 +93,15 @@ pub async fn drive<E: Engine>(
     waiter: &Waiter,
     host: &dyn EvalHost,
 ) -> BatchResponse {
-    let mut beside = Beside::new(waiter, host);
+    let mut waits = LockWaitState::new(waiter, host);
     loop {
         let next = poll_fn(|cx| {
             loop {
                 let progress = evaluation.poll(host.mono(), cx.waker());
                 // Cancel the push once the request no longer waits for a lock.
                 if !matches!(progress, Progress::WaitLock(_)) {
-                    beside.push = None;
-                    beside.waiting = None;
+                    waits.push = None;
+                    waits.waiting = None;
                 }
                 match progress {
                     Progress::Yield(point) => {
@@ -112,20 +112,20 @@ pub async fn drive<E: Engine>(
                     Progress::Propose(proposal) => host.propose(proposal),
                     Progress::WaitLatch | Progress::WaitProposal => return Poll::Pending,
                     Progress::WaitLease => {
-                        let timer = beside.recheck.insert(host.sleep(LEASE_RECHECK));
+                        let timer = waits.recheck.insert(host.sleep(LEASE_RECHECK));
                         if timer.as_mut().poll(cx).is_pending() {
                             return Poll::Pending;
                         }
                     }
                     Progress::WaitLock(wait) => {
-                        beside.waiting.get_or_insert_with(|| Waiting::begin(host));
-                        let timer = beside.deadline(evaluation.lock_deadline());
+                        waits.waiting.get_or_insert_with(|| WaitGuard::begin(host));
+                        let timer = waits.deadline(evaluation.lock_deadline());
                         if timer.is_some_and(|timer| timer.as_mut().poll(cx).is_ready()) {
-                            beside.deadline = None;
+                            waits.deadline = None;
                             continue;
                         }
-                        let push = beside.push(*wait);
-                        return push.as_mut().poll(cx).map(|e| Next::GiveUp(Box::new(e)));
+                        let push = waits.push(*wait);
+                        return push.as_mut().poll(cx).map(|e| Next::Fail(Box::new(e)));
                     }
                     Progress::Done(response) => return Poll::Ready(Next::Done(response)),
                 }
@@ -133,24 +133,24 @@ pub async fn drive<E: Engine>(
         })
         .await;
         match next {
-            Next::Done(response) if !beside.has_ended(&response).await => return *response,
+            Next::Done(response) if !waits.has_ended(&response).await => return *response,
             Next::Done(_) => evaluation.again(host.mono()),
             Next::Pause(pause) => pause.await,
-            Next::GiveUp(error) => {
+            Next::Fail(error) => {
                 return BatchResponse { error: Some(*error), ..BatchResponse::default() };
             }
         }
     }
 }
 
-impl<'a> Beside<'a> {
+impl<'a> LockWaitState<'a> {
     fn new(waiter: &'a Waiter, host: &'a dyn EvalHost) -> Self {
         Self {
             waiter,
             host,
             recheck: None,
             wait: None,
-            met: 0,
+            repeats: 0,
             push: None,
             deadline: None,
             waiting: None,
@@ -165,7 +165,7 @@ impl<'a> Beside<'a> {
         let Some(kv::error::Kind::LockConflict(conflict)) = &error.kind else { return false };
         if conflict.timed_out
             || self.waiter.writes
-            || self.ended >= self.host.limits().ended_holders
+            || self.ended >= self.host.limits().nowait_cleanups
         {
             return false;
         }
@@ -186,22 +186,23 @@ impl<'a> Beside<'a> {
         let same_holder = self.wait.as_ref().is_some_and(|w| w.holder.id == wait.holder.id);
         let same_key = self.wait.as_ref().is_some_and(|w| w.key == wait.key);
         if !(same_holder && same_key) {
-            self.met = if same_holder { self.met + 1 } else { 0 };
+            self.repeats = if same_holder { self.repeats + 1 } else { 0 };
             self.push = None;
             self.wait = Some(wait.clone());
         }
-        let (waiter, host, met) = (self.waiter, self.host, self.met);
-        self.push.get_or_insert_with(|| Box::pin(push::until_gone(host, waiter, wait, met)))
+        let (waiter, host, repeats) = (self.waiter, self.host, self.repeats);
+        self.push
+            .get_or_insert_with(|| Box::pin(push::push_until_released(host, waiter, wait, repeats)))
     }
 }
 
 /// A guard that counts a request as waiting for a lock, and records the duration when dropped.
-struct Waiting<'a> {
+struct WaitGuard<'a> {
     host: &'a dyn EvalHost,
     since: Mono,
 }
 
-impl<'a> Waiting<'a> {
+impl<'a> WaitGuard<'a> {
     fn begin(host: &'a dyn EvalHost) -> Self {
         if let Some(metrics) = host.metrics() {
             metrics.wait_started();
@@ -210,7 +211,7 @@ impl<'a> Waiting<'a> {
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaitGuard<'_> {
     fn drop(&mut self) {
         if let Some(metrics) = self.host.metrics() {
             metrics.wait_ended(self.host.mono().since(self.since));

@@ -18,9 +18,9 @@ use super::metrics::{ContentionMetrics, PushOutcome};
 use crate::{SendError, Sender, recovery};
 
 /// The delay before the first push. Most holders release their lock sooner.
-const FIRST_AFTER: Duration = Duration::from_millis(50);
+const FIRST_PUSH_DELAY: Duration = Duration::from_millis(50);
 /// The interval between two pushes.
-const EVERY: Duration = Duration::from_millis(100);
+const PUSH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The properties of a batch that the driver needs in order to push lock holders on its behalf.
 #[derive(Debug, Clone, Default)]
@@ -53,11 +53,11 @@ impl Waiter {
 
 /// Pushes the holder repeatedly. The caller drops this future when the lock table ends the wait. It
 /// returns only if the waiter's own transaction was aborted.
-pub(super) async fn until_gone(
+pub(super) async fn push_until_released(
     host: &dyn EvalHost,
     waiter: &Waiter,
     wait: LockWait,
-    met: usize,
+    repeats: usize,
 ) -> kv::Error {
     let Some(sender) = host.sender().filter(|_| !wait.holder.anchor.is_empty()) else {
         // A holder without a record cannot be pushed and finishes by itself.
@@ -66,16 +66,16 @@ pub(super) async fn until_gone(
     let own = waiter.txn.as_ref();
     let urgent = own.map_or(1, rank) > rank(&wait.holder);
     // Skip the delay for a holder that was just found dead and has left more intents.
-    if !urgent && met == 0 {
-        host.sleep(FIRST_AFTER).await;
+    if !urgent && repeats == 0 {
+        host.sleep(FIRST_PUSH_DELAY).await;
     }
     loop {
-        match attempt(host, &*sender, waiter, &wait, met).await {
+        match attempt(host, &*sender, waiter, &wait, repeats).await {
             Ok(None) => {}
             Ok(Some(aborted)) => return aborted,
             Err(error) => tracing::debug!(%error, "the holder of a lock could not be pushed"),
         }
-        host.sleep(EVERY).await;
+        host.sleep(PUSH_INTERVAL).await;
     }
 }
 
@@ -86,7 +86,7 @@ async fn attempt(
     sender: &dyn Sender,
     waiter: &Waiter,
     wait: &LockWait,
-    met: usize,
+    repeats: usize,
 ) -> Result<Option<kv::Error>, SendError> {
     let own = waiter.txn.as_ref().filter(|txn| !txn.anchor.is_empty());
     let mut dependents = Vec::new();
@@ -105,7 +105,7 @@ async fn attempt(
         force: deadlock && own.is_some_and(|own| wins(own, holder)),
         dependents,
     };
-    push_once(host, sender, waiter, wait, push, met).await?;
+    push_once(host, sender, waiter, wait, push, repeats).await?;
     Ok(None)
 }
 
@@ -115,7 +115,7 @@ pub(super) async fn has_ended(
     host: &dyn EvalHost,
     waiter: &Waiter,
     conflict: &kv::LockConflict,
-    met: usize,
+    repeats: usize,
 ) -> bool {
     let Some(holder) = conflict.holder.clone().filter(|holder| !holder.anchor.is_empty()) else {
         return false;
@@ -131,7 +131,7 @@ pub(super) async fn has_ended(
     // Resolving an intent also releases an unreplicated lock.
     let strength = kv::LockStrength::LockExclusive;
     let wait = LockWait { key: conflict.key.clone(), holder, replicated: true, strength };
-    match push_once(host, &*sender, waiter, &wait, push, met).await {
+    match push_once(host, &*sender, waiter, &wait, push, repeats).await {
         Ok(ended) => ended,
         Err(error) => {
             tracing::debug!(%error, "the holder of a lock could not be pushed");
@@ -147,7 +147,7 @@ async fn push_once(
     waiter: &Waiter,
     wait: &LockWait,
     push: PushTxnRequest,
-    met: usize,
+    repeats: usize,
 ) -> Result<bool, SendError> {
     let force = push.force;
     let pushed = recovery::push(sender, push).await;
@@ -176,8 +176,8 @@ async fn push_once(
     if force && record.status() == TxnStatus::Aborted {
         host.metrics().into_iter().for_each(ContentionMetrics::broke_deadlock);
     }
-    let most = host.limits().resolved_in_the_way;
-    clear(sender, waiter, wait, &record, (met > 0).then_some(most)).await
+    let most = host.limits().blocking_intents;
+    clear(sender, waiter, wait, &record, (repeats > 0).then_some(most)).await
 }
 
 /// Removes the blocking lock if `record` is finalized, and returns whether it is. With `many`, also

@@ -37,7 +37,7 @@ fn show(step: &Step) -> String {
         Step::Refresh(to) => format!("refresh to {}", to.wall_nanos),
         Step::Stage => "stage".to_owned(),
         Step::Commit => "commit".to_owned(),
-        Step::Learn => "learn".to_owned(),
+        Step::QueryOutcome => "learn".to_owned(),
         Step::Done(kind, at) => format!("done: {kind:?} at {}", at.wall_nanos),
         Step::Fail(error) => format!("fail: {error}"),
     }
@@ -96,7 +96,7 @@ impl goldenscript::Runner for Script {
             "present" => {
                 self.1 = time("deadline").or(self.1);
                 let committer = self.0.as_mut().ok_or("nothing was started")?;
-                committer.tell(at(first), self.1);
+                committer.update_clock(at(first), self.1);
                 return Ok(String::new());
             }
             "committed" => Event::Committed(at(first)),
@@ -114,7 +114,7 @@ impl goldenscript::Runner for Script {
                 let (what, value) = named.unwrap_or((first, None));
                 Event::Failed(failure(what, value))
             }
-            "learned" => Event::Learned(match (time("committed"), first) {
+            "learned" => Event::OutcomeQueried(match (time("committed"), first) {
                 (Some(at), _) => Some(Some(at)),
                 (None, "aborted") => Some(None),
                 (None, _) => None,

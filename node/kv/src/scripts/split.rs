@@ -20,7 +20,7 @@ use goldenscript::Command;
 use test_each_file::test_each_path;
 
 use super::{Outcome, bytes, span, span_text, text};
-use crate::split::{Borders, Split, Want};
+use crate::batch_splitter::{BatchSplitter, KeyBounds, RangeLookup};
 
 test_each_path! { in "node/kv/src/testscripts/split" as scripts => run_script }
 
@@ -30,7 +30,7 @@ fn run_script(path: &Path) {
 
 #[derive(Default)]
 struct Script {
-    ranges: Vec<Borders>,
+    ranges: Vec<KeyBounds>,
     keys: BTreeSet<Bytes>,
     /// The limits of each range on keys and responses, or 0 for none.
     own_keys: usize,
@@ -54,7 +54,7 @@ impl goldenscript::Runner for Script {
             "ranges" => {
                 self.ranges = words
                     .windows(2)
-                    .map(|pair| Borders { start: bytes(&pair[0]), end: bytes(&pair[1]) })
+                    .map(|pair| KeyBounds { start: bytes(&pair[0]), end: bytes(&pair[1]) })
                     .collect();
                 Ok(String::new())
             }
@@ -142,22 +142,22 @@ impl Script {
         let header = batch.header.get_or_insert_default();
         header.txn = Some(TxnMeta { anchor: bytes("b"), ..TxnMeta::default() });
         let mut out = String::new();
-        let mut split = Split::new(batch);
+        let mut split = BatchSplitter::new(batch);
         for round in 1.. {
-            let wants = split.wants();
-            if wants.is_empty() {
+            let lookups = split.lookups();
+            if lookups.is_empty() {
                 break;
             }
             if round > 20 {
                 return Err("it does not end".into());
             }
-            let pieces = split.cut(self.find(&wants));
+            let sub_batches = split.split(self.find(&lookups));
             let before = split.progress();
-            for piece in &pieces {
-                let borders = span_text(&piece.borders.start, &piece.borders.end);
-                write!(out, "{round}: {borders}")?;
+            for sub_batch in &sub_batches {
+                let key_bounds = span_text(&sub_batch.key_bounds.start, &sub_batch.key_bounds.end);
+                write!(out, "{round}: {key_bounds}")?;
                 let mut responses = Vec::new();
-                for (number, request) in piece.requests.iter().enumerate() {
+                for (number, request) in sub_batch.requests.iter().enumerate() {
                     let kind = request.kind.as_ref().unwrap();
                     write!(out, " {}", show(kind))?;
                     if self.own_answers != 0 && number >= self.own_answers {
@@ -167,7 +167,7 @@ impl Script {
                     responses.push(Response { kind: Some(self.answer(kind)) });
                 }
                 writeln!(out)?;
-                split.absorb(piece, responses);
+                split.absorb(sub_batch, responses);
             }
             if split.progress() == before {
                 return Err("no progress".into());
@@ -179,16 +179,16 @@ impl Script {
         Ok(out)
     }
 
-    fn find(&self, wants: &[Want]) -> Vec<Borders> {
+    fn find(&self, lookups: &[RangeLookup]) -> Vec<KeyBounds> {
         let mut found = Vec::new();
-        for want in wants {
+        for lookup in lookups {
             found.extend(
                 self.ranges
                     .iter()
-                    .filter(|r| match want {
-                        Want::At(key) => r.start <= *key && *key < r.end,
-                        Want::Before(key) => r.start < *key && *key <= r.end,
-                        Want::All(start, end) => r.start < *end && *start < r.end,
+                    .filter(|r| match lookup {
+                        RangeLookup::At(key) => r.start <= *key && *key < r.end,
+                        RangeLookup::Before(key) => r.start < *key && *key <= r.end,
+                        RangeLookup::All(start, end) => r.start < *end && *start < r.end,
                     })
                     .cloned(),
             );
@@ -279,26 +279,28 @@ fn show_answer(answer: &Answer) -> String {
 
 /// The second round uses coarser range bounds, and responses arrive out of key order.
 #[test]
-fn an_answer_belongs_to_the_span_that_was_sent() {
-    let borders = |start: &str, end: &str| Borders { start: bytes(start), end: bytes(end) };
+fn a_response_is_matched_to_the_span_that_was_sent() {
+    let key_bounds = |start: &str, end: &str| KeyBounds { start: bytes(start), end: bytes(end) };
     let resume = |start: &str, end: &str| Some(Span { start: bytes(start), end: bytes(end) });
     let answer = |resume| {
         let response = ResolveIntentResponse { resume, ..ResolveIntentResponse::default() };
         vec![Response { kind: Some(Answer::ResolveIntent(response)) }]
     };
     let requests = vec![Request { kind: Some(parse("resolve:a-z")) }];
-    let mut split = Split::new(BatchRequest { header: None, requests });
-    let pieces = split.cut(vec![borders("a", "g"), borders("g", "n"), borders("n", "z")]);
+    let mut split = BatchSplitter::new(BatchRequest { header: None, requests });
+    let sub_batches =
+        split.split(vec![key_bounds("a", "g"), key_bounds("g", "n"), key_bounds("n", "z")]);
     // The last range answers first.
-    for (piece, left) in [(2, ("o", "z")), (0, ("b", "g")), (1, ("h", "n"))] {
-        split.absorb(&pieces[piece], answer(resume(left.0, left.1)));
+    for (sub_batch, left) in [(2, ("o", "z")), (0, ("b", "g")), (1, ("h", "n"))] {
+        split.absorb(&sub_batches[sub_batch], answer(resume(left.0, left.1)));
     }
     let mut rounds = Vec::new();
-    while !split.wants().is_empty() {
-        let pieces = split.cut(vec![borders("a", "n"), borders("n", "z")]);
-        rounds.extend(pieces.iter().flat_map(|piece| piece.requests.iter().map(shown)));
-        for piece in pieces.iter().rev() {
-            split.absorb(piece, answer(None));
+    while !split.lookups().is_empty() {
+        let sub_batches = split.split(vec![key_bounds("a", "n"), key_bounds("n", "z")]);
+        rounds
+            .extend(sub_batches.iter().flat_map(|sub_batch| sub_batch.requests.iter().map(shown)));
+        for sub_batch in sub_batches.iter().rev() {
+            split.absorb(sub_batch, answer(None));
         }
     }
     rounds.sort();

@@ -40,17 +40,17 @@ pub(crate) struct Background {
     arrived: AtomicWaker,
     workers: AtomicUsize,
     closed: AtomicBool,
-    alive: Mutex<BTreeMap<u64, Arc<Alive>>>,
+    heartbeat: Mutex<BTreeMap<u64, Arc<HeartbeatState>>>,
 }
 
 /// The heartbeat state of a transaction that holds locks or intents.
 #[derive(Debug)]
-pub(crate) struct Alive {
+pub(crate) struct HeartbeatState {
     pub(crate) meta: TxnMeta,
     /// Whether a heartbeat was ever sent, so that a record may exist.
-    pub(crate) beaten: AtomicBool,
+    pub(crate) has_heartbeated: AtomicBool,
     /// Whether a heartbeat is in flight.
-    pub(crate) beating: AtomicBool,
+    pub(crate) heartbeat_in_flight: AtomicBool,
     /// The time of the last successful heartbeat, or of the registration.
     pub(crate) last: Mutex<Timestamp>,
     /// The abort reason, if a heartbeat or a read found the transaction aborted.
@@ -67,7 +67,7 @@ impl Background {
             arrived: AtomicWaker::new(),
             workers: AtomicUsize::new(0),
             closed: AtomicBool::new(false),
-            alive: Mutex::default(),
+            heartbeat: Mutex::default(),
         }
     }
 
@@ -89,7 +89,7 @@ impl Background {
 
     /// Whether an optional job may be queued: it would start at once and leave half of the slots to
     /// cleanup jobs.
-    pub(crate) fn has_room_to_spare(&self) -> bool {
+    pub(crate) fn has_spare_capacity(&self) -> bool {
         self.unfinished.load(Ordering::Relaxed) < self.max_running / 2
     }
 
@@ -103,18 +103,18 @@ impl Background {
         self.closed.load(Ordering::Acquire)
     }
 
-    pub(crate) fn register(&self, number: u64, alive: Arc<Alive>) {
-        self.alive.lock().insert(number, alive);
+    pub(crate) fn register(&self, number: u64, heartbeat: Arc<HeartbeatState>) {
+        self.heartbeat.lock().insert(number, heartbeat);
     }
 
     pub(crate) fn unregister(&self, number: u64) {
-        self.alive.lock().remove(&number);
+        self.heartbeat.lock().remove(&number);
     }
 
     /// Returns the transactions whose last heartbeat was earlier than `before`.
-    pub(crate) fn silent_since(&self, before: Timestamp) -> Vec<Arc<Alive>> {
-        let alive = self.alive.lock();
-        alive.values().filter(|txn| *txn.last.lock() < before).map(Arc::clone).collect()
+    pub(crate) fn silent_since(&self, before: Timestamp) -> Vec<Arc<HeartbeatState>> {
+        let heartbeat = self.heartbeat.lock();
+        heartbeat.values().filter(|txn| *txn.last.lock() < before).map(Arc::clone).collect()
     }
 
     /// Runs jobs until the queue is closed and empty. A second concurrent caller returns at once.

@@ -65,7 +65,7 @@ impl Entry {
 
 /// Copies a key for long-term storage. The original may be a slice that keeps a response with a
 /// thousand rows alive.
-pub(super) fn own(key: &Bytes) -> Bytes {
+pub(super) fn detach(key: &Bytes) -> Bytes {
     Bytes::copy_from_slice(key)
 }
 
@@ -113,7 +113,7 @@ impl WriteBuffer {
         self.bytes += size(&key, value.as_ref());
         let Some(entry) = self.entries.get_mut(&key) else {
             let entry = Entry { absent: insert, writes: vec![(sequence, value)] };
-            self.entries.insert(own(&key), entry);
+            self.entries.insert(detach(&key), entry);
             return;
         };
         // No savepoint needs the writes made since the latest savepoint.
@@ -194,7 +194,7 @@ impl WriteBuffer {
             Some(resume) => end = resume.start.clone(),
             None => {}
         }
-        let mut merged = Merged { scan, out: ScanResponse::default(), bytes: 0, cut: None };
+        let mut merged = OverlayScan { scan, out: ScanResponse::default(), bytes: 0, cut: None };
         if start < end {
             let own = self.range(&start, &end);
             if scan.reverse {
@@ -205,7 +205,7 @@ impl WriteBuffer {
         } else {
             merged.merge(read.rows, std::iter::empty(), |a, b| a < b);
         }
-        let Merged { mut out, cut, .. } = merged;
+        let OverlayScan { mut out, cut, .. } = merged;
         out.resume = match cut {
             None => read.resume,
             Some(key) if scan.reverse => Some(Span {
@@ -234,34 +234,34 @@ impl WriteBuffer {
     /// Returns the final value of each key in batches of limited size, all with one sequence
     /// number.
     pub(crate) fn final_batches(&self, sequence: u32, limits: &Limits) -> Vec<Batch> {
-        let mut pieces = Pieces::default();
+        let mut chunks = BatchBuilder::default();
         for (key, entry) in &self.entries {
             let newest = entry.newest();
-            let requests = pieces.room(size(key, newest), limits);
+            let requests = chunks.room(size(key, newest), limits);
             add_write(requests, key, newest, entry.absent);
         }
-        pieces.into_batches(sequence).collect()
+        chunks.into_batches(sequence).collect()
     }
 
     /// Returns all writes that a savepoint may need, oldest first, in batches of limited size. The
     /// writes between two savepoints share the sequence number of the latest one.
     pub(crate) fn batches(&self, limits: &Limits) -> Vec<Batch> {
-        let mut levels: BTreeMap<usize, (u32, Pieces)> = BTreeMap::new();
+        let mut levels: BTreeMap<usize, (u32, BatchBuilder)> = BTreeMap::new();
         for (key, entry) in &self.entries {
             let mut absent = entry.absent;
             let level_of = |sequence| self.kept.partition_point(|(kept, _)| *kept < sequence);
             for writes in entry.writes.chunk_by(|(a, _), (b, _)| level_of(*a) == level_of(*b)) {
                 let Some((newest, _)) = writes.last() else { continue };
-                let (latest, pieces) = levels.entry(level_of(*newest)).or_default();
+                let (latest, chunks) = levels.entry(level_of(*newest)).or_default();
                 *latest = (*latest).max(*newest);
                 let bytes = writes.iter().map(|(_, value)| size(key, value.as_ref())).sum();
-                let requests = pieces.room(bytes, limits);
+                let requests = chunks.room(bytes, limits);
                 for (_, value) in writes {
                     add_write(requests, key, value.as_ref(), std::mem::take(&mut absent));
                 }
             }
         }
-        levels.into_values().flat_map(|(sequence, pieces)| pieces.into_batches(sequence)).collect()
+        levels.into_values().flat_map(|(sequence, chunks)| chunks.into_batches(sequence)).collect()
     }
 
     /// Drops the writes up to `sequence`, which have been sent.
@@ -296,7 +296,7 @@ pub(crate) struct Batch {
 
 /// A builder for the batches of one sequence number.
 #[derive(Default)]
-struct Pieces {
+struct BatchBuilder {
     full: Vec<Vec<Request>>,
     last: Vec<Request>,
     /// The size of the last batch. `keys` is its number of keys.
@@ -304,7 +304,7 @@ struct Pieces {
     keys: usize,
 }
 
-impl Pieces {
+impl BatchBuilder {
     fn into_batches(self, sequence: u32) -> impl Iterator<Item = Batch> {
         let full = self.full.into_iter();
         let full = full.map(move |requests| Batch { sequence, last: false, requests });
@@ -349,7 +349,7 @@ fn add_write(requests: &mut Vec<Request>, key: &Bytes, value: Option<&Bytes>, ab
 }
 
 /// A scan response that is being merged with the buffer.
-struct Merged<'a> {
+struct OverlayScan<'a> {
     scan: &'a ScanRequest,
     out: ScanResponse,
     bytes: u64,
@@ -357,7 +357,7 @@ struct Merged<'a> {
     cut: Option<Bytes>,
 }
 
-impl Merged<'_> {
+impl OverlayScan<'_> {
     fn merge<'a>(
         &mut self,
         read: Vec<KeyValue>,
@@ -414,7 +414,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_does_not_keep_the_answer_it_came_with() {
+    fn a_buffered_key_does_not_keep_its_response_alive() {
         let answer = Bytes::from(vec![7; 1000]);
         let mut buffer = WriteBuffer::default();
         buffer.write(answer.slice(10..20), None, 1);

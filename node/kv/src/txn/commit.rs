@@ -20,7 +20,7 @@ use super::footprint::in_flight;
 use super::metrics::add;
 use super::options::SavepointId;
 use super::outcome::{CommitInfo, CommitKind, CommitOutcome};
-use crate::resolution::pieces;
+use crate::resolution::chunks;
 use crate::{PlantedTxnBug, SendError, recovery};
 
 impl Txn {
@@ -29,26 +29,26 @@ impl Txn {
     /// because intents may still arrive.
     pub async fn flush(&mut self) -> Result<(), TxnError> {
         self.check_writable()?;
-        self.lay(false).await
+        self.write_intents(false).await
     }
 
     /// Flushes the final value of each key for a commit, ignoring savepoints. It uses the commit's
     /// sequence number, so intents from an earlier commit attempt count as replays.
-    async fn lay_all(&mut self) -> Result<(), TxnError> {
-        self.lay(true).await
+    async fn flush_for_commit(&mut self) -> Result<(), TxnError> {
+        self.write_intents(true).await
     }
 
     /// Sends the buffer as intents. They carry no deadline, because only the commit makes them
     /// visible. Under heavy load a batch can wait longer than a liveness record lasts, and so would
     /// each retry.
-    async fn lay(&mut self, finally: bool) -> Result<(), TxnError> {
+    async fn write_intents(&mut self, for_commit: bool) -> Result<(), TxnError> {
         let limits = *self.client.limits();
-        self.laid_bytes = self.laid_bytes.saturating_add(self.buffer.bytes());
-        let batches = match finally {
+        self.flushed_bytes = self.flushed_bytes.saturating_add(self.buffer.bytes());
+        let batches = match for_commit {
             true => self.buffer.final_batches(self.sequence, &limits),
             false => self.buffer.batches(&limits),
         };
-        let outcome = self.lay_batches(batches).await;
+        let outcome = self.send_intent_batches(batches).await;
         // Checking whether a key exists is a read, which must not rely on an outdated catalog.
         let would_be = self.client.clock().now();
         if matches!(outcome, Ok(()) | Err(TxnError::Duplicate { .. }))
@@ -60,7 +60,7 @@ impl Txn {
         outcome
     }
 
-    async fn lay_batches(&mut self, batches: Vec<Batch>) -> Result<(), TxnError> {
+    async fn send_intent_batches(&mut self, batches: Vec<Batch>) -> Result<(), TxnError> {
         let limits = *self.client.limits();
         let mut batches = VecDeque::from(batches);
         while let Some(Batch { sequence, last, requests }) = batches.pop_front() {
@@ -73,14 +73,14 @@ impl Txn {
                 self.state =
                     State::Failed(TxnError::Cancelled { what: "a write of the transaction" });
             }
-            let given_up = std::mem::replace(&mut self.unanswered, true);
+            let was_unanswered = std::mem::replace(&mut self.unanswered, true);
             let answer = self.client.sender().send(batch).await;
-            self.unanswered = given_up;
+            self.unanswered = was_unanswered;
             self.state = State::Active;
             match answer {
                 Ok(response) => {
                     let keys = requests.iter().filter_map(written_key);
-                    keys.for_each(|key| self.footprint.laid(key, sequence));
+                    keys.for_each(|key| self.footprint.confirm(key, sequence));
                     if last {
                         self.buffer.sent(sequence);
                     }
@@ -101,7 +101,7 @@ impl Txn {
                 }
                 Err(error) => {
                     let error = self.unless_aborted(error.into()).await;
-                    self.heard(&error);
+                    self.record_error(&error);
                     return Err(error);
                 }
             }
@@ -133,7 +133,7 @@ impl Txn {
     /// Adds the buffered keys to the footprint before their intents are sent.
     fn prepare_intents(&mut self, sequence: u32) {
         if let Some(first) = self.buffer.first_key().cloned() {
-            self.be_known_at(first);
+            self.anchor_at(first);
         }
         for key in self.buffer.keys() {
             self.footprint.intent(key.clone(), sequence);
@@ -153,7 +153,7 @@ impl Txn {
 
     /// Puts the transaction into the failed state, in which it can only roll back.
     pub(super) fn fail(&mut self, error: TxnError) -> TxnError {
-        self.heard(&error);
+        self.record_error(&error);
         self.state = State::Failed(error.clone());
         error
     }
@@ -171,7 +171,7 @@ impl Txn {
         self.state = State::Failed(TxnError::Cancelled { what: "a rollback to a savepoint" });
         let limits = *self.client.limits();
         let size = |request: &Request| request.encoded_len();
-        for requests in pieces(&reverts, limits.cleanup_requests, limits.cleanup_bytes, size) {
+        for requests in chunks(&reverts, limits.cleanup_requests, limits.cleanup_bytes, size) {
             let header = self.write_header(self.sequence);
             let batch = BatchRequest { header: Some(header), requests: requests.to_vec() };
             if let Err(error) = self.client.sender().send(batch).await {
@@ -202,7 +202,7 @@ impl Txn {
         let releases: Vec<Request> = spans.into_iter().map(release).collect();
         let limits = *self.client.limits();
         let size = |request: &Request| request.encoded_len();
-        for requests in pieces(&releases, limits.cleanup_requests, limits.cleanup_bytes, size) {
+        for requests in chunks(&releases, limits.cleanup_requests, limits.cleanup_bytes, size) {
             let batch = BatchRequest { header: None, requests: requests.to_vec() };
             if self.client.sender().send(batch).await.is_err() {
                 return;
@@ -263,8 +263,8 @@ impl Txn {
 
     async fn commit_writes(&mut self) -> Result<CommitOutcome, TxnError> {
         let limits = *self.client.limits();
-        if self.lays_first() {
-            self.lay_all().await?;
+        if self.must_flush_first() {
+            self.flush_for_commit().await?;
         }
         // Wait for an expired deadline to be extended before starting.
         self.may_act_at(self.client.clock().now()).await;
@@ -280,7 +280,7 @@ impl Txn {
             self.write_timestamp(),
             self.client.clock().now(),
             self.deadline(),
-            limits.commit_moves,
+            limits.commit_pushes,
         );
         let (mut rounds, mut pushed) = (0, 0);
         let started = self.client.clock().now();
@@ -320,9 +320,9 @@ impl Txn {
                 // pushed.
                 Step::Stage
                     if !self.buffer.is_empty()
-                        && (pushed >= 2 || self.is_too_large() || self.writes_over_laid()) =>
+                        && (pushed >= 2 || self.is_too_large() || self.overwrites_intents()) =>
                 {
-                    self.lay_all().await?;
+                    self.flush_for_commit().await?;
                     Event::Flushed(self.write_timestamp())
                 }
                 Step::Stage => match self.send_stage().await {
@@ -335,7 +335,7 @@ impl Txn {
                     event => event,
                 },
                 Step::Commit => self.send_commit().await,
-                Step::Learn => Event::Learned(self.learn(started).await),
+                Step::QueryOutcome => Event::OutcomeQueried(self.query_outcome(started).await),
                 Step::Done(kind, at) => {
                     let info = CommitInfo { timestamp: Some(*at), kind: *kind, rounds };
                     return Ok(CommitOutcome::Committed(info));
@@ -346,15 +346,15 @@ impl Txn {
                 rounds += 1;
             }
             pushed += u32::from(step == Step::Stage && matches!(event, Event::Failed(_)));
-            self.wait_to_go_on(&event).await;
-            committer.tell(self.client.clock().now(), self.deadline());
+            self.wait_for_deadline(&event).await;
+            committer.update_clock(self.client.clock().now(), self.deadline());
             step = committer.next(event);
         }
     }
 
     /// Whether to write intents before the commit starts. A one-phase commit would be too large, or
     /// would validate so much that it holds a thread and its latches for too long.
-    fn lays_first(&self) -> bool {
+    fn must_flush_first(&self) -> bool {
         let max = self.client.limits().one_phase_bytes;
         let read_much = self.refresher.bytes() > max as u64 && !self.footprint.has_intents();
         read_much || (self.buffer.bytes() > max && self.buffer.len() > 1)
@@ -362,7 +362,7 @@ impl Txn {
 
     /// If the commit must continue at a later timestamp after `event`, waits for the deadline to
     /// cover it.
-    async fn wait_to_go_on(&self, event: &Event) {
+    async fn wait_for_deadline(&self, event: &Event) {
         if let Some(at) = event.next_timestamp() {
             self.may_act_at(at).await;
         }
@@ -374,16 +374,16 @@ impl Txn {
     fn is_too_large(&self) -> bool {
         let limits = self.client.limits();
         self.buffer.len() > limits.in_flight_keys
-            || self.laid_bytes.saturating_add(self.buffer.bytes()) > limits.parallel_commit_bytes
+            || self.flushed_bytes.saturating_add(self.buffer.bytes()) > limits.parallel_commit_bytes
             || self.buffer.keys().map(Bytes::len).sum::<usize>() > limits.in_flight_bytes
     }
 
     /// Whether several buffered writes overwrite existing intents. Those count towards the command
     /// size, and the gateway does not know their size. Such writes are flushed separately, so that
     /// an oversized batch can be split.
-    fn writes_over_laid(&self) -> bool {
+    fn overwrites_intents(&self) -> bool {
         let over = |key: &&Bytes| {
-            self.footprint.is_laid(key) || self.footprint.is_vague(key, &Bytes::new())
+            self.footprint.is_confirmed(key) || self.footprint.is_condensed(key, &Bytes::new())
         };
         self.footprint.has_intents() && self.buffer.keys().filter(over).nth(1).is_some()
     }
@@ -397,7 +397,7 @@ impl Txn {
         let limits = *self.client.limits();
         let Some(first) = keys.first() else { return Ok(()) };
         let anchor = if self.meta.anchor.is_empty() { first } else { &self.meta.anchor };
-        self.be_known_at(anchor.clone());
+        self.anchor_at(anchor.clone());
         self.stray_locks = true;
         let lock = LockStrength::LockExclusive.into();
         let mut requests = Vec::with_capacity(keys.len());
@@ -409,12 +409,12 @@ impl Txn {
         // No deadline: the request returns no data, and a retry would lose its place in the queue.
         let header = BatchHeader { deadline: None, ..self.write_header(self.sequence) };
         let batch = BatchRequest { header: Some(header), requests };
-        let given_up = std::mem::replace(&mut self.unanswered, true);
+        let was_unanswered = std::mem::replace(&mut self.unanswered, true);
         match self.client.sender().send(batch).await {
             // `WriteTooOld` means that the key got a newer version during the wait. The commit
             // handles that.
             Ok(_) | Err(SendError::WriteTooOld { .. }) => {
-                self.unanswered = given_up;
+                self.unanswered = was_unanswered;
                 Ok(())
             }
             Err(error) => Err(self.fail(error.into())),
@@ -522,8 +522,8 @@ impl Txn {
     /// the outcome cannot be determined. That includes a missing record more than [`RECORD_WINDOW`]
     /// later, for example after this process was paused, because GC may have removed a committed
     /// one.
-    pub(super) async fn learn(&self, started: Timestamp) -> Option<Option<Timestamp>> {
-        for _ in 0..self.client.limits().questions {
+    pub(super) async fn query_outcome(&self, started: Timestamp) -> Option<Option<Timestamp>> {
+        for _ in 0..self.client.limits().outcome_queries {
             match recovery::outcome(&**self.client.sender(), &self.meta, self.client.limits()).await
             {
                 Ok(None) if after(started, RECORD_WINDOW) < self.client.clock().now() => {

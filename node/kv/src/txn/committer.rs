@@ -59,7 +59,7 @@ pub(crate) enum Step {
     /// Write the COMMITTED record at the write timestamp.
     Commit,
     /// Query the transaction record for the outcome of the previous step.
-    Learn,
+    QueryOutcome,
     /// The transaction is committed.
     Done(CommitKind, Timestamp),
     /// The commit failed, or its outcome is unknown.
@@ -83,7 +83,7 @@ pub(crate) enum Event {
     Failed(SendError),
     /// The record's commit timestamp, `Some(None)` if it is aborted, or `None` if it could not be
     /// queried.
-    Learned(Option<Option<Timestamp>>),
+    OutcomeQueried(Option<Option<Timestamp>>),
 }
 
 impl Event {
@@ -116,11 +116,11 @@ pub(crate) struct Committer {
     last: Step,
     /// The step to take after the running refresh.
     then: Option<Step>,
-    moves: usize,
+    pushes: usize,
     /// The number of timestamp pushes after which the commit fails with a retry error.
-    max_moves: usize,
+    max_pushes: usize,
     /// Whether a `Stage` that wrote no record may have written intents.
-    may_be_laid: bool,
+    may_have_intents: bool,
     /// Whether a later `Stage` failed too, so that the transaction may be implicitly committed.
     may_be_committed: bool,
     /// The error to report, unless the record shows that the transaction committed.
@@ -136,7 +136,7 @@ impl Committer {
         write_timestamp: Timestamp,
         present: Timestamp,
         deadline: Option<Timestamp>,
-        max_moves: usize,
+        max_pushes: usize,
     ) -> (Self, Step) {
         let mut committer = Self {
             has_spans: held_at.is_some(),
@@ -144,11 +144,11 @@ impl Committer {
             write_timestamp,
             present,
             deadline,
-            last: Step::Learn,
+            last: Step::QueryOutcome,
             then: None,
-            moves: 0,
-            max_moves,
-            may_be_laid: false,
+            pushes: 0,
+            max_pushes,
+            may_have_intents: false,
             may_be_committed: false,
             failure: None,
         };
@@ -162,7 +162,7 @@ impl Committer {
     }
 
     /// Updates the current time and the commit deadline.
-    pub(crate) fn tell(&mut self, present: Timestamp, deadline: Option<Timestamp>) {
+    pub(crate) fn update_clock(&mut self, present: Timestamp, deadline: Option<Timestamp>) {
         self.present = present;
         self.deadline = deadline;
     }
@@ -175,12 +175,12 @@ impl Committer {
     /// Returns the next step, given the result of the previous one.
     pub(crate) fn next(&mut self, event: Event) -> Step {
         if self.last == Step::Stage {
-            self.may_be_committed = matches!(event, Event::Failed(_)) && self.may_be_laid;
+            self.may_be_committed = matches!(event, Event::Failed(_)) && self.may_have_intents;
         }
         let step = match self.decide(event) {
-            Step::Fail(failure) if self.may_be_committed && self.last != Step::Learn => {
+            Step::Fail(failure) if self.may_be_committed && self.last != Step::QueryOutcome => {
                 self.failure = Some(failure);
-                Step::Learn
+                Step::QueryOutcome
             }
             step => step,
         };
@@ -210,8 +210,8 @@ impl Committer {
 
     /// Retries `step` at the timestamp `needed` or later.
     fn raise(&mut self, needed: Timestamp, step: Step) -> Step {
-        self.moves += 1;
-        if self.moves > self.max_moves {
+        self.pushes += 1;
+        if self.pushes > self.max_pushes {
             return Step::Fail(TxnError::Retry { cause: RetryCause::Serializable });
         }
         self.write_timestamp = self.write_timestamp.max(needed);
@@ -246,27 +246,31 @@ impl Committer {
             }
             (Step::Stage, Event::Staged { highest, .. }) => self.raise(highest, Step::Commit),
             (Step::Stage, Event::Failed(SendError::TxnRetry { needed })) => {
-                self.may_be_laid = true;
+                self.may_have_intents = true;
                 self.raise(needed, Step::Stage)
             }
             (Step::Commit, Event::Committed(at)) => Step::Done(CommitKind::Explicit, at),
             (Step::Commit, Event::Failed(SendError::TxnRetry { needed })) => {
                 self.raise(needed, Step::Commit)
             }
-            (Step::Stage | Step::Commit, Event::Failed(SendError::Ambiguous { .. })) => Step::Learn,
+            (Step::Stage | Step::Commit, Event::Failed(SendError::Ambiguous { .. })) => {
+                Step::QueryOutcome
+            }
             (Step::Refresh(to), Event::Refreshed(true)) => {
                 self.held_at = self.held_at.max(to);
-                self.then.take().unwrap_or(Step::Learn)
+                self.then.take().unwrap_or(Step::QueryOutcome)
             }
             (Step::Refresh(_), Event::Refreshed(false)) => {
                 Step::Fail(TxnError::Retry { cause: RetryCause::Serializable })
             }
             (Step::Refresh(_), Event::NotRefreshed(error)) => Step::Fail(error),
-            (Step::Learn, Event::Learned(Some(Some(at)))) => Step::Done(CommitKind::Explicit, at),
-            (Step::Learn, Event::Learned(Some(None))) => {
+            (Step::QueryOutcome, Event::OutcomeQueried(Some(Some(at)))) => {
+                Step::Done(CommitKind::Explicit, at)
+            }
+            (Step::QueryOutcome, Event::OutcomeQueried(Some(None))) => {
                 Step::Fail(self.failure.take().unwrap_or_else(aborted))
             }
-            (Step::Learn, _) => Step::Fail(TxnError::Ambiguous {
+            (Step::QueryOutcome, _) => Step::Fail(TxnError::Ambiguous {
                 message: "the record of the transaction could not be asked what became of it"
                     .to_owned(),
             }),

@@ -10,21 +10,21 @@ use crdb_keys::Timestamp;
 use crdb_proto::kv::{Isolation, TxnMeta};
 use parking_lot::Mutex;
 
-use super::ahead::Ahead;
-use super::background::Alive;
-use super::buffer::{WriteBuffer, own};
+use super::background::HeartbeatState;
+use super::buffer::{WriteBuffer, detach};
 use super::client::TxnClient;
+use super::deadline::{TxnDeadline, TxnDeadlines};
 use super::error::{RetryCause, TxnError};
 use super::footprint::Footprint;
-use super::lease::{TxnDeadline, TxnDeadlines};
 use super::metrics::add;
 use super::open_reads::OpenRead;
 use super::options::{SavepointId, TxnOptions};
+use super::prefetch::Prefetch;
 use super::refresh::Refresher;
 
 /// A transaction that takes its first lock within this time after it began omits `known_since`.
 /// Pushers then measure its expiry from its start, which leaves enough time for a heartbeat.
-const TOLD_AFTER: Duration = Duration::from_secs(1);
+const KNOWN_SINCE_AFTER: Duration = Duration::from_secs(1);
 
 /// The lifecycle state of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,15 +54,15 @@ pub struct Txn {
     /// The lock timeout for writes, or zero for none.
     lock_timeout: Duration,
     /// Deadlines that their owners may extend while the transaction runs.
-    leases: TxnDeadlines,
+    deadlines: TxnDeadlines,
     /// The sequence number of the latest write.
     pub(super) sequence: u32,
     /// Whether nothing has been read at `read_timestamp` yet.
     pub(super) unread: bool,
-    pub(super) ahead: Vec<Ahead>,
+    pub(super) prefetches: Vec<Prefetch>,
     pub(super) buffer: WriteBuffer,
     /// The total size of the writes flushed so far.
-    pub(super) laid_bytes: usize,
+    pub(super) flushed_bytes: usize,
     pub(super) refresher: Refresher,
     pub(super) footprint: Footprint,
     /// Whether there may be locks on keys that the commit neither writes nor validates.
@@ -71,7 +71,7 @@ pub struct Txn {
     /// may still acquire locks or write intents.
     pub(super) unanswered: bool,
     /// The heartbeat state, set before the first lock or intent.
-    pub(super) alive: Option<Arc<Alive>>,
+    pub(super) heartbeat: Option<Arc<HeartbeatState>>,
     /// Whether a transaction record may exist.
     pub(super) recorded: bool,
     /// Whether a request that could create the record may still be in flight.
@@ -125,16 +125,16 @@ impl Txn {
             observed: now,
             deadline: None,
             lock_timeout: Duration::ZERO,
-            leases: TxnDeadlines::default(),
+            deadlines: TxnDeadlines::default(),
             sequence: 0,
             unread: true,
-            ahead: Vec::new(),
+            prefetches: Vec::new(),
             buffer: WriteBuffer::default(),
-            laid_bytes: 0,
+            flushed_bytes: 0,
             footprint: Footprint::default(),
             stray_locks: false,
             unanswered: false,
-            alive: None,
+            heartbeat: None,
             recorded: false,
             lost: false,
             committing: false,
@@ -184,8 +184,8 @@ impl Txn {
 
     /// Sets the lock timeout for writes, which wait for locks when they are flushed or committed.
     /// Zero means no timeout. On a timeout the transaction fails with [`TxnError::LockConflict`].
-    pub fn set_lock_timeout(&mut self, patience: Duration) {
-        self.lock_timeout = patience;
+    pub fn set_lock_timeout(&mut self, timeout: Duration) {
+        self.lock_timeout = timeout;
     }
 
     pub(super) fn lock_timeout_ms(&self) -> u64 {
@@ -194,25 +194,26 @@ impl Txn {
 
     /// Adds an extensible deadline, which is read again for each batch. The transaction can run as
     /// long as the deadline keeps being extended, and waits for an extension if necessary.
-    pub fn bind_deadline(&mut self, lease: Arc<dyn TxnDeadline>) {
-        self.leases.bind(lease);
+    pub fn bind_deadline(&mut self, deadline: Arc<dyn TxnDeadline>) {
+        self.deadlines.bind(deadline);
     }
 
     /// Returns the earliest of the transaction's current deadlines.
     pub(super) fn deadline(&self) -> Option<Timestamp> {
-        self.leases.until().into_iter().chain(self.deadline).min()
+        self.deadlines.until().into_iter().chain(self.deadline).min()
     }
 
     /// Whether the transaction may read or commit at `at`. Waits for expired deadlines to be
     /// extended.
     pub(super) async fn may_act_at(&self, at: Timestamp) -> bool {
-        self.deadline.is_none_or(|deadline| at <= deadline) && self.leases.last_until(at).await
+        self.deadline.is_none_or(|deadline| at <= deadline)
+            && self.deadlines.wait_for_extension(at).await
     }
 
     /// Starts a statement. Under READ COMMITTED it gets a new snapshot, and the unlocked reads of
     /// earlier statements are no longer validated.
     pub fn begin_statement(&mut self) {
-        self.ahead.clear();
+        self.prefetches.clear();
         if self.options.isolation == Isolation::ReadCommitted && self.options.as_of.is_none() {
             self.read_timestamp = None;
             self.unread = true;
@@ -227,7 +228,8 @@ impl Txn {
         match &self.state {
             // Without intents, an abort cost only locks, and the validation at commit decides.
             State::Active if self.footprint.has_intents() => {
-                let aborted = self.alive.as_ref().and_then(|alive| alive.aborted.lock().clone());
+                let aborted =
+                    self.heartbeat.as_ref().and_then(|heartbeat| heartbeat.aborted.lock().clone());
                 aborted.map_or(Ok(()), |reason| {
                     Err(TxnError::Retry { cause: RetryCause::Aborted(reason) })
                 })
@@ -249,7 +251,7 @@ impl Txn {
     }
 
     /// Records an error that is about to be returned to the caller.
-    pub(super) fn heard(&mut self, error: &TxnError) {
+    pub(super) fn record_error(&mut self, error: &TxnError) {
         self.client.metrics().failed(error);
         // The transaction that aborted it left a record that says so.
         self.recorded |= matches!(error, TxnError::Retry { cause: RetryCause::Aborted(_) });
@@ -257,27 +259,27 @@ impl Txn {
 
     /// Anchors the transaction at `key` and starts its heartbeats. Must precede its first lock or
     /// intent; later calls do nothing.
-    pub(super) fn be_known_at(&mut self, key: Bytes) {
-        if self.alive.is_some() {
+    pub(super) fn anchor_at(&mut self, key: Bytes) {
+        if self.heartbeat.is_some() {
             return;
         }
-        self.ahead.clear();
-        self.meta.anchor = own(&key);
+        self.prefetches.clear();
+        self.meta.anchor = detach(&key);
         let mut since = self.meta.min_timestamp.map(Timestamp::from).unwrap_or_default();
         let now = self.client.clock().now();
-        if after(since, TOLD_AFTER) < now {
+        if after(since, KNOWN_SINCE_AFTER) < now {
             since = now;
             self.meta.known_since = Some(now.into());
         }
-        let alive = Arc::new(Alive {
+        let heartbeat = Arc::new(HeartbeatState {
             meta: self.meta.clone(),
-            beaten: AtomicBool::new(false),
-            beating: AtomicBool::new(false),
+            has_heartbeated: AtomicBool::new(false),
+            heartbeat_in_flight: AtomicBool::new(false),
             last: Mutex::new(since),
             aborted: Mutex::default(),
         });
-        self.client.background().register(self.number, Arc::clone(&alive));
-        self.alive = Some(alive);
+        self.client.background().register(self.number, Arc::clone(&heartbeat));
+        self.heartbeat = Some(heartbeat);
     }
 
     pub(super) fn raise_write_timestamp(&mut self, at: Timestamp) {

@@ -22,7 +22,7 @@ use crdb_proto::kv::{
     ReleaseLocksRequest, Request, RevertIntentRequest, SequencedWrite, Span, request,
 };
 
-use super::buffer::own;
+use super::buffer::detach;
 use crate::Limits;
 
 /// The map's overhead in bytes for each key.
@@ -31,35 +31,35 @@ const OVERHEAD: usize = 64;
 /// The locks and intents of one transaction; see the module documentation.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Footprint {
-    locked: Vec<Locked>,
+    locked: Vec<LockedSpan>,
     locks_taken: u64,
     /// Keys where intents may be.
-    intents: BTreeMap<Bytes, Writes>,
+    intents: BTreeMap<Bytes, IntentSequences>,
     /// Bytes that `intents` takes.
     bytes: usize,
     /// Sorted, disjoint spans that may hold further intents.
-    wide: Vec<Wide>,
+    wide: Vec<CondensedSpan>,
 }
 
 /// The sequence numbers of the writes sent for one key.
 #[derive(Debug, Clone, Copy)]
-struct Writes {
+struct IntentSequences {
     /// The sequence number of the latest write.
     latest: u32,
     /// The sequence number of the first confirmed write.
-    laid: Option<u32>,
+    confirmed: Option<u32>,
 }
 
 /// A span with unreplicated locks; an empty end is the single key.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Locked {
+struct LockedSpan {
     start: Bytes,
     end: Bytes,
     /// The number of spans that were locked before the first lock in this one.
     number: u64,
 }
 
-impl Locked {
+impl LockedSpan {
     fn exclusive_end(&self) -> Bytes {
         if self.end.is_empty() { next_key(&self.start).into() } else { self.end.clone() }
     }
@@ -67,7 +67,7 @@ impl Locked {
 
 /// A span whose intents are not tracked individually.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Wide {
+struct CondensedSpan {
     start: Bytes,
     /// The exclusive end.
     end: Bytes,
@@ -75,7 +75,7 @@ struct Wide {
     latest: u32,
 }
 
-impl Wide {
+impl CondensedSpan {
     fn key(key: &Bytes, latest: u32) -> Self {
         Self { start: key.clone(), end: next_key(key).into(), latest }
     }
@@ -99,7 +99,11 @@ impl Footprint {
         if self.locked.last().is_some_and(|last| last.start == start && last.end == end) {
             return;
         }
-        self.locked.push(Locked { start: own(&start), end: own(&end), number: self.locks_taken });
+        self.locked.push(LockedSpan {
+            start: detach(&start),
+            end: detach(&end),
+            number: self.locks_taken,
+        });
         self.locks_taken += 1;
         if self.locked.len() > limits.locked_spans {
             self.condense_locked();
@@ -112,9 +116,9 @@ impl Footprint {
         self.locked = spans
             .chunks(2)
             .filter_map(|pair| {
-                Some(Locked {
+                Some(LockedSpan {
                     start: pair.first()?.start.clone(),
-                    end: pair.iter().map(Locked::exclusive_end).max()?,
+                    end: pair.iter().map(LockedSpan::exclusive_end).max()?,
                     number: pair.iter().map(|it| it.number).min()?,
                 })
             })
@@ -127,7 +131,7 @@ impl Footprint {
 
     /// The spans that only reads after the first `taken` have locked.
     pub(crate) fn locked_since(&self, taken: u64) -> Vec<Span> {
-        let (mut older, newer): (Vec<&Locked>, Vec<&Locked>) =
+        let (mut older, newer): (Vec<&LockedSpan>, Vec<&LockedSpan>) =
             self.locked.iter().partition(|it| it.number < taken);
         older.sort();
         let older: Vec<_> = older.iter().map(|it| (&it.start, it.exclusive_end())).collect();
@@ -154,7 +158,7 @@ impl Footprint {
 
     /// Records that an intent is about to be written at a key of the write buffer.
     pub(crate) fn intent(&mut self, key: Bytes, sequence: u32) {
-        let new = Writes { latest: sequence, laid: None };
+        let new = IntentSequences { latest: sequence, confirmed: None };
         let bytes = key.len() + OVERHEAD;
         let known = self.intents.len();
         self.intents.entry(key).and_modify(|writes| writes.latest = sequence).or_insert(new);
@@ -173,12 +177,12 @@ impl Footprint {
     }
 
     /// All keys and spans where intents may be, in order.
-    fn all(&self) -> Vec<Wide> {
-        let keys = self.intents.iter().map(|(key, writes)| Wide::key(key, writes.latest));
-        let mut all: Vec<Wide> = self.wide.iter().cloned().chain(keys).collect();
+    fn all(&self) -> Vec<CondensedSpan> {
+        let keys = self.intents.iter().map(|(key, writes)| CondensedSpan::key(key, writes.latest));
+        let mut all: Vec<CondensedSpan> = self.wide.iter().cloned().chain(keys).collect();
         all.sort_by(|a, b| a.start.cmp(&b.start));
         // Absorb keys and spans that overlap the previous span.
-        let mut apart: Vec<Wide> = Vec::with_capacity(all.len());
+        let mut apart: Vec<CondensedSpan> = Vec::with_capacity(all.len());
         for place in all {
             match apart.last_mut() {
                 Some(last) if place.start < last.end => {
@@ -192,7 +196,7 @@ impl Footprint {
     }
 
     /// Whether a span, or the key `start` if `end` is empty, overlaps a condensed span.
-    pub(crate) fn is_vague(&self, start: &Bytes, end: &Bytes) -> bool {
+    pub(crate) fn is_condensed(&self, start: &Bytes, end: &Bytes) -> bool {
         let first = self.wide.partition_point(|wide| wide.end <= *start);
         self.wide.get(first).is_some_and(|wide| match end.is_empty() {
             true => wide.start <= *start,
@@ -201,25 +205,25 @@ impl Footprint {
     }
 
     /// Records that a range confirmed the intent with this sequence number.
-    pub(crate) fn laid(&mut self, key: &[u8], sequence: u32) {
+    pub(crate) fn confirm(&mut self, key: &[u8], sequence: u32) {
         if let Some(writes) = self.intents.get_mut(key) {
-            writes.laid.get_or_insert(sequence);
+            writes.confirmed.get_or_insert(sequence);
         }
     }
 
     /// Whether a key has a confirmed intent.
-    pub(crate) fn is_laid(&self, key: &[u8]) -> bool {
-        self.intents.get(key).is_some_and(|writes| writes.laid.is_some())
+    pub(crate) fn is_confirmed(&self, key: &[u8]) -> bool {
+        self.intents.get(key).is_some_and(|writes| writes.confirmed.is_some())
     }
 
     /// Counts the confirmed intents in a span.
-    pub(crate) fn count_laid(&self, start: &[u8], end: &[u8]) -> u64 {
+    pub(crate) fn count_confirmed(&self, start: &[u8], end: &[u8]) -> u64 {
         if self.intents.is_empty() || start >= end {
             return 0;
         }
         let span = (Bound::Included(start), Bound::Excluded(end));
         let writes = self.intents.range::<[u8], _>(span);
-        writes.filter(|(_, writes)| writes.laid.is_some()).count() as u64
+        writes.filter(|(_, writes)| writes.confirmed.is_some()).count() as u64
     }
 
     /// Returns the requests that revert the writes above `sequence`, and updates the footprint as
@@ -236,7 +240,7 @@ impl Footprint {
         for (key, writes) in &mut self.intents {
             if writes.latest > sequence {
                 writes.latest = sequence;
-                writes.laid.take_if(|first| *first > sequence);
+                writes.confirmed.take_if(|first| *first > sequence);
                 requests.push(revert(key, Bytes::new()));
             }
         }
@@ -279,18 +283,18 @@ impl Footprint {
 }
 
 /// Merges adjacent spans until their number and size fit a transaction record.
-fn merged(places: Vec<Wide>, limits: &Limits) -> Vec<Wide> {
+fn merged(places: Vec<CondensedSpan>, limits: &Limits) -> Vec<CondensedSpan> {
     let mut together = places.len().div_ceil(limits.recorded_spans).max(1);
     loop {
         let spans = places.chunks(together).filter_map(|neighbours| match neighbours {
-            [first, .., last] => Some(Wide {
+            [first, .., last] => Some(CondensedSpan {
                 start: first.start.clone(),
                 end: last.end.clone(),
                 latest: neighbours.iter().map(|place| place.latest).max()?,
             }),
             one => one.first().cloned(),
         });
-        let spans: Vec<Wide> = spans.collect();
+        let spans: Vec<CondensedSpan> = spans.collect();
         let bytes: usize = spans.iter().map(|span| span.start.len() + span.end.len()).sum();
         if bytes <= limits.recorded_bytes || spans.len() <= 1 {
             return spans;
@@ -308,7 +312,7 @@ pub(crate) fn in_flight(keys: impl Iterator<Item = Bytes>, sequence: u32) -> Vec
 mod tests {
     use super::*;
 
-    fn laid(keys: usize) -> Footprint {
+    fn with_intents(keys: usize) -> Footprint {
         let mut footprint = Footprint::default();
         for n in 0..keys {
             footprint.intent(format!("k{n:06}").into(), 1);
@@ -319,9 +323,9 @@ mod tests {
     #[test]
     fn a_record_lists_every_intent_in_few_spans() {
         let limits = Limits::default();
-        assert_eq!(laid(0).intent_spans(&limits), []);
-        assert!(laid(1000).intent_spans(&limits).iter().all(|span| span.end.is_empty()));
-        let many = laid(2500);
+        assert_eq!(with_intents(0).intent_spans(&limits), []);
+        assert!(with_intents(1000).intent_spans(&limits).iter().all(|span| span.end.is_empty()));
+        let many = with_intents(2500);
         let spans = many.intent_spans(&limits);
         assert_eq!(spans.len(), 834);
         let covers = |key: &Bytes| {
@@ -333,8 +337,8 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_above_a_savepoint_is_reverted_and_once() {
-        let mut footprint = laid(1);
+    fn writes_above_a_savepoint_are_reverted_once() {
+        let mut footprint = with_intents(1);
         footprint.intent("z".into(), 5);
         assert_eq!(footprint.revert_to(3).len(), 1);
         assert_eq!(footprint.revert_to(3).len(), 0);
@@ -342,21 +346,21 @@ mod tests {
     }
 
     #[test]
-    fn intents_count_from_when_they_are_there_until_they_are_taken_back() {
-        let mut footprint = laid(2);
-        assert_eq!(footprint.count_laid(b"k", b"l"), 0);
-        footprint.laid(b"k000000", 1);
+    fn intents_count_from_confirmation_until_revert() {
+        let mut footprint = with_intents(2);
+        assert_eq!(footprint.count_confirmed(b"k", b"l"), 0);
+        footprint.confirm(b"k000000", 1);
         footprint.intent("k000000".into(), 5);
-        footprint.laid(b"k000000", 5);
+        footprint.confirm(b"k000000", 5);
         footprint.intent("k000001".into(), 5);
-        footprint.laid(b"k000001", 5);
-        assert_eq!(footprint.count_laid(b"k", b"l"), 2);
-        assert_eq!(footprint.count_laid(b"k000001", b"l"), 1);
-        assert_eq!(footprint.count_laid(b"l", b"k"), 0);
+        footprint.confirm(b"k000001", 5);
+        assert_eq!(footprint.count_confirmed(b"k", b"l"), 2);
+        assert_eq!(footprint.count_confirmed(b"k000001", b"l"), 1);
+        assert_eq!(footprint.count_confirmed(b"l", b"k"), 0);
         footprint.revert_to(3);
-        assert!(footprint.is_laid(b"k000000") && !footprint.is_laid(b"k000001"));
+        assert!(footprint.is_confirmed(b"k000000") && !footprint.is_confirmed(b"k000001"));
         footprint.revert_to(0);
-        assert_eq!(footprint.count_laid(b"k", b"l"), 0);
+        assert_eq!(footprint.count_confirmed(b"k", b"l"), 0);
     }
 
     #[test]
@@ -379,10 +383,10 @@ mod tests {
         for n in 0..500_u32 {
             let key = Bytes::from(format!("k{:06}", n * 7919 % 500));
             footprint.intent(key.clone(), n);
-            footprint.laid(&key, n);
+            footprint.confirm(&key, n);
             footprint.condense(&limits);
             assert!(footprint.bytes <= 1000 && footprint.wide.len() <= 7, "{footprint:?}");
-            assert!(footprint.is_vague(&key, &Bytes::new()) || footprint.is_laid(&key));
+            assert!(footprint.is_condensed(&key, &Bytes::new()) || footprint.is_confirmed(&key));
         }
         let spans = footprint.intent_spans(&limits);
         assert!(spans.len() <= 7, "{spans:?}");
@@ -391,8 +395,8 @@ mod tests {
             let holds = |span: &Span| span.start <= key && (key < span.end || span.start == key);
             assert!(spans.iter().any(holds), "{key:?} in {spans:?}");
         }
-        assert!(!footprint.is_vague(&"l".into(), &"m".into()));
-        assert!(!footprint.is_vague(&"j".into(), &Bytes::new()));
+        assert!(!footprint.is_condensed(&"l".into(), &"m".into()));
+        assert!(!footprint.is_condensed(&"j".into(), &Bytes::new()));
         // A revert covers the condensed spans, and only once.
         assert!(!footprint.revert_to(100).is_empty());
         assert_eq!(footprint.revert_to(100), []);

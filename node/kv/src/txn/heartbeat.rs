@@ -20,12 +20,12 @@ use crdb_proto::kv::{
 use futures::future::{BoxFuture, Either, select};
 use futures::stream::{FuturesUnordered, StreamExt as _};
 
-use super::background::Alive;
+use super::background::HeartbeatState;
 use super::client::TxnClient;
 use crate::SendError;
 
 /// Time between two checks for heartbeats that are due.
-const ROUND: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The time between two heartbeats of a transaction.
 const INTERVAL_NANOS: u64 = 1_000_000_000;
 
@@ -38,7 +38,7 @@ impl TxnClient {
     pub async fn run_heartbeats(&self, sleep: Sleep) {
         let mut beats = FuturesUnordered::new();
         while !self.background().is_closed() {
-            let mut round = sleep(ROUND);
+            let mut round = sleep(POLL_INTERVAL);
             loop {
                 if beats.is_empty() {
                     round.await;
@@ -52,34 +52,35 @@ impl TxnClient {
             let now = Timestamp::new(self.clock().wall_nanos(), 0);
             let before = Timestamp::new(now.wall_nanos.saturating_sub(INTERVAL_NANOS), 0);
             let due = self.background().silent_since(before).into_iter();
-            let idle = due.filter(|alive| !alive.beating.swap(true, Ordering::AcqRel));
-            beats.extend(idle.map(|alive| beat_once(self, alive)));
+            let idle =
+                due.filter(|heartbeat| !heartbeat.heartbeat_in_flight.swap(true, Ordering::AcqRel));
+            beats.extend(idle.map(|heartbeat| send_heartbeat(self, heartbeat)));
         }
     }
 }
 
 /// Sends one heartbeat. If it fails, the transaction stays due and is retried in the next round.
-async fn beat_once(client: &TxnClient, alive: Arc<Alive>) {
+async fn send_heartbeat(client: &TxnClient, heartbeat: Arc<HeartbeatState>) {
     let now = client.clock().now();
-    alive.beaten.store(true, Ordering::Release);
+    heartbeat.has_heartbeated.store(true, Ordering::Release);
     let beat = HeartbeatTxnRequest { now: Some(now.into()) };
-    let header = BatchHeader { txn: Some(alive.meta.clone()), ..BatchHeader::default() };
+    let header = BatchHeader { txn: Some(heartbeat.meta.clone()), ..BatchHeader::default() };
     let request = Request { kind: Some(request::Kind::HeartbeatTxn(beat)) };
     let batch = BatchRequest { header: Some(header), requests: vec![request] };
     let answer = client.sender().send(batch).await;
-    alive.beating.store(false, Ordering::Release);
+    heartbeat.heartbeat_in_flight.store(false, Ordering::Release);
     match answer {
         Ok(response) => {
-            *alive.last.lock() = now;
+            *heartbeat.last.lock() = now;
             let answer = response.responses.into_iter().next().and_then(|answer| answer.kind);
             if let Some(response::Kind::HeartbeatTxn(answer)) = answer
                 && let Some(record) = answer.record
                 && record.status() == TxnStatus::Aborted
             {
-                *alive.aborted.lock() = Some(abort::RECORD_FOUND.to_owned());
+                *heartbeat.aborted.lock() = Some(abort::RECORD_FOUND.to_owned());
             }
         }
-        Err(SendError::TxnAborted { reason }) => *alive.aborted.lock() = Some(reason),
+        Err(SendError::TxnAborted { reason }) => *heartbeat.aborted.lock() = Some(reason),
         Err(error) => tracing::debug!(%error, "a transaction could not say that it is alive"),
     }
 }

@@ -52,22 +52,22 @@
 //!    finds the intents sent earlier, or fails.
 //! 8. A retried transaction gets a new id, so it cannot be confused with the previous attempt.
 
-mod ahead;
 mod background;
 pub(crate) mod buffer;
+mod cleanup;
 mod client;
 mod commit;
 pub(crate) mod committer;
 mod coordinator;
-mod ending;
+mod deadline;
 mod error;
 mod footprint;
 mod heartbeat;
-mod lease;
 mod metrics;
 mod open_reads;
 mod options;
 mod outcome;
+mod prefetch;
 mod read;
 pub(crate) mod refresh;
 #[cfg(test)]
@@ -75,9 +75,9 @@ mod tests;
 
 pub use client::{TxnClient, TxnClientConfig};
 pub use coordinator::Txn;
+pub use deadline::TxnDeadline;
 pub use error::{RetryCause, TxnError};
 pub use heartbeat::Sleep;
-pub use lease::TxnDeadline;
 pub use metrics::TxnCounts;
 pub use options::{AsOf, ReadOptions, SavepointId, TxnOptions};
 pub use outcome::{CommitInfo, CommitKind, CommitOutcome};

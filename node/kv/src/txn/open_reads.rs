@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_counts_until_the_last_of_it_is_gone() {
+    fn a_timestamp_stays_until_its_last_guard_is_dropped() {
         let open = OpenReads::default();
         assert_eq!(open.oldest(), None);
         let at = |seconds| Timestamp::new(seconds, 0);

@@ -13,7 +13,7 @@ use super::coordinator::{Txn, after, millis};
 use super::error::{RetryCause, TxnError, aborted};
 use super::metrics::add;
 use super::options::ReadOptions;
-use crate::split::row_bytes;
+use crate::batch_splitter::row_bytes;
 use crate::{PlantedTxnBug, SendError, recovery};
 
 impl Txn {
@@ -27,7 +27,7 @@ impl Txn {
     ) -> Result<Vec<Response>, TxnError> {
         let outcome = self.read_inner(requests, options).await;
         if let Err(error) = &outcome {
-            self.heard(error);
+            self.record_error(error);
         }
         outcome
     }
@@ -39,7 +39,7 @@ impl Txn {
     ) -> Result<Vec<Response>, TxnError> {
         self.check_active()?;
         let stray_locks = self.stray_locks;
-        let given_up = self.unanswered;
+        let was_unanswered = self.unanswered;
         let (sent, plan) = self.plan_read(&requests)?;
         let mut answers = if sent.is_empty() {
             Vec::new().into_iter()
@@ -47,17 +47,17 @@ impl Txn {
             // An error leaves `unanswered` set, because other ranges may still be executing their
             // part.
             let answer = self.send_read(sent, options).await?;
-            self.unanswered = given_up;
+            self.unanswered = was_unanswered;
             answer.responses.into_iter()
         };
         let at = self.read_timestamp.unwrap_or_default();
-        let mut vague = false;
+        let mut condensed = false;
         let mut responses = Vec::with_capacity(requests.len());
         for (request, from_buffer) in requests.into_iter().zip(plan) {
             let response = match from_buffer {
                 Some(value) => response::Kind::Get(GetResponse { value, own_intent: true }),
                 None => {
-                    vague |= self.is_vague(&request);
+                    condensed |= self.is_condensed(&request);
                     self.overlay(
                         request,
                         answers.next(),
@@ -68,8 +68,8 @@ impl Txn {
             };
             responses.push(Response { kind: Some(response) });
         }
-        if vague {
-            self.check_intents_stay().await?;
+        if condensed {
+            self.check_not_aborted().await?;
         }
         self.stray_locks = stray_locks;
         Ok(responses)
@@ -105,7 +105,7 @@ impl Txn {
             plan.push(None);
             if lock != LockStrength::LockNone {
                 self.check_writable()?;
-                self.be_known_at(start.clone());
+                self.anchor_at(start.clone());
                 self.footprint.lock(start.clone(), end, self.client.limits());
                 // Reset once the response has arrived and its spans are recorded for validation.
                 self.stray_locks = true;
@@ -130,7 +130,7 @@ impl Txn {
         self.unread = false;
         match (request.kind, answer.and_then(|answer| answer.kind)) {
             (Some(request::Kind::Get(get)), Some(response::Kind::Get(value))) => {
-                if self.footprint.is_laid(&get.key) && !value.own_intent {
+                if self.footprint.is_confirmed(&get.key) && !value.own_intent {
                     return Err(self.found_aborted());
                 }
                 let locked = get.lock() != LockStrength::LockNone;
@@ -141,7 +141,7 @@ impl Txn {
             }
             (Some(request::Kind::Scan(scan)), Some(response::Kind::Scan(read))) => {
                 let (start, end) = served(&scan, &read);
-                if read.own_intents < self.footprint.count_laid(start, end) {
+                if read.own_intents < self.footprint.count_confirmed(start, end) {
                     return Err(self.found_aborted());
                 }
                 let locked = scan.lock() != LockStrength::LockNone;
@@ -159,7 +159,7 @@ impl Txn {
                 let (start, end) = served(&scan, &read);
                 if start < end && !skips {
                     self.note(start.clone(), end.clone(), at, locked);
-                    self.refresher.weigh(read.count, row_bytes(&read), locked);
+                    self.refresher.add_size(read.count, row_bytes(&read), locked);
                 }
                 Ok(response::Kind::Scan(read))
             }
@@ -168,10 +168,10 @@ impl Txn {
     }
 
     /// Whether a read overlaps a condensed span, in which the number of own intents is unknown.
-    fn is_vague(&self, request: &Request) -> bool {
+    fn is_condensed(&self, request: &Request) -> bool {
         match &request.kind {
-            Some(request::Kind::Get(get)) => self.footprint.is_vague(&get.key, &Bytes::new()),
-            Some(request::Kind::Scan(scan)) => self.footprint.is_vague(&scan.start, &scan.end),
+            Some(request::Kind::Get(get)) => self.footprint.is_condensed(&get.key, &Bytes::new()),
+            Some(request::Kind::Scan(scan)) => self.footprint.is_condensed(&scan.start, &scan.end),
             _ => false,
         }
     }
@@ -179,7 +179,7 @@ impl Txn {
     /// Fails if the transaction was aborted, because the preceding read may then have missed its
     /// own writes. A pusher writes the ABORTED record before it removes intents, and that record
     /// stays for as long as the transaction could create one.
-    async fn check_intents_stay(&self) -> Result<(), TxnError> {
+    async fn check_not_aborted(&self) -> Result<(), TxnError> {
         let answer = recovery::query(&**self.client.sender(), &self.meta).await?;
         match answer.record.map(|record| record.status()) {
             Some(TxnStatus::Aborted) => Err(self.found_aborted()),
@@ -195,8 +195,8 @@ impl Txn {
     /// Marks the transaction as aborted and returns the error. Only an abort removes one of its
     /// intents, and then others may be missing too.
     fn found_aborted(&self) -> TxnError {
-        if let Some(alive) = &self.alive {
-            alive.aborted.lock().get_or_insert_with(|| abort::RECORD_FOUND.to_owned());
+        if let Some(heartbeat) = &self.heartbeat {
+            heartbeat.aborted.lock().get_or_insert_with(|| abort::RECORD_FOUND.to_owned());
         }
         aborted()
     }
@@ -215,9 +215,9 @@ impl Txn {
         options: ReadOptions,
     ) -> Result<BatchResponse, TxnError> {
         let mut batch = BatchRequest { header: None, requests };
-        for _ in 0..self.client.limits().read_moves {
+        for _ in 0..self.client.limits().read_refreshes {
             batch.header = Some(self.read_header(&batch.requests, options));
-            let outcome = match self.sent_ahead(&batch.requests, options).await {
+            let outcome = match self.take_prefetched(&batch.requests, options).await {
                 Some(outcome) => outcome,
                 None => self.client.sender().send(batch.clone()).await,
             };
@@ -322,7 +322,7 @@ impl Txn {
         requests: Vec<Request>,
         timestamp: Timestamp,
     ) -> Result<(), SendError> {
-        for _ in 0..self.client.limits().commit_moves {
+        for _ in 0..self.client.limits().commit_pushes {
             match self.send_validations(requests.clone(), timestamp).await {
                 Err(SendError::DeadlineExceeded { would_be, .. })
                     if self.may_act_at(would_be).await => {}

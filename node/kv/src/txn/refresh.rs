@@ -21,7 +21,7 @@ use bytes::Bytes;
 use crdb_keys::{Timestamp, encoding};
 use crdb_proto::kv::{Isolation, Span, ValidateRequest};
 
-use super::buffer::own;
+use super::buffer::detach;
 
 /// The fixed cost of validating one row, expressed in bytes of value.
 const ROW_BYTES: u64 = 200;
@@ -85,14 +85,14 @@ impl Refresher {
             last.locked |= locked;
             return;
         }
-        self.spans.push(ReadSpan { start: own(&span.start), end: own(&span.end), ..span });
+        self.spans.push(ReadSpan { start: detach(&span.start), end: detach(&span.end), ..span });
         if self.spans.len() > self.max_spans {
             self.condense();
         }
     }
 
     /// Notes that the span which was added last holds `rows` rows of `bytes` bytes together.
-    pub(crate) fn weigh(&mut self, rows: u64, bytes: u64, locked: bool) {
+    pub(crate) fn add_size(&mut self, rows: u64, bytes: u64, locked: bool) {
         let bytes = bytes.saturating_add(rows.saturating_mul(ROW_BYTES));
         self.bytes = self.bytes.saturating_add(bytes);
         if locked || self.isolation == Isolation::Serializable {
@@ -108,7 +108,7 @@ impl Refresher {
     /// Merges neighbours until few spans are left.
     fn condense(&mut self) {
         // The gaps between merged spans may hold any amount of data.
-        self.weigh(0, u64::MAX, self.spans.iter().any(|span| span.locked));
+        self.add_size(0, u64::MAX, self.spans.iter().any(|span| span.locked));
         self.spans.sort_by(|a, b| a.start.cmp(&b.start));
         let mut halved: Vec<ReadSpan> = Vec::with_capacity(self.spans.len() / 2 + 1);
         let mut spans = std::mem::take(&mut self.spans).into_iter();
@@ -203,7 +203,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_span_does_not_keep_the_answer_it_came_with() {
+    fn a_read_span_does_not_keep_its_response_alive() {
         let answer = Bytes::from(vec![7; 1000]);
         let mut refresher = Refresher::new(Isolation::Serializable, 10);
         refresher.add(answer.slice(10..20), answer.slice(10..30), Timestamp::new(1, 0), false);

@@ -84,7 +84,7 @@ impl Fixture {
 }
 
 #[tokio::test]
-async fn intents_stay_while_heartbeats_are_late_and_go_when_they_have_stopped() {
+async fn intents_survive_late_heartbeats_but_not_missing_ones() {
     let mut fixture = Fixture::new().await;
     for _ in 0..3 {
         fixture.wall.advance(SILENCE - Duration::from_secs(1));
@@ -120,7 +120,7 @@ async fn abandoned_intents_are_resolved_as_their_transaction_ended() {
 }
 
 #[tokio::test]
-async fn the_intents_that_an_aborted_record_lists_go_before_it() {
+async fn cleanup_of_an_aborted_record_resolves_its_intents() {
     let mut fixture = Fixture::new().await;
     fixture.end(EndTxnAction::EndAbort).await;
     let record = fixture.record().await;
@@ -129,7 +129,7 @@ async fn the_intents_that_an_aborted_record_lists_go_before_it() {
 }
 
 #[tokio::test]
-async fn a_pending_record_goes_unless_its_transaction_has_moved_on() {
+async fn a_stale_pending_record_is_removed_unless_it_has_committed() {
     for commits in [false, true] {
         let mut fixture = Fixture::new().await;
         fixture.heartbeat().await;

@@ -39,7 +39,7 @@ async fn victim(stolen: &str) -> (TxnClient, Txn) {
 }
 
 #[tokio::test]
-async fn it_does_not_read_past_the_writes_it_lost() {
+async fn a_read_over_a_removed_intent_fails() {
     for name in ["a", "b", "c", "x"] {
         let (_, mut txn) = victim(name).await;
         is_aborted(value(&mut txn, name).await);
@@ -60,7 +60,7 @@ async fn it_does_not_read_past_the_writes_it_lost() {
 }
 
 #[tokio::test]
-async fn a_bounded_scan_finds_those_of_its_writes_that_it_came_to() {
+async fn a_limited_scan_checks_only_the_intents_it_reaches() {
     let (_, mut txn) = victim("").await;
     for (reverse, expected) in [(false, "a"), (true, "x")] {
         for max_rows in 1..4 {
@@ -80,7 +80,7 @@ async fn a_bounded_scan_finds_those_of_its_writes_that_it_came_to() {
 }
 
 #[tokio::test]
-async fn an_insert_over_a_deletion_that_is_gone_is_no_duplicate() {
+async fn an_insert_over_a_removed_deletion_reports_the_abort() {
     let (_, mut txn) = victim("b").await;
     txn.insert(key("b"), "again".into()).unwrap();
     is_aborted(txn.flush().await);
@@ -95,7 +95,7 @@ async fn an_insert_over_a_deletion_that_is_gone_is_no_duplicate() {
 }
 
 #[tokio::test]
-async fn what_was_taken_back_is_not_missed() {
+async fn reverted_intents_are_not_mistaken_for_an_abort() {
     let (client, mut txn) = victim("").await;
     let savepoint = txn.savepoint();
     txn.put(key("a"), "newer".into()).unwrap();

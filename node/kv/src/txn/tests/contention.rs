@@ -4,7 +4,7 @@ use super::*;
 use crate::contention::PushOutcome;
 
 #[tokio::test]
-async fn nowait_waits_for_nobody_alive_and_passes_the_dead() {
+async fn nowait_fails_on_a_live_holder_and_removes_an_expired_one() {
     let (wall, sender, client) = cluster();
     let mut dead = holding(&client, "a").await;
     for name in ["b", "c", "d"] {
@@ -19,7 +19,7 @@ async fn nowait_waits_for_nobody_alive_and_passes_the_dead() {
         let error = txn.read(vec![lock(name)], nowait()).await.unwrap_err();
         assert_eq!(error, TxnError::LockConflict { key: key(name), timed_out: false });
     }
-    assert_eq!(sender.contention().pushes(PushOutcome::Alive), 2);
+    assert_eq!(sender.contention().pushes(PushOutcome::HeartbeatState), 2);
 
     // Let the holder expire.
     wall.advance(Duration::from_secs(6));
@@ -35,7 +35,7 @@ async fn nowait_waits_for_nobody_alive_and_passes_the_dead() {
 }
 
 #[tokio::test]
-async fn who_thinks_for_long_before_its_first_lock_keeps_it() {
+async fn a_transaction_that_idles_before_its_first_lock_does_not_expire() {
     let (wall, sender, client) = cluster();
     let mut txn = client.begin(TxnOptions::default());
     wall.advance(Duration::from_secs(60));
@@ -44,7 +44,7 @@ async fn who_thinks_for_long_before_its_first_lock_keeps_it() {
     let mut other = client.begin(TxnOptions::default());
     let error = other.read(vec![lock("a")], nowait()).await.unwrap_err();
     assert_eq!(error, TxnError::LockConflict { key: key("a"), timed_out: false });
-    assert_eq!(sender.contention().pushes(PushOutcome::Alive), 1);
+    assert_eq!(sender.contention().pushes(PushOutcome::HeartbeatState), 1);
     txn.put(key("a"), "new".into()).unwrap();
     txn.commit().await.unwrap();
 }
@@ -72,7 +72,7 @@ async fn waits_and_deadlocks_are_counted() {
 }
 
 #[tokio::test]
-async fn who_waits_to_commit_in_one_range_holds_up_nobody_and_may_give_up() {
+async fn a_blocked_one_phase_commit_blocks_no_others_and_can_be_cancelled() {
     let (_, sender, client) = cluster();
     let mut holder = holding(&client, "b").await;
     let mut txn = client.begin(TxnOptions::default());
@@ -104,7 +104,7 @@ async fn who_waits_to_commit_in_one_range_holds_up_nobody_and_may_give_up() {
 }
 
 #[tokio::test]
-async fn blocked_commits_in_one_range_never_wait_for_each_other_in_a_circle() {
+async fn blocked_one_phase_commits_never_deadlock() {
     let (_, sender, client) = cluster();
     let mut holder = holding(&client, "b").await;
     let names = ["a", "b", "c"];
@@ -140,7 +140,7 @@ async fn a_blocked_commit_that_may_not_wait_fails() {
 }
 
 #[tokio::test]
-async fn what_is_in_the_way_of_reads_is_waited_for_without_a_lock() {
+async fn a_commit_waits_for_an_intent_on_a_read_key_without_locking_it() {
     let (_, _, client) = cluster();
     let mut txn = client.begin(TxnOptions::default());
     assert_eq!(value(&mut txn, "r").await.unwrap(), None);
@@ -156,7 +156,7 @@ async fn what_is_in_the_way_of_reads_is_waited_for_without_a_lock() {
 }
 
 #[tokio::test]
-async fn a_lock_that_a_wait_left_elsewhere_goes_with_the_commit() {
+async fn a_commit_releases_stray_locks_in_other_ranges() {
     let (_, sender, client) = cluster();
     split(&sender, "m", 9);
     let mut holder = holding(&client, "a").await;
@@ -176,7 +176,7 @@ async fn a_lock_that_a_wait_left_elsewhere_goes_with_the_commit() {
 }
 
 #[tokio::test]
-async fn a_blocked_commit_is_refused_without_a_push_and_passes_the_dead_later() {
+async fn try_commit_does_not_push_but_commit_removes_an_expired_holder() {
     let (wall, sender, client) = cluster();
     let _dead = holding(&client, "a").await;
     wall.advance(Duration::from_secs(6));

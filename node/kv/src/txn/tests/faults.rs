@@ -9,16 +9,16 @@ use crate::{SendError, Sender};
 
 /// The fault to inject into a batch.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Fate {
+pub(super) enum Fault {
     Arrives,
     /// The batch never arrives, and the sender gets an ambiguous result.
     LostBefore,
     /// The batch takes effect, but its response is lost.
     LostAfter,
     /// The batch takes effect, and the coordinator crashes.
-    Vanishes,
-    /// Like `Vanishes`, but the first write never arrives.
-    VanishesHalf,
+    Crashes,
+    /// Like `Crashes`, but the first write never arrives.
+    CrashesAfterLosingWrite,
     /// The last write fails because its range is unavailable. The others take effect.
     LastRefused,
 }
@@ -27,7 +27,7 @@ pub(super) enum Fate {
 pub(super) struct Faulty {
     inner: LocalSender,
     /// Whether the next commit is one-phase, and the fault to inject into it.
-    pub(super) next: Mutex<(bool, Fate)>,
+    pub(super) next: Mutex<(bool, Fault)>,
     /// The batches that were lost before they arrived.
     lost: Mutex<Vec<BatchRequest>>,
     pub(super) commits: Mutex<usize>,
@@ -46,31 +46,31 @@ impl Sender for Faulty {
         mut batch: BatchRequest,
     ) -> BoxFuture<'_, Result<crdb_proto::kv::BatchResponse, SendError>> {
         Box::pin(async move {
-            let (one_phase, fate) = *self.next.lock();
+            let (one_phase, fault) = *self.next.lock();
             if !commits(&batch, one_phase) {
                 return self.inner.send(batch).await;
             }
             *self.commits.lock() += 1;
-            *self.next.lock() = (one_phase, Fate::Arrives);
+            *self.next.lock() = (one_phase, Fault::Arrives);
             let ambiguous = || SendError::Ambiguous { message: "scripted".to_owned() };
-            match fate {
-                Fate::Arrives => self.inner.send(batch).await,
-                Fate::LastRefused => {
+            match fault {
+                Fault::Arrives => self.inner.send(batch).await,
+                Fault::LastRefused => {
                     let last = batch.requests.len() - 2;
                     batch.requests.remove(last);
                     self.inner.send(batch).await?;
                     Err(SendError::Unavailable { message: "scripted".to_owned() })
                 }
-                Fate::LostBefore => {
+                Fault::LostBefore => {
                     self.lost.lock().push(batch);
                     Err(ambiguous())
                 }
-                Fate::LostAfter => {
+                Fault::LostAfter => {
                     self.inner.send(batch).await?;
                     Err(ambiguous())
                 }
-                Fate::Vanishes | Fate::VanishesHalf => {
-                    if fate == Fate::VanishesHalf {
+                Fault::Crashes | Fault::CrashesAfterLosingWrite => {
+                    if fault == Fault::CrashesAfterLosingWrite {
                         batch.requests.remove(0);
                     }
                     self.inner.send(batch).await?;
@@ -97,7 +97,7 @@ pub(super) fn world() -> World {
     split(&local, "m", 50);
     let faulty = Arc::new(Faulty {
         inner: local.clone(),
-        next: Mutex::new((true, Fate::Arrives)),
+        next: Mutex::new((true, Fault::Arrives)),
         lost: Mutex::default(),
         commits: Mutex::new(0),
     });
@@ -113,17 +113,17 @@ pub(super) fn world() -> World {
 
 impl World {
     /// A transaction that wrote to `keys`, about to commit.
-    fn txn(&self, keys: &[&str], fate: Fate) -> Txn {
+    fn txn(&self, keys: &[&str], fault: Fault) -> Txn {
         let mut txn = self.client.begin(TxnOptions::default());
         for name in keys {
             txn.put(key(name), "new".into()).unwrap();
         }
-        *self.faulty.next.lock() = (keys.len() == 1, fate);
+        *self.faulty.next.lock() = (keys.len() == 1, fault);
         txn
     }
 
     /// Simulates a crash of the coordinator in the middle of the commit of `txn`.
-    async fn vanish(&self, mut txn: Txn) {
+    async fn crash(&self, mut txn: Txn) {
         let mut commit = Box::pin(txn.commit());
         assert!(futures::poll!(commit.as_mut()).is_pending());
         drop(commit);
@@ -138,9 +138,9 @@ impl World {
 
 #[tokio::test]
 async fn a_one_phase_commit_whose_answer_is_lost_is_ambiguous_and_not_sent_again() {
-    for (fate, there) in [(Fate::LostAfter, Some("new")), (Fate::LostBefore, None)] {
+    for (fault, there) in [(Fault::LostAfter, Some("new")), (Fault::LostBefore, None)] {
         let world = world();
-        let mut txn = world.txn(&["a"], fate);
+        let mut txn = world.txn(&["a"], fault);
         let error = txn.commit().await.unwrap_err();
         assert!(matches!(error, TxnError::Ambiguous { .. }), "{error}");
         assert!(!error.may_continue());
@@ -154,7 +154,7 @@ async fn a_one_phase_commit_whose_answer_is_lost_is_ambiguous_and_not_sent_again
 #[tokio::test]
 async fn a_parallel_commit_whose_answer_is_lost_learns_that_it_happened() {
     let world = world();
-    let mut txn = world.txn(&["a", "z"], Fate::LostAfter);
+    let mut txn = world.txn(&["a", "z"], Fault::LostAfter);
     txn.commit().await.unwrap();
     for name in ["a", "z"] {
         assert_eq!(world.read(name).await.as_deref(), Some("new"));
@@ -163,9 +163,9 @@ async fn a_parallel_commit_whose_answer_is_lost_learns_that_it_happened() {
 }
 
 #[tokio::test]
-async fn a_parallel_commit_that_is_lost_is_prevented_and_stays_so() {
+async fn a_lost_parallel_commit_is_aborted_permanently() {
     let world = world();
-    let mut txn = world.txn(&["a", "z"], Fate::LostBefore);
+    let mut txn = world.txn(&["a", "z"], Fault::LostBefore);
     let error = txn.commit().await.unwrap_err();
     assert!(matches!(error, TxnError::Retry { cause: RetryCause::Aborted(_) }), "{error}");
     txn.rollback().await;
@@ -180,9 +180,9 @@ async fn a_parallel_commit_that_is_lost_is_prevented_and_stays_so() {
 }
 
 #[tokio::test]
-async fn a_reader_finishes_the_commit_of_a_coordinator_that_vanished() {
+async fn a_reader_recovers_the_commit_of_a_crashed_coordinator() {
     let world = world();
-    world.vanish(world.txn(&["a", "z"], Fate::Vanishes)).await;
+    world.crash(world.txn(&["a", "z"], Fault::Crashes)).await;
     assert_eq!(left_behind(&world.local).len(), 3);
     world.wall.advance(Duration::from_secs(6));
     for name in ["a", "z"] {
@@ -193,7 +193,7 @@ async fn a_reader_finishes_the_commit_of_a_coordinator_that_vanished() {
 #[tokio::test]
 async fn a_reader_undoes_the_commit_of_which_a_write_is_missing() {
     let world = world();
-    world.vanish(world.txn(&["a", "z"], Fate::VanishesHalf)).await;
+    world.crash(world.txn(&["a", "z"], Fault::CrashesAfterLosingWrite)).await;
     world.wall.advance(Duration::from_secs(6));
     for name in ["a", "z"] {
         assert_eq!(world.read(name).await, None);
@@ -209,7 +209,7 @@ async fn wait_until_empty<T>(condition: &str, pending: impl Fn() -> Vec<T>) {
 }
 
 #[tokio::test]
-async fn a_transaction_that_gives_signs_of_life_keeps_its_locks() {
+async fn a_transaction_with_heartbeats_keeps_its_locks() {
     let world = world();
     let (client, stop) = (world.client.clone(), world.client.clone());
     let quick: Sleep = Arc::new(|_| Box::pin(tokio::time::sleep(Duration::from_millis(1))));
@@ -228,8 +228,8 @@ async fn a_transaction_that_gives_signs_of_life_keeps_its_locks() {
                 .await;
             }
             let mut other = world.other.begin(TxnOptions::default());
-            let patience = Duration::from_millis(300);
-            let short = ReadOptions { lock_timeout: patience, ..ReadOptions::default() };
+            let timeout = Duration::from_millis(300);
+            let short = ReadOptions { lock_timeout: timeout, ..ReadOptions::default() };
             let error = other.read(vec![lock("a")], short).await.unwrap_err();
             assert_eq!(error, TxnError::LockConflict { key: key("a"), timed_out: true });
             txn.put(key("a"), "1".into()).unwrap();
@@ -244,7 +244,7 @@ async fn a_transaction_that_gives_signs_of_life_keeps_its_locks() {
 }
 
 #[tokio::test]
-async fn a_transaction_that_says_nothing_loses_its_locks_and_intents() {
+async fn a_transaction_without_heartbeats_loses_its_locks_and_intents() {
     let world = world();
     let mut txn = world.client.begin(TxnOptions::default());
     txn.put(key("a"), "1".into()).unwrap();
@@ -276,10 +276,10 @@ fn records(world: &World) -> Vec<crdb_proto::kv::TxnRecord> {
 }
 
 #[tokio::test]
-async fn what_a_dead_coordinator_left_is_cleaned_up_and_the_commit_stays() {
-    for (fate, there) in [(Fate::Vanishes, Some("new")), (Fate::VanishesHalf, None)] {
+async fn cleanup_after_a_crashed_coordinator_preserves_the_outcome() {
+    for (fault, there) in [(Fault::Crashes, Some("new")), (Fault::CrashesAfterLosingWrite, None)] {
         let world = world();
-        world.vanish(world.txn(&["a", "b", "z"], fate)).await;
+        world.crash(world.txn(&["a", "b", "z"], fault)).await;
         world.wall.advance(Duration::from_secs(2 * 3600 + 10));
         let [record] = records(&world).try_into().unwrap();
         assert!(
@@ -304,7 +304,7 @@ async fn what_a_dead_coordinator_left_is_cleaned_up_and_the_commit_stays() {
 #[tokio::test]
 async fn a_record_stays_while_an_intent_cannot_be_resolved() {
     let world = world();
-    world.vanish(world.txn(&["a", "z"], Fate::Vanishes)).await;
+    world.crash(world.txn(&["a", "z"], Fault::Crashes)).await;
     world.wall.advance(Duration::from_secs(2 * 3600 + 10));
     let [record] = records(&world).try_into().unwrap();
     let unreachable = Unreachable(world.local.clone());
@@ -341,7 +341,7 @@ impl Sender for Unreachable {
 #[tokio::test]
 async fn a_coordinator_that_slept_too_long_does_not_take_a_missing_record_for_an_abort() {
     let world = world();
-    let mut txn = world.txn(&["a", "z"], Fate::Vanishes);
+    let mut txn = world.txn(&["a", "z"], Fault::Crashes);
     let mut commit = Box::pin(txn.commit());
     assert!(futures::poll!(commit.as_mut()).is_pending());
     drop(commit);
@@ -351,9 +351,9 @@ async fn a_coordinator_that_slept_too_long_does_not_take_a_missing_record_for_an
     assert!(
         crate::clean_up_abandoned(&world.local, &record, crate::Limits::default()).await.unwrap()
     );
-    assert_eq!(txn.learn(started).await, None);
+    assert_eq!(txn.query_outcome(started).await, None);
     // For a commit that has just begun, a missing record does mean an abort.
-    assert_eq!(txn.learn(world.local.clock().now()).await, Some(None));
+    assert_eq!(txn.query_outcome(world.local.clock().now()).await, Some(None));
 }
 
 /// Fails the second of the batches that stage a transaction.
@@ -368,7 +368,7 @@ impl Sender for SecondStage {
             let stages = commits(&batch, false);
             let outcome = self.0.send(batch).await;
             if stages && matches!(outcome, Err(SendError::TxnRetry { .. })) {
-                *self.0.next.lock() = (false, Fate::LastRefused);
+                *self.0.next.lock() = (false, Fault::LastRefused);
             }
             outcome
         })
@@ -376,7 +376,7 @@ impl Sender for SecondStage {
 }
 
 #[tokio::test]
-async fn a_commit_that_fails_as_it_is_staged_anew_is_not_reported_lost_and_finished_later() {
+async fn a_failed_second_staging_reports_an_implicit_commit() {
     let world = world();
     let client = TxnClient::new(TxnClientConfig {
         sender: Arc::new(SecondStage(Arc::clone(&world.faulty))),
@@ -391,7 +391,7 @@ async fn a_commit_that_fails_as_it_is_staged_anew_is_not_reported_lost_and_finis
     assert_eq!(world.read("a").await, None);
     txn.put(key("a"), "new".into()).unwrap();
     txn.put(key("z"), "new".into()).unwrap();
-    *world.faulty.next.lock() = (false, Fate::Arrives);
+    *world.faulty.next.lock() = (false, Fault::Arrives);
     let outcome = txn.commit().await;
     assert!(*world.faulty.commits.lock() >= 2, "it was staged once");
     // Its coordinator dies before it can undo anything.
@@ -403,11 +403,11 @@ async fn a_commit_that_fails_as_it_is_staged_anew_is_not_reported_lost_and_finis
 }
 
 #[tokio::test]
-async fn a_commit_that_waited_too_long_in_one_of_its_ranges_is_not_finished_by_others() {
+async fn a_commit_that_timed_out_in_one_range_is_recovered_as_aborted() {
     let world = world();
     let mut holder = world.other.begin(TxnOptions::default());
     assert_eq!(locked(&mut holder, "z").await.unwrap(), None);
-    let mut txn = world.txn(&["a", "b", "z"], Fate::Arrives);
+    let mut txn = world.txn(&["a", "b", "z"], Fault::Arrives);
     txn.set_lock_timeout(Duration::from_millis(20));
     let error = txn.commit().await.unwrap_err();
     assert_eq!(error, TxnError::LockConflict { key: key("z"), timed_out: true });
@@ -448,7 +448,7 @@ impl Sender for LateOnce {
 }
 
 #[tokio::test]
-async fn what_was_late_for_a_deadline_that_moved_on_is_sent_again() {
+async fn a_batch_that_missed_an_extended_deadline_is_resent() {
     for (flush, keys) in [(false, vec!["a"]), (true, vec!["a", "z"]), (false, vec!["a", "z"])] {
         let (wall, local, _) = cluster();
         split(&local, "m", 70);

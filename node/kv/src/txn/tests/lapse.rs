@@ -9,12 +9,12 @@ use super::*;
 use crate::{SendError, Sender};
 
 /// A deadline that is extended only when a caller waits for it, at most `renewals` times.
-struct Lapsing {
+struct ExpiringDeadline {
     until: AtomicU64,
     renewals: AtomicU64,
 }
 
-impl TxnDeadline for Lapsing {
+impl TxnDeadline for ExpiringDeadline {
     fn until(&self) -> Timestamp {
         Timestamp::new(self.until.load(Ordering::Relaxed), 0)
     }
@@ -35,7 +35,7 @@ async fn through_lapses(renewals: u64, flush: bool) -> (Result<CommitInfo, TxnEr
     let (wall, sender, client) = cluster();
     split(&sender, "m", 70);
     let lapse = || wall.advance(Duration::from_secs(2));
-    let lease = Lapsing { until: AtomicU64::new(1), renewals: AtomicU64::new(renewals) };
+    let lease = ExpiringDeadline { until: AtomicU64::new(1), renewals: AtomicU64::new(renewals) };
     let mut txn = client.begin(TxnOptions::default());
     txn.bind_deadline(Arc::new(lease));
     let outcome: Result<CommitInfo, TxnError> = async {
@@ -57,7 +57,7 @@ async fn through_lapses(renewals: u64, flush: bool) -> (Result<CommitInfo, TxnEr
 }
 
 #[tokio::test]
-async fn what_runs_waits_for_its_node_to_be_alive_again() {
+async fn a_transaction_waits_for_its_deadline_to_be_extended() {
     for flush in [false, true] {
         let (outcome, client) = through_lapses(u64::MAX, flush).await;
         outcome.unwrap();
@@ -69,7 +69,7 @@ async fn what_runs_waits_for_its_node_to_be_alive_again() {
 }
 
 #[tokio::test]
-async fn what_runs_ends_with_its_node() {
+async fn a_transaction_fails_if_its_deadline_is_not_extended() {
     for (renewals, flush) in [(0, false), (1, false), (1, true), (2, true)] {
         let (outcome, client) = through_lapses(renewals, flush).await;
         let error = outcome.unwrap_err();

@@ -2,15 +2,15 @@
 
 mod abandoned;
 mod aborted;
-mod ahead;
 mod bank;
-mod bounds;
+mod cancelled;
 mod contention;
 mod faults;
-mod given_up;
 mod lapse;
+mod limits;
 #[cfg(feature = "planted-bugs")]
 mod planted;
+mod prefetch;
 mod rewrites;
 
 use std::sync::Arc;
@@ -182,7 +182,7 @@ async fn an_insert_of_a_key_that_exists_fails_at_the_commit() {
 }
 
 #[tokio::test]
-async fn a_savepoint_takes_back_what_came_after_it() {
+async fn a_rollback_to_a_savepoint_undoes_later_writes() {
     let client = client();
     let mut txn = client.begin(TxnOptions::default());
     txn.put(key("a"), "1".into()).unwrap();
@@ -289,7 +289,7 @@ async fn a_deadlock_is_broken() {
 }
 
 #[tokio::test]
-async fn a_lock_of_what_was_written_since_what_was_read_is_refused() {
+async fn locking_a_newer_row_fails_if_the_refresh_fails() {
     let client = client();
     set(&client, "a", "1").await;
     set(&client, "b", "1").await;
@@ -322,8 +322,8 @@ async fn nowait_and_a_timeout_end_a_wait() {
     let nowait = ReadOptions { wait_policy: WaitPolicy::WaitError, ..ReadOptions::default() };
     let error = two.read(vec![lock("a")], nowait).await.unwrap_err();
     assert_eq!(error, TxnError::LockConflict { key: key("a"), timed_out: false });
-    let patience = Duration::from_millis(120);
-    let short = ReadOptions { lock_timeout: patience, ..ReadOptions::default() };
+    let timeout = Duration::from_millis(120);
+    let short = ReadOptions { lock_timeout: timeout, ..ReadOptions::default() };
     let error = two.read(vec![lock("a")], short).await.unwrap_err();
     assert_eq!(error, TxnError::LockConflict { key: key("a"), timed_out: true });
     one.rollback().await;
@@ -331,7 +331,7 @@ async fn nowait_and_a_timeout_end_a_wait() {
 }
 
 #[tokio::test]
-async fn flushed_writes_are_read_taken_back_and_committed() {
+async fn flushed_writes_can_be_read_reverted_and_committed() {
     let (_, sender, client) = cluster();
     let mut txn = client.begin(TxnOptions::default());
     txn.put(key("a"), "1".into()).unwrap();
@@ -415,7 +415,7 @@ async fn release(client: &TxnClient, txn: &Txn, name: &str) {
 }
 
 #[tokio::test]
-async fn a_value_that_may_be_from_before_the_begin_is_read_if_the_earlier_reads_hold() {
+async fn an_uncertain_value_is_read_if_the_refresh_succeeds() {
     let client = client();
     for name in ["a", "b"] {
         set(&client, name, "1").await;
@@ -515,7 +515,7 @@ async fn a_full_buffer_refuses_writes_until_it_is_flushed() {
 }
 
 #[tokio::test]
-async fn at_its_own_gateway_a_leaseholder_knows_what_is_of_later() {
+async fn a_local_leaseholder_avoids_uncertainty_by_observed_timestamps() {
     let (wall, sender, client) = cluster();
     for name in ["a", "b"] {
         set(&client, name, "1").await;

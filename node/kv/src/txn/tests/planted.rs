@@ -3,7 +3,7 @@
 use super::*;
 use crate::PlantedTxnBug;
 
-fn errs(sender: Arc<dyn crate::Sender>, clock: &Clock, bug: PlantedTxnBug) -> TxnClient {
+fn client_with_bug(sender: Arc<dyn crate::Sender>, clock: &Clock, bug: PlantedTxnBug) -> TxnClient {
     let config = TxnClientConfig {
         sender,
         clock: clock.clone(),
@@ -16,7 +16,7 @@ fn errs(sender: Arc<dyn crate::Sender>, clock: &Clock, bug: PlantedTxnBug) -> Tx
 
 fn local(bug: PlantedTxnBug) -> TxnClient {
     let (_, sender, _) = cluster();
-    errs(Arc::new(sender.clone()), sender.clock(), bug)
+    client_with_bug(Arc::new(sender.clone()), sender.clock(), bug)
 }
 
 #[tokio::test]
@@ -49,10 +49,11 @@ async fn without_refresh_write_skew_passes() {
 async fn a_commit_that_may_have_happened_is_sent_again() {
     let world = faults::world();
     let clock = world.local.clock();
-    let client = errs(Arc::clone(&world.faulty) as _, clock, PlantedTxnBug::RetryAmbiguous);
+    let client =
+        client_with_bug(Arc::clone(&world.faulty) as _, clock, PlantedTxnBug::RetryAmbiguous);
     let mut txn = client.begin(TxnOptions::default());
     txn.put(key("a"), "new".into()).unwrap();
-    *world.faulty.next.lock() = (true, faults::Fate::LostAfter);
+    *world.faulty.next.lock() = (true, faults::Fault::LostAfter);
     txn.commit().await.unwrap();
     assert_eq!(*world.faulty.commits.lock(), 2);
 }

@@ -11,7 +11,7 @@ fn intent_bytes(sender: &LocalSender, name: &str) -> usize {
 }
 
 #[tokio::test]
-async fn costs_as_much_each_time_and_goes_back_to_every_savepoint() {
+async fn an_intent_stays_small_and_reverts_to_every_savepoint() {
     let (_, sender, client) = cluster();
     let mut txn = client.begin(TxnOptions::default());
     let mut first = 0;

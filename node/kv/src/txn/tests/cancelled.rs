@@ -14,7 +14,7 @@ type Call = BoxFuture<'static, Result<crdb_proto::kv::BatchResponse, SendError>>
 #[derive(Default)]
 struct Remote {
     /// The requests whose callers have cancelled them.
-    ghosts: Mutex<Vec<Call>>,
+    orphans: Mutex<Vec<Call>>,
 }
 
 struct RemoteSender {
@@ -45,7 +45,7 @@ impl Future for Answer {
 
 impl Drop for Answer {
     fn drop(&mut self) {
-        self.remote.ghosts.lock().extend(self.call.take());
+        self.remote.orphans.lock().extend(self.call.take());
     }
 }
 
@@ -62,17 +62,17 @@ impl Sender for RemoteSender {
 
 impl Remote {
     /// Runs the cancelled requests to completion.
-    async fn haunt(&self) {
-        let ghosts = std::mem::take(&mut *self.ghosts.lock());
-        assert!(!ghosts.is_empty(), "nothing was given up");
-        for ghost in ghosts {
-            drop(ghost.await);
+    async fn finish_orphans(&self) {
+        let orphans = std::mem::take(&mut *self.orphans.lock());
+        assert!(!orphans.is_empty(), "nothing was given up");
+        for orphan in orphans {
+            drop(orphan.await);
         }
     }
 }
 
 /// The clients of two nodes, of which the first reaches the leaseholder over the network.
-fn far_and_near() -> (Arc<Remote>, LocalSender, TxnClient, TxnClient) {
+fn remote_and_local_clients() -> (Arc<Remote>, LocalSender, TxnClient, TxnClient) {
     let (_, local, near) = cluster();
     let remote = Arc::new(Remote::default());
     let far = TxnClient::new(TxnClientConfig {
@@ -86,9 +86,9 @@ fn far_and_near() -> (Arc<Remote>, LocalSender, TxnClient, TxnClient) {
 }
 
 #[tokio::test]
-async fn a_wait_for_a_lock_that_was_given_up_leaves_no_lock_at_another_node() {
+async fn a_cancelled_lock_wait_leaves_no_lock_on_a_remote_node() {
     for by_commit in [true, false] {
-        let (remote, local, far, near) = far_and_near();
+        let (remote, local, far, near) = remote_and_local_clients();
         let mut holder = holding(&near, "a").await;
         let mut txn = far.begin(TxnOptions::default());
         if by_commit {
@@ -100,7 +100,7 @@ async fn a_wait_for_a_lock_that_was_given_up_leaves_no_lock_at_another_node() {
         }
         txn.rollback().await;
         holder.rollback().await;
-        remote.haunt().await;
+        remote.finish_orphans().await;
         let mut other = near.begin(TxnOptions::default());
         other.read(vec![lock("a")], nowait()).await.unwrap();
         other.rollback().await;
@@ -109,8 +109,8 @@ async fn a_wait_for_a_lock_that_was_given_up_leaves_no_lock_at_another_node() {
 }
 
 #[tokio::test]
-async fn a_flush_that_was_given_up_cannot_be_taken_back_by_a_savepoint() {
-    let (remote, local, far, near) = far_and_near();
+async fn a_savepoint_cannot_undo_a_cancelled_flush() {
+    let (remote, local, far, near) = remote_and_local_clients();
     let mut holder = holding(&near, "a").await;
     let mut txn = far.begin(TxnOptions::default());
     let savepoint = txn.savepoint();
@@ -124,7 +124,7 @@ async fn a_flush_that_was_given_up_cannot_be_taken_back_by_a_savepoint() {
     // The cancelled write completes after the cleanup.
     txn.rollback().await;
     holder.rollback().await;
-    remote.haunt().await;
+    remote.finish_orphans().await;
     let mut reader = near.begin(TxnOptions::default());
     for name in ["a", "b"] {
         assert_eq!(value(&mut reader, name).await.unwrap(), None);
@@ -153,7 +153,7 @@ impl Sender for Silent {
 }
 
 #[tokio::test]
-async fn a_record_out_of_reach_keeps_no_other_transaction_from_saying_that_it_is_alive() {
+async fn an_unreachable_record_does_not_delay_other_heartbeats() {
     let (wall, local, near) = cluster();
     let sender = Arc::new(Silent { inner: local.clone(), silent: AtomicBool::new(false) });
     let client = TxnClient::new(TxnClientConfig {

@@ -14,13 +14,13 @@ use crate::{Limits, SendError, Sender};
 
 /// A sender that passes `left` batches. It then fails all further ones, or splits the range at
 /// `split` and continues.
-struct Stops {
+struct StoppingSender {
     inner: LocalSender,
     left: AtomicUsize,
     split: Mutex<Option<&'static str>>,
 }
 
-impl Sender for Stops {
+impl Sender for StoppingSender {
     fn send(
         &self,
         batch: BatchRequest,
@@ -45,7 +45,7 @@ impl Sender for Stops {
 struct Bounded {
     wall: Arc<ManualClock>,
     local: LocalSender,
-    gateway: Arc<Stops>,
+    gateway: Arc<StoppingSender>,
     client: TxnClient,
     /// The client of another node, with the default limits.
     other: TxnClient,
@@ -58,7 +58,7 @@ fn bounded(storage: crdb_storage::Limits, limits: Limits) -> Bounded {
     let local = LocalSender::with_limits(clock.clone(), storage, limits);
     split(&local, "k5", 50);
     let left = AtomicUsize::new(usize::MAX);
-    let gateway = Arc::new(Stops { inner: local.clone(), left, split: Mutex::default() });
+    let gateway = Arc::new(StoppingSender { inner: local.clone(), left, split: Mutex::default() });
     let client = TxnClient::new(TxnClientConfig {
         sender: Arc::clone(&gateway) as _,
         clock: clock.clone(),
@@ -115,7 +115,7 @@ fn parts() -> (crdb_storage::Limits, Limits) {
 }
 
 #[tokio::test]
-async fn a_large_transaction_is_whole_wherever_its_clean_up_ends() {
+async fn a_large_commit_is_atomic_wherever_its_cleanup_stops() {
     let (storage, limits) = parts();
     let expected: Rows = (0..40).map(|n| (format!("k{n:02}"), "x".repeat(n))).collect();
     let mut steps = 0;
@@ -141,7 +141,7 @@ async fn a_large_transaction_is_whole_wherever_its_clean_up_ends() {
 }
 
 #[tokio::test]
-async fn a_large_transaction_is_whole_whenever_its_range_splits() {
+async fn a_large_commit_is_atomic_whenever_its_range_splits() {
     let (storage, limits) = parts();
     let expected: Rows = (0..40).map(|n| (format!("k{n:02}"), "x".repeat(n))).collect();
     for steps in 0..30 {
@@ -159,7 +159,7 @@ async fn a_large_transaction_is_whole_whenever_its_range_splits() {
 }
 
 #[tokio::test]
-async fn nothing_of_a_large_rollback_stays_wherever_it_ends() {
+async fn a_large_rollback_is_atomic_wherever_its_cleanup_stops() {
     let (storage, limits) = parts();
     let mut steps = 0;
     loop {
@@ -183,7 +183,7 @@ async fn nothing_of_a_large_rollback_stays_wherever_it_ends() {
 }
 
 #[tokio::test]
-async fn a_large_part_is_taken_back_to_a_savepoint() {
+async fn many_flushed_writes_roll_back_to_a_savepoint() {
     let (storage, limits) = parts();
     let world = bounded(storage, limits);
     let mut txn = world.client.begin(TxnOptions::default());
@@ -206,7 +206,7 @@ async fn a_large_part_is_taken_back_to_a_savepoint() {
 /// Overwritten intents count towards the command size, so small writes over many large ones need
 /// several commands.
 #[tokio::test]
-async fn large_writes_are_written_over_in_as_many_commands_as_they_need() {
+async fn overwriting_large_intents_is_split_into_several_commands() {
     for (flushed, upserted) in [(false, false), (true, false), (false, true)] {
         let storage = crdb_storage::Limits { command_bytes: 10_000, ..parts().0 };
         let limits = Limits { buffer_bytes: 4_000, flush_bytes: 4_000, ..Limits::default() };
@@ -254,7 +254,7 @@ async fn a_read_over_a_large_footprint_finds_that_the_transaction_was_aborted() 
 }
 
 #[tokio::test]
-async fn a_commit_over_ranges_of_more_than_a_record_lists_lays_its_intents_before() {
+async fn a_commit_with_too_many_in_flight_writes_flushes_first() {
     let limits = Limits { in_flight_keys: 5, one_phase_bytes: 1 << 20, ..Limits::default() };
     let world = bounded(crdb_storage::Limits::default(), limits);
     for (keys, info) in [(4, (CommitKind::Parallel, 1)), (40, (CommitKind::Parallel, 1))] {
@@ -270,7 +270,7 @@ async fn a_commit_over_ranges_of_more_than_a_record_lists_lays_its_intents_befor
 }
 
 #[tokio::test]
-async fn a_commit_behind_a_large_read_validates_by_pages_and_misses_no_change() {
+async fn a_commit_after_a_large_read_validates_in_pages_and_misses_no_change() {
     let storage = crdb_storage::Limits { scan_keys: 3, ..crdb_storage::Limits::default() };
     let limits = Limits { one_phase_bytes: 1_000, ..Limits::default() };
     let names: Vec<String> = (0..20).map(|n| format!("k{:02}", n * 5)).collect();
@@ -389,7 +389,7 @@ async fn paged(txn: &mut Txn, rng: &mut StdRng) -> Rows {
 }
 
 #[tokio::test]
-async fn whatever_the_bounds_a_transaction_is_whole_and_reads_what_it_wrote() {
+async fn under_random_limits_transactions_are_atomic_and_read_their_writes() {
     let first_seed = crdb_testkit::seed();
     for seed in (0..60).map(|run| first_seed.wrapping_add(run)) {
         let mut rng = StdRng::seed_from_u64(seed);

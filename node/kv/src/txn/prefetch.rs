@@ -30,13 +30,13 @@ use crate::SendError;
 
 /// The maximum number of prefetches of a transaction: the read that it needs next and the one
 /// after, so that the leaseholder has work while a response is in transit.
-const AHEAD_MAX: usize = 2;
+const PREFETCH_MAX: usize = 2;
 
 type Outcome = Result<BatchResponse, SendError>;
 
 /// A prefetched read. Dropping it cancels the read.
 #[derive(Debug)]
-pub(super) struct Ahead {
+pub(super) struct Prefetch {
     requests: Vec<Request>,
     options: ReadOptions,
     timestamp: Timestamp,
@@ -52,18 +52,18 @@ impl Txn {
         };
         let header = Some(self.read_header(&requests, options));
         let batch = BatchRequest { header, requests: requests.clone() };
-        let (mut tell, outcome) = oneshot::channel();
+        let (mut result_sender, outcome) = oneshot::channel();
         let sender = Arc::clone(self.client.sender());
         let job = async move {
             let read = sender.send(batch);
-            if let Either::Right((outcome, _)) = select(tell.cancellation(), read).await {
+            if let Either::Right((outcome, _)) = select(result_sender.cancellation(), read).await {
                 // The transaction may have just dropped the prefetch.
-                drop(tell.send(outcome));
+                drop(result_sender.send(outcome));
             }
         };
         let is_sent = self.client.background().push(Box::pin(job)).is_ok();
         if is_sent {
-            self.ahead.push(Ahead { requests, options, timestamp, outcome });
+            self.prefetches.push(Prefetch { requests, options, timestamp, outcome });
         }
         is_sent
     }
@@ -81,28 +81,28 @@ impl Txn {
                 }
                 _ => false,
             };
-        let only_reads = self.alive.is_none() && !self.has_writes();
+        let only_reads = self.heartbeat.is_none() && !self.has_writes();
         let is_free = self.state == State::Active
-            && self.ahead.len() < AHEAD_MAX
-            && self.client.background().has_room_to_spare();
+            && self.prefetches.len() < PREFETCH_MAX
+            && self.client.background().has_spare_capacity();
         is_free && only_reads && !self.unread && is_remote && requests.iter().all(is_plain)
     }
 
     /// Takes the result of a prefetch of `requests`, if there is one and it is still valid.
-    pub(super) async fn sent_ahead(
+    pub(super) async fn take_prefetched(
         &mut self,
         requests: &[Request],
         options: ReadOptions,
     ) -> Option<Outcome> {
-        let at = self.ahead.iter().position(|ahead| ahead.requests == requests)?;
-        let mut ahead = self.ahead.remove(at);
-        if self.read_timestamp != Some(ahead.timestamp) || ahead.options != options {
+        let at = self.prefetches.iter().position(|prefetch| prefetch.requests == requests)?;
+        let mut prefetch = self.prefetches.remove(at);
+        if self.read_timestamp != Some(prefetch.timestamp) || prefetch.options != options {
             return None;
         }
-        match ahead.outcome.try_recv().ok()? {
+        match prefetch.outcome.try_recv().ok()? {
             // Discard an error that arrived earlier, because its cause may have passed.
             Some(outcome) => outcome.ok().map(Ok),
-            None => ahead.outcome.await.ok(),
+            None => prefetch.outcome.await.ok(),
         }
     }
 }

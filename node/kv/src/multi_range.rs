@@ -22,9 +22,9 @@ use futures::future::BoxFuture;
 use futures::stream;
 use futures::stream::StreamExt as _;
 
-use crate::budget::Found;
+use crate::batch_splitter::{BatchSplitter, KeyBounds, ONE_RANGE, RangeLookup, SubBatch};
+use crate::budget::ValuesRead;
 use crate::dist_sender::{DistSender, Routed};
-use crate::split::{Borders, ONE_RANGE, Piece, Split, Want};
 use crate::{CachedRange, SendError, Sender as _};
 
 /// The number of recently found ranges to check before a new lookup. Keys mostly arrive in order.
@@ -32,14 +32,14 @@ const LOOK_BACK: usize = 16;
 
 /// The highest timestamps and the value sizes across the responses to all sub-batches.
 #[derive(Default)]
-struct Sum {
+struct ResponseTotals {
     now: Timestamp,
     read: Timestamp,
     write: Timestamp,
-    found: Found,
+    found: ValuesRead,
 }
 
-impl Sum {
+impl ResponseTotals {
     fn add(&mut self, response: &BatchResponse) {
         let at = |t: Option<crdb_proto::kv::Timestamp>| t.map(Timestamp::from).unwrap_or_default();
         self.now = self.now.max(at(response.now));
@@ -62,16 +62,19 @@ impl Sum {
 
 impl DistSender {
     /// Sends a batch that no single range holds.
-    pub(crate) async fn spread(&self, batch: BatchRequest) -> Result<BatchResponse, SendError> {
-        if !Split::is_allowed(&batch) {
+    pub(crate) async fn send_multi_range(
+        &self,
+        batch: BatchRequest,
+    ) -> Result<BatchResponse, SendError> {
+        if !BatchSplitter::is_allowed(&batch) {
             return Err(SendError::CrossRange { message: ONE_RANGE.to_owned() });
         }
         let mut header = batch.header.clone().unwrap_or_default();
         // The ranges must not pick timestamps of their own.
         header.can_forward_read_timestamp = false;
         let outside = header.txn.is_none() && header.read_timestamp.is_none();
-        for _ in 0..self.config.limits.raises {
-            match self.spread_at(batch.clone(), &mut header).await {
+        for _ in 0..self.config.limits.uncertainty_retries {
+            match self.send_at_one_timestamp(batch.clone(), &mut header).await {
                 Err(SendError::ReadUncertain { existing, .. }) if outside => {
                     header.read_timestamp = Some(existing.into());
                 }
@@ -82,7 +85,7 @@ impl DistSender {
         Err(SendError::Unavailable { message })
     }
 
-    async fn spread_at(
+    async fn send_at_one_timestamp(
         &self,
         batch: BatchRequest,
         header: &mut BatchHeader,
@@ -91,124 +94,132 @@ impl DistSender {
         let reads = batch.requests.iter().any(|request| {
             matches!(request.kind, Some(request::Kind::Get(_) | request::Kind::Scan(_)))
         });
-        let mut split = Split::new(batch);
-        let mut sum = Sum::default();
-        self.rounds(&mut split, header, (reads, writes), &mut sum).await?;
-        self.whole(split, sum)
+        let mut splitter = BatchSplitter::new(batch);
+        let mut totals = ResponseTotals::default();
+        self.rounds(&mut splitter, header, (reads, writes), &mut totals).await?;
+        self.complete(splitter, totals)
     }
 
     /// Completes a single-range batch after its range returned the partial `response`.
-    pub(crate) async fn go_on(
+    pub(crate) async fn continue_partial(
         &self,
         batch: BatchRequest,
         range: &CachedRange,
         response: BatchResponse,
     ) -> Result<BatchResponse, SendError> {
         let writes = batch.has_writes();
-        let mut split = Split::new(batch.clone());
-        let pieces = split.cut(vec![borders_of(range)]);
-        let [piece] = pieces.as_slice() else { return Err(partial(writes)) };
-        if !Split::is_allowed(&batch) || response.responses.is_empty() {
+        let mut splitter = BatchSplitter::new(batch.clone());
+        let sub_batches = splitter.split(vec![bounds_of(range)]);
+        let [sub_batch] = sub_batches.as_slice() else { return Err(partial(writes)) };
+        if !BatchSplitter::is_allowed(&batch) || response.responses.is_empty() {
             return Err(partial(writes));
         }
         let mut header = batch.header.clone().unwrap_or_default();
         header.can_forward_read_timestamp = false;
-        let mut sum = Sum::default();
-        sum.add(&response);
+        let mut totals = ResponseTotals::default();
+        totals.add(&response);
         // If the leaseholder picked the timestamp, no uncertainty interval is needed: every write
         // that the range acknowledged before the batch arrived is below it, even after a lease
         // change.
         header.read_timestamp = response.read_timestamp.or(header.read_timestamp);
-        split.absorb(piece, response.responses);
-        self.rounds(&mut split, &mut header, (false, writes), &mut sum).await?;
-        self.whole(split, sum)
+        splitter.absorb(sub_batch, response.responses);
+        self.rounds(&mut splitter, &mut header, (false, writes), &mut totals).await?;
+        self.complete(splitter, totals)
     }
 
     /// Sends rounds of sub-batches until the batch is complete. If it `reads` and has no timestamp
     /// yet, the first sub-batch picks one for all.
     async fn rounds(
         &self,
-        split: &mut Split,
+        splitter: &mut BatchSplitter,
         header: &mut BatchHeader,
         (reads, writes): (bool, bool),
-        sum: &mut Sum,
+        totals: &mut ResponseTotals,
     ) -> Result<(), SendError> {
         loop {
-            let wants = split.wants();
-            if wants.is_empty() {
+            let lookups = splitter.lookups();
+            if lookups.is_empty() {
                 return Ok(());
             }
-            let pieces = split.cut(self.borders(wants).await?);
-            if pieces.is_empty() {
+            let sub_batches = splitter.split(self.key_bounds(lookups).await?);
+            if sub_batches.is_empty() {
                 return Err(SendError::Invalid { message: "the batch names no key".to_owned() });
             }
-            let before = split.progress();
+            let before = splitter.progress();
             let mut answered = 0;
             if reads && header.read_timestamp.is_none() {
-                self.send_first(&pieces, header, split, sum).await?;
+                self.send_first(&sub_batches, header, splitter, totals).await?;
                 answered = 1;
             }
-            let rest = pieces.get(answered..).unwrap_or_default();
-            self.send_all(rest, header, writes, split, sum).await?;
-            if split.progress() == before {
+            let rest = sub_batches.get(answered..).unwrap_or_default();
+            self.send_all(rest, header, writes, splitter, totals).await?;
+            if splitter.progress() == before {
                 return Err(partial(writes));
             }
         }
     }
 
-    fn whole(&self, split: Split, sum: Sum) -> Result<BatchResponse, SendError> {
-        let responses = split.finish(self.config.limits.answer_bytes);
+    fn complete(
+        &self,
+        splitter: BatchSplitter,
+        totals: ResponseTotals,
+    ) -> Result<BatchResponse, SendError> {
+        let responses = splitter.finish(self.config.limits.scan_response_bytes);
         let responses =
             responses.map_err(|message| SendError::Invalid { message: message.to_owned() })?;
-        Ok(sum.into_response(responses))
+        Ok(totals.into_response(responses))
     }
 
     /// Sends the first sub-batch alone, and adopts the read timestamp that its range picked.
     async fn send_first(
         &self,
-        pieces: &[Piece],
+        sub_batches: &[SubBatch],
         header: &mut BatchHeader,
-        split: &mut Split,
-        sum: &mut Sum,
+        splitter: &mut BatchSplitter,
+        totals: &mut ResponseTotals,
     ) -> Result<(), SendError> {
-        let Some(piece) = pieces.first() else { return Ok(()) };
-        let response = self.send_piece(piece, header).await?;
-        sum.add(&response);
+        let Some(sub_batch) = sub_batches.first() else { return Ok(()) };
+        let response = self.send_sub_batch(sub_batch, header).await?;
+        totals.add(&response);
         header.read_timestamp = response.read_timestamp;
         if header.uncertainty_limit.is_none() {
             // The leaseholder's clock was read after the batch was sent, and no other clock is more
             // than the maximum offset ahead of it.
             let offset = crdb_keys::nanos(self.config.max_offset);
-            let picked = sum.read;
+            let picked = totals.read;
             let wall = picked.wall_nanos.saturating_add(offset);
             header.uncertainty_limit = Some(Timestamp::new(wall, picked.logical).into());
         }
-        split.absorb(piece, response.responses);
+        splitter.absorb(sub_batch, response.responses);
         Ok(())
     }
 
     async fn send_all(
         &self,
-        pieces: &[Piece],
+        sub_batches: &[SubBatch],
         header: &BatchHeader,
         writes: bool,
-        split: &mut Split,
-        sum: &mut Sum,
+        splitter: &mut BatchSplitter,
+        totals: &mut ResponseTotals,
     ) -> Result<(), SendError> {
-        let answer = |piece| async move { (piece, self.send_piece(piece, header).await) };
-        let sends: Vec<BoxFuture<'_, (&Piece, Result<BatchResponse, SendError>)>> =
-            pieces.iter().map(|piece| Box::pin(answer(piece)) as BoxFuture<'_, _>).collect();
-        let mut answers = stream::iter(sends).buffer_unordered(self.config.limits.parts);
+        let answer =
+            |sub_batch| async move { (sub_batch, self.send_sub_batch(sub_batch, header).await) };
+        let sends: Vec<BoxFuture<'_, (&SubBatch, Result<BatchResponse, SendError>)>> = sub_batches
+            .iter()
+            .map(|sub_batch| Box::pin(answer(sub_batch)) as BoxFuture<'_, _>)
+            .collect();
+        let mut answers =
+            stream::iter(sends).buffer_unordered(self.config.limits.parallel_sub_batches);
         let mut failed: Option<SendError> = None;
-        for _ in pieces {
+        for _ in sub_batches {
             if !writes {
-                sum.found.check(header)?;
+                totals.found.check(header)?;
             }
-            let Some((piece, answer)) = answers.next().await else { break };
+            let Some((sub_batch, answer)) = answers.next().await else { break };
             match answer {
                 Ok(response) => {
-                    sum.add(&response);
-                    split.absorb(piece, response.responses);
+                    totals.add(&response);
+                    splitter.absorb(sub_batch, response.responses);
                 }
                 Err(error) if !writes => return Err(error),
                 Err(error) => failed = Some(worse(failed, error)),
@@ -217,21 +228,21 @@ impl DistSender {
         failed.map_or(Ok(()), Err)
     }
 
-    async fn send_piece(
+    async fn send_sub_batch(
         &self,
-        piece: &Piece,
+        sub_batch: &SubBatch,
         header: &BatchHeader,
     ) -> Result<BatchResponse, SendError> {
         let mut batch =
-            BatchRequest { header: Some(header.clone()), requests: piece.requests.clone() };
+            BatchRequest { header: Some(header.clone()), requests: sub_batch.requests.clone() };
         let answer = match self.route_once(&mut batch).await {
             Ok(Routed::Answered(_, response)) => Ok(*response),
-            Ok(Routed::Apart) => self.send(batch).await,
+            Ok(Routed::MultiRange) => self.send(batch).await,
             Err(error) => Err(error),
         };
         answer.map_err(|error| match error {
             SendError::ConditionFailed { index, key, actual } => {
-                let position = usize::try_from(index).ok().and_then(|i| piece.positions.get(i));
+                let position = usize::try_from(index).ok().and_then(|i| sub_batch.positions.get(i));
                 let index = position.and_then(|p| u32::try_from(*p).ok()).unwrap_or(index);
                 SendError::ConditionFailed { index, key, actual }
             }
@@ -240,34 +251,36 @@ impl DistSender {
     }
 
     /// Performs the range lookups and returns the bounds of the ranges.
-    async fn borders(&self, wants: Vec<Want>) -> Result<Vec<Borders>, SendError> {
-        let mut borders: Vec<Borders> = Vec::with_capacity(wants.len());
-        for want in wants {
-            match want {
-                Want::At(key) => {
-                    let known = |b: &Borders| b.start <= key && key < b.end;
-                    if !borders.iter().rev().take(LOOK_BACK).any(known) {
-                        borders.push(borders_of(&*self.range_of(&key).await?));
+    async fn key_bounds(&self, lookups: Vec<RangeLookup>) -> Result<Vec<KeyBounds>, SendError> {
+        let mut key_bounds: Vec<KeyBounds> = Vec::with_capacity(lookups.len());
+        for lookup in lookups {
+            match lookup {
+                RangeLookup::At(key) => {
+                    let known = |b: &KeyBounds| b.start <= key && key < b.end;
+                    if !key_bounds.iter().rev().take(LOOK_BACK).any(known) {
+                        key_bounds.push(bounds_of(&*self.range_of(&key).await?));
                     }
                 }
-                Want::Before(key) => borders.push(borders_of(&*self.range_before(&key).await?)),
-                Want::All(start, end) => {
+                RangeLookup::Before(key) => {
+                    key_bounds.push(bounds_of(&*self.range_before(&key).await?))
+                }
+                RangeLookup::All(start, end) => {
                     let mut at = start;
                     while at < end {
-                        let range = borders_of(&*self.range_of(&at).await?);
+                        let range = bounds_of(&*self.range_of(&at).await?);
                         at = range.end.clone();
-                        borders.push(range);
+                        key_bounds.push(range);
                     }
                 }
             }
         }
-        Ok(without_overlap(borders))
+        Ok(without_overlap(key_bounds))
     }
 }
 
-fn borders_of(range: &CachedRange) -> Borders {
+fn bounds_of(range: &CachedRange) -> KeyBounds {
     let range = &range.descriptor;
-    Borders { start: range.start_key.clone(), end: range.end_key.clone() }
+    KeyBounds { start: range.start_key.clone(), end: range.end_key.clone() }
 }
 
 /// The error for a range that returned an incomplete response.
@@ -281,10 +294,10 @@ fn partial(writes: bool) -> SendError {
 
 /// Trims overlapping bounds, so that no key is sent twice. They overlap if the cache changed
 /// between two lookups. A sub-batch that turns out to span ranges is split again.
-fn without_overlap(mut borders: Vec<Borders>) -> Vec<Borders> {
-    borders.sort_by(|a, b| a.start.cmp(&b.start));
-    let mut apart: Vec<Borders> = Vec::with_capacity(borders.len());
-    for mut range in borders {
+fn without_overlap(mut key_bounds: Vec<KeyBounds>) -> Vec<KeyBounds> {
+    key_bounds.sort_by(|a, b| a.start.cmp(&b.start));
+    let mut apart: Vec<KeyBounds> = Vec::with_capacity(key_bounds.len());
+    for mut range in key_bounds {
         if let Some(last) = apart.last()
             && range.start < last.end
         {

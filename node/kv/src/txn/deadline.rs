@@ -23,26 +23,26 @@ pub(super) struct TxnDeadlines(Vec<Arc<dyn TxnDeadline>>);
 
 impl fmt::Debug for TxnDeadlines {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_list().entries(self.0.iter().map(|lease| lease.until())).finish()
+        f.debug_list().entries(self.0.iter().map(|deadline| deadline.until())).finish()
     }
 }
 
 impl TxnDeadlines {
-    pub(super) fn bind(&mut self, lease: Arc<dyn TxnDeadline>) {
-        if !self.0.iter().any(|known| Arc::ptr_eq(known, &lease)) {
-            self.0.push(lease);
+    pub(super) fn bind(&mut self, deadline: Arc<dyn TxnDeadline>) {
+        if !self.0.iter().any(|known| Arc::ptr_eq(known, &deadline)) {
+            self.0.push(deadline);
         }
     }
 
     /// Returns the earliest deadline, or `None` if there is none.
     pub(super) fn until(&self) -> Option<Timestamp> {
-        self.0.iter().map(|lease| lease.until()).min()
+        self.0.iter().map(|deadline| deadline.until()).min()
     }
 
     /// Waits until every deadline reaches `at`, and returns whether all did.
-    pub(super) async fn last_until(&self, at: Timestamp) -> bool {
-        for lease in &self.0 {
-            if lease.until() < at && !lease.wait_for_extension(at).await {
+    pub(super) async fn wait_for_extension(&self, at: Timestamp) -> bool {
+        for deadline in &self.0 {
+            if deadline.until() < at && !deadline.wait_for_extension(at).await {
                 return false;
             }
         }

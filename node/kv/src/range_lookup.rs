@@ -74,13 +74,13 @@ impl DistSender {
         span: Span,
         cached: impl Fn(&RangeCache) -> Option<Arc<CachedRange>>,
     ) -> Result<Arc<CachedRange>, SendError> {
-        let give_up = self.transport.elapsed() + self.config.timeout;
+        let fail_at = self.transport.elapsed() + self.config.timeout;
         let mut pause = self.config.backoff_min;
         loop {
-            self.learn(span.clone()).await?;
+            self.read_meta(span.clone()).await?;
             match cached(&self.cache) {
                 Some(range) => return Ok(range),
-                None if self.transport.elapsed() >= give_up => {
+                None if self.transport.elapsed() >= fail_at => {
                     return Err(unknown("its meta entry does not cover it"));
                 }
                 None => self.transport.sleep(pause).await,
@@ -90,10 +90,12 @@ impl DistSender {
     }
 
     /// Caches the first descriptor of a span of the meta range.
-    async fn learn(&self, span: Span) -> Result<(), SendError> {
-        let mut rest = ResumeSpan::Of(span.into());
+    async fn read_meta(&self, span: Span) -> Result<(), SendError> {
+        let mut rest = ResumeSpan::Remaining(span.into());
         let row = loop {
-            let ResumeSpan::Of(span) = rest else { return Err(unknown("no meta entry covers it")) };
+            let ResumeSpan::Remaining(span) = rest else {
+                return Err(unknown("no meta entry covers it"));
+            };
             let (start, end) = (span.start, span.end);
             let scan = ScanRequest { start, end, max_rows: 1, ..ScanRequest::default() };
             let request = Request { kind: Some(request::Kind::Scan(scan)) };

@@ -29,14 +29,14 @@ use crdb_proto::kv::{self, BatchRequest, Request, Response, ScanResponse, Span, 
 
 /// The start key and exclusive end key of a range.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Borders {
+pub(crate) struct KeyBounds {
     pub(crate) start: Bytes,
     pub(crate) end: Bytes,
 }
 
 /// A range lookup that the next round needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Want {
+pub(crate) enum RangeLookup {
     /// The range that holds the key.
     At(Bytes),
     /// The range that holds the keys right before the key.
@@ -47,8 +47,8 @@ pub(crate) enum Want {
 
 /// The part of a batch that goes to one range.
 #[derive(Debug)]
-pub(crate) struct Piece {
-    pub(crate) borders: Borders,
+pub(crate) struct SubBatch {
+    pub(crate) key_bounds: KeyBounds,
     /// The index of each request in the original batch.
     pub(crate) positions: Vec<usize>,
     pub(crate) requests: Vec<Request>,
@@ -56,23 +56,23 @@ pub(crate) struct Piece {
 
 /// The state of a batch that is being sent to several ranges; see the module documentation.
 #[derive(Debug)]
-pub(crate) struct Split {
-    works: Vec<Work>,
+pub(crate) struct BatchSplitter {
+    request_states: Vec<RequestState>,
     /// The number of responses that made progress.
     progress: usize,
 }
 
 #[derive(Debug)]
-struct Work {
+struct RequestState {
     kind: Kind,
-    shape: Shape,
+    unsent: Unsent,
     /// The responses so far, each with the key at which it starts in scan direction.
     answers: Vec<(Bytes, Answer)>,
 }
 
 /// The part of a request that remains to be sent.
 #[derive(Debug)]
-enum Shape {
+enum Unsent {
     /// One key.
     Point(Bytes),
     /// Spans that are sent to all their ranges in parallel.
@@ -88,7 +88,7 @@ enum Shape {
 /// The error message for an atomic batch that spans several ranges.
 pub(crate) const ONE_RANGE: &str = "the batch has to be atomic and touches keys beyond one range";
 
-impl Split {
+impl BatchSplitter {
     /// Whether `batch` may take effect in parts.
     pub(crate) fn is_allowed(batch: &BatchRequest) -> bool {
         let header = batch.header.as_ref();
@@ -134,67 +134,67 @@ impl Split {
         let anchor = batch.header.and_then(|header| header.txn).map(|txn| txn.anchor);
         let anchor = anchor.unwrap_or_default();
         let kinds = batch.requests.into_iter().filter_map(|request| request.kind);
-        let works = kinds.map(|kind| {
-            let shape = shape(&kind, &anchor);
-            Work { kind, shape, answers: Vec::new() }
+        let request_states = kinds.map(|kind| {
+            let unsent = unsent(&kind, &anchor);
+            RequestState { kind, unsent, answers: Vec::new() }
         });
-        Self { works: works.collect(), progress: 0 }
+        Self { request_states: request_states.collect(), progress: 0 }
     }
 
     /// Returns the range lookups for the next round, or none if the batch is complete.
-    pub(crate) fn wants(&self) -> Vec<Want> {
-        let mut wants = Vec::new();
-        for work in &self.works {
-            match &work.shape {
-                Shape::Done => {}
-                Shape::Point(key) => wants.push(Want::At(key.clone())),
-                Shape::Stepwise { left, reverse: true } => {
-                    wants.push(Want::Before(left.end.clone()));
+    pub(crate) fn lookups(&self) -> Vec<RangeLookup> {
+        let mut lookups = Vec::new();
+        for request_state in &self.request_states {
+            match &request_state.unsent {
+                Unsent::Done => {}
+                Unsent::Point(key) => lookups.push(RangeLookup::At(key.clone())),
+                Unsent::Stepwise { left, reverse: true } => {
+                    lookups.push(RangeLookup::Before(left.end.clone()));
                 }
-                Shape::Stepwise { left, reverse: false } => {
-                    wants.push(Want::At(left.start.clone()));
+                Unsent::Stepwise { left, reverse: false } => {
+                    lookups.push(RangeLookup::At(left.start.clone()));
                 }
-                Shape::Spans(spans) => wants.extend(spans.iter().map(|span| {
+                Unsent::Spans(spans) => lookups.extend(spans.iter().map(|span| {
                     if span.end.is_empty() {
-                        Want::At(span.start.clone())
+                        RangeLookup::At(span.start.clone())
                     } else {
-                        Want::All(span.start.clone(), span.end.clone())
+                        RangeLookup::All(span.start.clone(), span.end.clone())
                     }
                 })),
             }
         }
-        wants
+        lookups
     }
 
     /// Builds the sub-batches of the next round for `ranges`, in key order.
-    pub(crate) fn cut(&self, mut ranges: Vec<Borders>) -> Vec<Piece> {
+    pub(crate) fn split(&self, mut ranges: Vec<KeyBounds>) -> Vec<SubBatch> {
         ranges.sort_by(|a, b| a.start.cmp(&b.start));
         ranges.dedup_by(|a, b| a.start == b.start);
-        let mut pieces = Vec::with_capacity(ranges.len());
-        for borders in ranges {
+        let mut sub_batches = Vec::with_capacity(ranges.len());
+        for key_bounds in ranges {
             let mut positions = Vec::new();
             let mut requests = Vec::new();
-            for (position, work) in self.works.iter().enumerate() {
-                if let Some(kind) = work.part(&borders) {
+            for (position, request_state) in self.request_states.iter().enumerate() {
+                if let Some(kind) = request_state.part(&key_bounds) {
                     positions.push(position);
                     requests.push(Request { kind: Some(kind) });
                 }
             }
             if !positions.is_empty() {
-                pieces.push(Piece { borders, positions, requests });
+                sub_batches.push(SubBatch { key_bounds, positions, requests });
             }
         }
-        pieces
+        sub_batches
     }
 
     /// Records the responses to a sub-batch. There may be fewer responses than requests if the
     /// range stopped at one of its limits.
-    pub(crate) fn absorb(&mut self, piece: &Piece, responses: Vec<Response>) {
-        let sent = piece.positions.iter().zip(&piece.requests);
+    pub(crate) fn absorb(&mut self, sub_batch: &SubBatch, responses: Vec<Response>) {
+        let sent = sub_batch.positions.iter().zip(&sub_batch.requests);
         for ((position, request), response) in sent.zip(responses) {
-            if let (Some(work), Some(sent), Some(answer)) =
-                (self.works.get_mut(*position), &request.kind, response.kind)
-                && work.absorb(sent, &piece.borders, answer)
+            if let (Some(request_state), Some(sent), Some(answer)) =
+                (self.request_states.get_mut(*position), &request.kind, response.kind)
+                && request_state.absorb(sent, &sub_batch.key_bounds, answer)
             {
                 self.progress += 1;
             }
@@ -209,25 +209,26 @@ impl Split {
     /// Merges the responses once [`BatchSplitter::lookups`] is empty. A scan without a limit fails
     /// if its rows exceed `bytes`.
     pub(crate) fn finish(self, bytes: u64) -> Result<Vec<Response>, &'static str> {
-        let answers = self.works.into_iter().map(|work| work.merge(bytes));
+        let answers =
+            self.request_states.into_iter().map(|request_state| request_state.merge(bytes));
         answers.map(|answer| Ok(Response { kind: Some(answer?) })).collect()
     }
 }
 
 /// Whether there is a response for every request, and each is complete unless its caller set a
 /// limit.
-pub(crate) fn is_whole(batch: &BatchRequest, responses: &[Response]) -> bool {
+pub(crate) fn is_complete(batch: &BatchRequest, responses: &[Response]) -> bool {
     let left_over = |(request, response): (&Request, &Response)| {
         let (Some(kind), Some(answer)) = (&request.kind, &response.kind) else { return false };
         let unproven = matches!(answer, Answer::Validate(answer) if !answer.rest.is_empty());
-        unproven || (!is_bounded(kind) && resume(answer).is_some())
+        unproven || (!has_limit(kind) && resume(answer).is_some())
     };
     responses.len() == batch.requests.len() && !batch.requests.iter().zip(responses).any(left_over)
 }
 
 /// Implements a planted bug: drops the resume spans, and returns whether the responses then look
 /// complete.
-pub(crate) fn forget_rest(batch: &BatchRequest, responses: &mut [Response]) -> bool {
+pub(crate) fn drop_resume_spans(batch: &BatchRequest, responses: &mut [Response]) -> bool {
     for answer in responses.iter_mut().filter_map(|response| response.kind.as_mut()) {
         drop(take_resume(answer));
     }
@@ -235,7 +236,7 @@ pub(crate) fn forget_rest(batch: &BatchRequest, responses: &mut [Response]) -> b
 }
 
 /// Whether the caller set a limit on the request, and therefore handles its resume span.
-fn is_bounded(kind: &Kind) -> bool {
+fn has_limit(kind: &Kind) -> bool {
     match kind {
         Kind::Scan(r) => r.max_rows != 0 || r.max_bytes != 0,
         Kind::DeleteRange(r) => r.max_keys != 0,
@@ -247,47 +248,48 @@ fn is_bounded(kind: &Kind) -> bool {
     }
 }
 
-fn shape(kind: &Kind, anchor: &Bytes) -> Shape {
+fn unsent(kind: &Kind, anchor: &Bytes) -> Unsent {
     match kind.routing_keys() {
-        RoutingKeys::Point(key) => Shape::Point(key.clone()),
-        RoutingKeys::OwnRecord => Shape::Point(anchor.clone()),
+        RoutingKeys::Point(key) => Unsent::Point(key.clone()),
+        RoutingKeys::OwnRecord => Unsent::Point(anchor.clone()),
         RoutingKeys::Record(txn) => {
-            Shape::Point(txn.map(|txn| txn.anchor.clone()).unwrap_or_default())
+            Unsent::Point(txn.map(|txn| txn.anchor.clone()).unwrap_or_default())
         }
-        RoutingKeys::Spans(spans) => Shape::Spans(spans.to_vec()),
-        RoutingKeys::Span(start, end) if end.is_empty() => Shape::Point(start.clone()),
+        RoutingKeys::Spans(spans) => Unsent::Spans(spans.to_vec()),
+        RoutingKeys::Span(start, end) if end.is_empty() => Unsent::Point(start.clone()),
         RoutingKeys::Span(start, end) => {
             let left = Span { start: start.clone(), end: end.clone() };
             let reverse = matches!(kind, Kind::Scan(scan) if scan.reverse);
-            if is_bounded(kind) {
-                Shape::Stepwise { left, reverse }
+            if has_limit(kind) {
+                Unsent::Stepwise { left, reverse }
             } else {
-                Shape::Spans(vec![left])
+                Unsent::Spans(vec![left])
             }
         }
     }
 }
 
 /// Returns the part of a span or single key that lies inside the range.
-fn clip(span: &Span, borders: &Borders) -> Option<Span> {
+fn clip(span: &Span, key_bounds: &KeyBounds) -> Option<Span> {
     if span.end.is_empty() {
-        let inside = borders.start <= span.start && span.start < borders.end;
+        let inside = key_bounds.start <= span.start && span.start < key_bounds.end;
         return inside.then(|| span.clone());
     }
-    let start = (&span.start).max(&borders.start).clone();
-    let end = (&span.end).min(&borders.end).clone();
+    let start = (&span.start).max(&key_bounds.start).clone();
+    let end = (&span.end).min(&key_bounds.end).clone();
     (start < end).then_some(Span { start, end })
 }
 
 /// Returns the parts of a span or single key that lie outside the range.
-fn beyond(span: &Span, borders: &Borders) -> Vec<Span> {
+fn outside(span: &Span, key_bounds: &KeyBounds) -> Vec<Span> {
     if span.end.is_empty() {
-        return Vec::from_iter(clip(span, borders).is_none().then(|| span.clone()));
+        return Vec::from_iter(clip(span, key_bounds).is_none().then(|| span.clone()));
     }
     let before =
-        Span { start: span.start.clone(), end: span.end.clone().min(borders.start.clone()) };
-    let behind = Span { start: span.start.clone().max(borders.end.clone()), end: span.end.clone() };
-    [before, behind].into_iter().filter(|part| part.start < part.end).collect()
+        Span { start: span.start.clone(), end: span.end.clone().min(key_bounds.start.clone()) };
+    let after =
+        Span { start: span.start.clone().max(key_bounds.end.clone()), end: span.end.clone() };
+    [before, after].into_iter().filter(|part| part.start < part.end).collect()
 }
 
 /// The span of a request that has one.
@@ -304,7 +306,7 @@ fn span_of(kind: &Kind) -> Option<(&Bytes, &Bytes)> {
     }
 }
 
-impl Work {
+impl RequestState {
     /// Whether the largest key comes first.
     fn reverse(&self) -> bool {
         matches!(&self.kind, Kind::Scan(scan) if scan.reverse)
@@ -312,19 +314,19 @@ impl Work {
 
     /// Records a range's response to `sent`, its part of the request. Returns whether the response
     /// made progress.
-    fn absorb(&mut self, sent: &Kind, borders: &Borders, mut answer: Answer) -> bool {
+    fn absorb(&mut self, sent: &Kind, key_bounds: &KeyBounds, mut answer: Answer) -> bool {
         let at = match (span_of(sent), self.reverse()) {
             (Some((_, end)), true) => end.clone(),
             (Some((start, _)), false) => start.clone(),
-            (None, _) => borders.start.clone(),
+            (None, _) => key_bounds.start.clone(),
         };
-        if is_bounded(&self.kind) {
+        if has_limit(&self.kind) {
             self.answers.push((at, answer));
-            self.step(borders);
+            self.step(key_bounds);
             return true;
         }
         if let (Kind::Validate(sent), Answer::Validate(answer)) = (sent, &mut answer) {
-            return self.absorb_validation(sent, borders, std::mem::take(&mut answer.rest));
+            return self.absorb_validation(sent, key_bounds, std::mem::take(&mut answer.rest));
         }
         let rest = take_resume(&mut answer);
         self.answers.push((at, answer));
@@ -332,21 +334,21 @@ impl Work {
             (Some(rest), Some((start, end))) => (&rest.start, &rest.end) != (start, end),
             _ => true,
         };
-        match &mut self.shape {
+        match &mut self.unsent {
             // Subtract the span that was sent. Its position in the list may have changed with other
             // responses.
-            Shape::Spans(left) => {
+            Unsent::Spans(left) => {
                 if let Some((start, end)) = span_of(sent) {
-                    let sent = Borders { start: start.clone(), end: end.clone() };
-                    *left = left.iter().flat_map(|span| beyond(span, &sent)).chain(rest).collect();
+                    let sent = KeyBounds { start: start.clone(), end: end.clone() };
+                    *left = left.iter().flat_map(|span| outside(span, &sent)).chain(rest).collect();
                 }
             }
             // A point request with a resume span is sent again unchanged.
-            Shape::Point(_) if rest.is_some() => {}
-            shape => *shape = Shape::Done,
+            Unsent::Point(_) if rest.is_some() => {}
+            unsent => *unsent = Unsent::Done,
         }
-        if matches!(&self.shape, Shape::Spans(left) if left.is_empty()) {
-            self.shape = Shape::Done;
+        if matches!(&self.unsent, Unsent::Spans(left) if left.is_empty()) {
+            self.unsent = Unsent::Done;
         }
         done
     }
@@ -356,46 +358,46 @@ impl Work {
     fn absorb_validation(
         &mut self,
         sent: &kv::ValidateRequest,
-        borders: &Borders,
+        key_bounds: &KeyBounds,
         rest: Vec<Span>,
     ) -> bool {
         let done = rest != sent.spans;
         let mut left = rest;
-        if let Shape::Spans(spans) = &self.shape {
-            left.extend(spans.iter().flat_map(|span| beyond(span, borders)));
+        if let Unsent::Spans(spans) = &self.unsent {
+            left.extend(spans.iter().flat_map(|span| outside(span, key_bounds)));
         }
-        self.shape = if left.is_empty() { Shape::Done } else { Shape::Spans(left) };
+        self.unsent = if left.is_empty() { Unsent::Done } else { Unsent::Spans(left) };
         done
     }
 
     /// Returns the part of the request that goes to a range in this round.
-    fn part(&self, borders: &Borders) -> Option<Kind> {
-        match &self.shape {
-            Shape::Done => None,
-            Shape::Point(key) => {
+    fn part(&self, key_bounds: &KeyBounds) -> Option<Kind> {
+        match &self.unsent {
+            Unsent::Done => None,
+            Unsent::Point(key) => {
                 let point = Span { start: key.clone(), end: Bytes::new() };
-                clip(&point, borders).map(|_| self.kind.clone())
+                clip(&point, key_bounds).map(|_| self.kind.clone())
             }
-            Shape::Spans(spans) => {
+            Unsent::Spans(spans) => {
                 // Only a validation carries several spans. Other requests send one span in each
                 // round.
                 let clipped: Vec<Span> =
-                    spans.iter().filter_map(|span| clip(span, borders)).collect();
+                    spans.iter().filter_map(|span| clip(span, key_bounds)).collect();
                 if let Kind::Validate(validate) = &self.kind {
                     let part = kv::ValidateRequest { spans: clipped, ..*validate };
                     return (!part.spans.is_empty()).then_some(Kind::Validate(part));
                 }
                 clipped.into_iter().next().map(|span| self.with_span(span))
             }
-            Shape::Stepwise { left, reverse } => {
+            Unsent::Stepwise { left, reverse } => {
                 // Only the next range in scan direction qualifies, even if other requests involve
                 // more ranges in this round.
                 let here = if *reverse {
-                    borders.start < left.end && left.end <= borders.end
+                    key_bounds.start < left.end && left.end <= key_bounds.end
                 } else {
-                    borders.start <= left.start && left.start < borders.end
+                    key_bounds.start <= left.start && left.start < key_bounds.end
                 };
-                if here { clip(left, borders).map(|span| self.with_span(span)) } else { None }
+                if here { clip(left, key_bounds).map(|span| self.with_span(span)) } else { None }
             }
         }
     }
@@ -471,9 +473,9 @@ impl Work {
     }
 
     /// Advances a request with a limit past the range that responded last.
-    fn step(&mut self, sent_to: &Borders) {
-        let Shape::Stepwise { left, reverse } = &self.shape else {
-            self.shape = Shape::Done;
+    fn step(&mut self, sent_to: &KeyBounds) {
+        let Unsent::Stepwise { left, reverse } = &self.unsent else {
+            self.unsent = Unsent::Done;
             return;
         };
         let (mut left, reverse) = (left.clone(), *reverse);
@@ -489,11 +491,11 @@ impl Work {
             if let Some((_, answer)) = self.answers.last_mut() {
                 set_resume(answer, left);
             }
-            self.shape = Shape::Done;
+            self.unsent = Unsent::Done;
         } else if stopped || ended {
-            self.shape = Shape::Done;
+            self.unsent = Unsent::Done;
         } else {
-            self.shape = Shape::Stepwise { left, reverse };
+            self.unsent = Unsent::Stepwise { left, reverse };
         }
     }
 

@@ -33,11 +33,11 @@ use super::error::TxnError;
 use super::footprint::Footprint;
 use super::metrics::add;
 use super::outcome::{CommitInfo, CommitKind};
-use crate::resolution::{Ended, pieces};
+use crate::resolution::{FinalizedTxn, chunks};
 use crate::{PlantedTxnBug, SendError};
 
 /// The cleanup job of one finished transaction.
-struct Ending {
+struct Cleanup {
     client: TxnClient,
     meta: TxnMeta,
     footprint: Footprint,
@@ -54,17 +54,17 @@ struct Ending {
 impl Txn {
     /// Moves the transaction's locks, intents and record into a cleanup job, or returns `None` if
     /// it has none.
-    fn take_ending(&mut self, commit: Option<Timestamp>) -> Option<Ending> {
-        let beaten = self.alive.take().is_some_and(|alive| {
+    fn take_cleanup(&mut self, commit: Option<Timestamp>) -> Option<Cleanup> {
+        let has_heartbeated = self.heartbeat.take().is_some_and(|heartbeat| {
             self.client.background().unregister(self.number);
-            alive.beaten.load(Ordering::Acquire)
+            heartbeat.has_heartbeated.load(Ordering::Acquire)
         });
-        let recorded = self.recorded || beaten;
+        let recorded = self.recorded || has_heartbeated;
         let footprint = std::mem::take(&mut self.footprint);
         if footprint.is_empty() && !recorded {
             return None;
         }
-        Some(Ending {
+        Some(Cleanup {
             client: self.client.clone(),
             meta: self.meta.clone(),
             footprint,
@@ -78,17 +78,17 @@ impl Txn {
     pub(super) async fn after_commit(&mut self, info: &CommitInfo) {
         self.buffer.clear();
         let by_intents = matches!(info.kind, CommitKind::Parallel | CommitKind::Explicit);
-        let Some(mut ending) = self.take_ending(info.timestamp.filter(|_| by_intents)) else {
+        let Some(mut cleanup) = self.take_cleanup(info.timestamp.filter(|_| by_intents)) else {
             return;
         };
         if info.kind == CommitKind::OnePhase && !self.exact && !self.stray_locks {
             // The one-phase commit has already released all locks, which were in its range.
-            ending.footprint = Footprint::default();
-            if !ending.recorded {
+            cleanup.footprint = Footprint::default();
+            if !cleanup.recorded {
                 return;
             }
         }
-        self.client.run(ending).await;
+        self.client.run(cleanup).await;
     }
 
     /// Rolls the transaction back. Its locks and intents are cleaned up in the background.
@@ -103,10 +103,10 @@ impl Txn {
         self.state = State::RolledBack;
         self.buffer.clear();
         add(&self.client.metrics().rollbacks, 1);
-        if let Some(ending) = self.take_ending(None)
+        if let Some(cleanup) = self.take_cleanup(None)
             && known
         {
-            self.client.run(ending).await;
+            self.client.run(cleanup).await;
         }
     }
 }
@@ -119,25 +119,25 @@ impl Drop for Txn {
             State::Failed(_) => true,
             State::Active => !self.committing,
         };
-        if let Some(ending) = self.take_ending(None)
+        if let Some(cleanup) = self.take_cleanup(None)
             && known
         {
             // If no worker takes the job, blocked requests remove the locks by pushing.
-            drop(self.client.background().push(Box::pin(ending.run())));
+            drop(self.client.background().push(Box::pin(cleanup.run())));
         }
     }
 }
 
 impl TxnClient {
     /// Queues the cleanup, or runs it inline if the queue does not accept it.
-    async fn run(&self, ending: Ending) {
-        if let Err(job) = self.background().push(Box::pin(ending.run())) {
+    async fn run(&self, cleanup: Cleanup) {
+        if let Err(job) = self.background().push(Box::pin(cleanup.run())) {
             job.await;
         }
     }
 }
 
-impl Ending {
+impl Cleanup {
     async fn run(self) {
         if let Err(error) = self.steps().await {
             tracing::debug!(%error, "others will clean up after a transaction");
@@ -157,7 +157,7 @@ impl Ending {
         let limits = *self.client.limits();
         let planted = self.client.has(PlantedTxnBug::ForgetIntents);
         let anchor = &self.meta.anchor;
-        let ended = Ended { id, anchor, commit: self.commit, limits, planted };
+        let ended = FinalizedTxn { id, anchor, commit: self.commit, limits, planted };
         let sender = &**self.client.sender();
         let resolved = ended.resolve(sender, &self.footprint.intent_spans(&limits)).await?;
         if self.commit.is_some() {
@@ -194,7 +194,7 @@ impl Ending {
     async fn send_all(&self, requests: Vec<Request>) -> Result<(), SendError> {
         let limits = self.client.limits();
         let size = |request: &Request| request.encoded_len();
-        for requests in pieces(&requests, limits.cleanup_requests, limits.cleanup_bytes, size) {
+        for requests in chunks(&requests, limits.cleanup_requests, limits.cleanup_bytes, size) {
             let batch = BatchRequest { header: None, requests: requests.to_vec() };
             self.client.sender().send(batch).await?;
         }

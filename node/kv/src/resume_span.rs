@@ -11,14 +11,14 @@ use crdb_proto::kv::Span;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ResumeSpan {
     /// The whole span was processed.
-    Nothing,
+    Done,
     /// This span remains to be processed.
-    Of(Span),
+    Remaining(Span),
 }
 
 impl ResumeSpan {
     /// Takes the `resume` field of a response.
     pub fn take(resume: &mut Option<Span>) -> Self {
-        resume.take().map_or(Self::Nothing, Self::Of)
+        resume.take().map_or(Self::Done, Self::Remaining)
     }
 }

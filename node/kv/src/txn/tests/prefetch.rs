@@ -12,13 +12,13 @@ use crate::{SendError, Sender};
 
 /// A sender that reports every key except `near` as remote, counts batches, and fails them while it
 /// is cut off.
-struct Far {
+struct RemoteKeys {
     inner: LocalSender,
     batches: AtomicUsize,
     is_cut_off: AtomicBool,
 }
 
-impl Sender for Far {
+impl Sender for RemoteKeys {
     fn send(&self, batch: BatchRequest) -> BoxFuture<'_, Result<BatchResponse, SendError>> {
         self.batches.fetch_add(1, Ordering::Relaxed);
         if self.is_cut_off.load(Ordering::Relaxed) {
@@ -34,7 +34,7 @@ impl Sender for Far {
 
 struct World {
     wall: Arc<ManualClock>,
-    far: Arc<Far>,
+    far: Arc<RemoteKeys>,
     reader: TxnClient,
     writer: TxnClient,
 }
@@ -45,7 +45,7 @@ async fn in_world(test: impl AsyncFnOnce(&World)) {
     set(&writer, "a", "old").await;
     set(&writer, "b", "old").await;
     let clock = inner.clock().clone();
-    let far = Arc::new(Far { inner, batches: 0.into(), is_cut_off: false.into() });
+    let far = Arc::new(RemoteKeys { inner, batches: 0.into(), is_cut_off: false.into() });
     let reader = TxnClient::new(TxnClientConfig {
         sender: Arc::clone(&far) as _,
         clock,
@@ -76,7 +76,7 @@ impl World {
     }
 
     /// Prefetches a get, which completes unless it waits for a lock.
-    async fn ahead(&self, txn: &mut Txn, name: &str) {
+    async fn prefetch(&self, txn: &mut Txn, name: &str) {
         let before = self.batches();
         assert!(txn.read_ahead(vec![get(name)], ReadOptions::default()));
         while self.batches() == before {
@@ -86,11 +86,11 @@ impl World {
 }
 
 #[tokio::test]
-async fn two_reads_are_ahead_at_most_and_neither_is_sent_again() {
+async fn at_most_two_reads_are_prefetched_and_neither_is_resent() {
     in_world(async |world| {
         let mut txn = world.begin(Isolation::Serializable).await;
-        world.ahead(&mut txn, "a").await;
-        world.ahead(&mut txn, "x").await;
+        world.prefetch(&mut txn, "a").await;
+        world.prefetch(&mut txn, "x").await;
         assert!(!txn.read_ahead(vec![get("b")], ReadOptions::default()));
         let sent = world.batches();
         assert_eq!(value(&mut txn, "x").await.unwrap(), None);
@@ -101,15 +101,16 @@ async fn two_reads_are_ahead_at_most_and_neither_is_sent_again() {
 }
 
 #[tokio::test]
-async fn what_is_first_near_locked_or_behind_a_write_is_not_sent_ahead() {
+async fn first_local_locking_and_post_write_reads_are_not_prefetched() {
     in_world(async |world| {
-        let ahead = |txn: &mut Txn, request| txn.read_ahead(vec![request], ReadOptions::default());
-        assert!(!ahead(&mut world.reader.begin(TxnOptions::default()), get("a")));
+        let prefetch =
+            |txn: &mut Txn, request| txn.read_ahead(vec![request], ReadOptions::default());
+        assert!(!prefetch(&mut world.reader.begin(TxnOptions::default()), get("a")));
         let mut txn = world.begin(Isolation::Serializable).await;
-        assert!(!ahead(&mut txn, get("near")));
-        assert!(!ahead(&mut txn, lock("a")));
+        assert!(!prefetch(&mut txn, get("near")));
+        assert!(!prefetch(&mut txn, lock("a")));
         txn.put(key("b"), "own".into()).unwrap();
-        assert!(!ahead(&mut txn, get("a")));
+        assert!(!prefetch(&mut txn, get("a")));
     })
     .await;
 }
@@ -119,7 +120,7 @@ async fn own_writes_that_came_later_are_read() {
     for flushes in [false, true] {
         in_world(async |world| {
             let mut txn = world.begin(Isolation::Serializable).await;
-            world.ahead(&mut txn, "a").await;
+            world.prefetch(&mut txn, "a").await;
             txn.put(key("a"), "own".into()).unwrap();
             if flushes {
                 txn.flush().await.unwrap();
@@ -131,10 +132,10 @@ async fn own_writes_that_came_later_are_read() {
 }
 
 #[tokio::test]
-async fn an_answer_is_not_taken_once_the_timestamp_has_moved() {
+async fn a_prefetch_is_discarded_after_a_refresh() {
     in_world(async |world| {
         let mut txn = world.begin(Isolation::Serializable).await;
-        world.ahead(&mut txn, "a").await;
+        world.prefetch(&mut txn, "a").await;
         let written = set(&world.writer, "a", "new").await.timestamp.unwrap();
         assert!(txn.refresh(written).await.unwrap());
         assert_eq!(value(&mut txn, "a").await.unwrap().as_deref(), Some("new"));
@@ -146,7 +147,7 @@ async fn an_answer_is_not_taken_once_the_timestamp_has_moved() {
 async fn the_next_statement_under_read_committed_reads_anew() {
     in_world(async |world| {
         let mut txn = world.begin(Isolation::ReadCommitted).await;
-        world.ahead(&mut txn, "a").await;
+        world.prefetch(&mut txn, "a").await;
         set(&world.writer, "a", "new").await;
         txn.begin_statement();
         assert_eq!(value(&mut txn, "a").await.unwrap().as_deref(), Some("new"));
@@ -155,11 +156,11 @@ async fn the_next_statement_under_read_committed_reads_anew() {
 }
 
 #[tokio::test]
-async fn what_was_read_ahead_is_validated_if_it_was_taken_and_only_then() {
+async fn a_prefetch_is_validated_only_if_it_was_used() {
     for takes in [false, true] {
         in_world(async |world| {
             let mut txn = world.begin(Isolation::Serializable).await;
-            world.ahead(&mut txn, "a").await;
+            world.prefetch(&mut txn, "a").await;
             world.wall.advance(Duration::from_secs(1));
             let written = set(&world.writer, "a", "new").await.timestamp.unwrap();
             if takes {
@@ -172,11 +173,11 @@ async fn what_was_read_ahead_is_validated_if_it_was_taken_and_only_then() {
 }
 
 #[tokio::test]
-async fn a_failure_that_is_over_is_not_told() {
+async fn an_earlier_prefetch_error_is_not_reported() {
     in_world(async |world| {
         let mut txn = world.begin(Isolation::Serializable).await;
         world.far.is_cut_off.store(true, Ordering::Relaxed);
-        world.ahead(&mut txn, "a").await;
+        world.prefetch(&mut txn, "a").await;
         world.far.is_cut_off.store(false, Ordering::Relaxed);
         assert_eq!(value(&mut txn, "a").await.unwrap().as_deref(), Some("old"));
     })
@@ -191,14 +192,14 @@ async fn a_read_that_waits_for_a_lock_ends_with_its_transaction() {
         holder.put(key("a"), "new".into()).unwrap();
         holder.flush().await.unwrap();
         let mut txn = world.begin(Isolation::Serializable).await;
-        world.ahead(&mut txn, "a").await;
+        world.prefetch(&mut txn, "a").await;
     })
     .await;
     holder.unwrap().commit().await.unwrap();
 }
 
 #[tokio::test]
-async fn nothing_is_sent_ahead_while_clean_ups_take_half_of_the_background() {
+async fn nothing_is_prefetched_while_cleanups_use_half_of_the_slots() {
     in_world(async |world| {
         let mut txn = world.begin(Isolation::Serializable).await;
         let background = world.reader.background();
@@ -210,10 +211,10 @@ async fn nothing_is_sent_ahead_while_clean_ups_take_half_of_the_background() {
         let stuck: Vec<_> = stuck.collect();
         assert!(!txn.read_ahead(vec![get("a")], ReadOptions::default()));
         drop(stuck);
-        while !background.has_room_to_spare() {
+        while !background.has_spare_capacity() {
             yield_now().await;
         }
-        world.ahead(&mut txn, "a").await;
+        world.prefetch(&mut txn, "a").await;
     })
     .await;
 }
