@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn the_whole_range_waits_for_all_and_holds_up_all() {
+    fn a_whole_range_latch_excludes_all_others() {
         let latches = Arc::new(Latches::default());
         let waker = Waker::from(Arc::new(Count::default()));
         let reader = latches.acquire(&[(Span::new(&b"a"[..], &b"z"[..]), Access::Read)]);

@@ -35,8 +35,8 @@ struct State {
 }
 
 impl State {
-    fn woken(&mut self, free: Vec<LockTicket>) -> Vec<Waker> {
-        free.into_iter().filter_map(|ticket| self.wakers.remove(&ticket)).collect()
+    fn woken(&mut self, unblocked: Vec<LockTicket>) -> Vec<Waker> {
+        unblocked.into_iter().filter_map(|ticket| self.wakers.remove(&ticket)).collect()
     }
 }
 
@@ -113,18 +113,18 @@ impl Locks {
         now_nanos: u64,
     ) -> Sequenced {
         self.update(|state| {
-            let mut free = Vec::new();
+            let mut unblocked = Vec::new();
             for (key, txn) in intents {
                 let wanted = request.wanted_of(key, txn);
-                free.extend(state.table.add_intent(key, txn, wanted, now_nanos));
+                unblocked.extend(state.table.add_intent(key, txn, wanted, now_nanos));
             }
             let Some((key, txn)) = intents.first() else {
-                return (Sequenced::Ready(guard), free);
+                return (Sequenced::Ready(guard), unblocked);
             };
             let place = (key.clone(), request.wanted_of(key, txn));
             let (queued, more) = self.enqueue(state, request.txn.as_ref(), guard, place, now_nanos);
-            free.extend(more);
-            (queued, free)
+            unblocked.extend(more);
+            (queued, unblocked)
         })
     }
 
@@ -140,13 +140,13 @@ impl Locks {
     ) -> Sequenced {
         let Some(holder) = &txn else { return Sequenced::Ready(guard) };
         let locked = self.update(|state| {
-            let mut free = Vec::new();
+            let mut unblocked = Vec::new();
             if state.table.has_ended(&holder.id, now_nanos) {
-                return (Err(guard), free);
+                return (Err(guard), unblocked);
             }
             for (key, strength) in locks {
                 match state.table.acquire(holder, key, *strength, now_nanos) {
-                    Ok(others) => free.extend(others),
+                    Ok(others) => unblocked.extend(others),
                     Err(wait) => {
                         let wanted = if *strength == LockStrength::LockShared {
                             LockUse::Shared
@@ -156,12 +156,12 @@ impl Locks {
                         let place = (wait.key, wanted);
                         let txn = Some(holder);
                         let (queued, more) = self.enqueue(state, txn, guard, place, now_nanos);
-                        free.extend(more);
-                        return (Ok(queued), free);
+                        unblocked.extend(more);
+                        return (Ok(queued), unblocked);
                     }
                 }
             }
-            (Ok(Sequenced::Ready(guard)), free)
+            (Ok(Sequenced::Ready(guard)), unblocked)
         });
         // Drop the guard here, after the table's mutex is released.
         locked.unwrap_or_else(|_place| Sequenced::TxnEnded)
@@ -170,8 +170,8 @@ impl Locks {
     /// Releases a transaction's locks in `span`, or in the whole range.
     pub fn release(&self, txn_id: &Bytes, span: Option<&Span>) {
         self.update(|state| {
-            let free = state.table.release(txn_id, span);
-            ((), free)
+            let unblocked = state.table.release(txn_id, span);
+            ((), unblocked)
         });
     }
 
@@ -189,8 +189,8 @@ impl Locks {
     /// See [`LockTable::commit`].
     pub fn commit(&self, txn_id: &Bytes, at: Timestamp) {
         self.update(|state| {
-            let free = state.table.commit(txn_id, at);
-            ((), free)
+            let unblocked = state.table.commit(txn_id, at);
+            ((), unblocked)
         });
     }
 
@@ -204,8 +204,8 @@ impl Locks {
     /// lease starts or ends, or when keys move to another range.
     pub fn clear(&self, span: Option<&Span>) {
         self.update(|state| {
-            let free = state.table.clear(span);
-            ((), free)
+            let unblocked = state.table.clear(span);
+            ((), unblocked)
         });
     }
 
@@ -243,8 +243,8 @@ impl Locks {
     /// See [`LockTable::import`].
     pub fn import(&self, locks: &[LockInfo], now_nanos: u64) {
         self.update(|state| {
-            let free = state.table.import(locks, now_nanos);
-            ((), free)
+            let unblocked = state.table.import(locks, now_nanos);
+            ((), unblocked)
         });
     }
 
@@ -260,16 +260,16 @@ impl Locks {
             return (Sequenced::QueueFull, Vec::new());
         }
         let ticket = guard.as_ref().map(|guard| guard.ticket);
-        let (ticket, free) = state.table.wait(ticket, txn, &key, wanted, now_nanos);
+        let (ticket, unblocked) = state.table.wait(ticket, txn, &key, wanted, now_nanos);
         let guard = guard.unwrap_or_else(|| LockGuard { locks: Arc::clone(self), ticket });
-        (Sequenced::Queued(guard), free)
+        (Sequenced::Queued(guard), unblocked)
     }
 
     fn update<T>(&self, change: impl FnOnce(&mut State) -> (T, Vec<LockTicket>)) -> T {
         let (result, woken) = {
             let state = &mut *self.state.lock();
-            let (result, free) = change(state);
-            (result, state.woken(free))
+            let (result, unblocked) = change(state);
+            (result, state.woken(unblocked))
         };
         woken.into_iter().for_each(Waker::wake);
         result
@@ -301,8 +301,8 @@ impl Drop for LockGuard {
     fn drop(&mut self) {
         self.locks.update(|state| {
             state.wakers.remove(&self.ticket);
-            let free = state.table.leave(self.ticket);
-            ((), free)
+            let unblocked = state.table.leave(self.ticket);
+            ((), unblocked)
         });
     }
 }
@@ -340,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_do_not_wait_and_those_who_gave_up_make_room() {
+    fn a_full_queue_rejects_requests_until_a_waiter_leaves() {
         let limits = Limits { lock_waiters_max: 16, ..Limits::default() };
         let locks = Arc::new(Locks::new(&limits));
         let exclusive = [(Key::from("k"), LockStrength::LockExclusive)];
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_ended_gets_no_lock_and_holds_up_nobody() {
+    fn an_ended_transaction_gets_no_lock_and_blocks_no_others() {
         let locks = Arc::new(Locks::default());
         let exclusive = [(Key::from("k"), LockStrength::LockExclusive)];
         let (a, b) = (request("a"), request("b"));
@@ -415,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_lease_wakes_all_and_a_new_one_lets_them_go() {
+    fn a_lost_lease_wakes_all_waiters_and_a_new_one_unblocks_them() {
         let locks = Arc::new(Locks::default());
         let count = Arc::new(Count::default());
         let waker = Waker::from(Arc::clone(&count));

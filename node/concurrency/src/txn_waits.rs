@@ -30,7 +30,7 @@ use crate::Limits;
 
 #[derive(Debug)]
 struct Wait {
-    told_nanos: u64,
+    reported_nanos: u64,
     /// The transactions that wait for the pusher, as the pusher reported them.
     dependents: Vec<Bytes>,
 }
@@ -79,7 +79,7 @@ impl TxnWaits {
         Self { limits: *limits, waits: BTreeMap::new(), by_age: BTreeSet::new(), turns: 0 }
     }
 
-    fn life_nanos(&self) -> u64 {
+    fn ttl_nanos(&self) -> u64 {
         crdb_keys::nanos(self.limits.txn_wait_ttl)
     }
 
@@ -92,8 +92,8 @@ impl TxnWaits {
         now_nanos: u64,
     ) {
         self.forget(pusher, pushee);
-        while let Some((told, ..)) = self.by_age.first() {
-            let expired = told.saturating_add(self.life_nanos()) <= now_nanos;
+        while let Some((reported, ..)) = self.by_age.first() {
+            let expired = reported.saturating_add(self.ttl_nanos()) <= now_nanos;
             if !expired && self.by_age.len() < self.limits.txn_waits_max {
                 break;
             }
@@ -106,7 +106,7 @@ impl TxnWaits {
         let dependents = dependents.iter().take(self.limits.txn_dependents_max).map(copy).collect();
         let (pusher, pushee) = (copy(pusher), copy(pushee));
         self.by_age.insert((now_nanos, pushee.clone(), pusher.clone()));
-        let wait = Wait { told_nanos: now_nanos, dependents };
+        let wait = Wait { reported_nanos: now_nanos, dependents };
         self.waits.entry(pushee).or_default().waits.insert(pusher, wait);
     }
 
@@ -114,7 +114,7 @@ impl TxnWaits {
     /// including `txn` itself. If there are too many, each call returns a different subset.
     #[must_use]
     pub fn dependents_of(&mut self, txn: &Bytes, now_nanos: u64) -> Vec<Bytes> {
-        let (life, max) = (self.life_nanos(), self.limits.txn_dependents_max);
+        let (ttl, max) = (self.ttl_nanos(), self.limits.txn_dependents_max);
         let mut found: BTreeSet<Bytes> = BTreeSet::new();
         let mut open: VecDeque<Bytes> = VecDeque::from([txn.clone()]);
         while let Some(pushee) = open.pop_front() {
@@ -129,7 +129,7 @@ impl TxnWaits {
                     next = Some(pusher.clone());
                     break;
                 }
-                if wait.told_nanos.saturating_add(life) <= now_nanos {
+                if wait.reported_nanos.saturating_add(ttl) <= now_nanos {
                     continue;
                 }
                 let skip = turn % wait.dependents.len().max(1);
@@ -165,7 +165,7 @@ impl TxnWaits {
 
     fn forget(&mut self, pusher: &Bytes, pushee: &Bytes) {
         if let Some(wait) = self.remove(pusher, pushee) {
-            self.by_age.remove(&(wait.told_nanos, pushee.clone(), pusher.clone()));
+            self.by_age.remove(&(wait.reported_nanos, pushee.clone(), pusher.clone()));
         }
     }
 

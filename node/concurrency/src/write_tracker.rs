@@ -29,7 +29,7 @@ pub struct WriteTracker {
 #[derive(Debug, Default)]
 struct State {
     closed: Timestamp,
-    under_way: BTreeMap<Timestamp, u32>,
+    in_flight: BTreeMap<Timestamp, u32>,
 }
 
 impl WriteTracker {
@@ -39,7 +39,7 @@ impl WriteTracker {
     pub fn begin(self: &Arc<Self>, lowest: Timestamp) -> WriteGuard {
         let state = &mut *self.state.lock();
         let timestamp = lowest.max(state.closed.next());
-        *state.under_way.entry(timestamp).or_insert(0) += 1;
+        *state.in_flight.entry(timestamp).or_insert(0) += 1;
         WriteGuard { tracker: Arc::clone(self), timestamp }
     }
 
@@ -48,7 +48,7 @@ impl WriteTracker {
     #[must_use]
     pub fn close(&self, target: Timestamp) -> Timestamp {
         let state = &mut *self.state.lock();
-        let below_writes = state.under_way.first_key_value().map(|(first, _)| first.prev());
+        let below_writes = state.in_flight.first_key_value().map(|(first, _)| first.prev());
         let reachable = below_writes.map_or(target, |below| below.min(target));
         state.closed = state.closed.max(reachable);
         state.closed
@@ -85,10 +85,10 @@ impl WriteGuard {
 impl Drop for WriteGuard {
     fn drop(&mut self) {
         let state = &mut *self.tracker.state.lock();
-        if let Some(count) = state.under_way.get_mut(&self.timestamp) {
+        if let Some(count) = state.in_flight.get_mut(&self.timestamp) {
             *count -= 1;
             if *count == 0 {
-                state.under_way.remove(&self.timestamp);
+                state.in_flight.remove(&self.timestamp);
             }
         }
     }

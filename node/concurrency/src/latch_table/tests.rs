@@ -102,16 +102,16 @@ proptest! {
         for step in steps {
             let before: Vec<Ticket> =
                 model.keys().copied().filter(|ticket| table.is_granted(*ticket)).collect();
-            let mut told = Vec::new();
+            let mut reported = Vec::new();
             match step {
                 Step::Acquire(spans) => {
                     let ticket = table.acquire(spans.clone());
-                    told.extend(table.is_granted(ticket).then_some(ticket));
+                    reported.extend(table.is_granted(ticket).then_some(ticket));
                     model.insert(ticket, spans);
                 }
                 Step::Release(index) if !model.is_empty() => {
                     let ticket = *index.get(&model.keys().copied().collect::<Vec<_>>());
-                    told = table.release(ticket);
+                    reported = table.release(ticket);
                     model.remove(&ticket);
                 }
                 Step::Release(_) => {}
@@ -124,7 +124,7 @@ proptest! {
                 });
                 prop_assert_eq!(table.is_granted(*ticket), !blocked);
                 let new = !blocked && !before.contains(ticket);
-                prop_assert_eq!(told.contains(ticket), new, "told of each grant");
+                prop_assert_eq!(reported.contains(ticket), new, "told of each grant");
             }
             prop_assert_eq!(table.len(), model.len());
         }

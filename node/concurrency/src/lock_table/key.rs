@@ -59,7 +59,7 @@ impl KeyState {
         self.held().any(|(lock, _)| lock.txn.id == *txn)
     }
 
-    fn holder_in_way(&self, txn: Option<&Bytes>, wanted: LockUse) -> Option<(&Lock, bool)> {
+    fn conflicting_holder(&self, txn: Option<&Bytes>, wanted: LockUse) -> Option<(&Lock, bool)> {
         self.held().find(|(lock, replicated)| {
             txn != Some(&lock.txn.id)
                 && match wanted {
@@ -73,7 +73,7 @@ impl KeyState {
     }
 
     pub(super) fn is_held_by_other(&self, txn: Option<&Bytes>, wanted: LockUse) -> bool {
-        self.holder_in_way(txn, wanted).is_some()
+        self.conflicting_holder(txn, wanted).is_some()
     }
 
     /// Returns the lock of another transaction that conflicts with `wanted`, if any.
@@ -83,7 +83,7 @@ impl KeyState {
         txn: Option<&Bytes>,
         wanted: LockUse,
     ) -> Option<LockWait> {
-        self.holder_in_way(txn, wanted).map(|(lock, replicated)| LockWait {
+        self.conflicting_holder(txn, wanted).map(|(lock, replicated)| LockWait {
             key: key.clone(),
             holder: lock.txn.clone(),
             replicated,
@@ -102,7 +102,7 @@ impl KeyState {
     ) -> Option<LockWait> {
         let txn = txn.map(|txn| &txn.id);
         self.held_by_other(key, txn, wanted).or_else(|| {
-            let before = self.waiter_in_way(txn, wanted, ticket)?;
+            let before = self.conflicting_waiter(txn, wanted, ticket)?;
             Some(LockWait {
                 key: key.clone(),
                 holder: before.txn.clone().unwrap_or_default(),
@@ -112,7 +112,7 @@ impl KeyState {
         })
     }
 
-    fn waiter_in_way(
+    fn conflicting_waiter(
         &self,
         txn: Option<&Bytes>,
         wanted: LockUse,
@@ -129,11 +129,11 @@ impl KeyState {
     }
 
     /// Returns the waiters that are no longer blocked.
-    pub(super) fn free(&self) -> Vec<LockTicket> {
+    pub(super) fn unblocked(&self) -> Vec<LockTicket> {
         let waiters = self.queue.iter().filter(|(ticket, waiter)| {
             let txn = waiter.txn.as_ref().map(|txn| &txn.id);
             !self.is_held_by_other(txn, waiter.wanted)
-                && self.waiter_in_way(txn, waiter.wanted, Some(**ticket)).is_none()
+                && self.conflicting_waiter(txn, waiter.wanted, Some(**ticket)).is_none()
         });
         waiters.map(|(ticket, _)| *ticket).collect()
     }

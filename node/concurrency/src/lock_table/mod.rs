@@ -196,13 +196,13 @@ impl LockTable {
     ) -> Option<(LockWait, LockUse)> {
         let txn = request.txn.as_ref();
         request.spans.iter().find_map(|(span, wanted)| {
-            let in_way = |(key, state): (&Key, &KeyState)| {
+            let blocker_of = |(key, state): (&Key, &KeyState)| {
                 state.blocker(key, txn, *wanted, ticket).map(|wait| (wait, *wanted))
             };
             if span.is_point() {
-                self.keys.get_key_value(&span.start).and_then(in_way)
+                self.keys.get_key_value(&span.start).and_then(blocker_of)
             } else {
-                self.range(span).find_map(in_way)
+                self.range(span).find_map(blocker_of)
             }
         })
     }
@@ -228,7 +228,7 @@ impl LockTable {
         let since_nanos = left.map_or(now_nanos, |waiter| waiter.since_nanos);
         let waiter = Waiter { txn: txn.cloned(), wanted, since_nanos };
         self.keys.entry(key.clone()).or_default().queue.insert(ticket, waiter);
-        (ticket, before.map(|before| self.settle(&before)).unwrap_or_default())
+        (ticket, before.map(|before| self.after_change(&before)).unwrap_or_default())
     }
 
     /// Returns the blocker of `ticket` in its current queue, or `None` if the request may check its
@@ -247,7 +247,7 @@ impl LockTable {
         if let Some(state) = self.keys.get_mut(&key) {
             state.queue.remove(&ticket);
         }
-        self.settle(&key)
+        self.after_change(&key)
     }
 
     /// Gives `txn` an unreplicated lock on `key`, which it may already hold, or fails with the
@@ -276,13 +276,13 @@ impl LockTable {
         }
         // Copy the key, because a slice would keep its whole message alive.
         let (key, txn) = (Bytes::copy_from_slice(key), detached(txn));
-        let order = self.note(&key, &txn.id);
+        let order = self.add_to_indexes(&key, &txn.id);
         let lock = Lock { order, txn, strength, since_nanos: now_nanos, committed: false };
         self.keys.entry(key.clone()).or_default().locks.push(lock);
-        let mut free = self.forget_oldest();
+        let mut unblocked = self.evict_oldest();
         // Waiters of the same transaction are no longer blocked.
-        free.extend(self.settle(&key));
-        Ok(free)
+        unblocked.extend(self.after_change(&key));
+        Ok(unblocked)
     }
 
     /// Records that a transaction has ended and released its locks, although one of its requests
@@ -294,8 +294,8 @@ impl LockTable {
         if self.ended.len() >= self.limits.ended_txns_max {
             self.ended.pop_front();
         }
-        let life = crdb_keys::nanos(self.limits.ended_txn_ttl);
-        let until = now_nanos.saturating_add(life);
+        let ttl = crdb_keys::nanos(self.limits.ended_txn_ttl);
+        let until = now_nanos.saturating_add(ttl);
         self.ended.push_back((Bytes::copy_from_slice(txn_id), until));
     }
 
@@ -323,7 +323,7 @@ impl LockTable {
         let id = Bytes::copy_from_slice(txn_id);
         self.committed_by_age.push_back(id.clone());
         self.committed.insert(id, at);
-        let mut free = Vec::new();
+        let mut unblocked = Vec::new();
         for key in self.by_txn.get(txn_id).cloned().unwrap_or_default() {
             let state = self.keys.get_mut(&key);
             let intent = state.and_then(|state| state.intent.as_mut());
@@ -331,10 +331,10 @@ impl LockTable {
                 |intent: &&mut Lock| intent.txn.id == *txn_id && key::timestamp(&intent.txn) <= at;
             if let Some(intent) = intent.filter(of_it) {
                 intent.committed = true;
-                free.extend(self.settle(&key));
+                unblocked.extend(self.after_change(&key));
             }
         }
-        free
+        unblocked
     }
 
     /// Whether an intent belongs to a known commit. An intent above the commit timestamp arrived
@@ -367,23 +367,23 @@ impl LockTable {
         if let Some(state) = self.keys.get_mut(key) {
             if let Some(known) = state.intent.as_mut().filter(|known| known.txn.id == txn.id) {
                 known.txn = detached(txn);
-                return self.settle(key);
+                return self.after_change(key);
             }
             gone.extend(state.intent.take());
             // The writer bypassed these locks, or one was evicted earlier. The intent takes
             // precedence.
             gone.extend(state.locks.extract_if(.., |lock| lock.txn.id != txn.id));
         }
-        gone.iter().for_each(|lock| self.unnote(key, lock));
+        gone.iter().for_each(|lock| self.remove_from_indexes(key, lock));
         let (key, txn) = (Bytes::copy_from_slice(key), detached(txn));
-        let order = self.note(&key, &txn.id);
+        let order = self.add_to_indexes(&key, &txn.id);
         let strength = LockStrength::LockExclusive;
         let committed = self.has_committed(&txn);
         let lock = Lock { order, txn, strength, since_nanos: now_nanos, committed };
         self.keys.entry(key.clone()).or_default().intent = Some(lock);
-        let mut free = self.forget_oldest();
-        free.extend(self.settle(&key));
-        free
+        let mut unblocked = self.evict_oldest();
+        unblocked.extend(self.after_change(&key));
+        unblocked
     }
 
     /// Removes a transaction's locks and resolved intents in `span`, or in the whole range. Returns
@@ -392,18 +392,18 @@ impl LockTable {
         let Some(held) = self.by_txn.get(txn_id) else { return Vec::new() };
         let inside = |key: &Key| span.is_none_or(|span| span.contains_key(key));
         let keys: Vec<Key> = held.iter().filter(|key| inside(key)).cloned().collect();
-        let mut free = Vec::new();
+        let mut unblocked = Vec::new();
         for key in keys {
             let Some(state) = self.keys.get_mut(&key) else { continue };
             let mut gone: Vec<Lock> =
                 state.intent.take_if(|intent| intent.txn.id == *txn_id).into_iter().collect();
             gone.extend(state.locks.extract_if(.., |lock| lock.txn.id == *txn_id));
             for lock in gone {
-                self.unnote(&key, &lock);
+                self.remove_from_indexes(&key, &lock);
             }
-            free.extend(self.settle(&key));
+            unblocked.extend(self.after_change(&key));
         }
-        free
+        unblocked
     }
 
     /// Removes all locks and waiters in `span`, or in the whole range. Returns the removed waiters,
@@ -411,18 +411,18 @@ impl LockTable {
     pub fn clear(&mut self, span: Option<&Span>) -> Vec<LockTicket> {
         let inside = |key: &Key| span.is_none_or(|span| span.contains_key(key));
         let keys: Vec<Key> = self.keys.keys().filter(|key| inside(key)).cloned().collect();
-        let mut free = Vec::new();
+        let mut unblocked = Vec::new();
         for key in keys {
             let Some(state) = self.keys.remove(&key) else { continue };
             for lock in state.intent.iter().chain(&state.locks) {
-                self.unnote(&key, lock);
+                self.remove_from_indexes(&key, lock);
             }
             for ticket in state.queue.into_keys() {
                 self.waiting.remove(&ticket);
-                free.push(ticket);
+                unblocked.push(ticket);
             }
         }
-        free
+        unblocked
     }
 
     /// Whether a transaction other than `txn` holds a lock on `key` that conflicts with `strength`.
@@ -473,16 +473,16 @@ impl LockTable {
 
     /// Imports the output of [`Self::export`], skipping locks that conflict with existing ones.
     pub fn import(&mut self, locks: &[LockInfo], now_nanos: u64) -> Vec<LockTicket> {
-        let mut free = Vec::new();
+        let mut unblocked = Vec::new();
         // An export lists the newest lock first.
         for lock in locks.iter().rev() {
             let Some(holder) = &lock.holder else { continue };
             let since = now_nanos.saturating_sub(lock.held_nanos);
             if let Ok(others) = self.acquire(holder, &lock.key, lock.strength(), since) {
-                free.extend(others);
+                unblocked.extend(others);
             }
         }
-        free
+        unblocked
     }
 
     fn range(&self, span: &Span) -> impl Iterator<Item = (&Key, &KeyState)> {
@@ -492,7 +492,7 @@ impl LockTable {
         self.keys.range::<[u8], _>(bounds)
     }
 
-    fn note(&mut self, key: &Key, txn_id: &Bytes) -> u64 {
+    fn add_to_indexes(&mut self, key: &Key, txn_id: &Bytes) -> u64 {
         self.next_lock += 1;
         self.by_age.insert(self.next_lock, (key.clone(), txn_id.clone()));
         self.by_txn.entry(txn_id.clone()).or_default().insert(key.clone());
@@ -500,7 +500,7 @@ impl LockTable {
     }
 
     /// Takes a lock that was removed from `key` out of the indexes.
-    fn unnote(&mut self, key: &Key, lock: &Lock) {
+    fn remove_from_indexes(&mut self, key: &Key, lock: &Lock) {
         self.by_age.remove(&lock.order);
         let holds = self.keys.get(key).is_some_and(|state| state.is_held_by(&lock.txn.id));
         if holds {
@@ -514,7 +514,7 @@ impl LockTable {
         }
     }
 
-    fn forget_oldest(&mut self) -> Vec<LockTicket> {
+    fn evict_oldest(&mut self) -> Vec<LockTicket> {
         if self.by_age.len() <= self.limits.locks_max {
             return Vec::new();
         }
@@ -524,20 +524,20 @@ impl LockTable {
             state.intent.take_if(|intent| intent.order == order).into_iter().collect();
         gone.extend(state.locks.extract_if(.., |lock| lock.order == order));
         for lock in gone {
-            self.unnote(&key, &lock);
+            self.remove_from_indexes(&key, &lock);
         }
-        self.settle(&key)
+        self.after_change(&key)
     }
 
     /// Must follow each change to a key. Returns its unblocked waiters, and drops the key if it has
     /// no holders or waiters.
-    fn settle(&mut self, key: &Key) -> Vec<LockTicket> {
+    fn after_change(&mut self, key: &Key) -> Vec<LockTicket> {
         let Some(state) = self.keys.get(key) else { return Vec::new() };
         if state.is_empty() {
             self.keys.remove(key);
             return Vec::new();
         }
-        state.free()
+        state.unblocked()
     }
 }
 

@@ -63,15 +63,15 @@ impl Script {
             writeln!(out, "{name} passes")?;
             return Ok(());
         };
-        let (new, free) = self.table.wait(*ticket, request.txn.as_ref(), &wait.key, wanted, 0);
+        let (new, unblocked) = self.table.wait(*ticket, request.txn.as_ref(), &wait.key, wanted, 0);
         *ticket = Some(new);
         write!(out, "{name} waits: ")?;
         show_wait(&wait, out)?;
-        self.show_free(&free, out)
+        self.show_unblocked(&unblocked, out)
     }
 
-    fn show_free(&self, free: &[LockTicket], out: &mut String) -> Result {
-        for ticket in free {
+    fn show_unblocked(&self, unblocked: &[LockTicket], out: &mut String) -> Result {
+        for ticket in unblocked {
             let found = self.requests.iter().find(|(_, known)| known.1 == Some(*ticket));
             writeln!(out, "  {} may go", found.ok_or("an unknown ticket")?.0)?;
         }
@@ -88,7 +88,7 @@ impl Script {
                     _ => LockStrength::LockExclusive,
                 };
                 match self.table.acquire(&holder, &key, strength, 0) {
-                    Ok(free) => free,
+                    Ok(unblocked) => unblocked,
                     Err(wait) => {
                         let mut text = String::new();
                         show_wait(&wait, &mut text)?;
@@ -198,7 +198,7 @@ impl Commands for Script {
                 }
             }
             name => match self.change(name, args) {
-                Ok(free) => self.show_free(&free, out)?,
+                Ok(unblocked) => self.show_unblocked(&unblocked, out)?,
                 Err(error) => writeln!(out, "refused: {}", error.to_string().trim_end())?,
             },
         }
@@ -288,7 +288,7 @@ proptest! {
     /// Checks that every unblocked waiter is reported, that no two transactions hold conflicting
     /// locks, and that the indexes match the keys.
     #[test]
-    fn who_can_go_is_told(
+    fn every_unblocked_waiter_is_reported(
         steps in prop::collection::vec(any_step(), 1..40),
         seed in any::<u64>(),
     ) {
@@ -298,7 +298,7 @@ proptest! {
         for step in steps {
             let before = blocked(&table);
             let mut attempt = None;
-            let told = match step {
+            let reported = match step {
                 Step::Request { txn, spans } => {
                     let txn = txn.map(|txn| meta(txn, 0));
                     requests.push((LockRequest { txn, spans }, None));
@@ -324,29 +324,29 @@ proptest! {
                     table.add_intent(&Key::from(vec![key]), &meta(txn, at), LockUse::Exclusive, 0)
                 }
                 Step::Release { txn, span } => {
-                    let told = table.release(&meta(txn, 0).id, span.as_ref());
+                    let reported = table.release(&meta(txn, 0).id, span.as_ref());
                     if span.is_none() {
                         prop_assert!(!table.by_txn.contains_key(&meta(txn, 0).id));
                     }
-                    told
+                    reported
                 }
             };
-            let mut told = told;
+            let mut reported = reported;
             if let Some((request, ticket)) = attempt.and_then(|index| requests.get_mut(index))
                 && let Some((wait, wanted)) = table.check(request, *ticket)
             {
                 let txn = request.txn.as_ref();
-                let (new, free) = table.wait(*ticket, txn, &wait.key, wanted, 0);
+                let (new, unblocked) = table.wait(*ticket, txn, &wait.key, wanted, 0);
                 prop_assert_eq!(table.blocker(new), Some(wait), "a wait is for somebody");
                 *ticket = Some(new);
-                told = free;
+                reported = unblocked;
             }
             let after = blocked(&table);
             for ticket in before.iter().filter(|ticket| !after.contains(ticket)) {
                 // A request that unblocked itself need not be reported.
                 let own = attempt.and_then(|index| requests[index].1) == Some(*ticket);
                 let left = !table.waiting.contains_key(ticket);
-                prop_assert!(own || left || told.contains(ticket), "{ticket:?} was not told");
+                prop_assert!(own || left || reported.contains(ticket), "{ticket:?} was not told");
             }
             check_invariants(&table)?;
         }

@@ -45,7 +45,7 @@ pub use self::summary::{PointRead, ReadSummary, SpanRead};
 use crate::Limits;
 
 /// A cache with at most this many entries, about 12 KiB, is not worth expiring.
-const SMALL: usize = 256;
+const EXPIRE_MIN_ENTRIES: usize = 256;
 
 /// The 16-byte id of the transaction that made a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -61,13 +61,13 @@ impl ReaderId {
 
 /// The timestamp and transaction of the latest read of a key or span.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct Mark {
+struct LatestRead {
     timestamp: Timestamp,
     /// The transaction that read; `None` if several did, or none.
     reader: Option<ReaderId>,
 }
 
-impl Mark {
+impl LatestRead {
     fn raise(&mut self, read: Self) {
         if read.timestamp > self.timestamp {
             *self = read;
@@ -85,9 +85,9 @@ impl Mark {
 }
 
 #[derive(Default)]
-struct HashOfKey(u64);
+struct IdentityHasher(u64);
 
-impl Hasher for HashOfKey {
+impl Hasher for IdentityHasher {
     fn finish(&self) -> u64 {
         self.0
     }
@@ -132,13 +132,13 @@ fn word_of(bytes: &[u8]) -> u64 {
 
 #[derive(Debug, Default)]
 struct Generation {
-    points: HashMap<u64, Mark, BuildHasherDefault<HashOfKey>>,
+    points: HashMap<u64, LatestRead, BuildHasherDefault<IdentityHasher>>,
     /// The latest read in `points`.
-    latest_point: Mark,
+    latest_point: LatestRead,
     /// The latest span read for the interval from each key up to the next.
-    spans: BTreeMap<Key, Mark>,
+    spans: BTreeMap<Key, LatestRead>,
     /// The latest read in this generation.
-    latest: Mark,
+    latest: LatestRead,
 }
 
 impl Generation {
@@ -146,13 +146,13 @@ impl Generation {
         self.points.len() + self.spans.len()
     }
 
-    fn add_point(&mut self, hash: u64, read: Mark) {
+    fn add_point(&mut self, hash: u64, read: LatestRead) {
         self.points.entry(hash).or_default().raise(read);
         self.latest_point.raise(read);
         self.latest.raise(read);
     }
 
-    fn add_span(&mut self, start: &[u8], end: &[u8], read: Mark) {
+    fn add_span(&mut self, start: &[u8], end: &[u8], read: LatestRead) {
         self.cut(start);
         self.cut(end);
         let mut before = self.before(start);
@@ -182,12 +182,12 @@ impl Generation {
     }
 
     /// The latest read of a span that holds `key`.
-    fn at(&self, key: &[u8]) -> Mark {
+    fn at(&self, key: &[u8]) -> LatestRead {
         let up_to = (Bound::Unbounded, Bound::Included(key));
         self.spans.range::<[u8], _>(up_to).next_back().map(|(_, mark)| *mark).unwrap_or_default()
     }
 
-    fn before(&self, key: &[u8]) -> Mark {
+    fn before(&self, key: &[u8]) -> LatestRead {
         let below = (Bound::Unbounded, Bound::Excluded(key));
         self.spans.range::<[u8], _>(below).next_back().map(|(_, mark)| *mark).unwrap_or_default()
     }
@@ -213,7 +213,7 @@ impl Generation {
 pub struct TimestampCache {
     /// All keys count as read up to this mark. If it names a reader, only that transaction read at
     /// exactly this timestamp, so that evicting its reads does not push its own writes.
-    low_water: Mark,
+    low_water: LatestRead,
     current: Generation,
     old: Generation,
     limits: Limits,
@@ -230,7 +230,7 @@ impl TimestampCache {
     #[must_use]
     pub fn new(limits: &Limits) -> Self {
         Self {
-            low_water: Mark::default(),
+            low_water: LatestRead::default(),
             current: Generation::default(),
             old: Generation::default(),
             limits: *limits,
@@ -239,7 +239,7 @@ impl TimestampCache {
 
     /// Notes that `reader` read `span` at `timestamp`.
     pub fn add(&mut self, span: &Span, timestamp: Timestamp, reader: Option<ReaderId>) {
-        let read = Mark { timestamp, reader };
+        let read = LatestRead { timestamp, reader };
         if timestamp <= self.low_water.timestamp {
             self.low_water.raise(read);
             return;
@@ -275,7 +275,7 @@ impl TimestampCache {
     /// Drops all reads and treats every key as read at `low_water`. Used for a new lease, whose
     /// start is above all reads under earlier leases.
     pub fn reset(&mut self, low_water: Timestamp) {
-        let low_water = Mark { timestamp: low_water, reader: None };
+        let low_water = LatestRead { timestamp: low_water, reader: None };
         *self = Self { low_water, ..Self::new(&self.limits) };
     }
 
@@ -296,7 +296,7 @@ impl TimestampCache {
     /// Whether the cache is large enough for [`Self::expire`] to be worthwhile.
     #[must_use]
     pub fn may_expire(&self) -> bool {
-        self.current.len() + self.old.len() > SMALL
+        self.current.len() + self.old.len() > EXPIRE_MIN_ENTRIES
     }
 
     fn rotate_if_full(&mut self) {

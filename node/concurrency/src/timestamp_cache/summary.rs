@@ -5,7 +5,7 @@ use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv;
 use prost::Message as _;
 
-use super::{Mark, ReaderId, TimestampCache};
+use super::{LatestRead, ReaderId, TimestampCache};
 
 /// The reads of a range, as one leaseholder hands them to the next.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -121,7 +121,7 @@ impl TimestampCache {
     /// Imports the output of [`Self::summary`]. The low-water mark never decreases.
     pub fn import(&mut self, summary: &ReadSummary) {
         let low_water = summary.low_water.map(Timestamp::from).unwrap_or_default();
-        self.low_water.raise(Mark { timestamp: low_water, reader: None });
+        self.low_water.raise(LatestRead { timestamp: low_water, reader: None });
         for point in &summary.points {
             let read = mark(point.timestamp, &point.reader);
             if read.timestamp > self.low_water() {
@@ -139,12 +139,12 @@ impl TimestampCache {
     }
 }
 
-fn mark(timestamp: Option<kv::Timestamp>, reader: &[u8]) -> Mark {
+fn mark(timestamp: Option<kv::Timestamp>, reader: &[u8]) -> LatestRead {
     let timestamp = timestamp.map(Timestamp::from).unwrap_or_default();
-    Mark { timestamp, reader: ReaderId::new(reader) }
+    LatestRead { timestamp, reader: ReaderId::new(reader) }
 }
 
-impl Mark {
+impl LatestRead {
     fn wire(&self) -> (Option<kv::Timestamp>, Bytes) {
         let reader = self.reader.map(|reader| Bytes::copy_from_slice(&reader.0));
         (Some(self.timestamp.into()), reader.unwrap_or_default())

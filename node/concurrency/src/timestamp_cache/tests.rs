@@ -159,7 +159,7 @@ proptest! {
 }
 
 #[test]
-fn reads_expire_once_they_are_closed_and_no_floor_sinks() {
+fn reads_expire_below_the_closed_timestamp_without_lowering_a_floor() {
     let (mut cache, at) = (TimestampCache::default(), |nanos| Timestamp::new(nanos, 0));
     for key in 0..1000 {
         cache.add(&span(&format!("k{key}")), at(10), None);

@@ -62,7 +62,7 @@ fn id(number: u32) -> Bytes {
 /// Repeated queries eventually return every waiter, even with small responses and other queries
 /// in between.
 #[test]
-fn however_many_wait_each_is_told_of_in_the_end() {
+fn every_waiter_is_eventually_reported() {
     for (waiting, max, others) in [(1000, 256, 0), (600, 256, 1), (40, 2, 3), (3, 2, 1)] {
         let limits = Limits { txn_dependents_max: max, ..Limits::default() };
         let mut waits = TxnWaits::new(&limits);
@@ -72,18 +72,18 @@ fn however_many_wait_each_is_told_of_in_the_end() {
             waits.register(&id(number), &held, &[id(10_000 + number)], 0);
         }
         let wanted = BTreeSet::from_iter((0..waiting).chain(10_000..10_000 + waiting).map(id));
-        let mut told = BTreeSet::new();
+        let mut reported = BTreeSet::new();
         let mut asked = 0;
-        while told.len() < wanted.len() {
+        while reported.len() < wanted.len() {
             let answer = waits.dependents_of(&held, 0);
             assert!(answer.len() <= max);
-            told.extend(answer);
+            reported.extend(answer);
             for _ in 0..others {
                 let _another = waits.dependents_of(&held, 0);
             }
             asked += 1;
-            assert!(asked < 2_000, "{} of {} are told", told.len(), wanted.len());
+            assert!(asked < 2_000, "{} of {} are told", reported.len(), wanted.len());
         }
-        assert!(told.is_subset(&wanted));
+        assert!(reported.is_subset(&wanted));
     }
 }

@@ -57,7 +57,7 @@ proptest! {
         steps in prop::collection::vec((0..3_u8, 0..20_u64), 1..60),
     ) {
         let tracker = Arc::new(WriteTracker::default());
-        let mut under_way: Vec<WriteGuard> = Vec::new();
+        let mut in_flight: Vec<WriteGuard> = Vec::new();
         let mut closed = Timestamp::ZERO;
         for (step, number) in steps {
             let at = Timestamp::new(number, 0);
@@ -65,24 +65,24 @@ proptest! {
                 0 => {
                     let write = tracker.begin(at);
                     prop_assert!(write.timestamp() > closed && write.timestamp() >= at);
-                    under_way.push(write);
+                    in_flight.push(write);
                 }
-                1 if !under_way.is_empty() => {
-                    let index = usize::try_from(number).unwrap() % under_way.len();
-                    under_way.swap_remove(index);
+                1 if !in_flight.is_empty() => {
+                    let index = usize::try_from(number).unwrap() % in_flight.len();
+                    in_flight.swap_remove(index);
                 }
                 _ => {
                     let now = tracker.close(at);
                     prop_assert!(now >= closed && (now <= at || now == closed));
                     closed = now;
                     // The closed timestamp reaches the target or stops just below a write.
-                    let first = under_way.iter().map(WriteGuard::timestamp).min();
+                    let first = in_flight.iter().map(WriteGuard::timestamp).min();
                     prop_assert!(closed >= at || first == Some(closed.next()));
                 }
             }
-            prop_assert!(under_way.iter().all(|write| write.timestamp() > closed));
+            prop_assert!(in_flight.iter().all(|write| write.timestamp() > closed));
         }
-        under_way.clear();
-        prop_assert!(tracker.state.lock().under_way.is_empty());
+        in_flight.clear();
+        prop_assert!(tracker.state.lock().in_flight.is_empty());
     }
 }
