@@ -9,7 +9,7 @@ pub const SYSTEM_DATABASE: u64 = 1;
 
 /// The number of live voters below which a system range with the default replica count is
 /// under-replicated. The default is five, but a three-node cluster is healthy.
-const SYSTEM_LACKS_BELOW: u32 = 3;
+const SYSTEM_MIN_LIVE_VOTERS: u32 = 3;
 
 /// A built-in zone, which is addressed by name instead of by database or table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -106,7 +106,7 @@ pub(crate) fn built_in(id: u64) -> Option<ZoneConfig> {
 /// Returns the under-replication threshold of the object `id`, if it differs from its replica
 /// count.
 pub(crate) fn lacks_below(id: u64) -> Option<u32> {
-    is_system(id).then_some(SYSTEM_LACKS_BELOW)
+    is_system(id).then_some(SYSTEM_MIN_LIVE_VOTERS)
 }
 
 /// Whether the whole cluster depends on the ranges of the object `id`.

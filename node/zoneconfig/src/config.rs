@@ -132,13 +132,13 @@ impl ZoneConfig {
             (Field::RangeMinBytes, FieldValue::Int(value)) => self.range_min_bytes = Some(*value),
             (Field::RangeMaxBytes, FieldValue::Int(value)) => self.range_max_bytes = Some(*value),
             (Field::GcTtlSeconds, FieldValue::Int(value)) => {
-                self.gc_ttl_seconds = Some(small(field, *value)?);
+                self.gc_ttl_seconds = Some(to_i32(field, *value)?);
             }
             (Field::NumReplicas, FieldValue::Int(value)) => {
-                self.num_replicas = Some(small(field, *value)?);
+                self.num_replicas = Some(to_i32(field, *value)?);
             }
             (Field::NumVoters, FieldValue::Int(value)) => {
-                self.num_voters = Some(small(field, *value)?);
+                self.num_voters = Some(to_i32(field, *value)?);
             }
             (Field::GlobalReads, FieldValue::Bool(value)) => self.global_reads = Some(*value),
             (Field::Constraints, FieldValue::Text(text)) => {
@@ -277,7 +277,7 @@ impl ZoneConfig {
     }
 }
 
-fn small(field: Field, value: i64) -> Result<i32, ZoneError> {
+fn to_i32(field: Field, value: i64) -> Result<i32, ZoneError> {
     i32::try_from(value)
         .map_err(|_| ZoneError::Invalid(format!("{} {value} is out of range", field.name())))
 }

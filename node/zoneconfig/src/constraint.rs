@@ -37,7 +37,7 @@ pub(crate) fn of_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
     match value {
         Value::Sequence(list) if list.is_empty() => Ok(Vec::new()),
         Value::Sequence(list) => {
-            let constraints = strings(list, FORMAT)?.into_iter().map(one);
+            let constraints = strings(list, FORMAT)?.into_iter().map(parse_constraint);
             Ok(vec![Conjunction {
                 replicas: None,
                 constraints: constraints.collect::<Result<_, _>>()?,
@@ -56,7 +56,8 @@ pub(crate) fn of_value(value: &Value) -> Result<Vec<Conjunction>, ZoneError> {
                 }
                 let replicas =
                     Some(u32::try_from(replicas).map_err(|_| ZoneError::invalid(FORMAT))?);
-                let constraints = text.split(',').map(one).collect::<Result<_, _>>()?;
+                let constraints =
+                    text.split(',').map(parse_constraint).collect::<Result<_, _>>()?;
                 sets.push(Conjunction { replicas, constraints });
             }
             // Sort, so that equal constraints print the same in whatever order they were written.
@@ -77,7 +78,7 @@ pub(crate) fn preferences_of_value(value: &Value) -> Result<Vec<Conjunction>, Zo
             let message = "every lease preference must include at least one constraint";
             return Err(ZoneError::invalid(message));
         }
-        let constraints = list.into_iter().map(one).collect::<Result<_, _>>()?;
+        let constraints = list.into_iter().map(parse_constraint).collect::<Result<_, _>>()?;
         preferences.push(Conjunction { replicas: None, constraints });
     }
     Ok(preferences)
@@ -89,7 +90,7 @@ fn strings<'v>(list: &'v [Value], format: &str) -> Result<Vec<&'v str>, ZoneErro
 }
 
 /// Reads `+key=value` or `-key=value`.
-fn one(text: &str) -> Result<Constraint, ZoneError> {
+fn parse_constraint(text: &str) -> Result<Constraint, ZoneError> {
     let text = text.trim();
     let (prohibited, condition) = match (text.strip_prefix('+'), text.strip_prefix('-')) {
         (Some(condition), _) => (false, condition),

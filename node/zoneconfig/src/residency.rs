@@ -153,7 +153,7 @@ fn is_same(a: &ResidencyEvent, b: &ResidencyEvent) -> bool {
     (&a.kind, a.node_id, &a.detail) == (&b.kind, b.node_id, &b.detail)
 }
 
-fn lasts(event: &ResidencyEvent) -> bool {
+fn is_ongoing(event: &ResidencyEvent) -> bool {
     event.until_nanos == 0
 }
 
@@ -194,7 +194,7 @@ impl Ledger {
     fn step(&mut self, zone: &Zone, check: &Check<'_>) {
         self.zone = zone.id;
         let mut found = Findings::default();
-        let from = self.take_changes(zone, check, &mut found);
+        let from = self.record_changes(zone, check, &mut found);
         if self.confines() {
             let back = check.previous.unwrap_or(0).saturating_sub(check.now);
             if back > check.max_offset {
@@ -213,7 +213,7 @@ impl Ledger {
 
     /// Records the zone's configuration changes. Returns the earliest time at which the check's
     /// findings may have begun.
-    fn take_changes(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) -> u64 {
+    fn record_changes(&mut self, zone: &Zone, check: &Check<'_>, found: &mut Findings) -> u64 {
         let config = &zone.config;
         let rule =
             if config.confines() { constraint::text(&config.constraints) } else { String::new() };
@@ -321,7 +321,7 @@ impl Ledger {
         let unknown = |id| id != 0 && !stores.iter().any(|store| store.node_id.get() == id);
         found
             .present
-            .extend(self.events.iter().filter(|it| lasts(it) && unknown(it.node_id)).cloned());
+            .extend(self.events.iter().filter(|it| is_ongoing(it) && unknown(it.node_id)).cloned());
         let cleared = std::mem::take(&mut self.cleared);
         for store in stores.iter().filter(|store| !zone.config.allows(store)) {
             let (id, node) = (store.node_id.get(), describe(store));
@@ -372,7 +372,7 @@ impl Ledger {
 
     /// Closes the events that have ended, extends the ongoing ones, and adds the new ones.
     fn record(&mut self, found: Findings, from_nanos: u64, check: &Check<'_>) {
-        for open in self.events.iter_mut().filter(|event| lasts(event)) {
+        for open in self.events.iter_mut().filter(|event| is_ongoing(event)) {
             if !found.present.iter().any(|event| is_same(event, open)) {
                 // The event was still ongoing at the previous check, even if the clock has gone
                 // back since.
@@ -386,7 +386,7 @@ impl Ledger {
         let past = found.past.into_iter().map(|event| (event, check.now));
         for (mut new, until_nanos) in past.chain(found.present.into_iter().map(|it| (it, 0))) {
             let touches = |old: &ResidencyEvent| {
-                lasts(old) || (from_nanos..=until_nanos).contains(&old.until_nanos)
+                is_ongoing(old) || (from_nanos..=until_nanos).contains(&old.until_nanos)
             };
             let old = self.events.iter_mut().rfind(|old| is_same(old, &new) && touches(old));
             let ids: BTreeSet<u64> =
@@ -401,8 +401,8 @@ impl Ledger {
 
     /// Drops the oldest closed events until at most `most` remain.
     fn trim(&mut self, most: usize) {
-        let excess = self.events.iter().filter(|it| !lasts(it)).count().saturating_sub(most);
-        for dropped in self.events.extract_if(.., |event| !lasts(event)).take(excess) {
+        let excess = self.events.iter().filter(|it| !is_ongoing(it)).count().saturating_sub(most);
+        for dropped in self.events.extract_if(.., |event| !is_ongoing(event)).take(excess) {
             self.dropped += 1;
             self.recorded_since = self.recorded_since.max(dropped.until_nanos);
         }
@@ -412,7 +412,7 @@ impl Ledger {
     #[must_use]
     pub fn residency(&self) -> Residency {
         let open = |kind: &str| {
-            let open = self.events.iter().filter(|event| lasts(event) && event.kind == kind);
+            let open = self.events.iter().filter(|event| is_ongoing(event) && event.kind == kind);
             open.map(|event| event.detail.as_str()).collect::<Vec<_>>().join("; ")
         };
         let (outside, gaps, rule) = (open(OUTSIDE), open(GAP), &self.rule);

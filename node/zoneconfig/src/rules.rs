@@ -19,7 +19,7 @@ fn rule(holds: bool, message: impl FnOnce() -> String) -> Result<(), ZoneError> 
 
 impl ZoneConfig {
     /// Whether any constraint has a replica count.
-    fn counts_replicas(&self) -> bool {
+    fn has_per_replica_constraints(&self) -> bool {
         self.constraints.iter().flatten().any(|set| set.replicas.is_some())
     }
 
@@ -30,7 +30,7 @@ impl ZoneConfig {
             self.range_min_bytes = self.range_min_bytes.or(applies.range_min_bytes);
             self.range_max_bytes = self.range_max_bytes.or(applies.range_max_bytes);
         }
-        if self.counts_replicas() {
+        if self.has_per_replica_constraints() {
             self.num_replicas = self.num_replicas.or(applies.num_replicas);
         }
         if self.lease_preferences.is_some() && self.constraints.is_none() {
@@ -40,7 +40,7 @@ impl ZoneConfig {
 
     /// Checks the fields that an object sets itself: some can only be set together.
     pub(crate) fn check_own(&self) -> Result<(), ZoneError> {
-        rule(!self.counts_replicas() || self.num_replicas.is_some(), || {
+        rule(!self.has_per_replica_constraints() || self.num_replicas.is_some(), || {
             "when per-replica constraints are set, num_replicas must be set as well".to_owned()
         })?;
         let of_voters = self.voter_constraints.iter().flatten().next();

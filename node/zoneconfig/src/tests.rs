@@ -91,7 +91,7 @@ const REFUSED: &[&[(&str, &str)]] = &[
 ];
 
 #[test]
-fn what_breaks_a_rule_is_refused_by_name() {
+fn invalid_configurations_are_rejected_with_a_reason() {
     let mut out = String::new();
     for case in REFUSED {
         let changed =
@@ -184,7 +184,7 @@ fn a_field_comes_from_the_nearest_object_that_sets_it() {
 }
 
 #[test]
-fn a_document_changes_what_applies_now() {
+fn a_yaml_document_inherits_the_fields_it_requires() {
     let mut zones = ZoneConfigs::default();
     let yaml = "range_max_bytes: 200000000\nconstraints: {+region=eu: 2}";
     change(&mut zones, &table(), &ZoneChange::Yaml(yaml.to_owned()));
@@ -195,7 +195,7 @@ fn a_document_changes_what_applies_now() {
 }
 
 #[test]
-fn what_is_printed_is_read_back() {
+fn printed_configurations_parse_back() {
     let yaml = "num_replicas: 5\nconstraints: {'+region=us': 2, '+region=eu,+zone=a b': 1}\n";
     let mut config = ZoneConfig::default();
     config.set_from_yaml(yaml).unwrap();
