@@ -40,7 +40,7 @@ pub(crate) struct Background {
     arrived: AtomicWaker,
     workers: AtomicUsize,
     closed: AtomicBool,
-    heartbeat: Mutex<BTreeMap<u64, Arc<HeartbeatState>>>,
+    heartbeats: Mutex<BTreeMap<u64, Arc<HeartbeatState>>>,
 }
 
 /// The heartbeat state of a transaction that holds locks or intents.
@@ -67,7 +67,7 @@ impl Background {
             arrived: AtomicWaker::new(),
             workers: AtomicUsize::new(0),
             closed: AtomicBool::new(false),
-            heartbeat: Mutex::default(),
+            heartbeats: Mutex::default(),
         }
     }
 
@@ -103,18 +103,18 @@ impl Background {
         self.closed.load(Ordering::Acquire)
     }
 
-    pub(crate) fn register(&self, number: u64, heartbeat: Arc<HeartbeatState>) {
-        self.heartbeat.lock().insert(number, heartbeat);
+    pub(crate) fn register(&self, number: u64, state: Arc<HeartbeatState>) {
+        self.heartbeats.lock().insert(number, state);
     }
 
     pub(crate) fn unregister(&self, number: u64) {
-        self.heartbeat.lock().remove(&number);
+        self.heartbeats.lock().remove(&number);
     }
 
     /// Returns the transactions whose last heartbeat was earlier than `before`.
     pub(crate) fn silent_since(&self, before: Timestamp) -> Vec<Arc<HeartbeatState>> {
-        let heartbeat = self.heartbeat.lock();
-        heartbeat.values().filter(|txn| *txn.last.lock() < before).map(Arc::clone).collect()
+        let heartbeats = self.heartbeats.lock();
+        heartbeats.values().filter(|txn| *txn.last.lock() < before).map(Arc::clone).collect()
     }
 
     /// Runs jobs until the queue is closed and empty. A second concurrent caller returns at once.
