@@ -127,7 +127,7 @@ async fn old_versions_are_collected_when_no_open_transaction_reads_them() -> Res
         tokio::time::sleep(Duration::from_millis(50)).await;
     };
     let refused = refused.as_db_error().context("no answer of the server")?.message().to_owned();
-    ensure!(refused.contains("below") && refused.contains("all that is kept"), "{refused}");
+    ensure!(refused.contains("below") && refused.contains("GC threshold"), "{refused}");
     let newest = rows(&writer, "SELECT v FROM t").await?;
     for n in 1..=3 {
         let client = cluster.node(n)?.connect().await?;

@@ -86,7 +86,7 @@ enum Unsent {
 }
 
 /// The error message for an atomic batch that spans several ranges.
-pub(crate) const ONE_RANGE: &str = "the batch has to be atomic and touches keys beyond one range";
+pub(crate) const ONE_RANGE: &str = "the batch must be atomic but spans more than one range";
 
 impl BatchSplitter {
     /// Whether `batch` may take effect in parts.
@@ -529,7 +529,7 @@ impl RequestState {
                 (Answer::Scan(all), Answer::Scan(more)) => {
                     bytes += row_bytes(&more);
                     if bytes > max_bytes {
-                        return Err("the scan returns too much at once; give it a bound");
+                        return Err("the scan returns too much data; set a row or byte limit");
                     }
                     all.count += more.count;
                     all.own_intents += more.own_intents;
@@ -555,7 +555,7 @@ impl RequestState {
                     all.locks.extend(more.locks);
                 }
                 (all, more) if std::mem::discriminant(all) == std::mem::discriminant(&more) => {}
-                _ => return Err("ranges gave answers of different kinds"),
+                _ => return Err("ranges returned different kinds of responses"),
             }
         }
         if let Some(left) = resume(&merged) {

@@ -390,7 +390,9 @@ impl DistSender {
                     if moved_to.is_some() || self.transport.elapsed() >= round.fail_at =>
                 {
                     let message = match moved_to {
-                        Some(other) => format!("{node} did not answer and {other} serves now"),
+                        Some(other) => {
+                            format!("{node} did not respond and the lease has moved to {other}")
+                        }
                         None => format!("{node} did not answer in time"),
                     };
                     return Some(NextAction::Fail(SendError::Ambiguous { message }));

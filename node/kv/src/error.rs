@@ -91,13 +91,13 @@ pub enum SendError {
         reason: String,
     },
     /// The read timestamp is below the range's GC threshold.
-    #[error("the timestamp of the read is below {threshold}, which is all that is kept")]
+    #[error("the read timestamp is below the GC threshold {threshold}")]
     ReadBelowThreshold {
         /// The GC threshold. Reads at or above it are served.
         threshold: Timestamp,
     },
     /// Writes that must be atomic exceed the maximum command size (SQLSTATE 54000).
-    #[error("what is written together takes {bytes} bytes, more than the {limit} of one command")]
+    #[error("the write of {bytes} bytes exceeds the maximum command size of {limit} bytes")]
     TooLarge {
         /// The key at which the limit was exceeded.
         key: Vec<u8>,
@@ -108,7 +108,7 @@ pub enum SendError {
     },
     /// The gets returned more than the batch's `budget_bytes`: retry with fewer keys. Locks that
     /// they acquired are kept.
-    #[error("the keys of one batch hold more than its budget, in values of up to {largest} bytes")]
+    #[error("the batch exceeded its byte budget; the largest value has {largest} bytes")]
     OverBudget {
         /// Bytes of the largest value that was found.
         largest: usize,

@@ -47,7 +47,7 @@ pub async fn fetch_descriptor(
         Some(response::Kind::RangeStatus(RangeStatusResponse {
             descriptor: Some(range), ..
         })) => Ok(range),
-        _ => Err(SendError::Invalid { message: "the answer is no status of a range".into() }),
+        _ => Err(SendError::Invalid { message: "the response has no range status".into() }),
     }
 }
 

@@ -81,7 +81,7 @@ impl DistSender {
                 outcome => return outcome,
             }
         }
-        let message = "a read over several ranges met new values time and again".to_owned();
+        let message = "a read across ranges found uncertain values on every attempt".to_owned();
         Err(SendError::Unavailable { message })
     }
 
@@ -285,7 +285,7 @@ fn bounds_of(range: &CachedRange) -> KeyBounds {
 
 /// The error for a range that returned an incomplete response.
 fn partial(writes: bool) -> SendError {
-    let message = "a range answered a part of a batch and does not go on".to_owned();
+    let message = "a range returned an incomplete response and made no progress".to_owned();
     match writes {
         true => SendError::Ambiguous { message },
         false => SendError::Unavailable { message },

@@ -103,7 +103,7 @@ impl DistSender {
             let response = self.send(batch).await?;
             let found = response.responses.into_iter().next().and_then(|r| r.kind);
             let Some(kv::response::Kind::Scan(mut found)) = found else {
-                return Err(unknown("the meta range gave an answer of another kind"));
+                return Err(unknown("the meta range returned the wrong kind of response"));
             };
             rest = ResumeSpan::take(&mut found.resume);
             if let Some(row) = found.rows.into_iter().next() {

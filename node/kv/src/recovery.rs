@@ -195,5 +195,5 @@ pub(crate) fn commit_timestamp(record: &TxnRecord) -> Option<Timestamp> {
 }
 
 fn unexpected_response() -> SendError {
-    SendError::Unavailable { message: "the record of a transaction cannot be made out".to_owned() }
+    SendError::Unavailable { message: "unexpected response about a transaction record".to_owned() }
 }

@@ -122,7 +122,7 @@ impl FinalizedTxn<'_> {
             }
             resolved.spans.extend(self.resolve(sender, &left).await?.spans);
         }
-        let message = "ranges do not say that no intent of a transaction is left".to_owned();
+        let message = "the ranges did not confirm that all intents are resolved".to_owned();
         Err(SendError::Unavailable { message })
     }
 }
@@ -165,7 +165,7 @@ pub(crate) async fn send(
 
 /// The error for a response that does not match its request.
 pub(crate) fn unexpected_response(what: &str) -> SendError {
-    SendError::Unavailable { message: format!("the answer to a {what} cannot be made out") }
+    SendError::Unavailable { message: format!("unexpected response to a {what}") }
 }
 
 #[cfg(test)]

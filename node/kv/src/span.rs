@@ -83,7 +83,7 @@ impl<'a> BatchSpan<'a> {
 fn anchor(txn: Option<&kv::TxnMeta>) -> Result<&[u8], SendError> {
     let anchor = txn.map(|txn| txn.anchor.as_ref()).unwrap_or_default();
     if anchor.is_empty() {
-        return Err(invalid("a request about a transaction says not where its record is"));
+        return Err(invalid("a request about a transaction has no anchor key"));
     }
     Ok(anchor)
 }

@@ -194,13 +194,13 @@ fn take(input: &mut Bytes) -> Result<Bytes, Error> {
         len |= usize::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
             if len > input.len() {
-                let detail = format!("a part of {len} bytes where {} are left", input.len());
+                let detail = format!("a field of {len} bytes where {} are left", input.len());
                 return Err(Error::corrupt(WHAT, detail));
             }
             return Ok(input.split_to(len));
         }
     }
-    Err(Error::corrupt(WHAT, "a length that does not end"))
+    Err(Error::corrupt(WHAT, "an unterminated length"))
 }
 
 #[cfg(test)]

@@ -36,7 +36,7 @@ pub enum Error {
         message: String,
     },
     /// External files for an ingestion could not be written or read. The store itself is unchanged.
-    #[error("cannot use the files at {}: {message}", .path.display())]
+    #[error("cannot use the ingest files at {}: {message}", .path.display())]
     Files {
         /// The file, or its directory.
         path: PathBuf,

@@ -53,12 +53,12 @@ impl<F: SpanFiles> SpanWriter<F> {
         while self.spans.last().is_some_and(|span| span.family != family) {
             self.next_span()?;
         }
-        let corrupt = |why: &str| Err(Error::corrupt("an entry for a span", why));
+        let corrupt = |why: &str| Err(Error::corrupt("an entry to ingest", why));
         if !self.spans.last().is_some_and(|span| span.holds(family, key)) {
-            return corrupt("it is outside of it");
+            return corrupt("its key is outside the span");
         }
         if self.last.as_ref().is_some_and(|last| last >= key) {
-            return corrupt("it does not follow the one before");
+            return corrupt("its key is out of order");
         }
         self.files.put(key, value)?;
         // Copy the key, because a slice would keep a larger message alive.

@@ -193,7 +193,7 @@ impl Engine for MemoryEngine {
         let files = state.files.get(&id).and_then(Option::as_ref);
         let found = files.and_then(|files| files.iter().find(|(own, _)| *own == family));
         let Some((_, batch)) = found.cloned() else {
-            let message = format!("the files {id} to take in are not there");
+            let message = format!("the files {id} to ingest are missing");
             return Err(Error::Files { path: "memory".into(), message });
         };
         state.current.apply(&batch);

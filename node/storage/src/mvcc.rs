@@ -65,7 +65,7 @@ pub fn decode_version_key(engine_key: &[u8]) -> Result<(Key, Timestamp), Error> 
     let key = encoding::unescape(&mut escaped)
         .map_err(|error| Error::corrupt(WHAT, error.to_string()))?;
     if !escaped.is_empty() {
-        return Err(Error::corrupt(WHAT, format!("bytes behind the key {}", Pretty(&key))));
+        return Err(Error::corrupt(WHAT, format!("trailing bytes after the key {}", Pretty(&key))));
     }
     Ok((key.into(), timestamp))
 }

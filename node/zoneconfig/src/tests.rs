@@ -148,7 +148,7 @@ fn invalid_configurations_are_rejected_with_a_reason() {
         unsupported NULL value for "num_replicas"
         unable to parse zoneConfig file: the value of gc.ttlseconds has the wrong type: write it without quotes or units
         unsupported zone config parameter: "gc.ttl"
-        unable to parse zoneConfig file: it is no list of fields, such as num_replicas: 3
+        unable to parse zoneConfig file: expected a mapping of fields, such as num_replicas: 3
         unable to parse zoneConfig file: did not find expected node content at line 2 column 1, while parsing a flow node
         unsupported zone config parameter: "x"
     "#]].assert_eq(&out);

@@ -41,7 +41,7 @@ impl ZoneConfig {
         let map = match document {
             Value::Null => return Ok(()),
             Value::Mapping(map) => map,
-            _ => return Err(unreadable("it is no list of fields, such as num_replicas: 3")),
+            _ => return Err(unreadable("expected a mapping of fields, such as num_replicas: 3")),
         };
         for (name, value) in &map {
             let name = name.as_str().ok_or_else(|| unreadable("a field has no name"))?;

@@ -140,7 +140,7 @@ impl TxnClient {
 impl Cleanup {
     async fn run(self) {
         if let Err(error) = self.steps().await {
-            tracing::debug!(%error, "others will clean up after a transaction");
+            tracing::debug!(%error, "transaction cleanup failed; pushers or GC will finish it");
         }
     }
 

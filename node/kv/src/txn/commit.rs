@@ -121,7 +121,8 @@ impl Txn {
             Ok(answer) => match answer.record.map(|record| record.status()) {
                 Some(TxnStatus::Aborted) => aborted(),
                 Some(TxnStatus::Committed) => {
-                    let message = format!("the transaction has committed, and then: {error}");
+                    let message =
+                        format!("the transaction has committed, but a request failed: {error}");
                     TxnError::Ambiguous { message }
                 }
                 Some(TxnStatus::Pending | TxnStatus::Staging) | None => error,
@@ -513,7 +514,7 @@ impl Txn {
         match response.responses.into_iter().next_back().and_then(|answer| answer.kind) {
             Some(response::Kind::EndTxn(end)) => Ok((end, highest)),
             _ => Err(SendError::Ambiguous {
-                message: "the end of a transaction got an answer of another kind".to_owned(),
+                message: "an EndTxn request got the wrong kind of response".to_owned(),
             }),
         }
     }
@@ -530,7 +531,7 @@ impl Txn {
                     return None;
                 }
                 Ok(outcome) => return Some(outcome),
-                Err(error) => tracing::debug!(%error, "the fate of a commit is not known yet"),
+                Err(error) => tracing::debug!(%error, "cannot query the outcome of a commit"),
             }
         }
         None

@@ -271,8 +271,7 @@ impl Committer {
                 Step::Fail(self.failure.take().unwrap_or_else(aborted))
             }
             (Step::QueryOutcome, _) => Step::Fail(TxnError::Ambiguous {
-                message: "the record of the transaction could not be asked what became of it"
-                    .to_owned(),
+                message: "the transaction record could not be queried for the outcome".to_owned(),
             }),
             (_, Event::Failed(error)) => Step::Fail(error.into()),
             (step, event) => {

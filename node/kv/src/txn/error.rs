@@ -67,7 +67,7 @@ pub enum TxnError {
         timed_out: bool,
     },
     /// The transaction would read or commit after its deadline.
-    #[error("the transaction would go on at {would_be}, after its deadline {deadline}")]
+    #[error("the transaction would continue at {would_be}, after its deadline {deadline}")]
     Deadline {
         /// The deadline set.
         deadline: Timestamp,
@@ -88,13 +88,13 @@ pub enum TxnError {
     },
     /// A request was cancelled before its response arrived, so the transaction's writes are
     /// unknown. Restart the transaction (SQLSTATE 40001).
-    #[error("{what} was given up halfway")]
+    #[error("{what} was cancelled before it completed")]
     Cancelled {
         /// A description of the cancelled request.
         what: &'static str,
     },
     /// The read timestamp is below the GC threshold.
-    #[error("the timestamp of the read is below {threshold}, which is all that is kept")]
+    #[error("the read timestamp is below the GC threshold {threshold}")]
     ReadBelowThreshold {
         /// The GC threshold. Reads at or above it are served.
         threshold: Timestamp,
@@ -105,7 +105,7 @@ pub enum TxnError {
     BufferFull,
     /// A row, together with the earlier values that savepoints need, exceeds the maximum command
     /// size (SQLSTATE 54000).
-    #[error("what is written together takes {bytes} bytes, more than the {limit} of one command")]
+    #[error("the write of {bytes} bytes exceeds the maximum command size of {limit} bytes")]
     TooLarge {
         /// The key at which the limit was exceeded.
         key: Bytes,
@@ -116,7 +116,7 @@ pub enum TxnError {
     },
     /// The gets returned more than [`crate::ReadOptions::budget_bytes`], and nothing counts as read. Retry
     /// with fewer keys.
-    #[error("the keys of one read hold more than its budget, in values of up to {largest} bytes")]
+    #[error("the read exceeded its byte budget; the largest value has {largest} bytes")]
     OverBudget {
         /// Bytes of the largest value that was found.
         largest: usize,

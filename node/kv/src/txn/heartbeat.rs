@@ -81,6 +81,6 @@ async fn send_heartbeat(client: &TxnClient, heartbeat: Arc<HeartbeatState>) {
             }
         }
         Err(SendError::TxnAborted { reason }) => *heartbeat.aborted.lock() = Some(reason),
-        Err(error) => tracing::debug!(%error, "a transaction could not say that it is alive"),
+        Err(error) => tracing::debug!(%error, "transaction heartbeat failed"),
     }
 }

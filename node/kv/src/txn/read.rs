@@ -100,7 +100,11 @@ impl Txn {
                     sent.push(Request { kind: Some(request::Kind::Scan(scan_sent)) });
                     (&scan.start, scan.end.clone(), scan.lock())
                 }
-                _ => return Err(TxnError::invalid("a transaction reads by get and scan alone")),
+                _ => {
+                    return Err(TxnError::invalid(
+                        "a transaction can read only with gets and scans",
+                    ));
+                }
             };
             plan.push(None);
             if lock != LockStrength::LockNone {
@@ -163,7 +167,7 @@ impl Txn {
                 }
                 Ok(response::Kind::Scan(read))
             }
-            _ => Err(TxnError::invalid("a range gave an answer of another kind")),
+            _ => Err(TxnError::invalid("a range returned the wrong kind of response")),
         }
     }
 
@@ -285,7 +289,7 @@ impl Txn {
     fn served_at(&mut self, response: &BatchResponse) -> Result<(), TxnError> {
         let at = response.read_timestamp.map(Timestamp::from).unwrap_or_default();
         if at.is_zero() {
-            return Err(TxnError::invalid("a range did not say when its reads were served"));
+            return Err(TxnError::invalid("a range returned no read timestamp"));
         }
         self.read_timestamp = Some(at);
         self.raise_write_timestamp(at);

@@ -25,7 +25,7 @@ pub enum EvalError {
     },
     /// Conflicting intents of other transactions, in key order and possibly incomplete. The caller
     /// waits for these transactions or pushes them, and evaluates again.
-    #[error("intents of {} other transactions are in the way", .0.len())]
+    #[error("found {} conflicting intents of other transactions", .0.len())]
     Intents(Vec<(Key, kv::TxnMeta)>),
     /// The snapshot could not be read.
     #[error(transparent)]

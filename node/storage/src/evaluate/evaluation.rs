@@ -115,9 +115,7 @@ impl<R: Reader> Evaluation<'_, R> {
         if read >= threshold {
             return Ok(());
         }
-        let message = format!(
-            "a read at {read} is below {threshold}, before which versions are no longer kept"
-        );
+        let message = format!("a read at {read} is below {threshold}, the GC threshold");
         let kind = kv::ReadBelowThreshold { threshold: Some(threshold.into()) };
         Err(failed(error::Kind::ReadBelowThreshold(kind), message))
     }

@@ -43,7 +43,7 @@ impl<R: Reader> Evaluation<'_, R> {
         let span = check_span(&gc.start, &gc.end)?;
         let threshold = gc.threshold.map_or(Timestamp::ZERO, Timestamp::from);
         if threshold.is_zero() || threshold >= self.args.now {
-            return Err(invalid("a collection needs a threshold in the past"));
+            return Err(invalid("GC needs a threshold in the past"));
         }
         let response = if gc.clear.is_empty() {
             self.gc_scan(gc, span, threshold)?
@@ -111,7 +111,7 @@ impl<R: Reader> Evaluation<'_, R> {
     fn gc_clear(&mut self, gc: &kv::GcRequest, threshold: Timestamp) -> Result<(), EvalError> {
         // Overlapping spans or bare keys would count a key as removed twice.
         if !gc.bare.is_empty() || !gc.clear.is_sorted_by(|a, b| a.end <= b.start) {
-            return Err(invalid("a collection clears disjoint spans in order, and no bare keys"));
+            return Err(invalid("GC must clear sorted, disjoint spans and no bare keys"));
         }
         let mut budget = ReadBudget::new(&self.args.limits);
         for span in &gc.clear {

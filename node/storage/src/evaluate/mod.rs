@@ -110,7 +110,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
     ) -> Result<Self, EvalError> {
         let txn = header.txn.as_ref();
         if txn.is_some_and(|txn| txn.id.len() != TXN_ID_LEN) {
-            return Err(invalid(format!("the id of a transaction is not of {TXN_ID_LEN} bytes")));
+            return Err(invalid(format!("a transaction id must have {TXN_ID_LEN} bytes")));
         }
         let writes = match txn {
             Some(txn) if !header.one_phase => WriteMode::Intents(txn),
@@ -118,7 +118,7 @@ impl<'a, R: Reader> Evaluation<'a, R> {
                 WriteMode::Versions { at: write_timestamp(txn)?, exact: true }
             }
             None if header.exact_timestamp => {
-                return Err(invalid("an exact timestamp is for transactions"));
+                return Err(invalid("an exact timestamp requires a transaction"));
             }
             _ => WriteMode::Versions { at: args.at.write, exact: false },
         };
@@ -201,7 +201,9 @@ impl<'a, R: Reader> Evaluation<'a, R> {
             | Request::RangeStatus(_)
             | Request::Enqueue(_)
             | Request::QueryLocks(_) => {
-                return Err(invalid(format!("request {index} is of a kind not served here")));
+                return Err(invalid(format!(
+                    "request {index} is of a kind that storage does not evaluate"
+                )));
             }
         })
     }
@@ -279,10 +281,10 @@ fn check_request_mix(batch: &BatchRequest, header: &kv::BatchHeader) -> Result<(
     let is_cleanup =
         |kind: &Kind| matches!(kind, Kind::ResolveIntent(_) | Kind::RevertIntent(_) | Kind::Gc(_));
     if has(is_cleanup) && has(|kind| kind.has_deadline() && !matches!(kind, Kind::EndTxn(_))) {
-        return Err(invalid("a batch reads or writes keys and also resolves intents or collects"));
+        return Err(invalid("a batch cannot mix reads or writes with intent resolution or GC"));
     }
     if header.one_phase && has(|kind| matches!(kind, Kind::EndTxn(_))) {
-        return Err(invalid("a one-phase batch commits without an end of its transaction"));
+        return Err(invalid("a one-phase batch must not contain an EndTxn request"));
     }
     Ok(())
 }

@@ -44,7 +44,7 @@ impl<R: Reader> Evaluation<'_, R> {
         end: &kv::EndTxnRequest,
     ) -> Result<kv::EndTxnResponse, EvalError> {
         let action = EndTxnAction::try_from(end.action)
-            .map_err(|_| invalid("a transaction is to end in a way this node does not know"))?;
+            .map_err(|_| invalid("an EndTxn request has an unknown action"))?;
         let txn = check_txn(self.txn)?;
         let record = self.record(txn)?;
         let existing = record.as_ref().map(TxnRecord::status);
@@ -213,7 +213,7 @@ impl<R: Reader> Evaluation<'_, R> {
             // Intents without a record count as aborted too.
             TxnStatus::Aborted => {}
             TxnStatus::Pending | TxnStatus::Staging => {
-                return Err(invalid("the record of a transaction that has not ended stays"));
+                return Err(invalid("cannot remove the record of a running transaction"));
             }
         }
         self.records.insert(record_id(txn), None);

@@ -72,7 +72,7 @@ impl<R: Reader> Evaluation<'_, R> {
             }
             (TxnStatus::Aborted, _) => IntentOutcome::Removed,
             (TxnStatus::Pending | TxnStatus::Staging, _) => {
-                return Err(invalid("intents of a transaction that has not ended stay"));
+                return Err(invalid("cannot resolve the intents of a running transaction"));
             }
         };
         let limit = if resolve.max_keys == 0 { u64::MAX } else { resolve.max_keys };
@@ -112,7 +112,7 @@ impl<R: Reader> Evaluation<'_, R> {
     ) -> Result<kv::RevertIntentResponse, EvalError> {
         let span = check_span_or_point(&revert.start, &revert.end)?;
         let (Some(txn), WriteMode::Intents(_)) = (self.txn, self.writes) else {
-            return Err(invalid("only a transaction takes back its intents"));
+            return Err(invalid("only a transaction can revert its intents"));
         };
         let to = revert.to_sequence;
         let (intents, resume) =

@@ -110,9 +110,7 @@ impl<R: Reader> Evaluation<'_, R> {
     ) -> Result<kv::DeleteRangeResponse, EvalError> {
         let span = check_span(&delete.start, &delete.end)?;
         let WriteMode::Versions { at, .. } = self.writes else {
-            return Err(invalid(
-                "a transaction deletes a span only in one phase, not with intents",
-            ));
+            return Err(invalid("a transaction can delete a span only in a one-phase commit"));
         };
         let mut to_delete: Vec<(Key, Timestamp, NewestVersion)> = Vec::new();
         let mut foreign = Vec::new();
@@ -320,8 +318,8 @@ pub(super) fn too_large(key: &Key, bytes: usize, limit: usize) -> EvalError {
     failed(
         error::Kind::TooLarge(kind),
         format!(
-            "what is written together up to the key {} takes {bytes} bytes, more than the {limit} \
-             of one command",
+            "the writes up to the key {} take {bytes} bytes, which exceeds the maximum command \
+             size of {limit} bytes",
             Pretty(key)
         ),
     )

@@ -146,12 +146,12 @@ fn an_oversized_command_is_rejected() {
     let header = || kv::BatchHeader { txn: Some(txn(1, 10, 1)), ..kv::BatchHeader::default() };
     let both = vec![put(1, half.clone()), put(2, half.clone())];
     let error = run(&engine, header(), both, &at(10, 0)).unwrap_err();
-    assert!(error.to_string().starts_with("what is written together up to the key"), "{error}");
+    assert!(error.to_string().starts_with("the writes up to the key"), "{error}");
     // The intent's earlier value is rewritten with the new one, so both count.
     run(&engine, header(), vec![put(1, half.clone())], &at(10, 0)).unwrap();
     let again = kv::BatchHeader { txn: Some(txn(1, 10, 2)), ..kv::BatchHeader::default() };
     let error = run(&engine, again, vec![put(1, half)], &at(10, 0)).unwrap_err();
-    assert!(error.to_string().starts_with("what is written together up to the key"), "{error}");
+    assert!(error.to_string().starts_with("the writes up to the key"), "{error}");
 }
 
 #[test]
