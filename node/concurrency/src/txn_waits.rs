@@ -58,7 +58,7 @@ impl Pushers {
 #[derive(Debug)]
 pub struct TxnWaits {
     limits: Limits,
-    /// By pushee, then by pusher.
+    /// The waits by pushee, then by pusher.
     waits: BTreeMap<Bytes, Pushers>,
     /// The report time, pushee and pusher of every wait, oldest first.
     by_age: BTreeSet<(u64, Bytes, Bytes)>,

@@ -162,7 +162,7 @@ impl LockTimeout {
 }
 
 /// An event that a write in flight waits for.
-enum Event {
+enum WriteEvent {
     TransportResult(NodeId, TransportResult),
     Probe(NodeId, TransportResult),
     Silence,
@@ -365,10 +365,10 @@ impl DistSender {
         let mut outcome_deadline = Duration::ZERO;
         loop {
             match self.next_event(&mut flight, &mut probes, &mut timer).await {
-                Event::TransportResult(node, answer) => {
+                WriteEvent::TransportResult(node, answer) => {
                     return Some(self.classify(node, answer, range, round, true));
                 }
-                Event::Probe(other, answer) => {
+                WriteEvent::Probe(other, answer) => {
                     if matches!(&answer, Ok(response) if response.error.is_none()) {
                         let start = &range.descriptor.start_key;
                         self.cache.set_leaseholder(range.descriptor.range_id, start, Some(other));
@@ -382,11 +382,11 @@ impl DistSender {
                         timer = None;
                     }
                 }
-                Event::Silence if self.transport.elapsed() < outcome_deadline => timer = None,
-                Event::Silence if moved_to.is_none() && self.is_alive(&keepalive, round) => {
+                WriteEvent::Silence if self.transport.elapsed() < outcome_deadline => timer = None,
+                WriteEvent::Silence if moved_to.is_none() && self.is_alive(&keepalive, round) => {
                     timer = None
                 }
-                Event::Silence
+                WriteEvent::Silence
                     if moved_to.is_some() || self.transport.elapsed() >= round.fail_at =>
                 {
                     let message = match moved_to {
@@ -397,7 +397,7 @@ impl DistSender {
                     };
                     return Some(NextAction::Fail(SendError::Ambiguous { message }));
                 }
-                Event::Silence => {
+                WriteEvent::Silence => {
                     timer = None;
                     probes = FuturesUnordered::new();
                     for other in range.descriptor.replicas.iter().map(|r| NodeId(r.node_id)) {
@@ -420,18 +420,18 @@ impl DistSender {
         flight: &mut InFlight<'_>,
         probes: &mut InFlight<'_>,
         timer: &mut Option<BoxFuture<'static, ()>>,
-    ) -> Event {
+    ) -> WriteEvent {
         poll_fn(|cx| {
             if let Poll::Ready(Some((node, answer))) = Pin::new(&mut *flight).poll_next(cx) {
-                return Poll::Ready(Event::TransportResult(node, answer));
+                return Poll::Ready(WriteEvent::TransportResult(node, answer));
             }
             if let Poll::Ready(Some((node, answer))) = Pin::new(&mut *probes).poll_next(cx) {
-                return Poll::Ready(Event::Probe(node, answer));
+                return Poll::Ready(WriteEvent::Probe(node, answer));
             }
             // Create the timer lazily, because the response is often ready at once.
             let timeout = self.config.probe_after;
             let timer = timer.get_or_insert_with(|| self.transport.sleep(timeout));
-            timer.as_mut().poll(cx).map(|()| Event::Silence)
+            timer.as_mut().poll(cx).map(|()| WriteEvent::Silence)
         })
         .await
     }

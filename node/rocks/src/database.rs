@@ -26,7 +26,7 @@ impl Database {
 
     pub(crate) fn poison(&self, error: &rocksdb::Error) -> Error {
         let message = self.poisoned.get_or_init(|| error.to_string());
-        tracing::error!(store = %self.path.display(), %message, "write failed; the store accepts no more writes");
+        tracing::error!(store = %self.path.display(), %message, "write failed, store is closed");
         Error::Poisoned { message: message.clone() }
     }
 

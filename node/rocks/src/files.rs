@@ -133,7 +133,7 @@ impl Drop for RocksFiles {
         if !self.finished {
             self.open = None;
             if let Err(error) = remove(&self.directory) {
-                tracing::warn!(%error, "cannot remove unfinished ingest files; they stay until the next start");
+                tracing::warn!(%error, "unfinished ingest files stay until the next start");
             }
         }
     }

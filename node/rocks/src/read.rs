@@ -3,7 +3,7 @@
 use std::ops::ControlFlow;
 
 use bytes::Bytes;
-use crdb_storage::{Error, Family, SeekingVisitor, Step, Visitor};
+use crdb_storage::{Error, Family, ScanStep, SeekingVisitor, Visitor};
 use rocksdb::{ColumnFamily, DBPinnableSlice, DBRawIterator, ReadOptions};
 
 use crate::options::without_version;
@@ -115,9 +115,9 @@ pub(crate) fn scan_seeking(
     iterator.seek(start);
     while let Some((key, value)) = iterator.item() {
         match visit(key, value, &mut target)? {
-            Step::Next => iterator.next(),
-            Step::Seek => iterator.seek(&target),
-            Step::Stop => return Ok(()),
+            ScanStep::Next => iterator.next(),
+            ScanStep::Seek => iterator.seek(&target),
+            ScanStep::Stop => return Ok(()),
         }
     }
     iterator.status().map_err(read_error)

@@ -29,7 +29,7 @@ pub type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> Result<ControlFlow<()>, Error>
 
 /// The next move of a seeking scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Step {
+pub enum ScanStep {
     /// Advance to the next entry.
     Next,
     /// Seek to the first entry at or after the key that the visitor wrote to its buffer. That key
@@ -40,7 +40,7 @@ pub enum Step {
 }
 
 /// The callback of a seeking scan, called with each key and value and a buffer for the seek target.
-pub type SeekingVisitor<'a> = dyn FnMut(&[u8], &[u8], &mut Vec<u8>) -> Result<Step, Error> + 'a;
+pub type SeekingVisitor<'a> = dyn FnMut(&[u8], &[u8], &mut Vec<u8>) -> Result<ScanStep, Error> + 'a;
 
 /// Read access to an engine or to a snapshot of it.
 pub trait Reader {
@@ -66,16 +66,16 @@ pub trait Reader {
     ) -> Result<(), Error> {
         let (mut start, mut target) = (start.to_vec(), Vec::new());
         loop {
-            let mut step = Step::Next;
+            let mut step = ScanStep::Next;
             self.scan(family, &start, end, &mut |key, value| {
                 step = visit(key, value, &mut target)?;
-                Ok(if step == Step::Next {
+                Ok(if step == ScanStep::Next {
                     ControlFlow::Continue(())
                 } else {
                     ControlFlow::Break(())
                 })
             })?;
-            if step != Step::Seek {
+            if step != ScanStep::Seek {
                 return Ok(());
             }
             start.clone_from(&target);

@@ -5,7 +5,7 @@
 //! repeats [`Engine::ingest`] after a crash.
 //!
 //! ```text
-//! SpanWriter: put, put, ... ─▶ files `id` ─ finish: synced ─▶ ingest(id, family) ─▶ remove_files(id)
+//! SpanWriter: put, ... ─▶ files `id` ─ finish: synced ─▶ ingest(id, family) ─▶ remove_files(id)
 //! ```
 //!
 //! Invariants:

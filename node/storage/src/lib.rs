@@ -32,7 +32,7 @@ mod split_point;
 mod stats;
 
 pub use batch::{Op, WriteBatch};
-pub use engine::{Durability, Engine, Reader, SeekingVisitor, SpanFiles, Step, Visitor};
+pub use engine::{Durability, Engine, Reader, ScanStep, SeekingVisitor, SpanFiles, Visitor};
 pub use error::Error;
 pub use family::{Family, FamilySpan};
 pub use ingest::SpanWriter;

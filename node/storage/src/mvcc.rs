@@ -21,7 +21,7 @@ use bytes::{Bytes, BytesMut};
 use crdb_keys::pretty::Pretty;
 use crdb_keys::{Key, Span, Timestamp, encoding};
 
-use crate::{Error, Family, Reader, Step, WriteBatch};
+use crate::{Error, Family, Reader, ScanStep, WriteBatch};
 
 /// The length of the timestamp suffix after the escaped user key.
 pub const VERSION_LEN: usize = 12;
@@ -190,15 +190,15 @@ pub(crate) fn scan_old_versions(
             (key, steps) = (unescape(escaped)?, 0);
         }
         if visit(&key, version, stored_value(&key, stored)?).is_break() {
-            return Ok(Step::Stop);
+            return Ok(ScanStep::Stop);
         }
         steps += 1 + stored.len() / BYTES_PER_STEP;
         if version <= threshold || steps < STEPS_BEFORE_SEEK {
-            return Ok(Step::Next);
+            return Ok(ScanStep::Next);
         }
         escaped.clone_into(target);
         push_version(target, threshold);
-        Ok(Step::Seek)
+        Ok(ScanStep::Seek)
     })
 }
 
@@ -230,12 +230,12 @@ fn scan_forward(
         if !visited && version <= timestamp {
             (visited, steps) = (true, 0);
             let flow = visit_one(&mut key, escaped, version, value, visit)?;
-            return Ok(if flow.is_break() { Step::Stop } else { Step::Next });
+            return Ok(if flow.is_break() { ScanStep::Stop } else { ScanStep::Next });
         }
         steps += 1;
         let is_eager = visited && eager_seeks > 0;
         if steps < STEPS_BEFORE_SEEK && !is_eager {
-            return Ok(Step::Next);
+            return Ok(ScanStep::Next);
         }
         if visited {
             eager_seeks = eager_seeks.checked_sub(1).unwrap_or(EAGER_SEEKS);
@@ -247,7 +247,7 @@ fn scan_forward(
         target.extend_from_slice(escaped);
         // Seek past the key's last version, or to its first visible one.
         push_version(target, if visited { Timestamp::ZERO } else { timestamp });
-        Ok(Step::Seek)
+        Ok(ScanStep::Seek)
     })
 }
 

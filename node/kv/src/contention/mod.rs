@@ -53,7 +53,7 @@ pub use self::push::Waiter;
 const LEASE_RECHECK: Duration = Duration::from_millis(100);
 
 /// The next action of [`drive`] after a poll.
-enum Next {
+enum DriveStep {
     Done(Box<BatchResponse>),
     Pause(BoxFuture<'static, ()>),
     Fail(Box<kv::Error>),
@@ -106,7 +106,7 @@ pub async fn drive<E: Engine>(
                 match progress {
                     Progress::Yield(point) => {
                         if let Some(pause) = host.at(point, evaluation.range_id()) {
-                            return Poll::Ready(Next::Pause(pause));
+                            return Poll::Ready(DriveStep::Pause(pause));
                         }
                     }
                     Progress::Propose(proposal) => host.propose(proposal),
@@ -125,18 +125,18 @@ pub async fn drive<E: Engine>(
                             continue;
                         }
                         let push = waits.push(*wait);
-                        return push.as_mut().poll(cx).map(|e| Next::Fail(Box::new(e)));
+                        return push.as_mut().poll(cx).map(|e| DriveStep::Fail(Box::new(e)));
                     }
-                    Progress::Done(response) => return Poll::Ready(Next::Done(response)),
+                    Progress::Done(response) => return Poll::Ready(DriveStep::Done(response)),
                 }
             }
         })
         .await;
         match next {
-            Next::Done(response) if !waits.has_ended(&response).await => return *response,
-            Next::Done(_) => evaluation.again(host.mono()),
-            Next::Pause(pause) => pause.await,
-            Next::Fail(error) => {
+            DriveStep::Done(response) if !waits.has_ended(&response).await => return *response,
+            DriveStep::Done(_) => evaluation.again(host.mono()),
+            DriveStep::Pause(pause) => pause.await,
+            DriveStep::Fail(error) => {
                 return BatchResponse { error: Some(*error), ..BatchResponse::default() };
             }
         }

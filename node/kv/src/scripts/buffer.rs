@@ -15,7 +15,7 @@ use test_each_file::test_each_path;
 
 use super::{Outcome, bytes, span, span_text, text};
 use crate::Limits;
-use crate::txn::buffer::{Batch, WriteBuffer};
+use crate::txn::buffer::{IntentBatch, WriteBuffer};
 
 test_each_path! { in "node/kv/src/testscripts/buffer" as scripts => run_script }
 
@@ -149,7 +149,8 @@ impl goldenscript::Runner for Script {
                     flush_keys: number("keys", usize::MAX)?,
                     ..Limits::default()
                 };
-                for Batch { sequence, last, requests: batch } in self.buffer.batches(&limits) {
+                for IntentBatch { sequence, last, requests: batch } in self.buffer.batches(&limits)
+                {
                     let more = if last { "" } else { " and more" };
                     writeln!(out, "{sequence}:{}{more}", requests(&batch))?;
                 }

@@ -15,7 +15,7 @@ use test_each_file::test_each_path;
 
 use super::Outcome;
 use crate::SendError;
-use crate::txn::committer::{Committer, Event, Step};
+use crate::txn::committer::{CommitEvent, CommitStep, Committer};
 
 test_each_path! { in "node/kv/src/testscripts/commit" as scripts => run_script }
 
@@ -30,16 +30,16 @@ fn at(text: &str) -> Timestamp {
     Timestamp::new(text.parse().expect("a number"), 0)
 }
 
-fn show(step: &Step) -> String {
+fn show(step: &CommitStep) -> String {
     match step {
-        Step::OnePhase { exact: false } => "one-phase, with validations".to_owned(),
-        Step::OnePhase { exact: true } => "one-phase, at the write timestamp".to_owned(),
-        Step::Refresh(to) => format!("refresh to {}", to.wall_nanos),
-        Step::Stage => "stage".to_owned(),
-        Step::Commit => "commit".to_owned(),
-        Step::QueryOutcome => "learn".to_owned(),
-        Step::Done(kind, at) => format!("done: {kind:?} at {}", at.wall_nanos),
-        Step::Fail(error) => format!("fail: {error}"),
+        CommitStep::OnePhase { exact: false } => "one-phase, with validations".to_owned(),
+        CommitStep::OnePhase { exact: true } => "one-phase, at the write timestamp".to_owned(),
+        CommitStep::Refresh(to) => format!("refresh to {}", to.wall_nanos),
+        CommitStep::Stage => "stage".to_owned(),
+        CommitStep::Commit => "commit".to_owned(),
+        CommitStep::QueryOutcome => "learn".to_owned(),
+        CommitStep::Done(kind, at) => format!("done: {kind:?} at {}", at.wall_nanos),
+        CommitStep::Fail(error) => format!("fail: {error}"),
     }
 }
 
@@ -99,22 +99,22 @@ impl goldenscript::Runner for Script {
                 committer.update_clock(at(first), self.1);
                 return Ok(String::new());
             }
-            "committed" => Event::Committed(at(first)),
-            "flushed" => Event::Flushed(at(first)),
-            "staged" => Event::Staged {
+            "committed" => CommitEvent::Committed(at(first)),
+            "flushed" => CommitEvent::Flushed(at(first)),
+            "staged" => CommitEvent::Staged {
                 staged: at(first),
                 highest: time("highest").unwrap_or_else(|| at(first)),
             },
             "refreshed" if first == "failed" => {
-                Event::NotRefreshed(failure("unavailable", None).into())
+                CommitEvent::NotRefreshed(failure("unavailable", None).into())
             }
-            "refreshed" => Event::Refreshed(first == "yes"),
+            "refreshed" => CommitEvent::Refreshed(first == "yes"),
             "failed" => {
                 let named = named.iter().next().map(|(name, value)| (&**name, Some(&**value)));
                 let (what, value) = named.unwrap_or((first, None));
-                Event::Failed(failure(what, value))
+                CommitEvent::Failed(failure(what, value))
             }
-            "learned" => Event::OutcomeQueried(match (time("committed"), first) {
+            "learned" => CommitEvent::OutcomeQueried(match (time("committed"), first) {
                 (Some(at), _) => Some(Some(at)),
                 (None, "aborted") => Some(None),
                 (None, _) => None,

@@ -233,7 +233,7 @@ impl WriteBuffer {
 
     /// Returns the final value of each key in batches of limited size, all with one sequence
     /// number.
-    pub(crate) fn final_batches(&self, sequence: u32, limits: &Limits) -> Vec<Batch> {
+    pub(crate) fn final_batches(&self, sequence: u32, limits: &Limits) -> Vec<IntentBatch> {
         let mut chunks = BatchBuilder::default();
         for (key, entry) in &self.entries {
             let newest = entry.newest();
@@ -245,7 +245,7 @@ impl WriteBuffer {
 
     /// Returns all writes that a savepoint may need, oldest first, in batches of limited size. The
     /// writes between two savepoints share the sequence number of the latest one.
-    pub(crate) fn batches(&self, limits: &Limits) -> Vec<Batch> {
+    pub(crate) fn batches(&self, limits: &Limits) -> Vec<IntentBatch> {
         let mut levels: BTreeMap<usize, (u32, BatchBuilder)> = BTreeMap::new();
         for (key, entry) in &self.entries {
             let mut absent = entry.absent;
@@ -285,7 +285,7 @@ impl WriteBuffer {
 
 /// Writes that are sent together.
 #[derive(Debug, PartialEq)]
-pub(crate) struct Batch {
+pub(crate) struct IntentBatch {
     /// The sequence number of all writes in the batch.
     pub(crate) sequence: u32,
     /// Whether this is the last batch with this sequence number.
@@ -305,10 +305,10 @@ struct BatchBuilder {
 }
 
 impl BatchBuilder {
-    fn into_batches(self, sequence: u32) -> impl Iterator<Item = Batch> {
+    fn into_batches(self, sequence: u32) -> impl Iterator<Item = IntentBatch> {
         let full = self.full.into_iter();
-        let full = full.map(move |requests| Batch { sequence, last: false, requests });
-        full.chain([Batch { sequence, last: true, requests: self.last }])
+        let full = full.map(move |requests| IntentBatch { sequence, last: false, requests });
+        full.chain([IntentBatch { sequence, last: true, requests: self.last }])
     }
 
     /// Returns the batch for the next key, whose writes take `bytes`. The writes to one key stay in

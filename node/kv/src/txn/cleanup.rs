@@ -28,7 +28,7 @@ use crdb_proto::kv::{
 use prost::Message as _;
 
 use super::client::TxnClient;
-use super::coordinator::{State, Txn};
+use super::coordinator::{Txn, TxnState};
 use super::error::TxnError;
 use super::footprint::Footprint;
 use super::metrics::add;
@@ -94,13 +94,13 @@ impl Txn {
     /// Rolls the transaction back. Its locks and intents are cleaned up in the background.
     pub async fn rollback(&mut self) {
         let known = match &self.state {
-            State::Committed | State::RolledBack => return,
-            State::Failed(TxnError::Ambiguous { .. }) => false,
-            State::Failed(_) => true,
+            TxnState::Committed | TxnState::RolledBack => return,
+            TxnState::Failed(TxnError::Ambiguous { .. }) => false,
+            TxnState::Failed(_) => true,
             // A commit that was cancelled halfway has an unknown outcome.
-            State::Active => !self.committing,
+            TxnState::Active => !self.committing,
         };
-        self.state = State::RolledBack;
+        self.state = TxnState::RolledBack;
         self.buffer.clear();
         add(&self.client.metrics().rollbacks, 1);
         if let Some(cleanup) = self.take_cleanup(None)
@@ -114,10 +114,10 @@ impl Txn {
 impl Drop for Txn {
     fn drop(&mut self) {
         let known = match &self.state {
-            State::Committed | State::RolledBack => return,
-            State::Failed(TxnError::Ambiguous { .. }) => false,
-            State::Failed(_) => true,
-            State::Active => !self.committing,
+            TxnState::Committed | TxnState::RolledBack => return,
+            TxnState::Failed(TxnError::Ambiguous { .. }) => false,
+            TxnState::Failed(_) => true,
+            TxnState::Active => !self.committing,
         };
         if let Some(cleanup) = self.take_cleanup(None)
             && known

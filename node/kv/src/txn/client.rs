@@ -37,10 +37,10 @@ impl std::fmt::Debug for TxnClientConfig {
 /// Begins the transactions of one node. Clones share everything.
 #[derive(Clone)]
 pub struct TxnClient {
-    pub(super) shared: Arc<Shared>,
+    pub(super) shared: Arc<ClientState>,
 }
 
-pub(super) struct Shared {
+pub(super) struct ClientState {
     pub(super) config: TxnClientConfig,
     begun: AtomicU64,
     background: Background,
@@ -52,7 +52,7 @@ pub(super) struct Shared {
     planted: Option<crate::PlantedTxnBug>,
 }
 
-impl Shared {
+impl ClientState {
     fn new(config: TxnClientConfig) -> Self {
         Self {
             buffer_bytes: AtomicUsize::new(config.limits.buffer_bytes),
@@ -77,14 +77,14 @@ impl TxnClient {
     /// Creates a client.
     #[must_use]
     pub fn new(config: TxnClientConfig) -> Self {
-        Self { shared: Arc::new(Shared::new(config)) }
+        Self { shared: Arc::new(ClientState::new(config)) }
     }
 
     /// Creates a client with a planted bug.
     #[cfg(feature = "planted-bugs")]
     #[must_use]
     pub fn with_bug(config: TxnClientConfig, bug: Option<crate::PlantedTxnBug>) -> Self {
-        Self { shared: Arc::new(Shared { planted: bug, ..Shared::new(config) }) }
+        Self { shared: Arc::new(ClientState { planted: bug, ..ClientState::new(config) }) }
     }
 
     /// Whether `bug` is planted; never, unless built for tests.

@@ -12,9 +12,9 @@ use crdb_proto::kv::{
 use crdb_storage::evaluate::RECORD_WINDOW;
 use prost::Message as _;
 
-use super::buffer::Batch;
-use super::committer::{Committer, Event, Step};
-use super::coordinator::{State, Txn, after};
+use super::buffer::IntentBatch;
+use super::committer::{CommitEvent, CommitStep, Committer};
+use super::coordinator::{Txn, TxnState, after};
 use super::error::{TxnError, aborted};
 use super::footprint::in_flight;
 use super::metrics::add;
@@ -60,10 +60,10 @@ impl Txn {
         outcome
     }
 
-    async fn send_intent_batches(&mut self, batches: Vec<Batch>) -> Result<(), TxnError> {
+    async fn send_intent_batches(&mut self, batches: Vec<IntentBatch>) -> Result<(), TxnError> {
         let limits = *self.client.limits();
         let mut batches = VecDeque::from(batches);
-        while let Some(Batch { sequence, last, requests }) = batches.pop_front() {
+        while let Some(IntentBatch { sequence, last, requests }) = batches.pop_front() {
             self.prepare_intents(sequence);
             let mut header = BatchHeader { deadline: None, ..self.write_header(sequence) };
             header.savepoints = Some(Savepoints { sequences: self.buffer.savepoints() });
@@ -71,12 +71,12 @@ impl Txn {
             add(&self.client.metrics().flushes, 1);
             if !self.client.has(PlantedTxnBug::ForgetGivenUp) {
                 self.state =
-                    State::Failed(TxnError::Cancelled { what: "a write of the transaction" });
+                    TxnState::Failed(TxnError::Cancelled { what: "a write of the transaction" });
             }
             let was_unanswered = std::mem::replace(&mut self.unanswered, true);
             let answer = self.client.sender().send(batch).await;
             self.unanswered = was_unanswered;
-            self.state = State::Active;
+            self.state = TxnState::Active;
             match answer {
                 Ok(response) => {
                     let keys = requests.iter().filter_map(written_key);
@@ -96,8 +96,8 @@ impl Txn {
                 // that were already written count as replays.
                 Err(SendError::TooLarge { .. }) if keys_of(&requests) > 1 => {
                     let (first, second) = halves(requests);
-                    batches.push_front(Batch { sequence, last, requests: second });
-                    batches.push_front(Batch { sequence, last: false, requests: first });
+                    batches.push_front(IntentBatch { sequence, last, requests: second });
+                    batches.push_front(IntentBatch { sequence, last: false, requests: first });
                 }
                 Err(error) => {
                     let error = self.unless_aborted(error.into()).await;
@@ -155,7 +155,7 @@ impl Txn {
     /// Puts the transaction into the failed state, in which it can only roll back.
     pub(super) fn fail(&mut self, error: TxnError) -> TxnError {
         self.record_error(&error);
-        self.state = State::Failed(error.clone());
+        self.state = TxnState::Failed(error.clone());
         error
     }
 
@@ -169,7 +169,7 @@ impl Txn {
         }
         // If this future is dropped halfway, the transaction must not continue with writes that
         // were to be undone.
-        self.state = State::Failed(TxnError::Cancelled { what: "a rollback to a savepoint" });
+        self.state = TxnState::Failed(TxnError::Cancelled { what: "a rollback to a savepoint" });
         let limits = *self.client.limits();
         let size = |request: &Request| request.encoded_len();
         for requests in chunks(&reverts, limits.cleanup_requests, limits.cleanup_bytes, size) {
@@ -180,7 +180,7 @@ impl Txn {
                 return Err(self.fail(TxnError::Unavailable { message }));
             }
         }
-        self.state = State::Active;
+        self.state = TxnState::Active;
         Ok(())
     }
 
@@ -247,7 +247,7 @@ impl Txn {
         match outcome {
             Ok(CommitOutcome::Committed(info)) => {
                 self.client.metrics().committed(&info);
-                self.state = State::Committed;
+                self.state = TxnState::Committed;
                 self.after_commit(&info).await;
                 Ok(CommitOutcome::Committed(info))
             }
@@ -292,9 +292,9 @@ impl Txn {
         loop {
             self.raise_write_timestamp(committer.write_timestamp());
             let event = match &step {
-                Step::OnePhase { exact } => match self.send_one_phase(*exact, policy).await {
+                CommitStep::OnePhase { exact } => match self.send_one_phase(*exact, policy).await {
                     // The batch had no effect, so it may be sent again.
-                    Event::Failed(SendError::LockConflict { key, timed_out: false })
+                    CommitEvent::Failed(SendError::LockConflict { key, timed_out: false })
                         if policy == WaitPolicy::WaitError =>
                     {
                         if self.buffer.get(&key).is_some() {
@@ -305,48 +305,51 @@ impl Txn {
                         policy = WaitPolicy::WaitBlock;
                         continue;
                     }
-                    Event::Failed(SendError::Ambiguous { .. })
+                    CommitEvent::Failed(SendError::Ambiguous { .. })
                         if self.client.has(PlantedTxnBug::RetryAmbiguous) =>
                     {
                         self.send_one_phase(*exact, policy).await
                     }
                     event => event,
                 },
-                Step::Refresh(to) => match self.refresh(*to).await {
-                    Ok(same) => Event::Refreshed(same),
-                    Err(error) => Event::NotRefreshed(error),
+                CommitStep::Refresh(to) => match self.refresh(*to).await {
+                    Ok(same) => CommitEvent::Refreshed(same),
+                    Err(error) => CommitEvent::NotRefreshed(error),
                 },
                 // A commit that was pushed twice would be pushed again, because its refresh takes
                 // longer than the closed timestamp lag. Intents that are already written are not
                 // pushed.
-                Step::Stage
+                CommitStep::Stage
                     if !self.buffer.is_empty()
                         && (pushed >= 2 || self.is_too_large() || self.overwrites_intents()) =>
                 {
                     self.flush_for_commit().await?;
-                    Event::Flushed(self.write_timestamp())
+                    CommitEvent::Flushed(self.write_timestamp())
                 }
-                Step::Stage => match self.send_stage().await {
+                CommitStep::Stage => match self.send_stage().await {
                     // The batch held only the record, in one range, so it had no effect.
-                    Event::Failed(SendError::DeadlineExceeded { would_be, .. })
+                    CommitEvent::Failed(SendError::DeadlineExceeded { would_be, .. })
                         if self.buffer.is_empty() && self.may_act_at(would_be).await =>
                     {
-                        Event::Failed(SendError::TxnRetry { needed: would_be })
+                        CommitEvent::Failed(SendError::TxnRetry { needed: would_be })
                     }
                     event => event,
                 },
-                Step::Commit => self.send_commit().await,
-                Step::QueryOutcome => Event::OutcomeQueried(self.query_outcome(started).await),
-                Step::Done(kind, at) => {
+                CommitStep::Commit => self.send_commit().await,
+                CommitStep::QueryOutcome => {
+                    CommitEvent::OutcomeQueried(self.query_outcome(started).await)
+                }
+                CommitStep::Done(kind, at) => {
                     let info = CommitInfo { timestamp: Some(*at), kind: *kind, rounds };
                     return Ok(CommitOutcome::Committed(info));
                 }
-                Step::Fail(error) => return Err(error.clone()),
+                CommitStep::Fail(error) => return Err(error.clone()),
             };
-            if matches!(event, Event::Committed(_) | Event::Staged { .. }) {
+            if matches!(event, CommitEvent::Committed(_) | CommitEvent::Staged { .. }) {
                 rounds += 1;
             }
-            pushed += u32::from(step == Step::Stage && matches!(event, Event::Failed(_)));
+            pushed +=
+                u32::from(step == CommitStep::Stage && matches!(event, CommitEvent::Failed(_)));
             self.wait_for_deadline(&event).await;
             committer.update_clock(self.client.clock().now(), self.deadline());
             step = committer.next(event);
@@ -363,7 +366,7 @@ impl Txn {
 
     /// If the commit must continue at a later timestamp after `event`, waits for the deadline to
     /// cover it.
-    async fn wait_for_deadline(&self, event: &Event) {
+    async fn wait_for_deadline(&self, event: &CommitEvent) {
         if let Some(at) = event.next_timestamp() {
             self.may_act_at(at).await;
         }
@@ -423,7 +426,7 @@ impl Txn {
     }
 
     /// Sends all writes in one batch that either commits or has no effect.
-    async fn send_one_phase(&mut self, exact: bool, policy: WaitPolicy) -> Event {
+    async fn send_one_phase(&mut self, exact: bool, policy: WaitPolicy) -> CommitEvent {
         if self.meta.anchor.is_empty() {
             self.meta.anchor = self.buffer.first_key().cloned().unwrap_or_default();
         }
@@ -445,14 +448,14 @@ impl Txn {
                 // Deleting only missing keys writes nothing, so there may be no write timestamp.
                 let at =
                     response.write_timestamp.map_or_else(|| self.write_timestamp(), Into::into);
-                Event::Committed(at)
+                CommitEvent::Committed(at)
             }
-            Err(error) => Event::Failed(error),
+            Err(error) => CommitEvent::Failed(error),
         }
     }
 
     /// Sends the writes as intents in parallel with the STAGING record.
-    async fn send_stage(&mut self) -> Event {
+    async fn send_stage(&mut self) -> CommitEvent {
         // A batch across ranges cannot be resent after it misses its deadline, so wait for an
         // extension first.
         self.may_act_at(self.client.clock().now()).await;
@@ -470,14 +473,14 @@ impl Txn {
         match self.send_end(requests).await {
             Ok((end, highest)) => {
                 let staged = end.write_timestamp.map(Timestamp::from).unwrap_or_default();
-                Event::Staged { staged, highest: highest.max(self.write_timestamp()) }
+                CommitEvent::Staged { staged, highest: highest.max(self.write_timestamp()) }
             }
-            Err(error) => Event::Failed(error),
+            Err(error) => CommitEvent::Failed(error),
         }
     }
 
     /// Writes the COMMITTED record, after all intents.
-    async fn send_commit(&mut self) -> Event {
+    async fn send_commit(&mut self) -> CommitEvent {
         let commit = EndTxnRequest {
             action: EndTxnAction::EndCommit.into(),
             in_flight: Vec::new(),
@@ -488,9 +491,9 @@ impl Txn {
         match self.send_end(requests).await {
             Ok((end, _)) => {
                 let at = end.write_timestamp.map(Timestamp::from).unwrap_or_default();
-                Event::Committed(at)
+                CommitEvent::Committed(at)
             }
-            Err(error) => Event::Failed(error),
+            Err(error) => CommitEvent::Failed(error),
         }
     }
 

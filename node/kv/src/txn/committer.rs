@@ -48,7 +48,7 @@ const LAG_MAX: u64 = 500_000_000;
 
 /// The next action of a commit.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Step {
+pub(crate) enum CommitStep {
     /// Send all writes as a one-phase commit: with the read validations, or, if `exact`, at exactly
     /// the write timestamp.
     OnePhase { exact: bool },
@@ -66,9 +66,9 @@ pub(crate) enum Step {
     Fail(TxnError),
 }
 
-/// The result of a [`Step`].
+/// The result of a [`CommitStep`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Event {
+pub(crate) enum CommitEvent {
     /// A one-phase commit or a COMMITTED record succeeded at this timestamp.
     Committed(Timestamp),
     /// All writes were flushed as intents in place of a `Stage`. The highest is at this timestamp.
@@ -86,7 +86,7 @@ pub(crate) enum Event {
     OutcomeQueried(Option<Option<Timestamp>>),
 }
 
-impl Event {
+impl CommitEvent {
     /// Returns the timestamp at which a commit must continue after this event, if it was pushed or
     /// delayed.
     pub(super) fn next_timestamp(&self) -> Option<Timestamp> {
@@ -113,9 +113,9 @@ pub(crate) struct Committer {
     /// The gateway's clock at the last event.
     present: Timestamp,
     deadline: Option<Timestamp>,
-    last: Step,
+    last: CommitStep,
     /// The step to take after the running refresh.
-    then: Option<Step>,
+    then: Option<CommitStep>,
     pushes: usize,
     /// The number of timestamp pushes after which the commit fails with a retry error.
     max_pushes: usize,
@@ -137,14 +137,14 @@ impl Committer {
         present: Timestamp,
         deadline: Option<Timestamp>,
         max_pushes: usize,
-    ) -> (Self, Step) {
+    ) -> (Self, CommitStep) {
         let mut committer = Self {
             has_spans: held_at.is_some(),
             held_at: held_at.unwrap_or(Timestamp::MAX),
             write_timestamp,
             present,
             deadline,
-            last: Step::QueryOutcome,
+            last: CommitStep::QueryOutcome,
             then: None,
             pushes: 0,
             max_pushes,
@@ -153,9 +153,9 @@ impl Committer {
             failure: None,
         };
         let first = if has_intents {
-            committer.at_timestamp(Step::Stage)
+            committer.at_timestamp(CommitStep::Stage)
         } else {
-            Step::OnePhase { exact: false }
+            CommitStep::OnePhase { exact: false }
         };
         committer.last = first.clone();
         (committer, first)
@@ -173,14 +173,17 @@ impl Committer {
     }
 
     /// Returns the next step, given the result of the previous one.
-    pub(crate) fn next(&mut self, event: Event) -> Step {
-        if self.last == Step::Stage {
-            self.may_be_committed = matches!(event, Event::Failed(_)) && self.may_have_intents;
+    pub(crate) fn next(&mut self, event: CommitEvent) -> CommitStep {
+        if self.last == CommitStep::Stage {
+            self.may_be_committed =
+                matches!(event, CommitEvent::Failed(_)) && self.may_have_intents;
         }
         let step = match self.decide(event) {
-            Step::Fail(failure) if self.may_be_committed && self.last != Step::QueryOutcome => {
+            CommitStep::Fail(failure)
+                if self.may_be_committed && self.last != CommitStep::QueryOutcome =>
+            {
                 self.failure = Some(failure);
-                Step::QueryOutcome
+                CommitStep::QueryOutcome
             }
             step => step,
         };
@@ -189,7 +192,7 @@ impl Committer {
     }
 
     /// Returns `step`, or first a refresh if the reads are not yet valid at the write timestamp.
-    fn at_timestamp(&mut self, step: Step) -> Step {
+    fn at_timestamp(&mut self, step: CommitStep) -> CommitStep {
         let lags = self.write_timestamp.add_nanos(LAG_MAX) < self.present;
         let in_time = self.deadline.is_none_or(|deadline| self.present <= deadline);
         if self.held_at < self.write_timestamp && lags && in_time {
@@ -199,83 +202,90 @@ impl Committer {
             && self.write_timestamp > deadline
         {
             let would_be = self.write_timestamp;
-            return Step::Fail(TxnError::Deadline { deadline, would_be });
+            return CommitStep::Fail(TxnError::Deadline { deadline, would_be });
         }
         if self.held_at >= self.write_timestamp {
             return step;
         }
         self.then = Some(step);
-        Step::Refresh(self.write_timestamp)
+        CommitStep::Refresh(self.write_timestamp)
     }
 
     /// Retries `step` at the timestamp `needed` or later.
-    fn raise(&mut self, needed: Timestamp, step: Step) -> Step {
+    fn raise(&mut self, needed: Timestamp, step: CommitStep) -> CommitStep {
         self.pushes += 1;
         if self.pushes > self.max_pushes {
-            return Step::Fail(TxnError::Retry { cause: RetryCause::Serializable });
+            return CommitStep::Fail(TxnError::Retry { cause: RetryCause::Serializable });
         }
         self.write_timestamp = self.write_timestamp.max(needed);
         self.at_timestamp(step)
     }
 
-    fn decide(&mut self, event: Event) -> Step {
+    fn decide(&mut self, event: CommitEvent) -> CommitStep {
         match (self.last.clone(), event) {
             // The batch waited past its deadline, which may have been extended since.
             (
-                step @ (Step::OnePhase { .. } | Step::Commit),
-                Event::Failed(SendError::DeadlineExceeded { would_be, .. }),
+                step @ (CommitStep::OnePhase { .. } | CommitStep::Commit),
+                CommitEvent::Failed(SendError::DeadlineExceeded { would_be, .. }),
             ) => self.raise(would_be, step),
-            (Step::OnePhase { .. }, Event::Committed(at)) => Step::Done(CommitKind::OnePhase, at),
-            (Step::OnePhase { exact: false }, Event::Failed(SendError::CrossRange { .. }))
-                if self.has_spans =>
-            {
-                self.at_timestamp(Step::OnePhase { exact: true })
+            (CommitStep::OnePhase { .. }, CommitEvent::Committed(at)) => {
+                CommitStep::Done(CommitKind::OnePhase, at)
             }
-            (Step::OnePhase { .. }, Event::Failed(SendError::CrossRange { .. })) => {
-                self.at_timestamp(Step::Stage)
+            (
+                CommitStep::OnePhase { exact: false },
+                CommitEvent::Failed(SendError::CrossRange { .. }),
+            ) if self.has_spans => self.at_timestamp(CommitStep::OnePhase { exact: true }),
+            (CommitStep::OnePhase { .. }, CommitEvent::Failed(SendError::CrossRange { .. })) => {
+                self.at_timestamp(CommitStep::Stage)
             }
-            (Step::OnePhase { exact: true }, Event::Failed(SendError::TxnRetry { needed })) => {
-                self.raise(needed, Step::OnePhase { exact: true })
-            }
-            (Step::Stage, Event::Flushed(at)) => {
+            (
+                CommitStep::OnePhase { exact: true },
+                CommitEvent::Failed(SendError::TxnRetry { needed }),
+            ) => self.raise(needed, CommitStep::OnePhase { exact: true }),
+            (CommitStep::Stage, CommitEvent::Flushed(at)) => {
                 self.write_timestamp = self.write_timestamp.max(at);
-                self.at_timestamp(Step::Stage)
+                self.at_timestamp(CommitStep::Stage)
             }
-            (Step::Stage, Event::Staged { staged, highest }) if highest <= staged => {
-                Step::Done(CommitKind::Parallel, staged)
+            (CommitStep::Stage, CommitEvent::Staged { staged, highest }) if highest <= staged => {
+                CommitStep::Done(CommitKind::Parallel, staged)
             }
-            (Step::Stage, Event::Staged { highest, .. }) => self.raise(highest, Step::Commit),
-            (Step::Stage, Event::Failed(SendError::TxnRetry { needed })) => {
+            (CommitStep::Stage, CommitEvent::Staged { highest, .. }) => {
+                self.raise(highest, CommitStep::Commit)
+            }
+            (CommitStep::Stage, CommitEvent::Failed(SendError::TxnRetry { needed })) => {
                 self.may_have_intents = true;
-                self.raise(needed, Step::Stage)
+                self.raise(needed, CommitStep::Stage)
             }
-            (Step::Commit, Event::Committed(at)) => Step::Done(CommitKind::Explicit, at),
-            (Step::Commit, Event::Failed(SendError::TxnRetry { needed })) => {
-                self.raise(needed, Step::Commit)
+            (CommitStep::Commit, CommitEvent::Committed(at)) => {
+                CommitStep::Done(CommitKind::Explicit, at)
             }
-            (Step::Stage | Step::Commit, Event::Failed(SendError::Ambiguous { .. })) => {
-                Step::QueryOutcome
+            (CommitStep::Commit, CommitEvent::Failed(SendError::TxnRetry { needed })) => {
+                self.raise(needed, CommitStep::Commit)
             }
-            (Step::Refresh(to), Event::Refreshed(true)) => {
+            (
+                CommitStep::Stage | CommitStep::Commit,
+                CommitEvent::Failed(SendError::Ambiguous { .. }),
+            ) => CommitStep::QueryOutcome,
+            (CommitStep::Refresh(to), CommitEvent::Refreshed(true)) => {
                 self.held_at = self.held_at.max(to);
-                self.then.take().unwrap_or(Step::QueryOutcome)
+                self.then.take().unwrap_or(CommitStep::QueryOutcome)
             }
-            (Step::Refresh(_), Event::Refreshed(false)) => {
-                Step::Fail(TxnError::Retry { cause: RetryCause::Serializable })
+            (CommitStep::Refresh(_), CommitEvent::Refreshed(false)) => {
+                CommitStep::Fail(TxnError::Retry { cause: RetryCause::Serializable })
             }
-            (Step::Refresh(_), Event::NotRefreshed(error)) => Step::Fail(error),
-            (Step::QueryOutcome, Event::OutcomeQueried(Some(Some(at)))) => {
-                Step::Done(CommitKind::Explicit, at)
+            (CommitStep::Refresh(_), CommitEvent::NotRefreshed(error)) => CommitStep::Fail(error),
+            (CommitStep::QueryOutcome, CommitEvent::OutcomeQueried(Some(Some(at)))) => {
+                CommitStep::Done(CommitKind::Explicit, at)
             }
-            (Step::QueryOutcome, Event::OutcomeQueried(Some(None))) => {
-                Step::Fail(self.failure.take().unwrap_or_else(aborted))
+            (CommitStep::QueryOutcome, CommitEvent::OutcomeQueried(Some(None))) => {
+                CommitStep::Fail(self.failure.take().unwrap_or_else(aborted))
             }
-            (Step::QueryOutcome, _) => Step::Fail(TxnError::Ambiguous {
+            (CommitStep::QueryOutcome, _) => CommitStep::Fail(TxnError::Ambiguous {
                 message: "the transaction record could not be queried for the outcome".to_owned(),
             }),
-            (_, Event::Failed(error)) => Step::Fail(error.into()),
+            (_, CommitEvent::Failed(error)) => CommitStep::Fail(error.into()),
             (step, event) => {
-                Step::Fail(TxnError::invalid(format!("{event:?} does not follow {step:?}")))
+                CommitStep::Fail(TxnError::invalid(format!("{event:?} does not follow {step:?}")))
             }
         }
     }

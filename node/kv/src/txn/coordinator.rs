@@ -28,7 +28,7 @@ const KNOWN_SINCE_AFTER: Duration = Duration::from_secs(1);
 
 /// The lifecycle state of a transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum State {
+pub(super) enum TxnState {
     Active,
     Committed,
     RolledBack,
@@ -76,12 +76,12 @@ pub struct Txn {
     pub(super) recorded: bool,
     /// Whether a request that could create the record may still be in flight.
     pub(super) lost: bool,
-    /// A commit has begun.
+    /// Whether a commit has begun.
     pub(super) committing: bool,
     /// Whether it committed in one range after validating reads elsewhere, where it may still hold
     /// locks.
     pub(super) exact: bool,
-    pub(super) state: State,
+    pub(super) state: TxnState,
     /// Protects the versions that the transaction may read from garbage collection.
     _open: OpenRead,
 }
@@ -139,7 +139,7 @@ impl Txn {
             lost: false,
             committing: false,
             exact: false,
-            state: State::Active,
+            state: TxnState::Active,
             _open: client.open_read(options.as_of.map_or(now, |as_of| now.min(as_of.timestamp))),
             options,
             client,
@@ -227,16 +227,16 @@ impl Txn {
     pub(super) fn check_active(&self) -> Result<(), TxnError> {
         match &self.state {
             // Without intents, an abort cost only locks, and the validation at commit decides.
-            State::Active if self.footprint.has_intents() => {
+            TxnState::Active if self.footprint.has_intents() => {
                 let aborted =
                     self.heartbeat.as_ref().and_then(|heartbeat| heartbeat.aborted.lock().clone());
                 aborted.map_or(Ok(()), |reason| {
                     Err(TxnError::Retry { cause: RetryCause::Aborted(reason) })
                 })
             }
-            State::Active => Ok(()),
-            State::Failed(error) => Err(error.clone()),
-            State::Committed | State::RolledBack => {
+            TxnState::Active => Ok(()),
+            TxnState::Failed(error) => Err(error.clone()),
+            TxnState::Committed | TxnState::RolledBack => {
                 Err(TxnError::invalid("the transaction has ended"))
             }
         }
@@ -253,7 +253,7 @@ impl Txn {
     /// Records an error that is about to be returned to the caller.
     pub(super) fn record_error(&mut self, error: &TxnError) {
         self.client.metrics().failed(error);
-        // The transaction that aborted it left a record that says so.
+        // The pusher left an ABORTED record, which the cleanup must remove.
         self.recorded |= matches!(error, TxnError::Retry { cause: RetryCause::Aborted(_) });
     }
 

@@ -32,12 +32,13 @@ pub struct AsOf {
 /// The lock handling and the byte budget of one call of [`super::Txn::read`].
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct ReadOptions {
-    /// Whether to wait for a lock, fail with [`crate::TxnError::LockConflict`], or skip the locked rows.
+    /// Whether to wait for a lock, fail with [`crate::TxnError::LockConflict`], or skip the locked
+    /// rows.
     pub wait_policy: WaitPolicy,
     /// The timeout for each lock, or zero for none.
     pub lock_timeout: Duration,
-    /// The total size of values above which gets fail with [`crate::TxnError::OverBudget`], or zero for no
-    /// limit. A single value never fails, nor does a response that completes the read.
+    /// The total size of values above which gets fail with [`crate::TxnError::OverBudget`], or zero
+    /// for no limit. A single value never fails, nor does a response that completes the read.
     pub budget_bytes: u64,
 }
 

@@ -24,7 +24,7 @@ use crdb_proto::kv::{BatchRequest, BatchResponse, LockStrength, Request, request
 use futures::channel::oneshot;
 use futures::future::{Either, select};
 
-use super::coordinator::{State, Txn};
+use super::coordinator::{Txn, TxnState};
 use super::options::ReadOptions;
 use crate::SendError;
 
@@ -82,7 +82,7 @@ impl Txn {
                 _ => false,
             };
         let only_reads = self.heartbeat.is_none() && !self.has_writes();
-        let is_free = self.state == State::Active
+        let is_free = self.state == TxnState::Active
             && self.prefetches.len() < PREFETCH_MAX
             && self.client.background().has_spare_capacity();
         is_free && only_reads && !self.unread && is_remote && requests.iter().all(is_plain)

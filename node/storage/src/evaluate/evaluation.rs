@@ -65,7 +65,7 @@ pub(super) struct Evaluation<'a, R> {
 
 /// A write of the current batch that has not been moved to the write batch yet.
 pub(super) struct PendingWrite {
-    /// `None` is a deletion.
+    /// The new value, or `None` for a deletion.
     pub(super) value: Option<Bytes>,
     /// The newest existing version, for the statistics of a new version.
     pub(super) below: NewestVersion,
