@@ -27,7 +27,7 @@ const RANGE_DELETIONS_MAX: u32 = 2_000;
 /// throttled long before this limit.
 const LEVEL0_SLOWDOWN: i32 = 100;
 
-/// The configurable options of a [`RocksEngine`].
+/// The configurable options of a [`RocksEngine`](crate::RocksEngine).
 #[derive(Clone, Debug)]
 pub struct RocksOptions {
     /// The size of the block cache, which all families share.
