@@ -11,7 +11,7 @@ use prost::Message as _;
 
 use crate::dist_sender::DistSender;
 use crate::range_cache::{CachedRange, RangeCache};
-use crate::rest::ResumeSpan;
+use crate::resume_span::ResumeSpan;
 use crate::span::BatchSpan;
 use crate::{SendError, Sender as _};
 

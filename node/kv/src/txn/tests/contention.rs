@@ -19,7 +19,7 @@ async fn nowait_fails_on_a_live_holder_and_removes_an_expired_one() {
         let error = txn.read(vec![lock(name)], nowait()).await.unwrap_err();
         assert_eq!(error, TxnError::LockConflict { key: key(name), timed_out: false });
     }
-    assert_eq!(sender.contention().pushes(PushOutcome::HeartbeatState), 2);
+    assert_eq!(sender.contention().pushes(PushOutcome::Alive), 2);
 
     // Let the holder expire.
     wall.advance(Duration::from_secs(6));
@@ -44,7 +44,7 @@ async fn a_transaction_that_idles_before_its_first_lock_does_not_expire() {
     let mut other = client.begin(TxnOptions::default());
     let error = other.read(vec![lock("a")], nowait()).await.unwrap_err();
     assert_eq!(error, TxnError::LockConflict { key: key("a"), timed_out: false });
-    assert_eq!(sender.contention().pushes(PushOutcome::HeartbeatState), 1);
+    assert_eq!(sender.contention().pushes(PushOutcome::Alive), 1);
     txn.put(key("a"), "new".into()).unwrap();
     txn.commit().await.unwrap();
 }
