@@ -262,6 +262,23 @@ impl Txn {
         }
     }
 
+    fn start_committer(&mut self) -> (Committer, CommitStep) {
+        let held_at = self.refresher.held_at();
+        if held_at.is_none() {
+            // No read pins the timestamp, so commit at the current time, which leaseholders need
+            // not push.
+            self.raise_write_timestamp(self.client.clock().now());
+        }
+        Committer::start(
+            self.footprint.has_intents(),
+            held_at,
+            self.write_timestamp(),
+            self.client.clock().now(),
+            self.deadline(),
+            self.client.limits().commit_pushes,
+        )
+    }
+
     async fn commit_writes(&mut self) -> Result<CommitOutcome, TxnError> {
         let limits = *self.client.limits();
         if self.must_flush_first() {
@@ -269,20 +286,7 @@ impl Txn {
         }
         // Wait for an expired deadline to be extended before starting.
         self.may_act_at(self.client.clock().now()).await;
-        let held_at = self.refresher.held_at();
-        if held_at.is_none() {
-            // No read pins the timestamp, so commit at the current time, which leaseholders need
-            // not push.
-            self.raise_write_timestamp(self.client.clock().now());
-        }
-        let (mut committer, mut step) = Committer::start(
-            self.footprint.has_intents(),
-            held_at,
-            self.write_timestamp(),
-            self.client.clock().now(),
-            self.deadline(),
-            limits.commit_pushes,
-        );
+        let (mut committer, mut step) = self.start_committer();
         let (mut rounds, mut pushed) = (0, 0);
         let started = self.client.clock().now();
         let mut policy = match self.buffer.len() <= limits.locked_writes {
