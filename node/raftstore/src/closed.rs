@@ -6,10 +6,10 @@
 //! it may have been removed.
 //!
 //! ```text
-//! leaseholder   closed = min(now - 3 s, just below the oldest write under way)
+//! leaseholder   closed = min(now - 3 s, just below the oldest in-flight write)
 //!               ├─ in each command ─▶ log ─▶ applied with it
 //!               └─ every 200 ms, idle ranges too: (lease, lease index, closed) ─▶ each follower
-//! follower      counts once that lease index is applied under that lease
+//! follower      takes effect once that lease index is applied under that lease
 //! ```
 //!
 //! A leaseholder closes only timestamps that its lease covers. A new lease starts above the bounds

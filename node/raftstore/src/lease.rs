@@ -6,7 +6,7 @@
 //! result to the threads that evaluate requests.
 //!
 //! ```text
-//! leader      M0,T0 ──heartbeat seq 7──▶ voter: promises until now + 0.9 E, bound T0 + 0.8 E
+//! leader      M0,T0 ──heartbeat seq 7──▶ voter: supports until now + 0.9 E, bound T0 + 0.8 E
 //!             ◀──────── LeaseAck seq 7 ──
 //! serves until M0 + 0.8 E, timestamps below T0 + 0.8 E   (quorum-th newest pair)
 //! ```

@@ -1,14 +1,14 @@
 //! Raft snapshots: streaming a range from the sender's engine into files at the receiver.
 //!
 //! ```text
-//! leader                                     receiver
-//! raft asks: SnapshotRequest ─ waits ─┐
-//! begin_snapshot: engine frozen,      │
-//!   the log behind it is kept     ────┘─▶ receive_snapshot: files beside the store, chunk by chunk
-//!                                         Input::Snapshot: raft takes it; ONE synced log batch has
-//!                                           the new state, and the files that hold its data
-//!                                         SnapshotWork: the engine takes the files in
-//!                                         Input::SnapshotIngested: the record of the files goes
+//! leader                            receiver
+//! SnapshotRequest: queued
+//! begin_snapshot: engine snapshot,
+//!     the log after it is kept ───▶ receive_snapshot: writes files, chunk by chunk
+//!                                   Input::Snapshot: raft accepts it; ONE synced log batch has
+//!                                       the new state and the id of the files
+//!                                   SnapshotWork: the engine ingests the files
+//!                                   Input::SnapshotIngested: the record of the files is removed
 //! ```
 //!
 //! The data is read from an engine snapshot, so a worker can send it at its own pace. Index, term,

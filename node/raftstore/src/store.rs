@@ -1,8 +1,8 @@
 //! The store: all replicas of one data directory, driven in steps.
 //!
 //! ```text
-//! begin(now, inputs):  messages ─▶ held votes ─▶ ticks ─▶ Readys of all ranges that have one
-//!                      └▶ what leaders may send before their own disk has it
+//! begin(now, inputs):  messages ─▶ deferred votes ─▶ ticks ─▶ Readys of all ranges that have one
+//!                      └▶ messages that leaders may send before their own sync
 //! finish(now):         ONE log batch, ONE sync ─▶ votes, acknowledgements ─▶ ONE apply batch
 //!                      └▶ answers, lease renewals, the rest of the messages
 //! ```

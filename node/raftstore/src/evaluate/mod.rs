@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! find replica ─ lease? ─ latch ─▶ AfterLatch ─ lock table ─▶ AfterLocks ─ timestamps, lease
-//!      ▲                             ▲             │ in the way: queue up, give the latches up
+//!      ▲                             ▲             │ conflict: queue up, release the latches
 //!      │                             └─ WaitLock ◀─┘◀──────────────────────────┐
 //!      │                                                                       │
 //!      │ ─▶ AfterLeaseCheck ─ snapshot ─▶ AfterSnapshot ─ evaluate ─┬─ intents of others
@@ -14,7 +14,7 @@
 //!      └── lease lost ────── lease again ◀── BeforeReply     BeforePropose
 //!                                 │                                 │ unreplicated locks
 //!            unreplicated locks,  │                                 ▼
-//!            what was released    ▼                              Propose ─ applied: locks go,
+//!            releases             ▼                              Propose ─ applied: locks go,
 //!                               Done ◀───────────────────────────── then latches
 //! ```
 //!
