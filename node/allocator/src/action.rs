@@ -7,13 +7,13 @@ use std::fmt;
 use crdb_keys::{NodeId, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
-use crate::balance::Settled;
+use crate::balance::Rebalancer;
 use crate::non_voters::NonVoters;
 use crate::{Relocation, SpanConfig, StoreInfo, StoreStatus, Weight, diversity};
 
 /// The leaseholder's view of its range.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Progress {
+pub struct RangeState {
     /// Store of the leaseholder.
     pub leaseholder: StoreId,
     /// Stores whose replica has nearly the whole log and has responded recently.
@@ -33,7 +33,7 @@ pub enum Action {
     /// The range needs no change.
     None,
     /// The range needs a change that cannot be made now.
-    Wait(Obstacle),
+    Wait(WaitReason),
     /// Add a learner on a store, or turn the store's non-voter into a learner.
     AddLearner(StoreId),
     /// Promote learners and demote voters atomically, through a joint configuration.
@@ -58,29 +58,29 @@ pub enum Action {
 
 /// The reason why a range cannot take its next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
+pub enum WaitReason {
     /// No other store is eligible for a replica.
     NoStore,
     /// Replicas that the range will depend on are lagging or unresponsive.
     NotCaughtUp,
     /// The lease has to move, and no remaining voter can take it.
-    NoHeir,
+    NoLeaseTarget,
     /// Other ranges of the store have priority. Only the replicate queue reports this.
-    Turn,
+    Throttled,
     /// The range holds keys of several configurations and must be split first. Only the replicate
     /// queue reports this.
     Split,
 }
 
-impl fmt::Display for Obstacle {
+impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NoStore => "no other live store may take a replica",
             Self::NotCaughtUp => {
                 "replicas that are to stay have still to catch up or do not answer"
             }
-            Self::NoHeir => "no replica that is to stay could take the lease",
-            Self::Turn => "other ranges are being moved",
+            Self::NoLeaseTarget => "no replica that is to stay could take the lease",
+            Self::Throttled => "other ranges are being moved",
             Self::Split => "it has still to be split where a zone configuration ends",
         })
     }
@@ -93,7 +93,7 @@ impl fmt::Display for Action {
         };
         match self {
             Self::None => f.write_str("nothing"),
-            Self::Wait(obstacle) => write!(f, "wait: {obstacle}"),
+            Self::Wait(reason) => write!(f, "wait: {reason}"),
             Self::AddLearner(store) => write!(f, "add learner {store}"),
             Self::Promote { promote, demote } => {
                 let mut parts = Vec::new();
@@ -138,8 +138,12 @@ pub fn replica_target(range: &RangeDescriptor, stores: &[StoreInfo], config: &Sp
 /// Returns the number of live voters below which `range` is under-replicated. It follows the
 /// configuration even if there are too few nodes to meet it, except in a single-node cluster.
 #[must_use]
-pub fn lacks_below(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConfig) -> usize {
-    let wanted = (config.lacks_below as usize).min(config.voters());
+pub fn live_voters_min(
+    range: &RangeDescriptor,
+    stores: &[StoreInfo],
+    config: &SpanConfig,
+) -> usize {
+    let wanted = (config.live_voters_min as usize).min(config.voters());
     if members(range, stores, |_| true) > 1 { wanted } else { 1 }
 }
 
@@ -153,8 +157,8 @@ pub(crate) fn members(
     let stays = |store: &&StoreInfo| !store.decommissioning && allowed(store);
     let mut nodes: BTreeSet<_> = stores.iter().filter(stays).map(|store| store.node_id).collect();
     let known = |id: u32| stores.iter().any(|store| store.store_id.get() == id);
-    let unheard_of = range.replicas.iter().filter(|replica| !known(replica.store_id));
-    nodes.extend(unheard_of.map(|replica| NodeId(replica.node_id)));
+    let unknown = range.replicas.iter().filter(|replica| !known(replica.store_id));
+    nodes.extend(unknown.map(|replica| NodeId(replica.node_id)));
     nodes.len()
 }
 
@@ -171,27 +175,27 @@ pub fn voter_target(nodes: usize, config: &SpanConfig) -> usize {
 #[must_use]
 pub fn next_action(
     range: &RangeDescriptor,
-    progress: &Progress,
+    state: &RangeState,
     stores: &[StoreInfo],
     config: &SpanConfig,
 ) -> Action {
     let non_voters = || NonVoters::of(range, stores, config);
-    match voter_action(range, progress, stores, config) {
+    match voter_action(range, state, stores, config) {
         Action::RemoveLearner(store) if non_voters().is_some_and(|it| it.keeps(store)) => {
             // A learner counts against the limit of concurrent moves, so it stays a learner until
             // it has its snapshot, unless that would delay a repair.
             let urgent = crate::priority(range, stores, config) > crate::Priority::Placement;
-            if urgent || progress.caught_up.contains(&store) {
+            if urgent || state.caught_up.contains(&store) {
                 Action::MakeNonVoter(store)
             } else {
-                Action::Wait(Obstacle::NotCaughtUp)
+                Action::Wait(WaitReason::NotCaughtUp)
             }
         }
-        idle @ (Action::None | Action::Wait(Obstacle::NoStore)) => {
-            let settled = Settled::of(range, progress, stores, config);
-            let step = non_voters().and_then(|it| it.step()).or_else(|| settled.prefer_lease());
-            let balances = idle == Action::None && progress.may_balance;
-            step.unwrap_or_else(|| if balances { settled.start() } else { idle })
+        idle @ (Action::None | Action::Wait(WaitReason::NoStore)) => {
+            let rebalancer = Rebalancer::of(range, state, stores, config);
+            let step = non_voters().and_then(|it| it.step()).or_else(|| rebalancer.prefer_lease());
+            let balances = idle == Action::None && state.may_balance;
+            step.unwrap_or_else(|| if balances { rebalancer.start() } else { idle })
         }
         action => action,
     }
@@ -201,7 +205,7 @@ pub fn next_action(
 /// voter.
 fn voter_action(
     range: &RangeDescriptor,
-    progress: &Progress,
+    state: &RangeState,
     stores: &[StoreInfo],
     config: &SpanConfig,
 ) -> Action {
@@ -213,10 +217,12 @@ fn voter_action(
             .map(|replica| StoreId(replica.store_id))
     };
     if range.replicas.iter().any(is_joint) {
-        return leave_joint(range, progress);
+        return leave_joint(range, state);
     }
     let find = |id: StoreId| stores.iter().find(|store| store.store_id == id);
-    let is_bad = |id: &StoreId| find(*id).is_some_and(|it| it.is_bad() || !config.allows_voter(it));
+    let is_bad = |id: &StoreId| {
+        find(*id).is_some_and(|it| it.needs_replacement() || !config.allows_voter(it))
+    };
 
     if let Some(store) = of_type(ReplicaType::Learner).filter(is_bad).min() {
         return Action::RemoveLearner(store);
@@ -227,19 +233,19 @@ fn voter_action(
     let target = replica_target(range, stores, config);
 
     if good.len() == target && bad.is_empty() {
-        let settled = Settled::of(range, progress, stores, config);
-        if let Some(action) = settled.relocate(&learners) {
+        let rebalancer = Rebalancer::of(range, state, stores, config);
+        if let Some(action) = rebalancer.relocate(&learners) {
             return action;
         }
         return match learners.first() {
             Some(learner) => find(*learner)
-                .map_or(Action::RemoveLearner(*learner), |learner| settled.finish(learner)),
-            None if settled.voters.len() == target => settled.conform(),
+                .map_or(Action::RemoveLearner(*learner), |learner| rebalancer.finish(learner)),
+            None if rebalancer.voters.len() == target => rebalancer.conform(),
             None => Action::None,
         };
     }
     if good.len() >= target {
-        return shrink(progress, &good, &bad, target, config, find);
+        return shrink(state, &good, &bad, target, config, find);
     }
     let missing = target - good.len();
     if learners.len() < missing {
@@ -254,29 +260,29 @@ fn voter_action(
     let promote: Vec<_> = learners
         .iter()
         .copied()
-        .filter(|store| progress.caught_up.contains(store))
+        .filter(|store| state.caught_up.contains(store))
         .take(missing)
         .collect();
     if promote.is_empty() || promote.len() < missing {
         let arriving = !learners.is_empty();
-        return Action::Wait(if arriving { Obstacle::NotCaughtUp } else { Obstacle::NoStore });
+        return Action::Wait(if arriving { WaitReason::NotCaughtUp } else { WaitReason::NoStore });
     }
-    if bad.contains(&progress.leaseholder) && voters.len() + missing > target {
+    if bad.contains(&state.leaseholder) && voters.len() + missing > target {
         // Promote the new voters first, then transfer the lease, then demote the old voter.
-        return transfer(progress, &good, find)
+        return transfer(state, &good, find)
             .unwrap_or(Action::Promote { promote, demote: Vec::new() });
     }
     // A voter that only violates a constraint still protects the data, so it is demoted last.
-    bad.sort_by_key(|store| !find(*store).is_some_and(StoreInfo::is_bad));
+    bad.sort_by_key(|store| !find(*store).is_some_and(StoreInfo::needs_replacement));
     let excess = (voters.len() + missing).saturating_sub(target);
     Action::Promote { promote, demote: bad.into_iter().take(excess).collect() }
 }
 
 /// Returns the action that leaves a joint configuration. If the leaseholder is the replica being
 /// demoted, its lease first moves to a remaining voter that is caught up.
-fn leave_joint(range: &RangeDescriptor, progress: &Progress) -> Action {
+fn leave_joint(range: &RangeDescriptor, state: &RangeState) -> Action {
     let leaves = range.replicas.iter().any(|replica| {
-        replica.store_id == progress.leaseholder.get()
+        replica.store_id == state.leaseholder.get()
             && replica.r#type() == ReplicaType::VoterOutgoing
     });
     let stays = |replica: &&ReplicaDescriptor| {
@@ -284,7 +290,7 @@ fn leave_joint(range: &RangeDescriptor, progress: &Progress) -> Action {
     };
     let staying = range.replicas.iter().filter(stays).map(|replica| StoreId(replica.store_id));
     staying
-        .filter(|store| leaves && progress.caught_up.contains(store))
+        .filter(|store| leaves && state.caught_up.contains(store))
         .min()
         .map_or(Action::LeaveJoint, Action::TransferLease)
 }
@@ -292,15 +298,15 @@ fn leave_joint(range: &RangeDescriptor, progress: &Progress) -> Action {
 /// Returns the action that removes the bad and the surplus voters of a range that has enough good
 /// ones.
 fn shrink<'a>(
-    progress: &Progress,
+    state: &RangeState,
     good: &[StoreId],
     bad: &[StoreId],
     target: usize,
     config: &SpanConfig,
     find: impl Fn(StoreId) -> Option<&'a StoreInfo>,
 ) -> Action {
-    if bad.contains(&progress.leaseholder) {
-        return transfer(progress, good, find).unwrap_or(Action::Wait(Obstacle::NoHeir));
+    if bad.contains(&state.leaseholder) {
+        return transfer(state, good, find).unwrap_or(Action::Wait(WaitReason::NoLeaseTarget));
     }
     let is_down = |store| find(store).is_some_and(|info| info.status != StoreStatus::Live);
     let mut demote = bad.to_vec();
@@ -313,8 +319,8 @@ fn shrink<'a>(
             let others = keep.iter().filter(|other| **other != store);
             let others: Vec<_> = others.filter_map(|other| find(*other)).collect();
             let adds = find(store).map_or(0, |info| diversity::score(info, others.iter().copied()));
-            let leads = store == progress.leaseholder;
-            (config.misfit(&others), leads || !is_down(store), leads, adds, Reverse(store))
+            let leads = store == state.leaseholder;
+            (config.violations(&others), leads || !is_down(store), leads, adds, Reverse(store))
         });
         let Some(worst) = worst else { break };
         keep.retain(|store| *store != worst);
@@ -322,14 +328,14 @@ fn shrink<'a>(
     }
     // The remaining voters must be caught up, or committed writes could be lost. But the removal of
     // a dead or decommissioning voter does not wait for a minority that is down.
-    let behind: Vec<_> = keep.iter().filter(|store| !progress.caught_up.contains(store)).collect();
-    let forced = bad.iter().any(|store| find(*store).is_some_and(StoreInfo::is_bad));
+    let behind: Vec<_> = keep.iter().filter(|store| !state.caught_up.contains(store)).collect();
+    let forced = bad.iter().any(|store| find(*store).is_some_and(StoreInfo::needs_replacement));
     let whole = behind.len() * 2 < keep.len() && behind.iter().all(|it| forced && is_down(**it));
     if !whole {
-        return Action::Wait(Obstacle::NotCaughtUp);
+        return Action::Wait(WaitReason::NotCaughtUp);
     }
-    if demote.contains(&progress.leaseholder) {
-        return transfer(progress, &keep, find).unwrap_or(Action::Wait(Obstacle::NoHeir));
+    if demote.contains(&state.leaseholder) {
+        return transfer(state, &keep, find).unwrap_or(Action::Wait(WaitReason::NoLeaseTarget));
     }
     if demote.is_empty() { Action::None } else { Action::Promote { promote: Vec::new(), demote } }
 }
@@ -337,11 +343,11 @@ fn shrink<'a>(
 /// Transfers the lease to a caught-up voter among `good`, since a transfer to any other would fail.
 /// Prefers a live store that is not draining, then the lowest store id.
 fn transfer<'a>(
-    progress: &Progress,
+    state: &RangeState,
     good: &[StoreId],
     find: impl Fn(StoreId) -> Option<&'a StoreInfo>,
 ) -> Option<Action> {
-    let able = good.iter().filter(|store| progress.caught_up.contains(store));
+    let able = good.iter().filter(|store| state.caught_up.contains(store));
     let best = able.max_by_key(|store| {
         let known = find(**store);
         let lives = known.is_some_and(|info| info.status == StoreStatus::Live);
@@ -369,9 +375,9 @@ fn candidate(
     stores
         .filter(|store| !taken.contains(&store.node_id.get()))
         .max_by_key(|store| {
-            let misfit = config.misfit(&[held, &[*store]].concat());
+            let violations = config.violations(&[held, &[*store]].concat());
             let score = diversity::score(store, held.iter().copied());
-            (Reverse(misfit), score, Reverse(store.replicas), Reverse(store.store_id))
+            (Reverse(violations), score, Reverse(store.replicas), Reverse(store.store_id))
         })
         .map(|store| store.store_id)
 }

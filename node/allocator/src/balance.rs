@@ -11,11 +11,11 @@ use std::collections::BTreeSet;
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 
-use crate::span_config::Misfit;
+use crate::span_config::ConstraintViolations;
 use crate::store::holders;
-use crate::weight::Scale;
+use crate::weight::WeightDistribution;
 use crate::{
-    Action, Obstacle, Progress, Relocation, SpanConfig, StoreInfo, StoreStatus, diversity,
+    Action, RangeState, Relocation, SpanConfig, StoreInfo, StoreStatus, WaitReason, diversity,
 };
 
 /// The difference between two stores' replica or lease counts, as a percentage of the mean, above
@@ -28,31 +28,31 @@ const SLACK_MIN: u64 = 2;
 
 /// The lease count up to which a store gives none away. The first ranges of a small cluster thus
 /// stay together, and transactions across them stay on one node.
-const LEASES_FEW: u64 = 4;
+const LEASES_KEPT_MIN: u64 = 4;
 
 /// Plans the moves of a range whose voters need no repair, or cannot get one.
-pub(crate) struct Settled<'a> {
-    progress: &'a Progress,
+pub(crate) struct Rebalancer<'a> {
+    state: &'a RangeState,
     stores: &'a [StoreInfo],
     config: &'a SpanConfig,
     pub(crate) voters: Vec<&'a StoreInfo>,
 }
 
-impl<'a> Settled<'a> {
+impl<'a> Rebalancer<'a> {
     pub(crate) fn of(
         range: &RangeDescriptor,
-        progress: &'a Progress,
+        state: &'a RangeState,
         stores: &'a [StoreInfo],
         config: &'a SpanConfig,
     ) -> Self {
-        Self { progress, stores, config, voters: holders(range, stores, ReplicaDescriptor::votes) }
+        Self { state, stores, config, voters: holders(range, stores, ReplicaDescriptor::votes) }
     }
 
     /// Returns the next action of a manual relocation; `None` if there is none, or if it is done or
     /// impossible. If the leaseholder's own replica is to move, the lease moves first, and only the
     /// leaseholder knows of the request.
     pub(crate) fn relocate(&self, learners: &BTreeSet<StoreId>) -> Option<Action> {
-        let Relocation { from, to } = self.progress.relocation?;
+        let Relocation { from, to } = self.state.relocation?;
         let holds = |store: StoreId| self.voters.iter().any(|voter| voter.store_id == store);
         if holds(to) && learners.contains(&from) {
             return Some(Action::RemoveLearner(from));
@@ -63,15 +63,15 @@ impl<'a> Settled<'a> {
         if !holds(from) || shares || !new.is_candidate() || !self.config.allows_voter(new) {
             return None;
         }
-        if from == self.progress.leaseholder {
-            let heir = others().filter(|voter| self.may_lead(voter));
-            let heir = heir.min_by_key(|voter| (voter.leases, voter.store_id));
-            let heir = heir.map(|heir| Action::TransferLease(heir.store_id));
-            return Some(heir.unwrap_or(Action::Wait(Obstacle::NoHeir)));
+        if from == self.state.leaseholder {
+            let successor = others().filter(|voter| self.may_lead(voter));
+            let successor = successor.min_by_key(|voter| (voter.leases, voter.store_id));
+            let successor = successor.map(|successor| Action::TransferLease(successor.store_id));
+            return Some(successor.unwrap_or(Action::Wait(WaitReason::NoLeaseTarget)));
         }
         Some(match learners.contains(&to) {
             false => Action::AddLearner(to),
-            true if !self.progress.caught_up.contains(&to) => Action::Wait(Obstacle::NotCaughtUp),
+            true if !self.state.caught_up.contains(&to) => Action::Wait(WaitReason::NotCaughtUp),
             true => Action::Promote { promote: vec![to], demote: vec![from] },
         })
     }
@@ -83,49 +83,53 @@ impl<'a> Settled<'a> {
         // start of a move. It is not zero, because the learner may be the voter that the last move
         // demoted.
         let slack = self.replica_slack() / 2;
-        let (scale, bytes) = (Scale::of_bytes(self.stores), self.progress.weight.bytes);
-        let lightens = |old| scale.relieves(old, new, bytes, bytes.saturating_mul(3) / 2);
-        let loser = self.voters.iter().copied().filter(|old| {
-            let (with, without) = (self.worth_with(old, new), self.worth(&self.voters));
+        let (distribution, bytes) =
+            (WeightDistribution::of_bytes(self.stores), self.state.weight.bytes);
+        let lightens = |old| distribution.relieves(old, new, bytes, bytes.saturating_mul(3) / 2);
+        let replaced = self.voters.iter().copied().filter(|old| {
+            let (with, without) = (self.score_with(old, new), self.score(&self.voters));
             let relief = old.replicas.saturating_sub(new.replicas);
-            let levels = lightens(old) || (relief > slack && !scale.overloads(new, bytes, 1));
-            with > without || (with == without && levels && self.voters.len() > 1)
+            let balances =
+                lightens(old) || (relief > slack && !distribution.overloads(new, bytes, 1));
+            with > without || (with == without && balances && self.voters.len() > 1)
         });
-        let loser = loser.max_by_key(|old| {
-            (self.worth_with(old, new), lightens(old), old.replicas, Reverse(old.store_id))
+        let replaced = replaced.max_by_key(|old| {
+            (self.score_with(old, new), lightens(old), old.replicas, Reverse(old.store_id))
         });
-        let Some(old) = loser else { return Action::RemoveLearner(new.store_id) };
-        if !self.progress.caught_up.contains(&new.store_id) {
-            return Action::Wait(Obstacle::NotCaughtUp);
+        let Some(old) = replaced else { return Action::RemoveLearner(new.store_id) };
+        if !self.state.caught_up.contains(&new.store_id) {
+            return Action::Wait(WaitReason::NotCaughtUp);
         }
         if self.voters.len() == 1 {
             // Only a voter can take the lease, so the range briefly has two.
             return Action::Promote { promote: vec![new.store_id], demote: Vec::new() };
         }
-        if old.store_id == self.progress.leaseholder {
+        if old.store_id == self.state.leaseholder {
             let others = self.voters.iter().filter(|voter| voter.store_id != old.store_id);
-            let heir = others.filter(|voter| self.may_lead(voter));
-            let heir = heir.min_by_key(|voter| (voter.leases, voter.store_id));
-            let heir = heir.map(|heir| Action::TransferLease(heir.store_id));
-            return heir.unwrap_or(Action::Wait(Obstacle::NoHeir));
+            let successor = others.filter(|voter| self.may_lead(voter));
+            let successor = successor.min_by_key(|voter| (voter.leases, voter.store_id));
+            let successor = successor.map(|successor| Action::TransferLease(successor.store_id));
+            return successor.unwrap_or(Action::Wait(WaitReason::NoLeaseTarget));
         }
         Action::Promote { promote: vec![new.store_id], demote: vec![old.store_id] }
     }
 
     /// Starts a move that reduces the constraint violations, if there is one.
     pub(crate) fn conform(&self) -> Action {
-        let now = self.config.misfit(&self.voters);
-        if now == Misfit::default() {
+        let now = self.config.violations(&self.voters);
+        if now == ConstraintViolations::default() {
             return Action::None;
         }
-        self.move_replica(|worth, _, _| worth.fit > Reverse(now)).unwrap_or(Action::None)
+        self.move_replica(|score, _, _| score.fit > Reverse(now)).unwrap_or(Action::None)
     }
 
     /// Transfers the lease to a live voter that the lease preferences rank higher, if there is one.
     pub(crate) fn prefer_lease(&self) -> Option<Action> {
         let rank = |voter| self.config.lease_rank(voter);
-        let own = self.voters.iter().find(|it| it.store_id == self.progress.leaseholder)?;
-        let stays = |it: &StoreInfo| !it.draining && !it.is_bad() && self.config.allows_voter(it);
+        let own = self.voters.iter().find(|it| it.store_id == self.state.leaseholder)?;
+        let stays = |it: &StoreInfo| {
+            !it.draining && !it.needs_replacement() && self.config.allows_voter(it)
+        };
         let better = self.voters.iter().copied().filter(|voter| {
             rank(voter) < rank(own) && voter.status == StoreStatus::Live && stays(voter)
         });
@@ -134,7 +138,7 @@ impl<'a> Settled<'a> {
         Some(if self.may_lead(best) {
             Action::TransferLease(best.store_id)
         } else {
-            Action::Wait(Obstacle::NotCaughtUp)
+            Action::Wait(WaitReason::NotCaughtUp)
         })
     }
 
@@ -146,27 +150,31 @@ impl<'a> Settled<'a> {
         if single || self.voters.iter().any(|voter| voter.status != StoreStatus::Live) {
             return Action::None;
         }
-        let (now, slack) = (self.worth(&self.voters), self.replica_slack());
-        let (scale, bytes) = (Scale::of_bytes(self.stores), self.progress.weight.bytes);
-        let pays = |worth, old: &StoreInfo, new: &StoreInfo| {
+        let (now, slack) = (self.score(&self.voters), self.replica_slack());
+        let (distribution, bytes) =
+            (WeightDistribution::of_bytes(self.stores), self.state.weight.bytes);
+        let is_worthwhile = |score, old: &StoreInfo, new: &StoreInfo| {
             // The thresholds are higher than in `finish`, by the bytes that the learner will add.
-            let lightens = scale.relieves(old, new, bytes, bytes.saturating_mul(3));
+            let lightens = distribution.relieves(old, new, bytes, bytes.saturating_mul(3));
             let fewer = old.replicas.saturating_sub(new.replicas) > slack;
-            let levels = (lightens || fewer) && !scale.overloads(new, bytes, 2);
-            worth > now || (worth == now && levels)
+            let balances = (lightens || fewer) && !distribution.overloads(new, bytes, 2);
+            score > now || (score == now && balances)
         };
-        self.move_replica(pays).or_else(|| self.move_lease()).unwrap_or(Action::None)
+        self.move_replica(is_worthwhile).or_else(|| self.move_lease()).unwrap_or(Action::None)
     }
 
     /// Whether [`Self::start`] has a move to make for diversity, now or once all voters are live.
     pub(crate) fn lacks_diversity(&self) -> bool {
-        let now = self.worth(&self.voters);
-        self.move_replica(|worth, _, _| worth > now).is_some()
+        let now = self.score(&self.voters);
+        self.move_replica(|score, _, _| score > now).is_some()
     }
 
-    /// Starts the best move that `pays` accepts. It is called with the score after the move, the
+    /// Starts the best move that `is_worthwhile` accepts. It is called with the score after the move, the
     /// old store and the new store.
-    fn move_replica(&self, pays: impl Fn(Worth, &StoreInfo, &StoreInfo) -> bool) -> Option<Action> {
+    fn move_replica(
+        &self,
+        is_worthwhile: impl Fn(CandidateScore, &StoreInfo, &StoreInfo) -> bool,
+    ) -> Option<Action> {
         let taken = |store: &StoreInfo| self.voters.iter().any(|it| it.node_id == store.node_id);
         let free = self.stores.iter().filter(|store| {
             store.is_candidate() && self.config.allows_voter(store) && !taken(store)
@@ -175,8 +183,8 @@ impl<'a> Settled<'a> {
         let best = moves
             .filter_map(|(old, new)| {
                 let relief = old.replicas.saturating_sub(new.replicas);
-                let worth = self.worth_with(old, new);
-                pays(worth, old, new).then_some((worth, relief, Reverse(new.store_id)))
+                let score = self.score_with(old, new);
+                is_worthwhile(score, old, new).then_some((score, relief, Reverse(new.store_id)))
             })
             .max()?;
         let (_, _, Reverse(store)) = best;
@@ -190,42 +198,46 @@ impl<'a> Settled<'a> {
     /// Transfers the lease to a store with less load, or else to one with fewer leases.
     fn move_lease(&self) -> Option<Action> {
         let slack = slack(self.stores.iter().map(|store| store.leases));
-        let own = self.voters.iter().find(|it| it.store_id == self.progress.leaseholder)?;
+        let own = self.voters.iter().find(|it| it.store_id == self.state.leaseholder)?;
         let as_good = |voter| self.config.lease_rank(voter) <= self.config.lease_rank(own);
         let others = self.voters.iter().filter(|voter| self.may_lead(voter) && as_good(voter));
-        let (scale, load) = (Scale::of_load(self.stores), self.progress.weight.load);
+        let (distribution, load) =
+            (WeightDistribution::of_load(self.stores), self.state.weight.load);
         let coolest = others.clone().min_by_key(|voter| (voter.weight.load, voter.store_id));
         let by_load =
-            coolest.filter(|to| scale.relieves(own, to, load, load.saturating_mul(3) / 2));
-        let with_room = others.filter(|voter| !scale.overloads(voter, load, 1));
+            coolest.filter(|to| distribution.relieves(own, to, load, load.saturating_mul(3) / 2));
+        let with_room = others.filter(|voter| !distribution.overloads(voter, load, 1));
         let least = with_room.min_by_key(|voter| (voter.leases, voter.store_id));
         let by_count = least.filter(|to| own.leases > to.leases.saturating_add(slack));
-        let to = by_load.or(by_count).filter(|_| own.leases > LEASES_FEW)?;
+        let to = by_load.or(by_count).filter(|_| own.leases > LEASES_KEPT_MIN)?;
         Some(Action::TransferLease(to.store_id))
     }
 
     fn may_lead(&self, voter: &StoreInfo) -> bool {
         voter.status == StoreStatus::Live
             && !voter.draining
-            && self.progress.caught_up.contains(&voter.store_id)
+            && self.state.caught_up.contains(&voter.store_id)
     }
 
     /// Returns the score of the voters with `old` replaced by `new`.
-    fn worth_with(&self, old: &StoreInfo, new: &StoreInfo) -> Worth {
+    fn score_with(&self, old: &StoreInfo, new: &StoreInfo) -> CandidateScore {
         let rest = self.voters.iter().copied().filter(|voter| voter.store_id != old.store_id);
         let with: Vec<&StoreInfo> = rest.chain([new]).collect();
-        self.worth(&with)
+        self.score(&with)
     }
 
-    fn worth(&self, voters: &[&StoreInfo]) -> Worth {
-        Worth { fit: Reverse(self.config.misfit(voters)), spread: diversity::spread(voters) }
+    fn score(&self, voters: &[&StoreInfo]) -> CandidateScore {
+        CandidateScore {
+            fit: Reverse(self.config.violations(voters)),
+            spread: diversity::spread(voters),
+        }
     }
 }
 
 /// The quality of a set of voters; higher is better. Constraints take precedence over diversity.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Worth {
-    fit: Reverse<Misfit>,
+struct CandidateScore {
+    fit: Reverse<ConstraintViolations>,
     spread: u64,
 }
 
@@ -233,13 +245,14 @@ struct Worth {
 /// least 1. The larger it is, the less stale statistics matter, so the faster moves may follow each
 /// other.
 #[must_use]
-pub fn haste(action: &Action, stores: &[StoreInfo]) -> u32 {
+pub fn imbalance(action: &Action, stores: &[StoreInfo]) -> u32 {
     let load = |store: &StoreInfo| match action {
         Action::TransferLease(_) => store.leases,
         _ => store.replicas,
     };
     // Ignore dead and decommissioned stores, which would make the cluster look imbalanced forever.
-    let loads: Vec<u64> = stores.iter().filter(|store| !store.is_bad()).map(load).collect();
+    let loads: Vec<u64> =
+        stores.iter().filter(|store| !store.needs_replacement()).map(load).collect();
     let most = loads.iter().max().copied().unwrap_or_default();
     let apart = most - loads.iter().min().copied().unwrap_or_default();
     u32::try_from(apart / slack(loads.iter().copied())).unwrap_or(u32::MAX).max(1)

@@ -8,17 +8,17 @@ use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
 use crate::action::members;
-use crate::balance::Settled;
+use crate::balance::Rebalancer;
 use crate::store::holders;
 use crate::{
-    Action, Conjunction, Obstacle, Progress, SpanConfig, StoreInfo, StoreStatus, lacks_below,
-    next_action,
+    Action, Conjunction, RangeState, SpanConfig, StoreInfo, StoreStatus, WaitReason,
+    live_voters_min, next_action,
 };
 
 /// The differences between a range and its configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conformance {
-    lacks_below: usize,
+    live_voters_min: usize,
     lacks_non_voters: bool,
     /// Whether the range has more voters or more non-voters than configured.
     pub over_replicated: bool,
@@ -47,21 +47,21 @@ impl Conformance {
         let non_voters = holders(range, stores, |it| it.r#type() == ReplicaType::NonVoter);
         let lives = |store: &&&StoreInfo| store.status == StoreStatus::Live;
         let caught_up = all.iter().filter(lives).map(|store| store.store_id).collect();
-        let progress = Progress { leaseholder, caught_up, ..Progress::default() };
+        let state = RangeState { leaseholder, caught_up, ..RangeState::default() };
         let unpreferred = voters.iter().any(|it| {
             it.store_id == leaseholder && config.lease_rank(it) == config.lease_preferences.len()
         });
         Self {
-            lacks_below: lacks_below(range, stores, config),
+            live_voters_min: live_voters_min(range, stores, config),
             lacks_non_voters: non_voters.iter().filter(lives).count() < config.non_voters as usize,
             over_replicated: voters.len() > config.voters()
                 || non_voters.len() > config.non_voters as usize,
             constraints: violated(&config.constraints, &all),
             voter_constraints: violated(&config.voter_constraints, &voters),
             lease_preference: config.lease_preferences.first().filter(|_| unpreferred).cloned(),
-            pending: match next_action(range, &progress, stores, config) {
-                Action::None => Settled::of(range, &progress, stores, config).lacks_diversity(),
-                Action::Wait(Obstacle::NoStore) => {
+            pending: match next_action(range, &state, stores, config) {
+                Action::None => Rebalancer::of(range, &state, stores, config).lacks_diversity(),
+                Action::Wait(WaitReason::NoStore) => {
                     members(range, stores, |it| config.allows_voter(it)) > 0
                 }
                 _ => true,
@@ -72,7 +72,7 @@ impl Conformance {
     /// Whether the range lacks replicas if `live_voters` of its voters answer.
     #[must_use]
     pub fn is_under_replicated(&self, live_voters: usize) -> bool {
-        live_voters < self.lacks_below || self.lacks_non_voters
+        live_voters < self.live_voters_min || self.lacks_non_voters
     }
 
     /// Whether a constraint or a voter constraint is violated.
@@ -97,7 +97,7 @@ pub fn unsatisfiable(stores: &[StoreInfo], config: &SpanConfig) -> Option<String
     let members: Vec<_> = stores.iter().filter(|store| !store.decommissioning).collect();
     let allowed: Vec<_> = members.iter().copied().filter(|it| config.allows(it)).collect();
     let may_vote: Vec<_> = members.iter().copied().filter(|it| config.allows_voter(it)).collect();
-    let voters = lacks_below(&RangeDescriptor::default(), stores, config);
+    let voters = live_voters_min(&RangeDescriptor::default(), stores, config);
     let needs = [
         ("replicas", voters + config.non_voters as usize, &config.constraints, allowed),
         ("voters", voters, &config.voter_constraints, may_vote),

@@ -31,9 +31,9 @@ mod survival;
 mod weight;
 
 pub use action::{
-    Action, Obstacle, Progress, lacks_below, next_action, replica_target, voter_target,
+    Action, RangeState, WaitReason, live_voters_min, next_action, replica_target, voter_target,
 };
-pub use balance::haste;
+pub use balance::imbalance;
 pub use conformance::{Conformance, unsatisfiable};
 pub use relocate::{Priority, Relocation, priority};
 pub use span_config::{Conjunction, Constraint, SpanConfig, SpanConfigs};

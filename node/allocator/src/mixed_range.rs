@@ -7,7 +7,7 @@
 use crdb_keys::{Span, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 
-use crate::{Action, Obstacle, SpanConfigs, StoreInfo};
+use crate::{Action, SpanConfigs, StoreInfo, WaitReason};
 
 impl Action {
     /// Returns this action, unless it would copy keys of `range` to a store that their constraints
@@ -28,7 +28,7 @@ impl Action {
         }
         match range.replicas.iter().find(|it| it.r#type() == ReplicaType::Learner) {
             Some(learner) => Self::RemoveLearner(StoreId(learner.store_id)),
-            None => Self::Wait(Obstacle::Split),
+            None => Self::Wait(WaitReason::Split),
         }
     }
 }
@@ -62,7 +62,7 @@ mod tests {
             Action::AddLearner(StoreId(store)).confined(&range, &stores, &configs)
         };
         assert_eq!(add(2, "z", ReplicaType::Voter), Action::AddLearner(StoreId(2)));
-        assert_eq!(add(3, "z", ReplicaType::Voter), Action::Wait(Obstacle::Split));
+        assert_eq!(add(3, "z", ReplicaType::Voter), Action::Wait(WaitReason::Split));
         assert_eq!(add(3, "z", ReplicaType::Learner), Action::RemoveLearner(StoreId(1)));
         assert_eq!(add(3, "m", ReplicaType::Voter), Action::AddLearner(StoreId(3)));
     }

@@ -34,7 +34,8 @@ impl<'a> NonVoters<'a> {
         let known = holders(range, stores, |_| true).len() == range.replicas.len();
         let voters = holders(range, stores, ReplicaDescriptor::votes);
         let all = holders(range, stores, |replica| replica.r#type() == ReplicaType::NonVoter);
-        let (good, bad) = all.into_iter().partition(|it| !it.is_bad() && config.allows(it));
+        let (good, bad) =
+            all.into_iter().partition(|it| !it.needs_replacement() && config.allows(it));
         known.then_some(Self { stores, config, voters, good, bad })
     }
 
@@ -50,12 +51,12 @@ impl<'a> NonVoters<'a> {
             let spare = self
                 .good
                 .iter()
-                .max_by_key(|old| (self.worth(Some(old), None), old.replicas, old.store_id));
+                .max_by_key(|old| (self.score(Some(old), None), old.replicas, old.store_id));
             return spare.map(|old| Action::RemoveNonVoter(old.store_id));
         }
         let wanted = self.stores.iter().filter(|new| self.wants(new));
         let best = wanted
-            .max_by_key(|new| (self.worth(None, Some(new)), Reverse((new.replicas, new.store_id))));
+            .max_by_key(|new| (self.score(None, Some(new)), Reverse((new.replicas, new.store_id))));
         best.map(|new| Action::AddLearner(new.store_id))
             .or_else(|| self.bad.first().map(|old| Action::RemoveNonVoter(old.store_id)))
     }
@@ -66,14 +67,14 @@ impl<'a> NonVoters<'a> {
         if taken || !new.is_candidate() || !self.config.allows(new) {
             return false;
         }
-        let beats = |old: &&StoreInfo| self.worth(Some(old), Some(new)) > self.worth(None, None);
+        let beats = |old: &&StoreInfo| self.score(Some(old), Some(new)) > self.score(None, None);
         let wanted = self.config.non_voters as usize;
         self.good.len() < wanted || (self.good.len() == wanted && self.good.iter().any(beats))
     }
 
     /// Scores the replicas without `old` and with `new`; higher is better. Constraints take
     /// precedence over diversity.
-    fn worth(&self, old: Option<&StoreInfo>, new: Option<&StoreInfo>) -> (Reverse<usize>, u64) {
+    fn score(&self, old: Option<&StoreInfo>, new: Option<&StoreInfo>) -> (Reverse<usize>, u64) {
         let mut all: Vec<_> = self.voters.iter().chain(&self.good).copied().chain(new).collect();
         all.retain(|store| old.is_none_or(|old| old.store_id != store.store_id));
         (Reverse(shortfall(&self.config.constraints, &all)), diversity::spread(&all))

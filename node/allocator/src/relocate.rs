@@ -72,7 +72,7 @@ pub enum Priority {
     /// The range has enough healthy voters, but in the wrong places.
     Placement,
     /// A voter is on a store that is being decommissioned.
-    Leaving,
+    Decommissioning,
     /// The range has too few voters.
     Missing,
     /// A voter is dead.
@@ -92,7 +92,7 @@ pub fn priority(range: &RangeDescriptor, stores: &[StoreInfo], config: &SpanConf
     } else if voters.len() < replica_target(range, stores, config) {
         Priority::Missing
     } else if on(|store| store.decommissioning) {
-        Priority::Leaving
+        Priority::Decommissioning
     } else {
         Priority::Placement
     }

@@ -12,7 +12,7 @@ use std::time::Duration;
 use crdb_keys::{Key, Span};
 
 use crate::StoreInfo;
-use crate::survival::Crowding;
+use crate::survival::SharedDomains;
 
 /// A condition on the stores that hold a replica, such as `+region=eu`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -91,11 +91,11 @@ pub(crate) fn shortfall(sets: &[Conjunction], stores: &[&StoreInfo]) -> usize {
 
 /// The violations of a configuration by a set of voters, most important first; less is better.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Misfit {
+pub(crate) struct ConstraintViolations {
     voter_constraints: usize,
     constraints: usize,
     lease_rank: usize,
-    crowding: Crowding,
+    shared_domains: SharedDomains,
 }
 
 /// The replication, size and GC settings for a span of keys.
@@ -107,7 +107,7 @@ pub struct SpanConfig {
     pub non_voters: u32,
     /// The number of live voters below which a range is under-replicated. It is less than
     /// `replicas` for system ranges that get extra voters by default.
-    pub lacks_below: u32,
+    pub live_voters_min: u32,
     /// Whether the whole cluster depends on the range, so that its voters must survive the loss of
     /// a locality if possible.
     pub is_system: bool,
@@ -130,7 +130,7 @@ impl Default for SpanConfig {
         Self {
             replicas: 3,
             non_voters: 0,
-            lacks_below: 3,
+            live_voters_min: 3,
             is_system: false,
             constraints: Vec::new(),
             voter_constraints: Vec::new(),
@@ -178,14 +178,18 @@ impl SpanConfig {
 
     /// Returns the violations of `voters`. Non-voters are placed afterwards, so each of them is
     /// assumed to make up for one replica that the constraints require.
-    pub(crate) fn misfit(&self, voters: &[&StoreInfo]) -> Misfit {
+    pub(crate) fn violations(&self, voters: &[&StoreInfo]) -> ConstraintViolations {
         let ranks = voters.iter().map(|voter| self.lease_rank(voter));
-        Misfit {
+        ConstraintViolations {
             voter_constraints: shortfall(&self.voter_constraints, voters),
             constraints: shortfall(&self.constraints, voters)
                 .saturating_sub(self.non_voters as usize),
             lease_rank: ranks.min().unwrap_or(self.lease_preferences.len()),
-            crowding: if self.is_system { Crowding::of(voters) } else { Crowding::default() },
+            shared_domains: if self.is_system {
+                SharedDomains::of(voters)
+            } else {
+                SharedDomains::default()
+            },
         }
     }
 }

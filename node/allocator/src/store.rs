@@ -89,7 +89,7 @@ impl StoreInfo {
 
     /// Whether the two are equal for placement decisions, ignoring their counts and load.
     #[must_use]
-    pub fn is_placed_like(&self, other: &Self) -> bool {
+    pub fn has_same_placement(&self, other: &Self) -> bool {
         let place = |store: &Self| {
             (store.store_id, store.node_id, store.status, store.draining, store.decommissioning)
         };
@@ -109,7 +109,7 @@ impl StoreInfo {
 
     /// Whether replicas here are to be replaced.
     #[must_use]
-    pub fn is_bad(&self) -> bool {
+    pub fn needs_replacement(&self) -> bool {
         self.status == StoreStatus::Dead || self.decommissioning
     }
 }

@@ -4,7 +4,7 @@
 //! that lacks a tier shares no domain of that tier with another node.
 //!
 //! The whole cluster depends on the system ranges, so their voters are placed to survive the loss
-//! of any one domain, at the broadest tier where that is possible. [`Crowding`] spreads the voters
+//! of any one domain, at the broadest tier where that is possible. [`SharedDomains`] spreads the voters
 //! evenly, and [`voter_count`] drops voters that could only be added to an already crowded domain.
 //! For any range, [`critical_localities`] lists the domains whose loss it would not survive.
 
@@ -23,9 +23,9 @@ type Domain<'a> = &'a [(String, String)];
 /// The number of pairs of voters that share a failure domain, for each tier from the broadest.
 /// The most even distribution has the fewest, and single swaps that lower it lead there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Crowding([usize; TIERS]);
+pub(crate) struct SharedDomains([usize; TIERS]);
 
-impl Crowding {
+impl SharedDomains {
     pub(crate) fn of(voters: &[&StoreInfo]) -> Self {
         let pairs = |tier| domain_sizes(voters, tier + 1).map(|n| n * (n - 1) / 2).sum();
         Self(std::array::from_fn(pairs))
@@ -63,7 +63,7 @@ pub(crate) fn voter_count(
         let unusable = domain_sizes(&members, depth).map(|n| n.saturating_sub(may_fail));
         members.len() + unknown - unusable.sum::<usize>() >= voters
     };
-    let counts = || (config.lacks_below.max(1) as usize..=most).rev().step_by(2);
+    let counts = || (config.live_voters_min.max(1) as usize..=most).rev().step_by(2);
     (1..=TIERS).find_map(|depth| counts().find(|voters| survives(*voters, depth))).unwrap_or(most)
 }
 

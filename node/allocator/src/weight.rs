@@ -1,6 +1,6 @@
 //! Balancing by load and by bytes, for ranges of unequal weight.
 //!
-//! Counts treat a hot range like an idle one, and a full range like an empty one. A [`Scale`] adds
+//! Counts treat a hot range like an idle one, and a full range like an empty one. A [`WeightDistribution`] adds
 //! two rules for one metric:
 //!
 //! 1. A store well above the mean sheds ranges that are heavier than its average range.
@@ -32,7 +32,7 @@ pub struct Weight {
 }
 
 /// The distribution of one metric, load or bytes, over the stores of a cluster.
-pub(crate) struct Scale {
+pub(crate) struct WeightDistribution {
     /// Returns a store's weight and the number of ranges that contribute to it.
     of: fn(&StoreInfo) -> (u64, u64),
     /// The weight above which a store is overloaded.
@@ -41,7 +41,7 @@ pub(crate) struct Scale {
     average: u64,
 }
 
-impl Scale {
+impl WeightDistribution {
     pub(crate) fn of_load(stores: &[StoreInfo]) -> Self {
         Self::new(stores, |store| (store.weight.load, store.leases), LOAD_EXCESS_MIN)
     }
@@ -52,7 +52,9 @@ impl Scale {
 
     fn new(stores: &[StoreInfo], of: fn(&StoreInfo) -> (u64, u64), excess_min: u64) -> Self {
         let (mut members, mut total, mut ranges) = (0, 0_u64, 0_u64);
-        for store in stores.iter().filter(|it| it.status == StoreStatus::Live && !it.is_bad()) {
+        for store in
+            stores.iter().filter(|it| it.status == StoreStatus::Live && !it.needs_replacement())
+        {
             let (weight, count) = of(store);
             members += 1;
             total = total.saturating_add(weight);

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::Waker;
 
-use crdb_allocator::Obstacle;
+use crdb_allocator::WaitReason;
 pub(crate) use crdb_concurrency::LatchGuard;
 use crdb_concurrency::{Latches, Locks, TimestampCache, TxnWaits, WriteTracker};
 use crdb_keys::hlc::Clock;
@@ -241,7 +241,7 @@ impl ReplicaHandle {
 
     /// Returns the reason and start time of the replicate queue's wait, and the number of live
     /// voters. Both are set only at the leader.
-    pub(crate) fn upkeep(&self) -> (Option<(Obstacle, Mono)>, usize) {
+    pub(crate) fn upkeep(&self) -> (Option<(WaitReason, Mono)>, usize) {
         let status = self.status.lock();
         (status.waits, status.live_voters)
     }
@@ -284,7 +284,7 @@ pub struct RangeStatus {
     /// At the leader: its replicas violate a constraint.
     pub violates_constraints: bool,
     /// At the leader: the reason why the replicate queue cannot make progress, and since when.
-    pub waits: Option<(Obstacle, Mono)>,
+    pub waits: Option<(WaitReason, Mono)>,
     /// Whether the range has no leaseholder, as far as this replica knows.
     pub unavailable: bool,
     /// At the leader: the number of voters that responded recently.

@@ -63,7 +63,10 @@ impl<E: Engine> Store<E> {
             }
             Input::Stores(stores) => {
                 let news = stores.len() != self.stores.len()
-                    || stores.iter().zip(&self.stores).any(|(new, old)| !new.is_placed_like(old));
+                    || stores
+                        .iter()
+                        .zip(&self.stores)
+                        .any(|(new, old)| !new.has_same_placement(old));
                 self.placement += u64::from(news);
                 self.stores = stores;
             }

@@ -227,7 +227,7 @@ pub(crate) fn status<E: Engine>(
         closed_timestamp: Some(replica.writes.closed().max(replica.history.closed()).into()),
         gc_threshold: Some(replica.history.threshold().into()),
         lease_sequence,
-        waits_for: waits.map(|(obstacle, _)| obstacle.to_string()).unwrap_or_default(),
+        waits_for: waits.map(|(reason, _)| reason.to_string()).unwrap_or_default(),
         waiting_nanos: waiting.map_or(0, nanos),
         live_voters: u32::try_from(live_voters).unwrap_or(u32::MAX),
     })

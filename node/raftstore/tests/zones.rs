@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Cluster, get_nearest, key, outcome, put, split};
-use crdb_allocator::{Obstacle, SpanConfig, SpanConfigs};
+use crdb_allocator::{SpanConfig, SpanConfigs, WaitReason};
 use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv::ReplicaType;
 use crdb_raftstore::{Input, StoreSettings};
@@ -73,7 +73,7 @@ fn a_range_is_split_before_it_follows_the_configuration_of_its_first_key() {
     );
     cluster.wait("the range to wait", |it| {
         let waits = it.leaseholder(9).and_then(|holder| it.status(holder, 9)?.waits);
-        matches!(waits, Some((Obstacle::Split, _)))
+        matches!(waits, Some((WaitReason::Split, _)))
     });
     assert!(cluster.routed("b", &split("b", 10, None)).error.is_none());
     cluster.wait("one replica", |it| it.owner("a").is_some_and(|it| it.0.replicas.len() == 1));

@@ -105,7 +105,7 @@ pub(crate) fn built_in(id: u64) -> Option<ZoneConfig> {
 
 /// Returns the under-replication threshold of the object `id`, if it differs from its replica
 /// count.
-pub(crate) fn lacks_below(id: u64) -> Option<u32> {
+pub(crate) fn live_voters_min(id: u64) -> Option<u32> {
     is_system(id).then_some(SYSTEM_MIN_LIVE_VOTERS)
 }
 

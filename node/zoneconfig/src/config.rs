@@ -255,8 +255,8 @@ impl ZoneConfig {
     }
 
     /// Compiles an effective configuration for the stores. A range with fewer live voters than
-    /// `lacks_below` is under-replicated; `None` means the configured replica count.
-    pub(crate) fn span_config(&self, lacks_below: Option<u32>) -> SpanConfig {
+    /// `live_voters_min` is under-replicated; `None` means the configured replica count.
+    pub(crate) fn span_config(&self, live_voters_min: Option<u32>) -> SpanConfig {
         let default = SpanConfig::default();
         let count = |value: Option<i32>| value.and_then(|value| u32::try_from(value).ok());
         let bytes = |value: Option<i64>| value.and_then(|value| u64::try_from(value).ok());
@@ -265,7 +265,7 @@ impl ZoneConfig {
         SpanConfig {
             replicas,
             non_voters: count(self.num_voters).map_or(0, |voters| replicas.saturating_sub(voters)),
-            lacks_below: lacks_below.unwrap_or(replicas).min(replicas),
+            live_voters_min: live_voters_min.unwrap_or(replicas).min(replicas),
             is_system: false,
             constraints: self.constraints.clone().unwrap_or_default(),
             voter_constraints: self.voter_constraints.clone().unwrap_or_default(),

@@ -262,7 +262,7 @@ fn stores_get_the_configuration_of_each_key() {
         let configs = zones.span_configs(named.chain([TABLE - 2, TABLE].map(of_table)));
         let at = |key: &[u8]| {
             let config = configs.at(key);
-            (config.replicas, config.lacks_below, config.gc_ttl.as_secs())
+            (config.replicas, config.live_voters_min, config.gc_ttl.as_secs())
         };
         [
             at(&layout::KEY_MIN),

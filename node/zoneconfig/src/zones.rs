@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use crdb_allocator::{SpanConfig, SpanConfigs};
 use crdb_keys::Span;
 
-use crate::builtin::{built_in, is_system, lacks_below};
+use crate::builtin::{built_in, is_system, live_voters_min};
 use crate::{Field, FieldValue, NamedZone, Rules, ZoneConfig, ZoneError};
 
 /// The number of the primary index among the subzones of a table; partitions have the higher ones.
@@ -258,7 +258,7 @@ impl ZoneConfigs {
         // The replica count comes from the nearest zone that sets it explicitly or is built in.
         let source = path.0.iter().copied().find(|id| asked_for(*id) || built_in(*id).is_some());
         let unasked = source.filter(|id| !asked_for(*id));
-        let config = self.effective(path).span_config(unasked.and_then(lacks_below));
+        let config = self.effective(path).span_config(unasked.and_then(live_voters_min));
         SpanConfig { is_system: path.0.iter().copied().any(is_system), ..config }
     }
 }

@@ -21,7 +21,7 @@ fn run_script(path: &Path) {
 struct World {
     stores: Vec<StoreInfo>,
     range: RangeDescriptor,
-    progress: Progress,
+    state: RangeState,
     config: SpanConfig,
 }
 
@@ -44,8 +44,8 @@ impl World {
         args: &mut goldenscript::ArgumentConsumer<'_>,
     ) -> Result<(), Box<dyn Error>> {
         let leaseholder = parse_store(args.take_key("lease").unwrap_or("s1"))?;
-        self.progress =
-            Progress { leaseholder, weight: parse_weight(args)?, ..Progress::default() };
+        self.state =
+            RangeState { leaseholder, weight: parse_weight(args)?, ..RangeState::default() };
         let mut others = Vec::new();
         for (key, kind) in [
             ("learner", ReplicaType::Learner),
@@ -79,7 +79,7 @@ impl World {
         let from = parse_store(args.next_pos().ok_or("from where?")?)?;
         let to = parse_store(args.next_pos().ok_or("to where?")?)?;
         let relocation = Relocation { from, to };
-        self.progress.relocation = Some(relocation);
+        self.state.relocation = Some(relocation);
         let refusal = relocation.check(&self.range, &self.stores, &self.config).err();
         Ok(refusal.map(|why| format!("refused: {why}\n")).unwrap_or_default())
     }
@@ -101,7 +101,7 @@ impl World {
                     replica_id: self.range.next_replica_id,
                     r#type: ReplicaType::Learner.into(),
                 });
-                self.progress.caught_up.insert(*store);
+                self.state.caught_up.insert(*store);
             }
             Action::Promote { promote, demote } => {
                 promote.iter().for_each(|s| self.set_type(*s, ReplicaType::VoterIncoming));
@@ -119,13 +119,13 @@ impl World {
             Action::RemoveLearner(store) | Action::RemoveNonVoter(store) => {
                 self.range.replicas.retain(|replica| replica.store_id != store.get());
             }
-            Action::TransferLease(store) => self.progress.leaseholder = *store,
+            Action::TransferLease(store) => self.state.leaseholder = *store,
         }
     }
 
     fn conformance(&self) -> String {
         let found =
-            Conformance::of(&self.range, self.progress.leaseholder, &self.stores, &self.config);
+            Conformance::of(&self.range, self.state.leaseholder, &self.stores, &self.config);
         let voters = self.range.replicas.iter().filter(|it| it.votes()).count();
         let flags = [
             (found.is_under_replicated(voters), "under-replicated"),
@@ -150,7 +150,7 @@ impl World {
                 ReplicaType::VoterOutgoing => "outgoing",
             };
             let lease =
-                if replica.store_id == self.progress.leaseholder.get() { " lease" } else { "" };
+                if replica.store_id == self.state.leaseholder.get() { " lease" } else { "" };
             write!(out, "s{}:{kind}{lease} ", replica.store_id).expect("strings take all");
         }
         out.trim_end().to_owned()
@@ -166,7 +166,8 @@ fn parse_config(
     }
     config.non_voters = args.take_key("non_voters").map_or(Ok(0), str::parse)?;
     config.is_system = args.take_key("system").map_or(Ok(false), str::parse)?;
-    config.lacks_below = args.take_key("lacks_below").map_or(Ok(config.replicas), str::parse)?;
+    config.live_voters_min =
+        args.take_key("live_voters_min").map_or(Ok(config.replicas), str::parse)?;
     while let Some(set) = args.next_pos() {
         let (sets, set) = match set.split_once(' ') {
             Some(("voters", set)) => (&mut config.voter_constraints, set),
@@ -245,14 +246,14 @@ impl goldenscript::Runner for World {
             // caught-up s1 s2
             "caught-up" => {
                 while let Some(store) = args.next_pos() {
-                    self.progress.caught_up.insert(parse_store(store)?);
+                    self.state.caught_up.insert(parse_store(store)?);
                 }
             }
             // config replicas=5 all/+region:eu,-zone:a 1/+zone:b "voters 2/+zone:c" "lease
             // all/+zone:c"
             "config" => self.config = parse_config(&mut args)?,
             // balance: allows optional moves
-            "balance" => self.progress.may_balance = true,
+            "balance" => self.state.may_balance = true,
             // relocate s1 s4: requests a move of the replica on s1 to s4
             "relocate" => {
                 out.push_str(&self.relocate(&mut args)?);
@@ -268,13 +269,12 @@ impl goldenscript::Runner for World {
                 writeln!(out, "{priority:?}")?;
             }
             "action" => {
-                let action = next_action(&self.range, &self.progress, &self.stores, &self.config);
+                let action = next_action(&self.range, &self.state, &self.stores, &self.config);
                 writeln!(out, "{action}")?;
             }
             "plan" => {
                 for _ in 0..20 {
-                    let action =
-                        next_action(&self.range, &self.progress, &self.stores, &self.config);
+                    let action = next_action(&self.range, &self.state, &self.stores, &self.config);
                     writeln!(out, "{action}")?;
                     if matches!(action, Action::None | Action::Wait(_)) {
                         break;
@@ -327,26 +327,26 @@ fn every_configuration_is_reached_from_others_without_a_replica_outside() {
     let mut world = World { stores: (1..=9).map(store).collect(), ..World::default() };
     world.apply(&Action::AddLearner(StoreId(1)));
     world.set_type(StoreId(1), ReplicaType::Voter);
-    world.progress.leaseholder = StoreId(1);
+    world.state.leaseholder = StoreId(1);
     let configs = satisfiable_configs();
     let pairs = configs.iter().flat_map(|from| configs.iter().map(move |to| [from, to]));
     for (turn, config) in pairs.step_by(13).flatten().enumerate() {
         world.config = config.clone();
-        world.progress.may_balance = turn % 3 == 0;
+        world.state.may_balance = turn % 3 == 0;
         for steps in 0.. {
-            let action = next_action(&world.range, &world.progress, &world.stores, config);
+            let action = next_action(&world.range, &world.state, &world.stores, config);
             assert!(steps < 60, "{action} without end at {} for {config:?}", world.describe());
             match &action {
                 // Only a move for diversity is left, which needs permission to rebalance.
                 Action::None
-                    if !world.progress.may_balance && world.conformance() == "[pending]\n" =>
+                    if !world.state.may_balance && world.conformance() == "[pending]\n" =>
                 {
-                    world.progress.may_balance = true;
+                    world.state.may_balance = true;
                 }
                 Action::None => break,
                 Action::AddLearner(id) => assert!(config.allows(&store(id.get()))),
                 Action::Promote { demote, .. } => {
-                    assert!(!demote.contains(&world.progress.leaseholder))
+                    assert!(!demote.contains(&world.state.leaseholder))
                 }
                 _ => {}
             }
@@ -373,7 +373,7 @@ fn survived_depth(voters: &[&StoreInfo]) -> Option<usize> {
 fn system_ranges_reach_the_best_voters_in_every_small_topology() {
     let zones = [("a", "1"), ("a", "2"), ("a", "3"), ("b", "1"), ("b", "2"), ("c", "1")];
     let config =
-        SpanConfig { replicas: 5, lacks_below: 3, is_system: true, ..SpanConfig::default() };
+        SpanConfig { replicas: 5, live_voters_min: 3, is_system: true, ..SpanConfig::default() };
     // Each digit of `topology` in base 4 is the number of nodes in one zone.
     for topology in 0..4usize.pow(6) {
         let nodes = (0..).zip(zones).flat_map(|(at, it)| vec![it; topology >> (2 * at) & 3]);
@@ -393,14 +393,14 @@ fn system_ranges_reach_the_best_voters_in_every_small_topology() {
         let best = best.max();
         for placed in [1, 3, 5] {
             let mut world = World { stores: stores.clone(), ..World::default() };
-            world.progress.leaseholder = StoreId(1);
+            world.state.leaseholder = StoreId(1);
             for store in stores.iter().take(placed) {
                 world.apply(&Action::AddLearner(store.store_id));
                 world.set_type(store.store_id, ReplicaType::Voter);
             }
             for steps in 0.. {
                 assert!(steps < 60, "topology {topology} does not settle: {}", world.describe());
-                match next_action(&world.range, &world.progress, &stores, &config) {
+                match next_action(&world.range, &world.state, &stores, &config) {
                     Action::None => break,
                     action => world.apply(&action),
                 }

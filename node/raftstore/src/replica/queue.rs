@@ -28,8 +28,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crdb_allocator::{
-    Action, Conformance, Obstacle, Priority, Progress, Relocation, SpanConfigs, StoreInfo,
-    StoreStatus, Weight,
+    Action, Conformance, Priority, RangeState, Relocation, SpanConfigs, StoreInfo, StoreStatus,
+    WaitReason, Weight,
 };
 use crdb_keys::{NodeId, Span, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
@@ -50,7 +50,7 @@ pub(super) struct Upkeep {
     /// The time of the next periodic check.
     next: Mono,
     /// The reason why the queue cannot make progress, and since when.
-    waits: Option<(Obstacle, Mono)>,
+    waits: Option<(WaitReason, Mono)>,
     /// The range's priority, if it waits for permission to change its replicas.
     turn: Option<Priority>,
     /// A manual relocation request, and its deadline.
@@ -65,7 +65,7 @@ pub(super) struct Upkeep {
 
 impl Upkeep {
     /// Returns the reason why the queue cannot make progress, and since when.
-    pub(super) fn waits(&self) -> Option<(Obstacle, Mono)> {
+    pub(super) fn waits(&self) -> Option<(WaitReason, Mono)> {
         self.waits
     }
 
@@ -172,7 +172,7 @@ impl<E: Engine> Replica<E> {
         self.upkeep.relocation = relocation;
         self.upkeep.turn = turn;
         let passes = self.passes_quorum_check(ctx, &action);
-        let action = if passes { action } else { Action::Wait(Obstacle::NotCaughtUp) };
+        let action = if passes { action } else { Action::Wait(WaitReason::NotCaughtUp) };
         self.note_look(ctx, &action);
         let change = match action {
             Action::None | Action::Wait(_) => return,
@@ -206,7 +206,7 @@ impl<E: Engine> Replica<E> {
             && ctx.span_configs.boundary(&span_of(descriptor)).is_some()
             && crdb_allocator::priority(descriptor, stores, config) == Priority::Placement
         {
-            return (Action::Wait(Obstacle::Split), None);
+            return (Action::Wait(WaitReason::Split), None);
         }
         let caught_up = self.caught_up_stores(ctx);
         let leaseholder = self.store_id;
@@ -214,7 +214,7 @@ impl<E: Engine> Replica<E> {
         let bytes = self.applied.stats.unwrap_or_default().sums.version_bytes();
         let weight = Weight { load: load.unwrap_or_default(), bytes };
         let mut progress =
-            Progress { leaseholder, caught_up, may_balance: false, relocation, weight };
+            RangeState { leaseholder, caught_up, may_balance: false, relocation, weight };
         let limits = &ctx.config.limits;
         let mut action = crdb_allocator::next_action(descriptor, &progress, stores, config);
         // Prefer stores on which no replica has stalled recently. Otherwise several bad stores
@@ -237,7 +237,7 @@ impl<E: Engine> Replica<E> {
                 let own = crdb_allocator::priority(descriptor, stores, config);
                 let others_first = ctx.first_turn.is_some_and(|first| first > own);
                 if ctx.moving >= limits.moves_max || others_first {
-                    return (Action::Wait(Obstacle::Turn), Some(own));
+                    return (Action::Wait(WaitReason::Throttled), Some(own));
                 }
                 (action, None)
             }
@@ -246,8 +246,8 @@ impl<E: Engine> Replica<E> {
                 let action = crdb_allocator::next_action(descriptor, &progress, stores, config);
                 if action != Action::None {
                     tracing::info!(range = %self.range_id, %action, "levels the stores");
-                    let haste = crdb_allocator::haste(&action, ctx.stores);
-                    *ctx.balance_at = ctx.now.after(limits.balance_pause / haste);
+                    let imbalance = crdb_allocator::imbalance(&action, ctx.stores);
+                    *ctx.balance_at = ctx.now.after(limits.balance_pause / imbalance);
                 }
                 (action, None)
             }
@@ -277,10 +277,10 @@ impl<E: Engine> Replica<E> {
         self.upkeep.next = ctx.now.after(scan / 2 + scan / 32 * part);
         self.upkeep.placement = ctx.placement;
         self.upkeep.waits = match (action, self.upkeep.waits) {
-            (Action::Wait(obstacle), Some((before, since))) if *obstacle == before => {
+            (Action::Wait(reason), Some((before, since))) if *reason == before => {
                 Some((before, since))
             }
-            (Action::Wait(obstacle), _) => Some((*obstacle, ctx.now)),
+            (Action::Wait(reason), _) => Some((*reason, ctx.now)),
             _ => None,
         };
     }

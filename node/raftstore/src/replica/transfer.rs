@@ -81,14 +81,14 @@ impl<E: Engine> Replica<E> {
     pub(super) fn transfer_for(&mut self, ctx: &mut Ctx<'_, E>, target: StoreId, slot: Completion) {
         let there = self.transfer_target(ctx, Some(target));
         let heard = there.filter(|replica| self.is_responsive(ctx, replica.get()));
-        let obstacle = match heard {
+        let reason = match heard {
             None => Some("the lease stays: the node it is for was not heard from lately"),
             Some(replica) if !self.can_lead(ctx, replica.get()) => {
                 Some("the lease stays: the node it is for has still to catch up by a snapshot")
             }
             Some(_) => None,
         };
-        if let Some(why) = obstacle {
+        if let Some(why) = reason {
             return slot.complete(ProposalResult::Failed(why));
         }
         self.transfer_waiters.push((slot, ctx.now.after(ctx.config.limits.transfer_answer)));

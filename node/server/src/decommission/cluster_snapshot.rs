@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use crdb_allocator::{
-    Action, Conjunction, Progress, SpanConfig, SpanConfigs, StoreInfo, StoreStatus, lacks_below,
-    next_action, replica_target,
+    Action, Conjunction, RangeState, SpanConfig, SpanConfigs, StoreInfo, StoreStatus,
+    live_voters_min, next_action, replica_target,
 };
 use crdb_keys::{NodeId, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
@@ -84,10 +84,10 @@ impl<'a> ClusterSnapshot<'a> {
         let Some(status) = &range.status else { return Action::None };
         let leaseholder = status.leaseholder.as_ref().map_or(0, |replica| replica.store_id);
         let live = stores.iter().filter(|store| store.status == StoreStatus::Live);
-        let progress = Progress {
+        let progress = RangeState {
             leaseholder: StoreId(leaseholder),
             caught_up: live.map(|store| store.store_id).collect(),
-            ..Progress::default()
+            ..RangeState::default()
         };
         let config = self.configs.at(&range.descriptor.start_key);
         next_action(&range.descriptor, &progress, stores, config)
@@ -144,7 +144,7 @@ impl<'a> ClusterSnapshot<'a> {
     /// Predicts the effect on per-replica constraints and non-voters. A dead node satisfies no
     /// constraint, so it may always be removed.
     fn placement_outcome(&self, config: &SpanConfig, options: PreflightOptions) -> RangeOutcome {
-        let usable = |store: &&StoreInfo| !store.is_bad() && config.allows(store);
+        let usable = |store: &&StoreInfo| !store.needs_replacement() && config.allows(store);
         let before: Vec<_> = self.stores.iter().filter(usable).collect();
         let after: Vec<_> = self.after.iter().filter(usable).collect();
         let tolerant = options.allow_degraded && !options.strict;
@@ -180,7 +180,7 @@ impl<'a> ClusterSnapshot<'a> {
         for replica in &range.replicas {
             let node = replica.node_id;
             match find(replica.store_id) {
-                Some(store) if store.is_bad() || !config.allows_voter(store) => {}
+                Some(store) if store.needs_replacement() || !config.allows_voter(store) => {}
                 Some(store) => stay.push(store),
                 None => {
                     return RangeOutcome::Blocked(format!(
@@ -227,7 +227,7 @@ impl<'a> ClusterSnapshot<'a> {
         if options.strict || !options.allow_degraded || (single && !options.allow_single) {
             return cannot_grow();
         }
-        let lacks = lacks_below(&range, self.stores, config);
+        let lacks = live_voters_min(&range, self.stores, config);
         RangeOutcome::Degraded { replicas: wanted, wanted: lacks }
     }
 
@@ -243,7 +243,7 @@ impl<'a> ClusterSnapshot<'a> {
             let store = self.stores.iter().find(|store| store.store_id.get() == replica.store_id);
             store.is_some_and(|store| store.status == StoreStatus::Live)
         });
-        let (live, wanted) = (live.count(), lacks_below(range, self.stores, config));
+        let (live, wanted) = (live.count(), live_voters_min(range, self.stores, config));
         if options.strict && live < wanted {
             return RangeOutcome::Blocked(format!(
                 "the range has only {live} of {wanted} replicas"

@@ -39,8 +39,8 @@ impl Shared {
         let report = |range: &RangeInfo| {
             let descriptor = &range.descriptor;
             let config = configs.at(&descriptor.start_key);
-            let lacks_below = crdb_allocator::lacks_below(descriptor, &stores, config);
-            report(range, u32::try_from(lacks_below).unwrap_or(u32::MAX))
+            let live_voters_min = crdb_allocator::live_voters_min(descriptor, &stores, config);
+            report(range, u32::try_from(live_voters_min).unwrap_or(u32::MAX))
         };
         let here = |range: &RangeReport| {
             let replicas = range.descriptor.iter().flat_map(|descriptor| &descriptor.replicas);
