@@ -23,13 +23,13 @@ use crdb_storage::{Engine, Family, mvcc};
 use crate::command::{Kind as CommandKind, Split};
 use crate::config::{Mono, PlantedBug};
 use crate::handle::{ReplicaHandle, StoreHandle};
-use crate::io::{Effect, Look};
+use crate::io::{Effect, EnqueueOptions};
 use crate::limits::Limits;
 use crate::range_stats::{self, SplitStats};
 
 /// The result of evaluating an admin request.
 #[derive(Debug)]
-pub(crate) enum Outcome {
+pub(crate) enum AdminOutcome {
     /// Propose the effect, and return the response once it is applied.
     Propose(Effect, Box<Response>),
     /// Return the result without proposing anything.
@@ -68,34 +68,35 @@ pub(crate) fn evaluate<E: Engine>(
     request: &Kind,
     (at, lease_sequence): (Timestamp, u64),
     now: Mono,
-) -> Outcome {
+) -> AdminOutcome {
     let descriptor = replica.descriptor();
     match request {
         Kind::Split(request) if store.find(RangeId(request.new_range_id)).is_some() => {
             // If the existing range is this one, the request is a retry of a split that succeeded.
             if request.key == descriptor.start_key {
-                return stick(&descriptor, request);
+                return extend_sticky(&descriptor, request);
             }
             let message = format!("{} exists already", RangeId(request.new_range_id));
-            Outcome::Reply(Err(invalid(message)))
+            AdminOutcome::Reply(Err(invalid(message)))
         }
         Kind::Split(request) => split(store, replica, snapshot, request, (at, now)),
         Kind::Unsplit(request) => unsplit(&descriptor, request),
         Kind::TransferLease(request) => transfer(store, &descriptor, request),
         Kind::Enqueue(request) => {
             let nodes = |it: kv::ReplicaMove| (NodeId(it.from_node), NodeId(it.to_node));
-            let look = Look { relocation: request.r#move.map(nodes), level: request.level };
-            Outcome::Propose(
-                Effect::Enqueue(look),
+            let options =
+                EnqueueOptions { relocation: request.r#move.map(nodes), rebalance: request.level };
+            AdminOutcome::Propose(
+                Effect::Enqueue(options),
                 Box::new(Response::Enqueue(kv::EnqueueResponse {})),
             )
         }
-        Kind::RangeStatus(request) => Outcome::Reply(
+        Kind::RangeStatus(request) => AdminOutcome::Reply(
             range_stats::status(store, replica, snapshot, request, (lease_sequence, now))
                 .map(|status| Box::new(Response::RangeStatus(status)))
                 .map_err(|error| unavailable(error.to_string())),
         ),
-        _ => Outcome::Reply(Err(invalid("the request is not about a range as a whole"))),
+        _ => AdminOutcome::Reply(Err(invalid("the request is not about a range as a whole"))),
     }
 }
 
@@ -105,13 +106,13 @@ fn split<E: Engine>(
     snapshot: &E::Snapshot,
     request: &kv::SplitRequest,
     (at, now): (Timestamp, Mono),
-) -> Outcome {
+) -> AdminOutcome {
     let (descriptor, limits) = (&*replica.descriptor(), &store.config().limits);
     if request.key == descriptor.start_key {
-        return stick(descriptor, request);
+        return extend_sticky(descriptor, request);
     }
     if let Err(error) = check_split(descriptor, request, limits) {
-        return Outcome::Reply(Err(error));
+        return AdminOutcome::Reply(Err(error));
     }
     let generation = descriptor.generation + 1;
     let left = RangeDescriptor { generation, end_key: request.key.clone(), ..descriptor.clone() };
@@ -124,24 +125,24 @@ fn split<E: Engine>(
     };
     let response = Box::new(Response::Split(kv::SplitResponse { right: Some(right.clone()) }));
     let span = Span::new(right.start_key.clone(), right.end_key.clone());
-    let handover = replica.hand_over(Some(&span), limits, now);
+    let handover = replica.build_handover(Some(&span), limits, now);
     let mut stats = match range_stats::divide(store.engine(), snapshot, (&left, &right), limits) {
         Ok(stats) => stats,
-        Err(error) => return Outcome::Reply(Err(unavailable(error.to_string()))),
+        Err(error) => return AdminOutcome::Reply(Err(unavailable(error.to_string()))),
     };
     if store.config().has(PlantedBug::SplitForgetsStats) {
         stats = SplitStats::default();
     }
     let split = Split { left, right, at: at.into(), handover, stats: Some(stats) };
-    Outcome::Propose(command(CommandKind::Split(Box::new(split))), response)
+    AdminOutcome::Propose(command(CommandKind::Split(Box::new(split))), response)
 }
 
 /// Extends the sticky expiration of an existing split.
-fn stick(descriptor: &RangeDescriptor, request: &kv::SplitRequest) -> Outcome {
+fn extend_sticky(descriptor: &RangeDescriptor, request: &kv::SplitRequest) -> AdminOutcome {
     let until = |timestamp: Option<kv::Timestamp>| timestamp.map(Timestamp::from);
     if until(request.sticky_until) <= until(descriptor.sticky_until) {
         let right = Some(descriptor.clone());
-        return Outcome::Reply(Ok(Box::new(Response::Split(kv::SplitResponse { right }))));
+        return AdminOutcome::Reply(Ok(Box::new(Response::Split(kv::SplitResponse { right }))));
     }
     let next = RangeDescriptor {
         generation: descriptor.generation + 1,
@@ -149,7 +150,7 @@ fn stick(descriptor: &RangeDescriptor, request: &kv::SplitRequest) -> Outcome {
         ..descriptor.clone()
     };
     let response = Box::new(Response::Split(kv::SplitResponse { right: Some(next.clone()) }));
-    Outcome::Propose(command(CommandKind::Describe(next)), response)
+    AdminOutcome::Propose(command(CommandKind::Describe(next)), response)
 }
 
 /// Builds the effect of a command that leaves the MVCC statistics unchanged.
@@ -183,49 +184,51 @@ fn check_split(
     Ok(())
 }
 
-fn unsplit(descriptor: &RangeDescriptor, request: &kv::UnsplitRequest) -> Outcome {
+fn unsplit(descriptor: &RangeDescriptor, request: &kv::UnsplitRequest) -> AdminOutcome {
     if request.key != descriptor.start_key {
         let message = format!("no range starts at {}", Pretty(&request.key));
-        return Outcome::Reply(Err(invalid(message)));
+        return AdminOutcome::Reply(Err(invalid(message)));
     }
     let response = Box::new(Response::Unsplit(kv::UnsplitResponse {}));
     if descriptor.sticky_until.is_none() {
-        return Outcome::Reply(Ok(response));
+        return AdminOutcome::Reply(Ok(response));
     }
     let next = RangeDescriptor {
         generation: descriptor.generation + 1,
         sticky_until: None,
         ..descriptor.clone()
     };
-    Outcome::Propose(command(CommandKind::Describe(next)), response)
+    AdminOutcome::Propose(command(CommandKind::Describe(next)), response)
 }
 
 fn transfer<E: Engine>(
     store: &StoreHandle<E>,
     descriptor: &RangeDescriptor,
     request: &kv::TransferLeaseRequest,
-) -> Outcome {
+) -> AdminOutcome {
     let response = Box::new(Response::TransferLease(kv::TransferLeaseResponse {}));
     let target = descriptor.replicas.iter().find(|replica| {
         replica.node_id == request.to_node
             && matches!(replica.r#type(), ReplicaType::Voter | ReplicaType::VoterIncoming)
     });
     match target {
-        None => Outcome::Reply(Err(invalid(format!(
+        None => AdminOutcome::Reply(Err(invalid(format!(
             "n{} has no voter of {}, the lease cannot go there",
             request.to_node,
             RangeId(descriptor.range_id)
         )))),
         Some(target) if target.store_id == store.config().store_id.get() => {
-            Outcome::Reply(Ok(response))
+            AdminOutcome::Reply(Ok(response))
         }
-        Some(target) => Outcome::Propose(Effect::TransferLease(StoreId(target.store_id)), response),
+        Some(target) => {
+            AdminOutcome::Propose(Effect::TransferLease(StoreId(target.store_id)), response)
+        }
     }
 }
 
 /// Adds this store's descriptors for the keys in `spans` to a range mismatch error, so that the
 /// caller can reroute its request.
-pub(crate) fn add_known<E: Engine>(
+pub(crate) fn add_known_descriptors<E: Engine>(
     store: &StoreHandle<E>,
     spans: impl Iterator<Item = Key>,
     error: &mut kv::Error,

@@ -31,7 +31,7 @@ use crate::handle::StoreHandle;
 
 /// The interval in which a replica may serve reads: from the GC threshold to the closed timestamp.
 #[derive(Debug, Default)]
-pub(crate) struct History {
+pub(crate) struct ClosedTimestamps {
     bounds: Mutex<Bounds>,
 }
 
@@ -42,13 +42,13 @@ struct Bounds {
     suspensions: u64,
 }
 
-/// Proof that a timestamp was closed, to be validated by [`History::still_holds`].
+/// Proof that a timestamp was closed, to be validated by [`ClosedTimestamps::still_holds`].
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClosedToken {
     suspensions: u64,
 }
 
-impl History {
+impl ClosedTimestamps {
     /// Returns the closed timestamp, up to which reads need no lease.
     pub(crate) fn closed(&self) -> Timestamp {
         self.bounds.lock().closed
@@ -95,19 +95,19 @@ impl<E: Engine> StoreHandle<E> {
     /// Returns the closed timestamp of this store's replica of `range`.
     #[must_use]
     pub fn closed_of(&self, range: RangeId) -> Option<Timestamp> {
-        Some(self.find(range)?.history.closed())
+        Some(self.find(range)?.closed_timestamps.closed())
     }
 }
 
 /// A closed timestamp sent over the side transport, outside of the raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct SideClosed {
+pub(crate) struct SideTransportUpdate {
     pub(crate) lease_sequence: u64,
     pub(crate) lease_index: u64,
     pub(crate) closed: Timestamp,
 }
 
-impl SideClosed {
+impl SideTransportUpdate {
     pub(crate) fn from_wire(closed: &peer::ClosedTimestamp) -> Self {
         Self {
             lease_sequence: closed.lease_sequence,
@@ -142,36 +142,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_promise_counts_under_its_lease_once_its_index_is_applied() {
-        let promise =
-            SideClosed { lease_sequence: 3, lease_index: 10, closed: Timestamp::new(5, 0) };
-        assert!(!promise.counts(3, 9));
-        assert!(promise.counts(3, 10) && promise.counts(3, 11));
-        assert!(!promise.counts(2, 10) && !promise.counts(4, 10));
+    fn an_update_counts_under_its_lease_once_its_index_is_applied() {
+        let update = SideTransportUpdate {
+            lease_sequence: 3,
+            lease_index: 10,
+            closed: Timestamp::new(5, 0),
+        };
+        assert!(!update.counts(3, 9));
+        assert!(update.counts(3, 10) && update.counts(3, 11));
+        assert!(!update.counts(2, 10) && !update.counts(4, 10));
     }
 
     #[test]
-    fn what_is_closed_rises_until_it_is_suspended() {
-        let history = History::default();
-        history.close(Timestamp::new(5, 0));
-        history.close(Timestamp::new(4, 0));
-        assert_eq!(history.closed(), Timestamp::new(5, 0));
-        history.suspend();
-        assert_eq!(history.closed(), Timestamp::ZERO);
-        history.close(Timestamp::new(4, 0));
-        assert_eq!(history.closed(), Timestamp::new(4, 0));
+    fn the_closed_timestamp_rises_until_it_is_suspended() {
+        let closed_timestamps = ClosedTimestamps::default();
+        closed_timestamps.close(Timestamp::new(5, 0));
+        closed_timestamps.close(Timestamp::new(4, 0));
+        assert_eq!(closed_timestamps.closed(), Timestamp::new(5, 0));
+        closed_timestamps.suspend();
+        assert_eq!(closed_timestamps.closed(), Timestamp::ZERO);
+        closed_timestamps.close(Timestamp::new(4, 0));
+        assert_eq!(closed_timestamps.closed(), Timestamp::new(4, 0));
     }
 
     #[test]
     fn a_token_does_not_outlive_a_suspension() {
-        let (history, read) = (History::default(), Timestamp::new(5, 0));
-        assert!(history.token_for(read).is_none());
-        history.close(read);
-        let token = history.token_for(read).unwrap();
-        history.close(Timestamp::new(6, 0));
-        assert!(history.still_holds(token));
-        history.suspend();
-        history.close(Timestamp::new(7, 0));
-        assert!(!history.still_holds(token));
+        let (closed_timestamps, read) = (ClosedTimestamps::default(), Timestamp::new(5, 0));
+        assert!(closed_timestamps.token_for(read).is_none());
+        closed_timestamps.close(read);
+        let token = closed_timestamps.token_for(read).unwrap();
+        closed_timestamps.close(Timestamp::new(6, 0));
+        assert!(closed_timestamps.still_holds(token));
+        closed_timestamps.suspend();
+        closed_timestamps.close(Timestamp::new(7, 0));
+        assert!(!closed_timestamps.still_holds(token));
     }
 }

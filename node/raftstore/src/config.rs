@@ -69,7 +69,7 @@ impl Timing {
 
     /// Returns how long a replica refuses to vote after it has acknowledged a leader: 0.9 E.
     #[must_use]
-    pub fn promise_duration(&self) -> Duration {
+    pub fn support_duration(&self) -> Duration {
         self.election_timeout() / 10 * 9
     }
 }

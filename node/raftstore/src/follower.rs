@@ -25,14 +25,14 @@ use crate::config::PlantedBug;
 use crate::handle::{ReplicaHandle, StoreHandle};
 
 /// The timestamp and the result of a follower read.
-pub(crate) type Answer = (Timestamp, Result<Vec<Response>, Box<kv::Error>>);
+pub(crate) type FollowerRead = (Timestamp, Result<Vec<Response>, Box<kv::Error>>);
 
 /// Serves `request` as a follower read. Returns `None` if only the leaseholder can serve it.
 pub(crate) fn read<E: Engine>(
     store: &StoreHandle<E>,
     replica: &ReplicaHandle,
     request: &BatchRequest,
-) -> Option<Answer> {
+) -> Option<FollowerRead> {
     let config = store.config();
     let header = request.header.as_ref()?;
     let wanted = header.routing() == Routing::Nearest && config.settings.follower_reads();
@@ -43,11 +43,11 @@ pub(crate) fn read<E: Engine>(
     let limit = header.uncertainty_limit.map_or(read, |limit| read.max(limit.into()));
     let checked =
         if config.has(PlantedBug::FollowerReadAboveClosed) { Timestamp::ZERO } else { limit };
-    let token = replica.history.token_for(checked)?;
+    let token = replica.closed_timestamps.token_for(checked)?;
     let snapshot = store.engine().snapshot();
     let args = EvalArgs {
         certain_above: Timestamp::MAX,
-        gc_threshold: replica.history.threshold(),
+        gc_threshold: replica.closed_timestamps.threshold(),
         limits: config.storage,
         ..EvalArgs::standalone(
             BatchTimestamps { read, write: Timestamp::ZERO },
@@ -63,7 +63,7 @@ pub(crate) fn read<E: Engine>(
     };
     // The order matters: a snapshot that narrows the replica publishes the new bounds before any
     // timestamp is closed again.
-    let still = replica.history.still_holds(token)
+    let still = replica.closed_timestamps.still_holds(token)
         && !replica.is_removed()
         && !store.is_stopped()
         && evaluate::out_of_bounds(request, &replica.descriptor()).is_none();

@@ -55,7 +55,7 @@ pub(crate) fn check(replica: &ReplicaHandle, batch: &BatchRequest) -> Option<Box
     let Some(threshold) = gc.threshold.map(crdb_keys::Timestamp::from) else {
         return invalid("garbage collection needs a threshold");
     };
-    let closed = replica.writes.closed().max(replica.history.closed());
+    let closed = replica.writes.closed().max(replica.closed_timestamps.closed());
     if threshold > closed {
         let message = format!("{threshold} is not closed yet, {closed} is");
         let kind = ErrorKind::Unavailable(kv::Unavailable {});

@@ -26,14 +26,14 @@ use crdb_proto::kv::{BatchRequest, RangeDescriptor, ReplicaDescriptor};
 use crdb_storage::{Engine, MvccStats};
 use parking_lot::{Mutex, RwLock};
 
-use crate::certainty::Certainty;
-use crate::closed::History;
+use crate::closed::ClosedTimestamps;
 use crate::config::{Mono, PlantedBug, StoreConfig};
 use crate::evaluate::Evaluation;
-use crate::handover::Handed;
+use crate::handover::ReceivedHandover;
 use crate::io::ProposalResult;
-use crate::lease::{LeaseCell, Serving};
-use crate::replica::Tally;
+use crate::lease::{ActiveLease, LeaseCell};
+use crate::observed_timestamps::ObservedTimestamps;
+use crate::replica::ByteCounter;
 
 /// A one-shot slot for the result of a proposal.
 #[derive(Debug, Default)]
@@ -108,7 +108,7 @@ pub(crate) struct ReplicaHandle {
     pub(crate) lease: LeaseCell,
     /// The last valid lease, kept for the planted bug that goes on serving under it.
     #[cfg(feature = "planted-bugs")]
-    pub(crate) served_last: Mutex<Option<Serving>>,
+    pub(crate) served_last: Mutex<Option<ActiveLease>>,
     role: Mutex<RoleView>,
     pub(crate) latches: Arc<Latches>,
     /// The lock table. It is kept after the lease ends, until the next one begins, so that a
@@ -119,9 +119,9 @@ pub(crate) struct ReplicaHandle {
     /// Writes that have a timestamp and are not applied yet.
     pub(crate) writes: Arc<WriteTracker>,
     /// The lower limit for the observed timestamps of readers.
-    pub(crate) certainty: Certainty,
+    pub(crate) observed_timestamps: ObservedTimestamps,
     /// The closed timestamp and the GC threshold.
-    pub(crate) history: History,
+    pub(crate) closed_timestamps: ClosedTimestamps,
     /// The number of batches whose evaluation began under a lease of this replica.
     pub(crate) served: AtomicU64,
     /// The sequence of the lease that `locks` and `reads` belong to.
@@ -148,8 +148,8 @@ impl ReplicaHandle {
             locks: Arc::new(Locks::new(limits)),
             reads: Mutex::new(TimestampCache::new(limits)),
             writes: Arc::default(),
-            certainty: Certainty::default(),
-            history: History::default(),
+            observed_timestamps: ObservedTimestamps::default(),
+            closed_timestamps: ClosedTimestamps::default(),
             served: AtomicU64::new(0),
             lease_begun: AtomicU64::new(0),
             forgets_reads: config.has(PlantedBug::LeaseForgetsReads),
@@ -182,7 +182,7 @@ impl ReplicaHandle {
     }
 
     /// Updates the lease cell and wakes the requests that wait for a lease.
-    pub(crate) fn set_serving(&self, serving: Option<Serving>) {
+    pub(crate) fn set_serving(&self, serving: Option<ActiveLease>) {
         #[cfg(feature = "planted-bugs")]
         if serving.is_some() {
             *self.served_last.lock() = serving;
@@ -202,15 +202,20 @@ impl ReplicaHandle {
     /// Resets the lock table and the timestamp cache for the lease `sequence`, and imports the
     /// handover if there is one. Without one, all keys count as read at `start`. Must be called
     /// before the lease serves anything; a second call for the same lease does nothing.
-    pub(crate) fn begin_lease(&self, sequence: u64, start: Timestamp, handed: Option<Handed<'_>>) {
+    pub(crate) fn begin_lease(
+        &self,
+        sequence: u64,
+        start: Timestamp,
+        received: Option<ReceivedHandover<'_>>,
+    ) {
         if self.lease_begun.swap(sequence, Ordering::AcqRel) == sequence {
             return;
         }
         self.locks.clear(None);
-        match handed {
+        match received {
             None if self.forgets_reads => self.reads.lock().reset(Timestamp::ZERO),
             None => self.reads.lock().reset(start),
-            Some(handed) => handed.take_over(self),
+            Some(received) => received.take_over(self),
         }
     }
 
@@ -241,7 +246,7 @@ impl ReplicaHandle {
 
     /// Returns the reason and start time of the replicate queue's wait, and the number of live
     /// voters. Both are set only at the leader.
-    pub(crate) fn upkeep(&self) -> (Option<(WaitReason, Mono)>, usize) {
+    pub(crate) fn queue_status(&self) -> (Option<(WaitReason, Mono)>, usize) {
         let status = self.status.lock();
         (status.waits, status.live_voters)
     }
@@ -342,7 +347,7 @@ pub struct StoreCounts {
     /// Synced log writes since the store was opened.
     pub log_syncs: u64,
     /// Checks of a range by the replicate queue since the store was opened.
-    pub queue_looks: u64,
+    pub queue_checks: u64,
     /// Ticks of replicas that were not idle since the store was opened.
     pub busy_ticks: u64,
     /// Learners that the replicate queue added since the store was opened.
@@ -351,10 +356,10 @@ pub struct StoreCounts {
 
 /// Counters of a store's activity since it was opened, for metrics and tests.
 #[derive(Debug, Default)]
-pub(crate) struct Done {
+pub(crate) struct EventCounters {
     pub(crate) proposals: AtomicU64,
     pub(crate) log_syncs: AtomicU64,
-    pub(crate) queue_looks: AtomicU64,
+    pub(crate) queue_checks: AtomicU64,
     pub(crate) busy_ticks: AtomicU64,
     pub(crate) replicas_added: AtomicU64,
 }
@@ -371,9 +376,9 @@ pub(crate) struct Shared<E: Engine> {
     pub(crate) config: StoreConfig,
     /// The wait-for graph of transactions, built from the pushes that this store served.
     pub(crate) txn_waits: Mutex<TxnWaits>,
-    pub(crate) done: Done,
+    pub(crate) counters: EventCounters,
     /// Bytes of the bulk proposals of all ranges that are queued for log space.
-    pub(crate) waiting: Tally,
+    pub(crate) waiting: ByteCounter,
     /// The id for the files of the next incoming snapshot.
     pub(crate) next_files: AtomicU64,
     /// Cloned by each running recount, so that its reference count limits their number.
@@ -407,8 +412,8 @@ impl<E: Engine> StoreHandle<E> {
             clock,
             txn_waits: Mutex::new(TxnWaits::new(&config.concurrency)),
             config,
-            done: Done::default(),
-            waiting: Tally::default(),
+            counters: EventCounters::default(),
+            waiting: ByteCounter::default(),
             next_files: AtomicU64::new(0),
             counts: Arc::default(),
             ranges: RwLock::default(),
@@ -466,13 +471,13 @@ impl<E: Engine> StoreHandle<E> {
     /// Sums over the store's ranges, as of the last tick.
     #[must_use]
     pub fn counts(&self) -> StoreCounts {
-        let done = |count: &AtomicU64| count.load(Ordering::Relaxed);
+        let load = |count: &AtomicU64| count.load(Ordering::Relaxed);
         let mut counts = StoreCounts {
-            proposals: done(&self.shared.done.proposals),
-            log_syncs: done(&self.shared.done.log_syncs),
-            queue_looks: done(&self.shared.done.queue_looks),
-            busy_ticks: done(&self.shared.done.busy_ticks),
-            replicas_added: done(&self.shared.done.replicas_added),
+            proposals: load(&self.shared.counters.proposals),
+            log_syncs: load(&self.shared.counters.log_syncs),
+            queue_checks: load(&self.shared.counters.queue_checks),
+            busy_ticks: load(&self.shared.counters.busy_ticks),
+            replicas_added: load(&self.shared.counters.replicas_added),
             ..StoreCounts::default()
         };
         for replica in self.shared.ranges.read().by_id.values() {

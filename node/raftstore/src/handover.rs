@@ -41,26 +41,31 @@ pub(crate) struct Handover {
 impl ReplicaHandle {
     /// Builds the handover for `span`, or for the whole range. The caller must have latched the
     /// whole range. Reads beyond the size limits are covered by a low-water mark.
-    pub(crate) fn hand_over(&self, span: Option<&Span>, limits: &Limits, now: Mono) -> Handover {
+    pub(crate) fn build_handover(
+        &self,
+        span: Option<&Span>,
+        limits: &Limits,
+        now: Mono,
+    ) -> Handover {
         let bytes_max = limits.handover_bytes_max;
         let (reads_max, locks_max) = (limits.handover_reads_max, limits.handover_locks_max);
         Handover {
             reads: self.reads.lock().summary(reads_max, bytes_max),
             locks: self.locks.export(span, locks_max, bytes_max, now.0),
-            closed: self.writes.closed().max(self.history.closed()).into(),
+            closed: self.writes.closed().max(self.closed_timestamps.closed()).into(),
         }
     }
 }
 
 /// A handover, with the time and the configuration of the store that imports it.
 #[derive(Debug)]
-pub(crate) struct Handed<'a> {
+pub(crate) struct ReceivedHandover<'a> {
     pub(crate) handover: &'a Handover,
     pub(crate) now: Mono,
     pub(crate) config: &'a StoreConfig,
 }
 
-impl Handed<'_> {
+impl ReceivedHandover<'_> {
     /// Replaces the timestamp cache and the locks with those of the handover.
     pub(crate) fn take_over(&self, replica: &ReplicaHandle) {
         replica.writes.forward(self.handover.closed.into());

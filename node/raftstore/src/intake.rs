@@ -17,18 +17,18 @@ use raft::eraftpb::{Message, MessageType};
 
 use crate::config::{Mono, PlantedBug};
 use crate::io::{DescriptorChange, Input, StoreError};
+use crate::leader_support::LeaderSupport;
 use crate::lease::Bound;
-use crate::promise::Promise;
 use crate::record::{self, ReplicaRecord, Tombstone};
-use crate::replica::{BatchMeta, Refusal, Replica, fatal, is_vote_request};
+use crate::replica::{BatchMeta, MessageError, Replica, fatal, is_vote_request};
 use crate::snapshot::{self, ReceivedSnapshot};
 use crate::store::Store;
 
 impl<E: Engine> Store<E> {
     /// Handles one input.
-    pub(crate) fn take_in(&mut self, now: Mono, input: Input) -> Result<(), StoreError> {
+    pub(crate) fn handle_input(&mut self, now: Mono, input: Input) -> Result<(), StoreError> {
         match input {
-            Input::Raft { from, batch } => self.take_batch(now, from, batch)?,
+            Input::Raft { from, batch } => self.handle_batch(now, from, batch)?,
             Input::Propose(proposal) => {
                 let range = proposal.range_id;
                 self.dirty.insert(range);
@@ -44,9 +44,9 @@ impl<E: Engine> Store<E> {
                     proposal.slot.complete(crate::ProposalResult::NotLeaseholder);
                 }
             }
-            Input::Snapshot(received) => self.take_snapshot(now, *received)?,
+            Input::Snapshot(received) => self.handle_snapshot(now, *received)?,
             Input::SnapshotIngested { range_id, files, result } => {
-                self.take_ingested(now, range_id, files, result)?;
+                self.handle_ingested(now, range_id, files, result)?;
             }
             Input::SnapshotReport { id, outcome } => {
                 self.on_range(now, id.range_id, |replica, ctx| {
@@ -88,7 +88,7 @@ impl<E: Engine> Store<E> {
             }
             Input::Descriptor(descriptor) => {
                 let range = RangeId(descriptor.range_id);
-                if descriptor.check_known().is_ok() && self.take_removal(range, &descriptor) {
+                if descriptor.check_known().is_ok() && self.proves_removal(range, &descriptor) {
                     self.destroy(range);
                 }
             }
@@ -96,7 +96,7 @@ impl<E: Engine> Store<E> {
                 self.on_range(now, range_id, |replica, ctx| replica.counted(ctx, began, base));
             }
             Input::Drain(draining) => self.draining = draining,
-            Input::Ails(ails) => self.ails = ails,
+            Input::Unhealthy(unhealthy) => self.unhealthy = unhealthy,
         }
         Ok(())
     }
@@ -111,7 +111,7 @@ impl<E: Engine> Store<E> {
         self.with(now, range, work);
     }
 
-    fn take_batch(
+    fn handle_batch(
         &mut self,
         now: Mono,
         from: StoreId,
@@ -130,9 +130,9 @@ impl<E: Engine> Store<E> {
             creditable,
         };
         for message in std::mem::take(&mut batch.messages) {
-            self.take_message(now, &meta, message)?;
+            self.handle_message(now, &meta, message)?;
         }
-        self.take_idle_signals(now, &meta, &mut batch);
+        self.handle_idle_signals(now, &meta, &mut batch);
         // Heartbeats travel in a compact form, because most batches hold nothing else.
         let kinds = [
             (batch.heartbeats, MessageType::MsgHeartbeat),
@@ -148,17 +148,17 @@ impl<E: Engine> Store<E> {
                 let result = self.with(now, range, |replica, ctx| {
                     replica.receive_heartbeat(ctx, &meta, &heartbeat, kind)
                 });
-                note_refusal(range, from, result)?;
+                check_delivery(range, from, result)?;
             }
         }
         if let Some(ack) = batch.lease_acks.last() {
             self.outbox.sample_round_trip(from, ack, now);
         }
         for ack in &batch.lease_acks {
-            self.take_lease_ack(now, from, ack);
+            self.handle_lease_ack(now, from, ack);
         }
         for probe in &batch.probes {
-            self.take_probe(from, probe);
+            self.handle_probe(from, probe);
         }
         for closed in &batch.closed {
             let range = RangeId(closed.range_id);
@@ -169,14 +169,14 @@ impl<E: Engine> Store<E> {
             }
         }
         for gone in batch.gone {
-            self.take_gone(gone);
+            self.handle_gone(gone);
         }
         Ok(())
     }
 
     /// Lets idle replicas handle their heartbeats and heartbeat responses, and removes those from
     /// `batch`.
-    fn take_idle_signals(&mut self, now: Mono, meta: &BatchMeta, batch: &mut RaftBatch) {
+    fn handle_idle_signals(&mut self, now: Mono, meta: &BatchMeta, batch: &mut RaftBatch) {
         batch.heartbeats.retain(|heartbeat| {
             let range = RangeId(heartbeat.range_id);
             let idle = self.idle.get_mut(&range).filter(|idle| idle.is(heartbeat.to_replica));
@@ -184,7 +184,7 @@ impl<E: Engine> Store<E> {
             let response = idle.and_then(|idle| idle.heartbeat(now, meta, heartbeat, timing));
             if let Some(response) = response {
                 self.responses.push((meta.from, response));
-                self.owing.push(range);
+                self.pending_acks.push(range);
             }
             response.is_none()
         });
@@ -202,7 +202,7 @@ impl<E: Engine> Store<E> {
         self.replicas.get(&range).is_some_and(|here| here.replica_id.get() == replica)
     }
 
-    fn take_message(
+    fn handle_message(
         &mut self,
         now: Mono,
         meta: &BatchMeta,
@@ -226,7 +226,7 @@ impl<E: Engine> Store<E> {
         }
         let to = ReplicaId(envelope.to_replica);
         if self.sender_is_gone(range, message.from) {
-            self.tell_gone(meta.from, range, message.from);
+            self.send_gone(meta.from, range, message.from);
             return Ok(());
         }
         if !self.admit(range, to, envelope.descriptor)? {
@@ -236,7 +236,7 @@ impl<E: Engine> Store<E> {
             let greets = kind == MessageType::MsgHeartbeat && message.commit == 0;
             if !self.replicas.contains_key(&range) && (is_vote_request(kind) || greets) {
                 let until = now.after(self.config().timing.election_timeout());
-                self.early_messages.hold(until, range, *meta, message);
+                self.pending_messages.hold(until, range, *meta, message);
             }
             return Ok(());
         }
@@ -245,7 +245,7 @@ impl<E: Engine> Store<E> {
         self.dirty.insert(range);
         let result =
             self.with(now, range, |replica, ctx| replica.receive(ctx, meta, message, bound));
-        note_refusal(range, meta.from, result)
+        check_delivery(range, meta.from, result)
     }
 
     /// Whether this store has the replica `to` and can deliver a message to it. Creates the replica
@@ -270,7 +270,7 @@ impl<E: Engine> Store<E> {
         };
         if self.replicas.contains_key(&range) {
             // This store's replica was removed and a new one added while the store was unreachable.
-            if !self.take_removal(range, &descriptor) {
+            if !self.proves_removal(range, &descriptor) {
                 return Ok(false);
             }
             self.destroy(range);
@@ -289,13 +289,13 @@ impl<E: Engine> Store<E> {
             record::read(&self.handle.shared.engine, range, RangeLocal::Tombstone)
                 .map_err(|error| fatal(store, error))?;
         let floor = tombstone.map_or(0, |tombstone| tombstone.next_replica_id);
-        let buried = self.buried.get(&range).copied().unwrap_or_default();
-        if to.get() < floor.max(buried) {
+        let tombstoned = self.tombstoned.get(&range).copied().unwrap_or_default();
+        if to.get() < floor.max(tombstoned) {
             return Ok(false);
         }
         // The deletion of an earlier replica is still in the unwritten log batch, so the engine
         // would return its old state. The next message creates the replica.
-        if self.buried.contains_key(&range) {
+        if self.tombstoned.contains_key(&range) {
             return Ok(false);
         }
         tracing::info!(%range, replica = %to, "creates a replica");
@@ -308,7 +308,7 @@ impl<E: Engine> Store<E> {
         let deadline = self.hold_until();
         let bound = self.restart_bound;
         let replica = Replica::load(&self.handle, range, to, |term, _| {
-            Promise::after_start(deadline, bound, term)
+            LeaderSupport::after_start(deadline, bound, term)
         })?;
         self.replicas.insert(range, Box::new(replica));
         self.dirty.insert(range);
@@ -329,8 +329,9 @@ impl<E: Engine> Store<E> {
         };
         tracing::info!(range = %left, right = %range, "splits");
         // An uninitialized replica of the right side may already be supporting a leader.
-        let promise = self.remove(range).map(|old| old.into_promise()).unwrap_or_default();
-        let replica = Replica::load(&self.handle, range, replica_id, |_, _| promise)?;
+        let leader_support =
+            self.remove(range).map(|old| old.into_leader_support()).unwrap_or_default();
+        let replica = Replica::load(&self.handle, range, replica_id, |_, _| leader_support)?;
         self.replicas.insert(range, Box::new(replica));
         self.dirty.insert(range);
         let first = self.with(now, left, |left, _| left.leads_by_lease()) == Some(true);
@@ -343,11 +344,11 @@ impl<E: Engine> Store<E> {
                 replica.campaign_first(ctx);
             }
         });
-        for (meta, message) in self.early_messages.take(range) {
+        for (meta, message) in self.pending_messages.take(range) {
             if message.to == replica_id.get() {
                 let result = self
                     .with(now, range, |replica, ctx| replica.receive(ctx, &meta, message, None));
-                note_refusal(range, meta.from, result)?;
+                check_delivery(range, meta.from, result)?;
             }
         }
         Ok(())
@@ -362,7 +363,7 @@ impl<E: Engine> Store<E> {
         self.opened_at.after(self.config().timing.election_timeout())
     }
 
-    fn take_snapshot(&mut self, now: Mono, received: ReceivedSnapshot) -> Result<(), StoreError> {
+    fn handle_snapshot(&mut self, now: Mono, received: ReceivedSnapshot) -> Result<(), StoreError> {
         let ReceivedSnapshot { from, incoming } = received;
         let range = RangeId(incoming.descriptor.range_id);
         let to = ReplicaId(incoming.message.to);
@@ -383,7 +384,7 @@ impl<E: Engine> Store<E> {
     }
 
     /// Resumes a replica whose snapshot data has been ingested.
-    fn take_ingested(
+    fn handle_ingested(
         &mut self,
         now: Mono,
         range: RangeId,
@@ -411,7 +412,7 @@ impl<E: Engine> Store<E> {
         others.any(|(_, replica)| replica.overlaps(descriptor))
     }
 
-    fn take_lease_ack(&mut self, now: Mono, from: StoreId, ack: &LeaseAck) {
+    fn handle_lease_ack(&mut self, now: Mono, from: StoreId, ack: &LeaseAck) {
         let range = RangeId(ack.range_id);
         let config = &self.handle.shared.config;
         let sent = self.outbox.sent(from, ack.sequence);
@@ -436,26 +437,26 @@ impl<E: Engine> Store<E> {
         })
     }
 
-    fn tell_gone(&mut self, to: StoreId, range: RangeId, replica_id: u64) {
+    fn send_gone(&mut self, to: StoreId, range: RangeId, replica_id: u64) {
         let descriptor = self.replicas.get(&range).and_then(|here| here.descriptor()).cloned();
         self.outbox.gone(to, ReplicaGone { range_id: range.get(), replica_id, descriptor });
     }
 
-    fn take_probe(&mut self, from: StoreId, probe: &ReplicaProbe) {
+    fn handle_probe(&mut self, from: StoreId, probe: &ReplicaProbe) {
         let range = RangeId(probe.range_id);
         if self.sender_is_gone(range, probe.replica_id) {
-            self.tell_gone(from, range, probe.replica_id);
+            self.send_gone(from, range, probe.replica_id);
         }
     }
 
-    fn take_gone(&mut self, gone: ReplicaGone) {
+    fn handle_gone(&mut self, gone: ReplicaGone) {
         let range = RangeId(gone.range_id);
         let Some(descriptor) = gone.descriptor else { return };
         if let Err(unknown) = descriptor.check_known() {
             tracing::warn!(%range, %unknown, "a peer says that the range went on without its replica");
             return;
         }
-        if self.is_addressed(range, gone.replica_id) && self.take_removal(range, &descriptor) {
+        if self.is_addressed(range, gone.replica_id) && self.proves_removal(range, &descriptor) {
             self.destroy(range);
         }
     }
@@ -463,7 +464,7 @@ impl<E: Engine> Store<E> {
     /// Whether `descriptor`, applied by a peer, proves that this store's replica was removed and
     /// can be destroyed. A replica that is ingesting a snapshot stays, and learns of its removal
     /// again later.
-    fn take_removal(&self, range: RangeId, descriptor: &RangeDescriptor) -> bool {
+    fn proves_removal(&self, range: RangeId, descriptor: &RangeDescriptor) -> bool {
         let here = self.replicas.get(&range).filter(|here| !here.is_ingesting());
         let Some(here) = here.filter(|_| !self.config().has(PlantedBug::OrphanStays)) else {
             return false;
@@ -506,7 +507,7 @@ impl<E: Engine> Store<E> {
         self.handle.remove(range);
         self.dirty.remove(&range);
         self.moving.remove(&range);
-        self.turns.retain(|(_, waiting)| *waiting != range);
+        self.throttled.retain(|(_, waiting)| *waiting != range);
         let batch = &mut self.log_batch;
         if let Some(descriptor) = replica.descriptor() {
             snapshot::clear_data(batch, descriptor);
@@ -518,7 +519,7 @@ impl<E: Engine> Store<E> {
         let next_replica_id = replica.replica_id.get() + 1;
         record::write(batch, range, RangeLocal::Tombstone, &Tombstone { next_replica_id });
         self.sync_needed = true;
-        self.buried.insert(range, next_replica_id);
+        self.tombstoned.insert(range, next_replica_id);
     }
 }
 
@@ -531,17 +532,17 @@ fn lists(descriptor: &RangeDescriptor, store: StoreId, replica: ReplicaId) -> bo
 }
 
 /// Logs a warning for a malformed message, and returns an error that must stop the store.
-fn note_refusal(
+fn check_delivery(
     range: RangeId,
     from: StoreId,
-    result: Option<Result<(), Refusal>>,
+    result: Option<Result<(), MessageError>>,
 ) -> Result<(), StoreError> {
     match result {
-        Some(Err(Refusal::Malformed(why))) => {
+        Some(Err(MessageError::Malformed(why))) => {
             tracing::warn!(%range, %from, why, "refuses a raft message");
             Ok(())
         }
-        Some(Err(Refusal::Fatal(error))) => Err(error),
+        Some(Err(MessageError::Fatal(error))) => Err(error),
         Some(Ok(())) | None => Ok(()),
     }
 }

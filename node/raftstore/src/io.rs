@@ -11,7 +11,7 @@ use crdb_storage::{Engine, MvccStats};
 
 use crate::command::Kind;
 use crate::config::Mono;
-use crate::evaluate::Held;
+use crate::evaluate::ProposalGuards;
 use crate::handle::Completion;
 use crate::range_stats::RangeCount;
 use crate::snapshot::{
@@ -84,7 +84,7 @@ pub enum Input {
     Drain(bool),
     /// Whether the store is unhealthy, for example after disk stalls. If so, it sheds its leases as
     /// if it were draining.
-    Ails(bool),
+    Unhealthy(bool),
 }
 
 /// One change of the replicas of a range.
@@ -137,9 +137,9 @@ pub struct Proposal {
     pub(crate) lease_sequence: u64,
     pub(crate) effect: Effect,
     /// Whether other requests wait for this command, such as a commit or an intent resolution.
-    pub(crate) vital: bool,
+    pub(crate) unblocking: bool,
     /// Held until the command is applied or can no longer be.
-    pub(crate) held: Option<Box<Held>>,
+    pub(crate) held: Option<Box<ProposalGuards>>,
     pub(crate) slot: Completion,
 }
 
@@ -169,16 +169,16 @@ pub(crate) enum Effect {
     /// Transfer the lease to this store.
     TransferLease(StoreId),
     /// Run the replicate queue on the range at once.
-    Enqueue(Look),
+    Enqueue(EnqueueOptions),
 }
 
 /// The options of a manual run of the replicate queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Look {
+pub(crate) struct EnqueueOptions {
     /// A replica to move from the first node to the second.
     pub(crate) relocation: Option<(NodeId, NodeId)>,
     /// Whether to rebalance at once, ignoring the rate limit.
-    pub(crate) level: bool,
+    pub(crate) rebalance: bool,
 }
 
 /// The outcome of a proposal.

@@ -211,7 +211,7 @@ impl LeaseTracker {
 
 /// A lease together with the expiration and the timestamp bound that a quorum currently supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Serving {
+pub(crate) struct ActiveLease {
     /// Sequence of its lease; commands carry it.
     pub(crate) sequence: u64,
     /// Raft term of its lease.
@@ -224,7 +224,7 @@ pub(crate) struct Serving {
     pub(crate) bound: Timestamp,
 }
 
-impl Serving {
+impl ActiveLease {
     /// Derives the expiration and the bound of `lease` from the send time that a quorum
     /// acknowledged.
     pub(crate) fn new(lease: &Lease, quorum: SentAt, timing: &Timing) -> Self {
@@ -246,15 +246,15 @@ impl Serving {
 /// The cell through which the scheduler publishes the active lease to the threads that evaluate.
 #[derive(Debug, Default)]
 pub(crate) struct LeaseCell {
-    serving: Mutex<Option<Serving>>,
+    serving: Mutex<Option<ActiveLease>>,
 }
 
 impl LeaseCell {
-    pub(crate) fn get(&self) -> Option<Serving> {
+    pub(crate) fn get(&self) -> Option<ActiveLease> {
         *self.serving.lock()
     }
 
-    pub(crate) fn set(&self, serving: Option<Serving>) {
+    pub(crate) fn set(&self, serving: Option<ActiveLease>) {
         *self.serving.lock() = serving;
     }
 }
@@ -310,7 +310,7 @@ mod tests {
     #[test]
     fn a_leaseholder_serves_between_start_and_bound_until_it_expires() {
         let lease = Lease::default().successor(5, ReplicaId(1), at(10), &[]);
-        let serving = Serving::new(&lease, sent(20), &Timing::default());
+        let serving = ActiveLease::new(&lease, sent(20), &Timing::default());
         assert!(serving.covers(Mono(20_799_999_999), at(20)));
         assert!(!serving.covers(Mono(20_800_000_000), at(20)));
         assert!(!serving.covers(Mono(20_000_000_000), lease.start()));

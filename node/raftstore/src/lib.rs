@@ -36,11 +36,9 @@
 //! 5. The same inputs, clock readings and seed produce the same outputs.
 
 mod admin;
-mod certainty;
 mod closed;
 mod command;
 mod config;
-mod early_messages;
 mod evaluate;
 mod follower;
 mod gc;
@@ -48,13 +46,15 @@ mod handle;
 mod handover;
 mod intake;
 mod io;
+mod leader_support;
 mod lease;
 mod limits;
 mod log;
 mod logger;
+mod observed_timestamps;
 mod open;
 mod outbox;
-mod promise;
+mod pending_messages;
 mod range_stats;
 mod record;
 mod replica;

@@ -93,7 +93,7 @@ crdb_settings::limits! {
         pub idle_replicas_max: usize = 1 << 20, min 0;
         /// Maximum interval between two checks of a range by the replicate queue when nothing
         /// triggers one.
-        pub queue_scan: Duration = Duration::from_secs(10), min Duration::from_millis(100);
+        pub queue_scan_interval: Duration = Duration::from_secs(10), min Duration::from_millis(100);
         /// Maximum number of ranges led by a store that change their replicas concurrently.
         pub moves_max: usize = 16, min 1;
         /// Rebalancing starts only while fewer ranges than this are changing their replicas. Zero
@@ -101,11 +101,11 @@ crdb_settings::limits! {
         pub balance_moves_max: usize = 2, min 0;
         /// Interval between a store's rebalancing moves in a nearly balanced cluster, so that each
         /// move is based on fresh store statistics. It shrinks as the imbalance grows.
-        pub balance_pause: Duration = Duration::from_secs(2), min Duration::from_millis(100);
+        pub balance_interval: Duration = Duration::from_secs(2), min Duration::from_millis(100);
         /// Interval between two samples of a range's load.
-        pub load_sample: Duration = Duration::from_secs(1), min Duration::from_millis(100);
+        pub load_sample_interval: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Time after which a leader forgets a manual relocation request.
-        pub relocation_wait: Duration = Duration::from_secs(30), min Duration::from_secs(1);
+        pub relocation_timeout: Duration = Duration::from_secs(30), min Duration::from_secs(1);
         /// Ticks without a leader after which a replica asks its peers whether it was removed; also
         /// the interval at which it asks again.
         pub probe_ticks: u32 = 50, min 10;
@@ -130,27 +130,27 @@ crdb_settings::limits! {
         pub count_page: u64 = 10_000, min 1;
         /// Maximum number of unknown ranges for which messages are buffered. A dropped vote request
         /// costs an election timeout.
-        pub early_ranges_max: usize = 1_024, min 1;
+        pub pending_ranges_max: usize = 1_024, min 1;
         /// Maximum senders per unknown range whose messages are buffered.
-        pub early_senders_max: usize = 16, min 1;
+        pub pending_senders_max: usize = 16, min 1;
         /// Time after sending a batch within which its acknowledgement counts for a lease.
-        pub acknowledge_within: Duration = Duration::from_secs(2), min Duration::from_secs(1);
+        pub lease_ack_window: Duration = Duration::from_secs(2), min Duration::from_secs(1);
         /// Timeout for a request that waits for the leader to acquire its lease.
-        pub lease_wait: Duration = Duration::from_secs(2), min Duration::from_millis(100);
+        pub lease_wait_timeout: Duration = Duration::from_secs(2), min Duration::from_millis(100);
         /// Timeout for a new leader with a quorum's support to commit its lease; then it steps
         /// down. Time spent on a snapshot for a voter does not count.
         pub lease_commit_timeout: Duration = Duration::from_secs(60), min Duration::from_secs(10);
         /// Timeout for a lease transfer to latch the range, which waits for in-flight writes.
-        pub transfer_latch_wait: Duration = Duration::from_secs(1), min Duration::from_millis(100);
+        pub transfer_latch_timeout: Duration = Duration::from_secs(1), min Duration::from_millis(100);
         /// Timeout for transferring leadership once the lease has ended, in addition to three round
         /// trips to the target.
-        pub transfer_wait: Duration = Duration::from_millis(300), min Duration::from_millis(100);
+        pub transfer_timeout: Duration = Duration::from_millis(300), min Duration::from_millis(100);
         /// Timeout for a transfer request to learn that another replica has acquired the lease.
-        pub transfer_answer: Duration = Duration::from_secs(5), min Duration::from_secs(1);
+        pub transfer_response_timeout: Duration = Duration::from_secs(5), min Duration::from_secs(1);
         /// Timeout after which an unfinished recount is restarted.
-        pub count_wait: Duration = Duration::from_secs(3600), min Duration::from_secs(5);
+        pub recount_timeout: Duration = Duration::from_secs(3600), min Duration::from_secs(5);
         /// Time for which the log after a delivered snapshot is kept while its receiver makes no
         /// progress.
-        pub snapshot_adopt_wait: Duration = Duration::from_secs(60), min Duration::from_secs(1);
+        pub snapshot_progress_timeout: Duration = Duration::from_secs(60), min Duration::from_secs(1);
     }
 }

@@ -419,7 +419,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn applied_entries_leave_the_cache_at_the_second_look_and_stay_readable() {
+    fn applied_entries_are_evicted_at_the_second_expiry_and_stay_readable() {
         let (engine, conf) = (MemoryEngine::new(), ConfState::default());
         let mut log =
             LogStore::load(engine.clone(), RangeId(4), conf.clone(), (0, 0), 1 << 20).unwrap();

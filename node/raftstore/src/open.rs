@@ -15,15 +15,15 @@ use prost::Message as _;
 use crate::config::{Mono, PlantedBug, StoreConfig};
 use crate::handle::StoreHandle;
 use crate::io::StoreError;
+use crate::leader_support::LeaderSupport;
 use crate::lease::Lease;
-use crate::promise::Promise;
 use crate::range_stats::AppliedStats;
 use crate::record::{
     AppliedState, ConfState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
 };
 use crate::replica::{Replica, fatal};
 use crate::store::Store;
-use crate::{promise, record};
+use crate::{leader_support, record};
 
 impl<E: Engine> Store<E> {
     /// Writes the initial state of a new cluster into an empty store, at the current time: the
@@ -88,7 +88,7 @@ impl<E: Engine> Store<E> {
                 warn_of_clock(store_id, clock.wall_nanos(), stamp);
                 clock.forward(stamp);
                 let offset = nanos(clock.max_offset());
-                promise::bound_after_restart(clock.now(), stamp, offset, &config)
+                leader_support::bound_after_restart(clock.now(), stamp, offset, &config)
             }
         };
         let found = replicas_on(&engine).map_err(fail)?;
@@ -98,13 +98,15 @@ impl<E: Engine> Store<E> {
         let mut replicas = BTreeMap::new();
         for (range, replica_id) in found {
             let replica = Replica::load(&handle, range, replica_id, |term, sole| match stamp {
-                Some(stamp) if sole => {
-                    Promise::after_start(Mono::default(), promise::sole_voter_bound(stamp), term)
-                }
+                Some(stamp) if sole => LeaderSupport::after_start(
+                    Mono::default(),
+                    leader_support::sole_voter_bound(stamp),
+                    term,
+                ),
                 Some(_) if !vote_at_once => {
-                    Promise::after_start(now.after(timeout), restart_bound, term)
+                    LeaderSupport::after_start(now.after(timeout), restart_bound, term)
                 }
-                Some(_) | None => Promise::default(),
+                Some(_) | None => LeaderSupport::default(),
             })?;
             replicas.insert(range, Box::new(replica));
         }

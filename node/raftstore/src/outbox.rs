@@ -50,7 +50,7 @@ pub(crate) enum Lane {
 }
 
 #[derive(Debug, Default)]
-struct Peer {
+struct PeerOutbox {
     sequence: u64,
     ring: VecDeque<(u64, SentAt)>,
     /// Moving average of the time from a batch to its acknowledgement.
@@ -113,12 +113,12 @@ pub(crate) struct Outbox {
     signals_max: usize,
     /// The time for which a sent batch can be acknowledged, in nanoseconds.
     ring_nanos: u64,
-    peers: BTreeMap<StoreId, Peer>,
+    peers: BTreeMap<StoreId, PeerOutbox>,
 }
 
 impl Outbox {
     pub(crate) fn new(incarnation: u64, limits: &Limits) -> Self {
-        let ring_nanos = nanos(limits.acknowledge_within);
+        let ring_nanos = nanos(limits.lease_ack_window);
         let (bytes_max, signals_max) = (limits.batch_bytes_max, limits.batch_signals_max);
         Self { incarnation, bytes_max, signals_max, ring_nanos, peers: BTreeMap::new() }
     }
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_prompt_shares_no_batch_with_bulk() {
+    fn prompt_messages_share_no_batch_with_bulk_ones() {
         let (mut outbox, to) = (Outbox::new(7, &Limits::default()), StoreId(2));
         outbox.message(to, Lane::Bulk, message(500_000));
         outbox.message(to, Lane::Prompt, message(10));

@@ -211,7 +211,7 @@ pub(crate) fn status<E: Engine>(
     let descriptor = &*replica.descriptor();
     let own = store.config().store_id.get();
     let stats = request.with_stats.then(|| applied(snapshot, replica.range_id)).transpose()?;
-    let (waits, live_voters) = replica.upkeep();
+    let (waits, live_voters) = replica.queue_status();
     let waiting = waits.map(|(_, since)| now.since(since));
     let probe_end = (&request.probe_end).min(&descriptor.end_key);
     // A count with a budget of zero entries finishes only if the span is empty.
@@ -224,8 +224,10 @@ pub(crate) fn status<E: Engine>(
         leaseholder: descriptor.replicas.iter().find(|replica| replica.store_id == own).copied(),
         approximate_bytes: admin::approximate_bytes(store.engine(), descriptor)?,
         stats: stats.map(|stats| stats.sums.to_wire(!stats.exact)),
-        closed_timestamp: Some(replica.writes.closed().max(replica.history.closed()).into()),
-        gc_threshold: Some(replica.history.threshold().into()),
+        closed_timestamp: Some(
+            replica.writes.closed().max(replica.closed_timestamps.closed()).into(),
+        ),
+        gc_threshold: Some(replica.closed_timestamps.threshold().into()),
         lease_sequence,
         waits_for: waits.map(|(reason, _)| reason.to_string()).unwrap_or_default(),
         waiting_nanos: waiting.map_or(0, nanos),
@@ -259,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_takes_in_what_changes_meanwhile() {
+    fn a_recount_includes_concurrent_changes() {
         let mut stats = AppliedStats { sums: sums(7), ..AppliedStats::default() };
         stats.change(Some(sums(1)));
         stats.recount(&Recount::default(), 50);

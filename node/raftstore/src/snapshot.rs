@@ -31,7 +31,7 @@ use crdb_proto::kv::RangeDescriptor;
 use crdb_proto::peer::SnapshotEntry;
 use crdb_storage::{Family, FamilySpan, WriteBatch, mvcc};
 
-pub(crate) use self::receive::Incoming;
+pub(crate) use self::receive::IncomingSnapshot;
 pub use self::receive::{ReceivedSnapshot, SnapshotReceiver};
 pub(crate) use self::send::LogHold;
 pub use self::send::{SnapshotId, SnapshotOutcome, SnapshotRequest, SnapshotSend, SnapshotStream};

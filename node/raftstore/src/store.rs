@@ -46,14 +46,14 @@ use crdb_proto::peer::{RaftBatch, RangeHeartbeat};
 use crdb_storage::{Durability, Engine, WriteBatch};
 
 use crate::config::{Mono, PlantedBug, StoreConfig};
-use crate::early_messages::EarlyMessages;
 use crate::handle::StoreHandle;
 use crate::io::{Input, Outputs, StoreError};
+use crate::leader_support::{STAMP_INTERVAL, STAMP_VALIDITY};
 use crate::lease::SentAt;
 use crate::outbox::Outbox;
-use crate::promise::{STAMP_INTERVAL, STAMP_VALIDITY};
+use crate::pending_messages::PendingMessages;
 use crate::record;
-use crate::replica::{Ctx, Idle, Replica, Tick};
+use crate::replica::{Ctx, IdleReplica, Replica, Tick};
 use crate::snapshot::SnapshotWork;
 
 /// All replicas of one data directory.
@@ -62,7 +62,7 @@ pub struct Store<E: Engine> {
     /// Boxed, so that the tree stays small enough for the processor's cache.
     pub(crate) replicas: BTreeMap<RangeId, Box<Replica<E>>>,
     /// The fast-path state of the replicas that only exchange heartbeats.
-    pub(crate) idle: BTreeMap<RangeId, Idle>,
+    pub(crate) idle: BTreeMap<RangeId, IdleReplica>,
     /// Idle leaders whose leases the second half of the step renews.
     pub(crate) renewing: Vec<RangeId>,
     /// Heartbeat responses of idle followers. Like raft's, they are sent in the second half of the
@@ -75,7 +75,7 @@ pub struct Store<E: Engine> {
     /// of the number of ranges.
     pub(crate) watched: BTreeSet<RangeId>,
     /// Replicas with a pending lease acknowledgement.
-    pub(crate) owing: Vec<RangeId>,
+    pub(crate) pending_acks: Vec<RangeId>,
     pub(crate) stores: Vec<StoreInfo>,
     pub(crate) span_configs: Arc<SpanConfigs>,
     /// A counter of the changes to `stores` that require the replicate queue to check every range.
@@ -83,22 +83,22 @@ pub struct Store<E: Engine> {
     /// Ranges led from here that are changing their replicas.
     pub(crate) moving: BTreeSet<RangeId>,
     /// Ranges that wait for permission to change their replicas, by priority.
-    pub(crate) turns: BTreeSet<(Priority, RangeId)>,
+    pub(crate) throttled: BTreeSet<(Priority, RangeId)>,
     /// The earliest time for the next rebalancing move.
     balance_at: Mono,
     /// For each store, the time at which a stalled replica was last removed from it.
     stalled_at: BTreeMap<StoreId, Mono>,
     pub(crate) draining: bool,
     /// Whether the store sheds its leases because its disk stalls.
-    pub(crate) ails: bool,
+    pub(crate) unhealthy: bool,
     pub(crate) log_batch: WriteBatch,
     /// The tombstones in the unwritten log batch: for each range, the lowest replica id that may be
     /// created.
-    pub(crate) buried: BTreeMap<RangeId, u64>,
+    pub(crate) tombstoned: BTreeMap<RangeId, u64>,
     /// Ingested snapshot files, to be deleted once the log batch has removed their record.
     pub(crate) ingested: Vec<u64>,
     /// Messages for ranges that are not here yet.
-    pub(crate) early_messages: EarlyMessages,
+    pub(crate) pending_messages: PendingMessages,
     pub(crate) sync_needed: bool,
     /// Whether a sync was postponed to the next write, which only a planted bug does.
     sync_owed: bool,
@@ -110,7 +110,7 @@ pub struct Store<E: Engine> {
     next_tick: Mono,
     ticks: u64,
     /// The time at which closed timestamps were last sent over the side transport.
-    closed_aside_at: Mono,
+    side_transport_sent_at: Mono,
     started: bool,
     failed: bool,
     /// The start of the process, for replicas created later.
@@ -119,8 +119,11 @@ pub struct Store<E: Engine> {
 }
 
 /// The disjoint borrows that [`Store::parts`] returns.
-type Parts<'a, E> =
-    (Ctx<'a, E>, &'a mut BTreeMap<RangeId, Box<Replica<E>>>, &'a mut BTreeMap<RangeId, Idle>);
+type StoreParts<'a, E> = (
+    Ctx<'a, E>,
+    &'a mut BTreeMap<RangeId, Box<Replica<E>>>,
+    &'a mut BTreeMap<RangeId, IdleReplica>,
+);
 
 impl<E: Engine> std::fmt::Debug for Store<E> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -141,10 +144,10 @@ impl<E: Engine> Store<E> {
         let next_tick = now.after(config.timing.tick);
         Self {
             outbox: Outbox::new(incarnation, &config.limits),
-            early_messages: EarlyMessages::new(&config.limits),
+            pending_messages: PendingMessages::new(&config.limits),
             dirty: replicas.keys().copied().collect(),
             watched: BTreeSet::new(),
-            owing: Vec::new(),
+            pending_acks: Vec::new(),
             idle: BTreeMap::new(),
             renewing: Vec::new(),
             responses: Vec::new(),
@@ -154,13 +157,13 @@ impl<E: Engine> Store<E> {
             span_configs: Arc::default(),
             placement: 0,
             moving: BTreeSet::new(),
-            turns: BTreeSet::new(),
+            throttled: BTreeSet::new(),
             balance_at: Mono::default(),
             stalled_at: BTreeMap::new(),
             draining: false,
-            ails: false,
+            unhealthy: false,
             log_batch: WriteBatch::new(),
-            buried: BTreeMap::new(),
+            tombstoned: BTreeMap::new(),
             ingested: Vec::new(),
             sync_needed: false,
             sync_owed: false,
@@ -170,7 +173,7 @@ impl<E: Engine> Store<E> {
             sent: SentAt::default(),
             next_tick,
             ticks: 0,
-            closed_aside_at: Mono::default(),
+            side_transport_sent_at: Mono::default(),
             started: false,
             failed: false,
             opened_at: now,
@@ -254,7 +257,7 @@ impl<E: Engine> Store<E> {
             });
         }
         for input in inputs.drain(..) {
-            self.take_in(now, input)?;
+            self.handle_input(now, input)?;
         }
         self.for_watched(now, Replica::release_held);
         if now >= self.next_tick {
@@ -280,33 +283,33 @@ impl<E: Engine> Store<E> {
         self.ticks += 1;
         let interval = self.config().settings.side_transport_interval();
         // Allow half a tick of slack, so that a slightly early tick does not skip an interval.
-        let since = now.after(length / 2).since(self.closed_aside_at);
+        let since = now.after(length / 2).since(self.side_transport_sent_at);
         let closes = !interval.is_zero() && since >= interval;
         if closes {
-            self.closed_aside_at = now;
+            self.side_transport_sent_at = now;
         }
         Tick { is_due: self.ticks.is_multiple_of(self.config().limits.queue_ticks), closes }
     }
 
     /// Ticks every replica, and finds those that have become idle.
     fn tick(&mut self, now: Mono, tick: Tick) {
-        self.early_messages.expire(now);
+        self.pending_messages.expire(now);
         let memory = self.config().limits.stalled_store_memory;
         self.stalled_at.retain(|_, at| now.since(*at) < memory);
         let (mut ctx, replicas, idle) = self.parts(now);
-        let (mut busy, mut beaten) = (Vec::new(), Vec::new());
+        let (mut busy, mut heartbeated) = (Vec::new(), Vec::new());
         // Both maps are ordered by id, and `idle` is a subset of `replicas`.
         let mut idle = idle.iter_mut().peekable();
         for range in replicas.keys() {
             let found = idle.next_if(|(id, _)| *id == range);
-            match found.and_then(|(_, it)| it.tick(&mut ctx, tick).then(|| it.has_beaten())) {
-                Some(true) => beaten.push(*range),
+            match found.and_then(|(_, it)| it.tick(&mut ctx, tick).then(|| it.sent_heartbeats())) {
+                Some(true) => heartbeated.push(*range),
                 Some(false) => {}
                 None => busy.push(*range),
             }
         }
-        self.renewing.append(&mut beaten);
-        self.handle.shared.done.busy_ticks.fetch_add(busy.len() as u64, Ordering::Relaxed);
+        self.renewing.append(&mut heartbeated);
+        self.handle.shared.counters.busy_ticks.fetch_add(busy.len() as u64, Ordering::Relaxed);
         self.for_ranges(now, &busy, |replica, ctx| replica.tick(ctx, tick));
         busy.retain(|range| !self.dirty.contains(range));
         let (ctx, replicas, idle) = self.parts(now);
@@ -434,10 +437,10 @@ impl<E: Engine> Store<E> {
         let batch = std::mem::take(&mut self.log_batch);
         self.write(&batch, sync)?;
         if matches!(sync, Durability::Synced) {
-            self.handle.shared.done.log_syncs.fetch_add(1, Ordering::Relaxed);
+            self.handle.shared.counters.log_syncs.fetch_add(1, Ordering::Relaxed);
         }
         self.sync_needed = false;
-        self.buried.clear();
+        self.tombstoned.clear();
         for files in std::mem::take(&mut self.ingested) {
             self.remove_files(files);
         }
@@ -465,7 +468,7 @@ impl<E: Engine> Store<E> {
         if !self.stamp_covers() {
             return;
         }
-        for range in std::mem::take(&mut self.owing) {
+        for range in std::mem::take(&mut self.pending_acks) {
             let ack = match self.idle.get_mut(&range) {
                 Some(idle) => idle.take_ack(),
                 None => self.replicas.get_mut(&range).and_then(|replica| replica.take_ack()),
@@ -506,7 +509,7 @@ impl<E: Engine> Store<E> {
     }
 
     /// Splits the store into the context for replicas, the replicas, and their idle states.
-    pub(crate) fn parts(&mut self, now: Mono) -> Parts<'_, E> {
+    pub(crate) fn parts(&mut self, now: Mono) -> StoreParts<'_, E> {
         let stamp_covers = self.stamp_covers();
         let shared = &self.handle.shared;
         let ctx = Ctx {
@@ -520,12 +523,12 @@ impl<E: Engine> Store<E> {
             span_configs: &self.span_configs,
             placement: self.placement,
             moving: self.moving.len(),
-            first_turn: self.turns.last().map(|(priority, _)| *priority),
+            top_waiting_priority: self.throttled.last().map(|(priority, _)| *priority),
             balance_at: &mut self.balance_at,
             stalled_at: &mut self.stalled_at,
             outbox: &mut self.outbox,
             outputs: &mut self.outputs,
-            draining: self.draining || self.ails,
+            draining: self.draining || self.unhealthy,
         };
         (ctx, &mut self.replicas, &mut self.idle)
     }
@@ -543,18 +546,18 @@ impl<E: Engine> Store<E> {
         if let Some(idle) = idle.remove(&range) {
             replica.wake(idle);
         }
-        let (turn, owed) = (replica.turn(), replica.owes_ack());
+        let (waiting_priority, owed) = (replica.waiting_priority(), replica.has_pending_ack());
         let result = work(replica, &mut ctx);
-        let (next, is_watched) = (replica.turn(), replica.is_watched());
-        let (owes, is_moving) = (replica.owes_ack(), replica.is_moving());
+        let (next, is_watched) = (replica.waiting_priority(), replica.is_watched());
+        let (owes, is_moving) = (replica.has_pending_ack(), replica.is_moving());
         if owes && !owed {
-            self.owing.push(range);
+            self.pending_acks.push(range);
         }
-        if next != turn {
-            if let Some(turn) = turn {
-                self.turns.remove(&(turn, range));
+        if next != waiting_priority {
+            if let Some(waiting_priority) = waiting_priority {
+                self.throttled.remove(&(waiting_priority, range));
             }
-            self.turns.extend(next.map(|next| (next, range)));
+            self.throttled.extend(next.map(|next| (next, range)));
         }
         if is_watched {
             self.watched.insert(range);
@@ -589,7 +592,7 @@ impl<E: Engine> Store<E> {
         for range in ranges.iter().copied() {
             let ready = self.with(now, range, |replica, ctx| {
                 work(replica, ctx);
-                replica.has_ready() || replica.lapses(ctx.now)
+                replica.has_ready() || replica.must_renew(ctx.now)
             });
             if ready == Some(true) {
                 self.dirty.insert(range);

@@ -27,7 +27,7 @@ fn sizes(cluster: &mut Cluster) -> Rc<RefCell<Vec<usize>>> {
 }
 
 #[test]
-fn who_comes_back_gets_what_it_missed_in_batches_of_a_bounded_size() {
+fn a_returning_replica_catches_up_in_batches_of_limited_size() {
     let mut cluster = Cluster::three(|config| config.limits.batch_bytes_max = 10_000);
     cluster.crash(3, usize::MAX);
     for n in 0..60 {
@@ -35,7 +35,7 @@ fn who_comes_back_gets_what_it_missed_in_batches_of_a_bounded_size() {
     }
     let sizes = sizes(&mut cluster);
     cluster.start(3);
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.wait("n3 has it all", |cluster| {
         let applied = |id| cluster.status(id, 4).map(|status| status.applied_index);
         applied(3) == cluster.leaseholder(4).and_then(applied)
@@ -47,7 +47,7 @@ fn who_comes_back_gets_what_it_missed_in_batches_of_a_bounded_size() {
 }
 
 #[test]
-fn writes_wait_for_their_turn_where_the_log_takes_no_more() {
+fn writes_are_queued_at_the_limit_of_uncommitted_bytes() {
     let mut cluster = Cluster::three(|config| {
         config.limits.uncommitted_bytes_max = 1_200;
         config.limits.reserved_bytes = 0;
@@ -64,7 +64,7 @@ fn writes_wait_for_their_turn_where_the_log_takes_no_more() {
 }
 
 #[test]
-fn what_waits_for_its_turn_is_refused_for_certain_when_the_lease_goes() {
+fn queued_writes_fail_unambiguously_when_the_lease_is_lost() {
     for lost in [true, false] {
         let mut cluster = Cluster::three(|config| {
             config.limits.uncommitted_bytes_max = 1;
@@ -112,7 +112,7 @@ fn done_of_thirty(configure: fn(&mut StoreConfig)) -> usize {
 }
 
 #[test]
-fn more_than_may_wait_is_refused() {
+fn writes_beyond_the_queue_limits_are_rejected() {
     let bounds: [fn(&mut StoreConfig); 3] = [
         |config| {
             config.limits.uncommitted_bytes_max = 1;
@@ -137,7 +137,7 @@ fn more_than_may_wait_is_refused() {
 }
 
 #[test]
-fn what_waits_in_a_range_leaves_another_one_its_turn() {
+fn a_full_queue_in_one_range_does_not_starve_another() {
     let mut cluster = Cluster::three(|config| {
         config.limits.uncommitted_bytes_max = 1;
         config.limits.small_command_bytes_max = 0;
@@ -162,7 +162,7 @@ fn what_waits_in_a_range_leaves_another_one_its_turn() {
 }
 
 #[test]
-fn small_commands_pass_what_waits_and_do_not_keep_it_out() {
+fn small_commands_overtake_queued_bulk_without_starving_it() {
     let mut cluster = Cluster::three(|config| {
         config.limits.uncommitted_bytes_max = 1;
         config.limits.small_command_bytes_max = 200;
@@ -188,7 +188,7 @@ fn small_commands_pass_what_waits_and_do_not_keep_it_out() {
 }
 
 #[test]
-fn the_heartbeat_of_a_transaction_passes_other_small_commands() {
+fn a_transaction_heartbeat_overtakes_other_small_commands() {
     let mut cluster = Cluster::three(|config| {
         config.limits.uncommitted_bytes_max = 1;
         config.limits.reserved_bytes = 0;
@@ -207,7 +207,7 @@ fn the_heartbeat_of_a_transaction_passes_other_small_commands() {
 }
 
 #[test]
-fn what_is_too_large_for_a_command_is_refused_and_the_range_goes_on() {
+fn an_oversized_command_is_rejected_and_the_range_keeps_serving() {
     let mut cluster = Cluster::three(|config| config.limits.command_bytes_max = 1_000);
     let response = cluster.routed("a", &put("a", &"y".repeat(2_000)));
     let error = response.error.unwrap();
@@ -255,7 +255,7 @@ fn intent(name: &str, range: u64, at: Timestamp) -> BatchRequest {
 }
 
 #[test]
-fn nothing_is_written_on_the_right_of_a_split_below_what_its_own_command_closes() {
+fn the_right_side_inherits_the_closed_timestamp_of_the_split_command() {
     let mut cluster = Cluster::three(|config| {
         config.settings.set_closed_target(Duration::from_millis(50));
         config.settings.set_side_transport_interval(Duration::ZERO);
@@ -293,7 +293,7 @@ fn increments(seed: u64) -> i64 {
         cluster.crash(id, usize::MAX);
         cluster.start(id);
     }
-    cluster.tell_stores();
+    cluster.publish_stores();
     let names = ["a", "h", "p", "x"];
     let mut counts = names.map(|_| Counts::default());
     let mut calls: Vec<(usize, u64)> = Vec::new();
@@ -325,7 +325,7 @@ fn increments(seed: u64) -> i64 {
                 cluster.crash(id, 0);
                 cluster.run(Duration::from_millis(rng.random_range(1..3_000)));
                 cluster.start(id);
-                cluster.tell_stores();
+                cluster.publish_stores();
             }
             _ => cluster.run(Duration::from_millis(rng.random_range(0..600))),
         }
@@ -355,7 +355,7 @@ fn increments(seed: u64) -> i64 {
 }
 
 #[test]
-fn nothing_acknowledged_is_lost_whatever_the_bounds() {
+fn no_acknowledged_write_is_lost_under_random_limits() {
     let done: i64 = (1..=30).map(increments).sum();
     assert!(done > 3_000, "{done} increments");
 }

@@ -66,7 +66,7 @@ fn give_lease(cluster: &mut Cluster, from: u32, to: u32) {
 }
 
 #[test]
-fn a_value_from_under_another_lease_is_in_doubt() {
+fn a_value_written_under_another_lease_is_uncertain() {
     let (mut cluster, ahead, right) = one_ahead();
     let written = cluster.request(ahead, put("a", "1"));
     assert_eq!(outcome(&written), "ok");
@@ -86,7 +86,7 @@ fn a_value_from_under_another_lease_is_in_doubt() {
 }
 
 #[test]
-fn a_commit_above_its_intent_is_in_doubt() {
+fn a_commit_above_its_intent_is_uncertain() {
     let (mut cluster, ahead, right) = one_ahead();
     give_lease(&mut cluster, ahead, right);
     // The first read under the new lease fixes the lower limit for observed timestamps.

@@ -35,7 +35,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig), beyond: u64) -> (Cluster, Vec
     for id in 1..=3 {
         cluster.start(id);
     }
-    cluster.tell_stores();
+    cluster.publish_stores();
     for name in NAMES {
         cluster.routed(name, &put(name, "first"));
     }
@@ -71,7 +71,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig), beyond: u64) -> (Cluster, Vec
                 cluster.crash(node, 0);
                 cluster.run(Duration::from_millis(rng.random_range(1..2000)));
                 cluster.start(node);
-                cluster.tell_stores();
+                cluster.publish_stores();
             }
             _ => {
                 let Some(range) = cluster.handle(node).descriptor_of(&cluster::key(name)) else {
@@ -122,14 +122,14 @@ fn a_follower_reads_what_the_leaseholder_reads() {
 }
 
 #[test]
-fn a_follower_reads_nothing_above_what_is_closed() {
+fn a_follower_serves_no_read_above_the_closed_timestamp() {
     let (_, answered) = run(1, closes_early, 1);
     assert!(answered.is_empty(), "{answered:?}");
 }
 
 #[cfg(feature = "planted-bugs")]
 #[test]
-fn a_follower_that_reads_above_what_is_closed_is_found() {
+fn a_follower_read_above_the_closed_timestamp_is_detected() {
     fn planted(config: &mut StoreConfig) {
         closes_early(config);
         config.planted = Some(crdb_raftstore::PlantedBug::FollowerReadAboveClosed);

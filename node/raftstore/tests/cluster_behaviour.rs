@@ -94,14 +94,14 @@ fn a_store_that_drains_gives_its_leases_to_one_that_stays_and_else_keeps_them() 
     let drained = cluster.leaseholder(4).unwrap();
     let (leaves, stays) = (drained % 3 + 1, (drained + 1) % 3 + 1);
     cluster.draining = [drained, leaves].into();
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.input(drained, Input::Drain(true));
     cluster.wait("no lease at the drained one", |cluster| {
         (1..=4).all(|range| cluster.leaseholder(range).is_some_and(|holder| holder != drained))
     });
     assert_eq!(cluster.leaseholder(4), Some(stays));
     cluster.draining.insert(stays);
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.input(stays, Input::Drain(true));
     for _ in 0..30 {
         cluster.run(Duration::from_millis(100));

@@ -33,13 +33,13 @@ fn disturb(cluster: &mut Cluster, rng: &mut StdRng, round: u64) {
             if let Some(down) = (1..=4).find(|id| !cluster.is_up(*id)) {
                 cluster.start(down);
             }
-            return cluster.tell_stores();
+            return cluster.publish_stores();
         }
         18 => return cluster.input(node, Input::Unreachable(StoreId(other))),
         19 => return cluster.input(node, Input::Drain(other == 1)),
         20 => {
             cluster.dead = [node].into();
-            return cluster.tell_stores();
+            return cluster.publish_stores();
         }
         // Beyond the maximum offset, heartbeats get a response but no lease acknowledgement.
         21 => {
@@ -79,7 +79,7 @@ fn run(seed: u64, configure: fn(&mut StoreConfig)) -> (Vec<String>, u64) {
         cluster.crash(id, usize::MAX);
         cluster.start(id);
     }
-    cluster.tell_stores();
+    cluster.publish_stores();
     let seen = Rc::new(RefCell::new(Vec::new()));
     let sent = Rc::clone(&seen);
     cluster.filter =
@@ -129,20 +129,20 @@ fn stores_send_serve_and_close_the_same_whether_or_not_replicas_become_idle() {
 }
 
 #[test]
-fn a_range_without_work_takes_the_long_way_only_for_the_replicate_queue() {
+fn an_idle_range_leaves_the_fast_path_only_for_the_replicate_queue() {
     let mut cluster = Cluster::of_three();
     cluster.put(1, "a", "1");
     cluster.run(Duration::from_secs(20));
     let done = |cluster: &Cluster| {
         let counts = (1..=3).map(|id| cluster.handle(id).counts());
-        counts.fold((0, 0), |sum, it| (sum.0 + it.busy_ticks, sum.1 + it.queue_looks))
+        counts.fold((0, 0), |sum, it| (sum.0 + it.busy_ticks, sum.1 + it.queue_checks))
     };
     let before = done(&cluster);
     cluster.run(Duration::from_secs(60));
     let after = done(&cluster);
-    let (ticks, looks) = (after.0 - before.0, after.1 - before.1);
+    let (ticks, checks) = (after.0 - before.0, after.1 - before.1);
     // A leader that has just sent heartbeats becomes idle with the next tick.
-    assert!(looks > 0 && ticks <= 2 * looks, "{ticks} busy ticks for {looks} looks");
+    assert!(checks > 0 && ticks <= 2 * checks, "{ticks} busy ticks for {checks} looks");
     let holder = cluster.leaseholder(4).unwrap();
     assert_eq!(cluster.get(holder, "a").unwrap().as_deref(), Some("1"));
 }

@@ -13,7 +13,7 @@ use crdb_raftstore::{Input, StoreConfig};
 
 /// Writes while one follower answers heartbeats but gets no appends. Returns the size of the
 /// leaseholder's log afterwards.
-fn log_of_who_lags(lag_max: fn(&mut StoreConfig)) -> u64 {
+fn log_bytes_with_lagging_follower(lag_max: fn(&mut StoreConfig)) -> u64 {
     let mut cluster = Cluster::three(lag_max);
     let holder = cluster.leaseholder(4).unwrap();
     let lagging = holder % 3 + 1;
@@ -38,13 +38,13 @@ fn log_of_who_lags(lag_max: fn(&mut StoreConfig)) -> u64 {
 }
 
 #[test]
-fn who_answers_and_lags_is_not_cut_off_unless_it_lags_by_far() {
-    let kept = log_of_who_lags(|config| {
+fn the_log_is_kept_for_a_responsive_follower_up_to_the_lag_limit() {
+    let kept = log_bytes_with_lagging_follower(|config| {
         config.limits.log_bytes_stale = 1_000;
         config.limits.log_bytes_max = 5_000;
     });
     assert!(kept > 20_000, "{kept} bytes are left");
-    let cut = log_of_who_lags(|config| {
+    let cut = log_bytes_with_lagging_follower(|config| {
         config.limits.log_bytes_stale = 1_000;
         config.limits.log_bytes_max = 5_000;
         config.limits.log_bytes_lag_max = 10_000;
@@ -115,7 +115,7 @@ fn with_one_cut_off(configure: fn(&mut StoreConfig)) -> Cluster {
     write_on(&mut cluster, 30);
     assert!(log_bytes(&cluster) < 6_000, "the log is not cut");
     cluster.start(3);
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster
 }
 
@@ -145,7 +145,7 @@ fn a_snapshot_that_never_arrives_holds_the_log_up_to_a_bound() {
 }
 
 #[test]
-fn what_follows_a_large_snapshot_is_kept_for_longer() {
+fn the_log_after_a_large_snapshot_is_kept_longer() {
     let mut cluster = with_one_cut_off(|config| {
         short_logs(config);
         config.limits.log_bytes_lag_max = 10_000;
@@ -160,7 +160,7 @@ fn what_follows_a_large_snapshot_is_kept_for_longer() {
 }
 
 #[test]
-fn what_precedes_a_snapshot_is_cut_while_it_is_under_way() {
+fn the_log_before_a_snapshot_is_truncated_during_its_transfer() {
     let mut cluster = Cluster::three(|config| {
         short_logs(config);
         config.limits.truncated_entries_max = 100;
@@ -171,7 +171,7 @@ fn what_precedes_a_snapshot_is_cut_while_it_is_under_way() {
     cluster.run(Duration::from_secs(3));
     write_on(&mut cluster, 100);
     cluster.start(3);
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.lose_snapshots = true;
     cluster.snapshots_sent = 0;
     cluster.wait("a snapshot", |cluster| cluster.snapshots_sent > 0);
@@ -181,7 +181,7 @@ fn what_precedes_a_snapshot_is_cut_while_it_is_under_way() {
 }
 
 #[test]
-fn who_is_silent_while_it_writes_a_snapshot_down_needs_no_other() {
+fn a_replica_that_is_unresponsive_during_a_snapshot_needs_no_second_one() {
     let mut cluster = with_one_cut_off(short_logs);
     cluster.snapshots_sent = 0;
     cluster.wait("a snapshot", |cluster| cluster.snapshots_sent > 0);
@@ -198,10 +198,10 @@ fn who_is_silent_while_it_writes_a_snapshot_down_needs_no_other() {
 }
 
 #[test]
-fn who_has_had_time_for_a_snapshot_and_is_silent_holds_the_log_no_more() {
+fn a_replica_without_progress_after_its_snapshot_stops_holding_the_log() {
     let mut cluster = with_one_cut_off(|config| {
         short_logs(config);
-        config.limits.snapshot_adopt_wait = Duration::from_secs(1);
+        config.limits.snapshot_progress_timeout = Duration::from_secs(1);
     });
     cluster.snapshots_sent = 0;
     cluster.wait("a snapshot", |cluster| cluster.snapshots_sent > 0);
@@ -214,7 +214,7 @@ fn who_has_had_time_for_a_snapshot_and_is_silent_holds_the_log_no_more() {
 }
 
 #[test]
-fn a_new_leader_does_not_cut_off_whom_it_has_not_heard_yet() {
+fn a_new_leader_keeps_the_log_for_replicas_it_has_not_heard_from() {
     let mut cluster = Cluster::three(short_logs);
     let holder = cluster.leaseholder(4).unwrap();
     let (target, lagging) = (holder % 3 + 1, (holder + 1) % 3 + 1);

@@ -31,11 +31,11 @@ fn three() -> (Cluster, u32, [u32; 2]) {
 }
 
 #[test]
-fn who_has_the_log_knows_after_a_crash_who_the_members_are() {
+fn a_replica_recovers_the_committed_configuration_from_its_log_after_a_crash() {
     let (mut cluster, holder, [leaver, absent]) = three();
     cluster.add(4);
     cluster.start(4);
-    cluster.tell_stores();
+    cluster.publish_stores();
     for id in 1..=4 {
         cluster.cut.extend([(absent, id), (id, absent)]);
     }
@@ -61,7 +61,7 @@ fn who_has_the_log_knows_after_a_crash_who_the_members_are() {
 }
 
 #[test]
-fn a_replica_that_crashes_between_its_removal_and_its_end_goes_when_it_is_back() {
+fn a_removed_replica_that_crashes_is_destroyed_after_the_restart() {
     let (mut cluster, holder, [leaver, _]) = three();
     let demote = vec![StoreId(leaver)];
     change(&mut cluster, 4, ReplicaChange::Promote { promote: Vec::new(), demote });

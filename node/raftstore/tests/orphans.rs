@@ -37,7 +37,7 @@ fn an_orphan_finds_out_by_the_meta_range_and_makes_room_for_its_successor() {
         cluster.add(id);
         cluster.start(id);
     }
-    cluster.tell_stores();
+    cluster.publish_stores();
     assert_eq!(outcome(&cluster.routed("x", &put("x", "1"))), "ok");
     let (_, holder) = cluster.owner("x").unwrap();
     let mut others = [1, 2, 3].into_iter().filter(|id| *id != holder);

@@ -190,7 +190,7 @@ fn a_joint_configuration_is_left_by_the_next_leader() {
         cluster.add(id);
         cluster.start(id);
     }
-    cluster.tell_stores();
+    cluster.publish_stores();
     // The command that leaves the joint configuration is lost, and then the leader crashes.
     cluster.filter = Some(Box::new(|from, _, batch: &mut RaftBatch| {
         if from == 1 {
@@ -216,7 +216,7 @@ fn a_joint_configuration_is_left_by_the_next_leader() {
     cluster.filter = None;
     cluster.crash(1, 0);
     cluster.start(1);
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.wait("three plain voters", |cluster| {
         [1, 2, 3].iter().all(|id| {
             cluster.status(*id, 4).is_some_and(|status| {
@@ -239,7 +239,7 @@ fn a_snapshot_that_fails_is_sent_again() {
         cluster.add(id);
         cluster.start(id);
     }
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.cut.insert((1, 3));
     cluster.run(Duration::from_secs(3));
     assert_eq!(cluster.handle(3).counts().replicas, 0);
@@ -257,7 +257,7 @@ fn a_removed_replica_does_not_come_back_by_a_late_message() {
     // s3 is replaced while it is down, and destroys its replica when it returns.
     cluster.crash(3, 0);
     cluster.dead.insert(3);
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.wait("a replacement", |cluster| {
         let replicas = cluster.status(1, 4).unwrap().descriptor.replicas.clone();
         replicas.len() == 3 && replicas.iter().any(|replica| replica.store_id == 4)
@@ -365,7 +365,7 @@ fn a_read_far_in_the_future_is_refused() {
 }
 
 #[test]
-fn keys_outside_of_the_range_are_told_where_to_go() {
+fn requests_outside_of_the_range_are_redirected() {
     let mut cluster = Cluster::bootstrap();
     let meta = request::Kind::Get(kv::GetRequest {
         key: crdb_keys::layout::KEY_MIN,
@@ -524,7 +524,7 @@ fn a_late_vote_does_not_displace_the_bounds_of_the_others() {
 }
 
 #[test]
-fn a_proposal_that_nobody_takes_is_ambiguous() {
+fn a_dropped_proposal_is_ambiguous() {
     let mut cluster = Cluster::bootstrap();
     let mut evaluation = cluster.handle(1).evaluate(put("a", "1"), cluster.now);
     let proposal = loop {

@@ -25,7 +25,7 @@ fn with_nodes(last: u32) -> Cluster {
         cluster.add(id);
         cluster.start(id);
     }
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.wait("n1 leads", |cluster| cluster.leaseholder(4) == Some(1));
     cluster
 }
@@ -53,7 +53,7 @@ fn a_distant_learner_of_a_busy_range_is_promoted() {
         cluster.run(TICK / 5);
         if round == 20 {
             cluster.decommissioning.insert(3);
-            cluster.tell_stores();
+            cluster.publish_stores();
         }
         if has_voters(&cluster, &[1, 2, 4]) {
             return;
@@ -80,12 +80,12 @@ fn no_voter_is_removed_in_favour_of_one_that_has_just_crashed() {
         cluster.crash(3, usize::MAX);
         cluster.run(TICK * ticks);
         cluster.decommissioning.insert(2);
-        cluster.tell_stores();
+        cluster.publish_stores();
         cluster.run(Duration::from_secs(10));
         assert!(has_voters(&cluster, &[1, 2, 3]), "{ticks}: {:?}", replicas(&cluster));
         assert_eq!(outcome(&cluster.put(1, "k", "v")), "ok");
         cluster.start(3);
-        cluster.tell_stores();
+        cluster.publish_stores();
         cluster.wait("n2 has left", |cluster| has_voters(cluster, &[1, 3]));
     }
 }
@@ -94,7 +94,7 @@ fn no_voter_is_removed_in_favour_of_one_that_has_just_crashed() {
 fn lose_n3(cluster: &mut Cluster) {
     cluster.crash(3, usize::MAX);
     cluster.dead.insert(3);
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.wait("a learner on n4", |cluster| replicas(cluster).1 == [4]);
 }
 
@@ -157,7 +157,7 @@ fn a_voter_that_refuses_its_snapshots_is_replaced() {
     cluster.run(Duration::from_secs(1));
     cluster.full.insert(3);
     cluster.start(3);
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.run(Duration::from_secs(15));
     assert!(has_voters(&cluster, &[1, 2, 3]), "a voter gets more time than a learner");
     cluster.wait("the repair", |cluster| has_voters(cluster, &[1, 2, 4]));

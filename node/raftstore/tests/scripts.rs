@@ -120,13 +120,13 @@ impl World {
                     self.cluster.add(id);
                     self.cluster.start(id);
                 }
-                self.cluster.tell_stores();
+                self.cluster.publish_stores();
             }
             "start" => self.cluster.start(node(args.next_pos())?),
             "crash" => self.cluster.crash(node(args.next_pos())?, 0),
             "dead" => {
                 self.cluster.dead.insert(node(args.next_pos())?);
-                self.cluster.tell_stores();
+                self.cluster.publish_stores();
             }
             "run" => {
                 let by = duration(args.next_pos())?;

@@ -36,7 +36,7 @@ fn cut_off(cluster: &mut Cluster) {
     write(cluster, 15);
     cluster.run(Duration::from_secs(1));
     cluster.start(3);
-    cluster.tell_stores();
+    cluster.publish_stores();
 }
 
 fn three() -> Cluster {
@@ -60,15 +60,15 @@ fn data(cluster: &Cluster, id: u32) -> Vec<(Bytes, Bytes)> {
 }
 
 /// Whether n3 has caught up with the leaseholder and has no snapshot files left.
-fn is_whole(cluster: &Cluster) -> bool {
+fn is_caught_up(cluster: &Cluster) -> bool {
     let applied = |id| cluster.status(id, 4).map(|status| status.applied_index);
     cluster.leaseholder(4).is_some_and(|holder| {
         applied(3) == applied(holder) && !cluster.status(holder, 4).unwrap().under_replicated
     }) && cluster.nodes[&3].engine.files().unwrap().is_empty()
 }
 
-fn wait_whole(cluster: &mut Cluster, when: &str) {
-    cluster.wait(&format!("n3 is whole {when}"), is_whole);
+fn wait_until_caught_up(cluster: &mut Cluster, when: &str) {
+    cluster.wait(&format!("n3 is whole {when}"), is_caught_up);
     let holder = cluster.leaseholder(4).unwrap();
     assert_eq!(data(cluster, 3), data(cluster, holder), "{when}");
 }
@@ -90,15 +90,18 @@ fn a_crash_between_any_two_steps_leaves_the_old_state_or_the_new() {
         caught[files.min(1) + usize::from(ingesting)] += 1;
         cluster.crash(3, steps % 3);
         cluster.start(3);
-        cluster.tell_stores();
-        wait_whole(&mut cluster, &format!("after a crash {steps} steps behind the snapshot"));
+        cluster.publish_stores();
+        wait_until_caught_up(
+            &mut cluster,
+            &format!("after a crash {steps} steps behind the snapshot"),
+        );
     }
     // Crashes must have hit all three stages: no files, files without their record, and both.
     assert!(caught.iter().all(|count| *count > 0), "{caught:?}");
 }
 
 #[test]
-fn while_its_data_comes_in_a_replica_follows_and_serves_nothing() {
+fn an_ingesting_replica_appends_but_serves_nothing() {
     let mut cluster = three();
     cut_off(&mut cluster);
     cluster.work_parts = 0;
@@ -124,14 +127,14 @@ fn while_its_data_comes_in_a_replica_follows_and_serves_nothing() {
     assert!(!cluster.status(3, 4).unwrap().is_leader);
     cluster.work_parts = usize::MAX;
     cluster.start(holder);
-    cluster.tell_stores();
-    wait_whole(&mut cluster, "once its data is in");
+    cluster.publish_stores();
+    wait_until_caught_up(&mut cluster, "once its data is in");
     cluster.run(Duration::from_secs(4));
     assert!(cluster.handle(3).closed_of(RangeId(4)) > Some(Timestamp::ZERO));
 }
 
 #[test]
-fn who_cannot_be_caught_up_is_missed_and_does_not_hold_the_log() {
+fn a_replica_that_cannot_catch_up_counts_as_missing_and_holds_no_log() {
     let mut cluster = three();
     cluster.refuse_snapshots = true;
     cut_off(&mut cluster);
@@ -146,11 +149,11 @@ fn who_cannot_be_caught_up_is_missed_and_does_not_hold_the_log() {
         assert!(status.log_bytes < 6_000, "{} bytes are kept for nobody", status.log_bytes);
     }
     cluster.refuse_snapshots = false;
-    wait_whole(&mut cluster, "once there is room");
+    wait_until_caught_up(&mut cluster, "once there is room");
 }
 
 #[test]
-fn who_needs_a_snapshot_gets_no_lease() {
+fn a_replica_that_needs_a_snapshot_gets_no_lease() {
     let mut cluster = three();
     cluster.refuse_snapshots = true;
     cut_off(&mut cluster);
@@ -167,14 +170,14 @@ fn who_needs_a_snapshot_gets_no_lease() {
     cluster.run(Duration::from_secs(2));
     assert_eq!(state(&cluster), before);
     cluster.refuse_snapshots = false;
-    wait_whole(&mut cluster, "once there is room");
+    wait_until_caught_up(&mut cluster, "once there is room");
     assert_eq!(outcome(&cluster.request(holder, transfer("k1", 3))), "ok");
     assert_eq!(cluster.leaseholder(4), Some(3));
 }
 
 /// n3 is down during the split and never sees its command, because the log is truncated.
 #[test]
-fn who_missed_a_split_elects_a_leader_of_the_new_range() {
+fn a_store_that_missed_a_split_helps_to_elect_the_new_leader() {
     let mut cluster = three();
     cluster.crash(3, usize::MAX);
     cluster.run(Duration::from_secs(3));
@@ -185,13 +188,13 @@ fn who_missed_a_split_elects_a_leader_of_the_new_range() {
     let holder = cluster.leaseholder(5).unwrap();
     cluster.crash(holder, usize::MAX);
     cluster.start(3);
-    cluster.tell_stores();
+    cluster.publish_stores();
     cluster.wait("another lease", |cluster| cluster.leaseholder(5).is_some_and(|n| n != holder));
     assert!(cluster.status(3, 5).is_some());
 }
 
 #[test]
-fn a_replica_that_is_removed_while_its_data_comes_in_leaves_nothing_behind() {
+fn a_replica_removed_during_ingestion_leaves_nothing_behind() {
     let mut cluster = three();
     cut_off(&mut cluster);
     cluster.work_parts = 1;
@@ -247,7 +250,7 @@ fn the_late_report_of_an_earlier_snapshot_leaves_the_current_one_alone() {
         .input(leader, Input::SnapshotReport { id: earlier.id, outcome: SnapshotOutcome::Failed });
     cluster.run(Duration::from_secs(1));
     cluster.send_snapshot(leader, current);
-    wait_whole(&mut cluster, "by the current snapshot");
+    wait_until_caught_up(&mut cluster, "by the current snapshot");
     assert_eq!(cluster.snapshots_sent, 1);
 }
 

@@ -87,7 +87,7 @@ fn a_split_survives_the_crash_of_any_node_at_any_point() {
                 let both = cluster.routed("x", &put("x", "2"));
                 assert!(["ok", "ambiguous"].contains(&outcome(&both).as_str()), "{context}");
                 cluster.start(victim);
-                cluster.tell_stores();
+                cluster.publish_stores();
                 for name in ["a", "x"] {
                     assert_eq!(outcome(&cluster.routed(name, &put(name, "3"))), "ok", "{context}");
                     assert_eq!(outcome(&cluster.routed(name, &get(name))), "3", "{context}");
@@ -132,7 +132,7 @@ fn a_follower_that_missed_a_split_and_its_log_gets_a_snapshot_of_each_side() {
     }
     cluster.run(Duration::from_secs(2));
     cluster.start(3);
-    cluster.tell_stores();
+    cluster.publish_stores();
     check(&mut cluster, "after the return");
     assert_eq!(ranges(&cluster, 3).len(), 2);
 }
@@ -182,7 +182,7 @@ fn replace_right_on_third() -> Cluster {
     }
     cluster.add(4);
     cluster.start(4);
-    cluster.tell_stores();
+    cluster.publish_stores();
     assert_eq!(outcome(&cluster.routed("x", &put("x", "1"))), "ok");
     // Wait until a heartbeat has told the followers that the write is committed.
     cluster.run(Duration::from_millis(300));
@@ -200,7 +200,7 @@ fn replace_right_on_third() -> Cluster {
 }
 
 #[test]
-fn a_right_side_that_moved_on_without_this_store_is_given_up() {
+fn a_right_side_replica_removed_before_the_split_is_applied_is_destroyed() {
     let mut cluster = replace_right_on_third();
     cluster.filter = None;
     cluster.wait("the split applied on n3", |cluster| {
@@ -281,7 +281,7 @@ fn requests_that_wait_behind_a_split_are_sent_to_the_right_side() {
 }
 
 #[test]
-fn who_missed_a_chain_of_splits_does_not_wait_for_a_heartbeat_of_each() {
+fn a_store_that_missed_many_splits_does_not_need_a_heartbeat_for_each() {
     let mut cluster = Cluster::three(|config| config.limits = crdb_raftstore::Limits::default());
     let away = cluster.leaseholder(4).unwrap() % 3 + 1;
     cluster.crash(away, 0);

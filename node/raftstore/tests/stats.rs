@@ -108,7 +108,7 @@ fn a_count_goes_on_while_rows_are_written_and_its_leader_crashes() {
             let (_, holder) = cluster.owner("15").unwrap();
             cluster.crash(holder, 0);
             cluster.start(holder);
-            cluster.tell_stores();
+            cluster.publish_stores();
         }
     }
     cluster.wait("exact statistics", |cluster| cluster.check_stats() == (15, 0));

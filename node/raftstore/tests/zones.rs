@@ -81,17 +81,17 @@ fn a_range_is_split_before_it_follows_the_configuration_of_its_first_key() {
 }
 
 #[test]
-fn a_change_of_one_zone_among_a_thousand_costs_one_look() {
+fn a_change_of_one_zone_among_a_thousand_costs_one_queue_check() {
     let mut cluster = Cluster::bootstrap();
     cluster.crash(1, usize::MAX);
-    cluster.configure = |config| config.limits.queue_scan = Duration::from_secs(3_600);
+    cluster.configure = |config| config.limits.queue_scan_interval = Duration::from_secs(3_600);
     cluster.start(1);
     let name = |at: u64| format!("{at:04}");
     for at in (0..=1_000).rev() {
         assert!(cluster.routed(&name(at), &split(&name(at), 10 + at, None)).error.is_none());
     }
-    cluster.tell_stores();
-    let mut looks = |changed: Option<u64>| {
+    cluster.publish_stores();
+    let mut checks = |changed: Option<u64>| {
         let spans = (0..1_000).map(|at| {
             let gc_ttl = Duration::from_secs(if changed == Some(at) { 1 } else { 100 + at });
             (
@@ -99,12 +99,12 @@ fn a_change_of_one_zone_among_a_thousand_costs_one_look() {
                 SpanConfig { gc_ttl, ..SpanConfig::default() },
             )
         });
-        let before = cluster.handle(1).counts().queue_looks;
+        let before = cluster.handle(1).counts().queue_checks;
         configure(&mut cluster, SpanConfigs::new(SpanConfig::default(), spans));
         cluster.run(Duration::from_secs(1));
-        cluster.handle(1).counts().queue_looks - before
+        cluster.handle(1).counts().queue_checks - before
     };
-    assert!(looks(None) >= 1_000, "every range has a new configuration");
-    assert_eq!(looks(None), 0, "ticks cost no look");
-    assert_eq!(looks(Some(500)), 1);
+    assert!(checks(None) >= 1_000, "every range has a new configuration");
+    assert_eq!(checks(None), 0, "ticks cost no look");
+    assert_eq!(checks(Some(500)), 1);
 }

@@ -150,7 +150,7 @@ impl Node {
         config.limits = plan.limits;
         config.storage = plan.storage;
         // The store must time out before the gateway does.
-        config.limits.lease_wait = Duration::from_millis(700);
+        config.limits.lease_wait_timeout = Duration::from_millis(700);
         let clock = self.clock();
         let store = Store::open(self.engine.clone(), clock.clone(), config, mono)?;
         let handle = store.handle();

@@ -361,9 +361,9 @@ fn short_logs() -> Limits {
         entry_cache_bytes: 300,
         snapshot_chunk_bytes: 200,
         // Often enough for a run of seconds.
-        queue_scan: Duration::from_secs(1),
-        load_sample: Duration::from_millis(200),
-        balance_pause: Duration::from_millis(300),
+        queue_scan_interval: Duration::from_secs(1),
+        load_sample_interval: Duration::from_millis(200),
+        balance_interval: Duration::from_millis(300),
         ..Limits::default()
     }
 }

@@ -134,7 +134,7 @@ pub async fn drive<E: Engine>(
         .await;
         match next {
             DriveStep::Done(response) if !waits.has_ended(&response).await => return *response,
-            DriveStep::Done(_) => evaluation.again(host.mono()),
+            DriveStep::Done(_) => evaluation.restart(host.mono()),
             DriveStep::Pause(pause) => pause.await,
             DriveStep::Fail(error) => {
                 return BatchResponse { error: Some(*error), ..BatchResponse::default() };

@@ -8,13 +8,13 @@ use crdb_keys::{Key, Span};
 use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::{self, BatchRequest, LockStrength};
 
-use super::wants;
+use super::classify;
 use crate::handle::{LatchGuard, ReplicaHandle};
 use crate::io::ProposalResult;
 
 /// The guards that an evaluation holds once it has chosen its timestamps.
 #[derive(Debug)]
-pub(super) struct Hold {
+pub(super) struct EvalGuards {
     /// Keeps the closed timestamp below the write. Released before the latches.
     pub(super) write: Option<WriteGuard>,
     pub(super) latch: LatchGuard,
@@ -35,9 +35,9 @@ impl LockChanges {
     /// Returns the lock changes of a read that failed with `error`. A locking read that fails with
     /// `WriteTooOld` still acquires the lock. Its transaction then retries at a later timestamp
     /// ahead of the queued requests, which would otherwise each fail in turn.
-    pub(super) fn despite(error: &kv::Error, batch: &BatchRequest) -> Self {
+    pub(super) fn after_error(error: &kv::Error, batch: &BatchRequest) -> Self {
         let Some(ErrorKind::WriteTooOld(old)) = &error.kind else { return Self::default() };
-        let lock = wants::lock_of(batch, &old.key).map(|strength| (old.key.clone(), strength));
+        let lock = classify::lock_of(batch, &old.key).map(|strength| (old.key.clone(), strength));
         Self { locks: lock.into_iter().collect(), ..Self::default() }
     }
 
@@ -56,14 +56,14 @@ impl LockChanges {
 /// The guards and lock changes that move with a proposal, so that they are handled even if the
 /// caller cancels. Dropping this releases the latches and the queue position and changes no lock.
 #[derive(Debug)]
-pub(crate) struct Held {
+pub(crate) struct ProposalGuards {
     pub(super) replica: Arc<ReplicaHandle>,
     pub(super) changes: LockChanges,
     pub(super) place: Option<LockGuard>,
-    pub(super) hold: Hold,
+    pub(super) hold: EvalGuards,
 }
 
-impl Held {
+impl ProposalGuards {
     /// Updates the lock table if the proposal took effect or may have, then releases the latches.
     pub(crate) fn complete(self, result: ProposalResult) {
         if matches!(result, ProposalResult::Applied | ProposalResult::Ambiguous) {

@@ -8,8 +8,8 @@ use crdb_keys::Key;
 use crdb_proto::kv::{BatchHeader, TxnMeta, WaitPolicy};
 use crdb_storage::Engine;
 
-use super::held::{Hold, LockChanges};
-use super::{Evaluation, Progress, Stage, YieldPoint, done, wants};
+use super::held::{EvalGuards, LockChanges};
+use super::{EvalStage, Evaluation, Progress, YieldPoint, classify, done};
 use crate::config::Mono;
 use crate::handle::{LatchGuard, ReplicaHandle};
 
@@ -28,29 +28,29 @@ impl<E: Engine> Evaluation<E> {
         }
         let policy = self.wait_policy();
         if policy != WaitPolicy::WaitSkip && !replica.locks.is_empty() {
-            let wants = self.wants();
+            let request = self.lock_request();
             if policy == WaitPolicy::WaitError
-                && let Some(wait) = replica.locks.check(&wants)
+                && let Some(wait) = replica.locks.check(&request)
             {
                 return done(self.lock_conflict(wait.key, wait.holder, false));
             }
-            match replica.locks.sequence(&wants, self.place.take(), now.0) {
+            match replica.locks.sequence(&request, self.place.take(), now.0) {
                 Sequenced::Ready(place) => self.place = place,
                 Sequenced::Queued(place) => {
                     drop(latch);
                     return self.queue(place, now, waker);
                 }
-                Sequenced::QueueFull => return done(self.crowded_locks()),
+                Sequenced::QueueFull => return done(self.lock_queue_full()),
                 Sequenced::TxnEnded => return done(self.ended()),
             }
         }
-        self.stage = Stage::Unlocked(latch);
+        self.stage = EvalStage::Unlocked(latch);
         Progress::Yield(YieldPoint::AfterLocks)
     }
 
     /// Whether the request writes for a transaction that has already ended. Reads skip this check.
     fn writes_late(&self, replica: &ReplicaHandle, now: Mono) -> bool {
-        wants::Writes::of(&self.request) != wants::Writes::Nothing
+        classify::WriteMode::of(&self.request) != classify::WriteMode::Nothing
             && self.txn().is_some_and(|txn| replica.locks.has_ended(&txn.id, now.0))
     }
 
@@ -59,16 +59,16 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Builds the request for the lock table. It is not cached, because the table is usually empty.
-    fn wants(&self) -> LockRequest {
+    fn lock_request(&self) -> LockRequest {
         let read = self.read_timestamp().unwrap_or_else(|| self.store.shared.clock.now());
-        wants::locks(&self.request, read)
+        classify::locks(&self.request, read)
     }
 
     /// Waits in the lock queue at `place` without holding latches, or restarts the evaluation if
     /// the request is no longer blocked.
     pub(super) fn queue(&mut self, place: LockGuard, now: Mono, waker: &Waker) -> Progress {
-        let lease_wait = self.store.shared.config.limits.lease_wait;
-        self.give_up = now.after(lease_wait);
+        let lease_wait_timeout = self.store.shared.config.limits.lease_wait_timeout;
+        self.lease_deadline = now.after(lease_wait_timeout);
         // Register the waker before checking the lease, so that the end of the lease wakes this
         // request.
         let blocker = place.blocker(waker);
@@ -78,10 +78,10 @@ impl<E: Engine> Evaluation<E> {
             .is_some_and(|replica| !replica.is_removed() && self.serving(replica).is_some());
         match blocker {
             Some(wait) if served => {
-                if self.patience(&wait.key, now).is_some_and(|deadline| deadline <= now) {
+                if self.lock_wait_deadline(&wait.key, now).is_some_and(|deadline| deadline <= now) {
                     return done(self.lock_conflict(wait.key, wait.holder, true));
                 }
-                self.stage = Stage::Queued(place);
+                self.stage = EvalStage::Queued(place);
                 Progress::WaitLock(Box::new(wait))
             }
             Some(_) => self.start(now, waker),
@@ -93,7 +93,7 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Returns the deadline for the lock wait on `key`. The timeout starts anew for each key.
-    fn patience(&mut self, key: &Key, now: Mono) -> Option<Mono> {
+    fn lock_wait_deadline(&mut self, key: &Key, now: Mono) -> Option<Mono> {
         let timeout = self.header().map_or(0, |header| header.lock_timeout_ms);
         if timeout == 0 {
             return None;
@@ -109,10 +109,10 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Adds intents that the evaluation discovered to the lock table, and waits for them.
-    pub(super) fn meet(
+    pub(super) fn wait_for_intents(
         &mut self,
         replica: &ReplicaHandle,
-        hold: Hold,
+        hold: EvalGuards,
         intents: Vec<(Key, TxnMeta)>,
         now: Mono,
         waker: &Waker,
@@ -122,14 +122,14 @@ impl<E: Engine> Evaluation<E> {
             return done(self.lock_conflict(key, holder, false));
         }
         let place = self.place.take();
-        match replica.locks.discover(&self.wants(), place, &intents, now.0) {
+        match replica.locks.discover(&self.lock_request(), place, &intents, now.0) {
             Sequenced::Queued(place) => {
                 drop(hold);
                 self.queue(place, now, waker)
             }
             // The error named no intent, so there is nothing to wait for.
             Sequenced::Ready(_) => done(self.invalid("nothing is in the way of the request")),
-            Sequenced::QueueFull => done(self.crowded_locks()),
+            Sequenced::QueueFull => done(self.lock_queue_full()),
             Sequenced::TxnEnded => done(self.ended()),
         }
     }
@@ -139,11 +139,11 @@ impl<E: Engine> Evaluation<E> {
     pub(super) fn acquire(
         &mut self,
         replica: &ReplicaHandle,
-        hold: Hold,
+        hold: EvalGuards,
         changes: &LockChanges,
         now: Mono,
         waker: &Waker,
-    ) -> Result<Hold, Box<Progress>> {
+    ) -> Result<EvalGuards, Box<Progress>> {
         if changes.locks.is_empty() {
             return Ok(hold);
         }
@@ -154,7 +154,7 @@ impl<E: Engine> Evaluation<E> {
                 return Ok(hold);
             }
             Sequenced::Queued(place) => place,
-            Sequenced::QueueFull => return Err(Box::new(done(self.crowded_locks()))),
+            Sequenced::QueueFull => return Err(Box::new(done(self.lock_queue_full()))),
             Sequenced::TxnEnded => return Err(Box::new(done(self.ended()))),
         };
         Err(Box::new(match (self.wait_policy(), place.blocker(waker)) {
@@ -163,7 +163,7 @@ impl<E: Engine> Evaluation<E> {
             }
             (WaitPolicy::WaitError | WaitPolicy::WaitSkip, _) => {
                 drop(place);
-                self.stage = Stage::Latched(hold.latch);
+                self.stage = EvalStage::Latched(hold.latch);
                 Progress::Yield(YieldPoint::AfterLatch)
             }
             (WaitPolicy::WaitBlock, _) => {

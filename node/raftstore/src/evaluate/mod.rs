@@ -60,11 +60,11 @@
 //! 8. An applied command updates the lock table before its latches are released, even if its caller
 //!    has cancelled.
 
-mod answer;
+mod classify;
 mod held;
 mod locking;
+mod response;
 mod timestamps;
-mod wants;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -78,13 +78,13 @@ use crdb_proto::kv::{BatchHeader, BatchRequest, BatchResponse, Response, TxnMeta
 use crdb_storage::evaluate::{Access, EvalError, Evaluated};
 use crdb_storage::{Engine, evaluate};
 
-pub(crate) use self::held::Held;
-use self::held::{Hold, LockChanges};
-use self::wants::Writes;
+use self::classify::WriteMode;
+pub(crate) use self::held::ProposalGuards;
+use self::held::{EvalGuards, LockChanges};
 use crate::config::{Mono, PlantedBug};
 use crate::handle::{Completion, CompletionSlot, LatchGuard, ReplicaHandle, StoreHandle};
 use crate::io::{Effect, Proposal};
-use crate::lease::Serving;
+use crate::lease::ActiveLease;
 use crate::{admin, follower, gc};
 
 /// A point at which an evaluation yields to other tasks.
@@ -125,29 +125,29 @@ pub enum Progress {
     Done(Box<BatchResponse>),
 }
 
-enum Stage<E: Engine> {
+enum EvalStage<E: Engine> {
     Start,
     Latching(LatchGuard),
     Latched(LatchGuard),
     Queued(LockGuard),
     Unlocked(LatchGuard),
-    Checked(Hold, Chosen),
-    Snapshotted(Hold, Chosen, E::Snapshot),
-    Replying(Hold, Chosen, Outcome),
-    Proposing(Hold, Chosen, Effect, (Vec<Response>, LockChanges)),
-    Proposed(Arc<CompletionSlot>, Chosen, Vec<Response>),
+    Checked(EvalGuards, ChosenTimestamps),
+    Snapshotted(EvalGuards, ChosenTimestamps, E::Snapshot),
+    Replying(EvalGuards, ChosenTimestamps, PendingReply),
+    Proposing(EvalGuards, ChosenTimestamps, Effect, (Vec<Response>, LockChanges)),
+    Proposed(Arc<CompletionSlot>, ChosenTimestamps, Vec<Response>),
     Finished,
 }
 
 /// The result of a request that proposes nothing.
-struct Outcome {
+struct PendingReply {
     result: Result<Vec<Response>, Box<kv::Error>>,
     changes: LockChanges,
 }
 
 /// Timestamps of a request and the lease they were chosen under.
 #[derive(Clone, Copy, Debug)]
-struct Chosen {
+struct ChosenTimestamps {
     read: Timestamp,
     /// The highest timestamp that the request writes at; the lease must cover it.
     write: Timestamp,
@@ -156,7 +156,7 @@ struct Chosen {
     lease_sequence: u64,
 }
 
-impl Chosen {
+impl ChosenTimestamps {
     /// Returns the timestamps of a follower read at `read`.
     fn reading(read: Timestamp) -> Self {
         Self { read, write: Timestamp::ZERO, wrote: None, lease_sequence: 0 }
@@ -169,18 +169,18 @@ pub struct Evaluation<E: Engine> {
     store: StoreHandle<E>,
     request: BatchRequest,
     writes: bool,
-    versions: Writes,
+    versions: WriteMode,
     spans: Vec<(Span, Access)>,
     replica: Option<Arc<ReplicaHandle>>,
     /// The descriptor that holds all keys of the request.
     descriptor: Option<Arc<kv::RangeDescriptor>>,
-    give_up: Mono,
+    lease_deadline: Mono,
     /// The request's position in the lock queues, kept after a wait so that later requests cannot
     /// overtake it.
     place: Option<LockGuard>,
     /// The key whose lock the request waits for, and the deadline of that wait.
     lock_deadline: Option<(Key, Mono)>,
-    stage: Stage<E>,
+    stage: EvalStage<E>,
 }
 
 impl<E: Engine> std::fmt::Debug for Evaluation<E> {
@@ -193,9 +193,9 @@ impl<E: Engine> std::fmt::Debug for Evaluation<E> {
 impl<E: Engine> Evaluation<E> {
     pub(crate) fn new(store: StoreHandle<E>, request: BatchRequest, now: Mono) -> Self {
         let writes = request.has_writes();
-        let versions = Writes::of(&request);
+        let versions = WriteMode::of(&request);
         let spans = evaluate::latch_spans(&request);
-        let give_up = now.after(store.shared.config.limits.lease_wait);
+        let lease_deadline = now.after(store.shared.config.limits.lease_wait_timeout);
         Self {
             store,
             request,
@@ -204,17 +204,17 @@ impl<E: Engine> Evaluation<E> {
             spans,
             replica: None,
             descriptor: None,
-            give_up,
+            lease_deadline,
             place: None,
             lock_deadline: None,
-            stage: Stage::Start,
+            stage: EvalStage::Start,
         }
     }
 
     /// Whether the request was proposed, and so may take effect even if the evaluation is dropped.
     #[must_use]
     pub fn is_proposed(&self) -> bool {
-        matches!(self.stage, Stage::Proposed(..))
+        matches!(self.stage, EvalStage::Proposed(..))
     }
 
     /// Range of the request, once found.
@@ -235,10 +235,10 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Restarts an evaluation that ended without effect, to retry its request.
-    pub fn again(&mut self, now: Mono) {
-        self.give_up = now.after(self.store.shared.config.limits.lease_wait);
+    pub fn restart(&mut self, now: Mono) {
+        self.lease_deadline = now.after(self.store.shared.config.limits.lease_wait_timeout);
         self.lock_deadline = None;
-        self.stage = Stage::Start;
+        self.stage = EvalStage::Start;
     }
 
     /// Cancels the request and returns its error: ambiguous if it was proposed, otherwise
@@ -265,35 +265,37 @@ impl<E: Engine> Evaluation<E> {
     }
 
     fn advance(&mut self, now: Mono, waker: &Waker) -> Progress {
-        match std::mem::replace(&mut self.stage, Stage::Finished) {
-            Stage::Start => self.start(now, waker),
-            Stage::Latching(latch) => self.latch(latch, waker),
-            Stage::Latched(latch) => self.lock(latch, now, waker),
-            Stage::Queued(place) => self.queue(place, now, waker),
-            Stage::Unlocked(latch) => self.choose(latch, now, waker),
-            Stage::Checked(hold, chosen) => {
+        match std::mem::replace(&mut self.stage, EvalStage::Finished) {
+            EvalStage::Start => self.start(now, waker),
+            EvalStage::Latching(latch) => self.latch(latch, waker),
+            EvalStage::Latched(latch) => self.lock(latch, now, waker),
+            EvalStage::Queued(place) => self.queue(place, now, waker),
+            EvalStage::Unlocked(latch) => self.choose(latch, now, waker),
+            EvalStage::Checked(hold, chosen) => {
                 let snapshot = self.store.shared.engine.short_lived_snapshot();
-                self.stage = Stage::Snapshotted(hold, chosen, snapshot);
+                self.stage = EvalStage::Snapshotted(hold, chosen, snapshot);
                 Progress::Yield(YieldPoint::AfterSnapshot)
             }
-            Stage::Snapshotted(hold, chosen, snapshot) => {
+            EvalStage::Snapshotted(hold, chosen, snapshot) => {
                 self.run(hold, chosen, &snapshot, now, waker)
             }
-            Stage::Replying(hold, chosen, outcome) => self.reply(hold, chosen, outcome, now, waker),
-            Stage::Proposing(hold, chosen, effect, result) => {
+            EvalStage::Replying(hold, chosen, outcome) => {
+                self.reply(hold, chosen, outcome, now, waker)
+            }
+            EvalStage::Proposing(hold, chosen, effect, result) => {
                 self.propose(hold, chosen, effect, result, now, waker)
             }
-            Stage::Proposed(slot, chosen, mut responses) => {
+            EvalStage::Proposed(slot, chosen, mut responses) => {
                 let Some(result) = slot.poll(waker) else {
-                    self.stage = Stage::Proposed(slot, chosen, responses);
+                    self.stage = EvalStage::Proposed(slot, chosen, responses);
                     return Progress::WaitProposal;
                 };
                 if let Some(replica) = &self.replica {
-                    answer::complete(&self.store, replica, &self.request, &mut responses, now);
+                    response::complete(&self.store, replica, &self.request, &mut responses, now);
                 }
                 done(self.conclude(result, &chosen, responses))
             }
-            Stage::Finished => done(self.invalid("the evaluation was polled after its end")),
+            EvalStage::Finished => done(self.invalid("the evaluation was polled after its end")),
         }
     }
 
@@ -322,21 +324,21 @@ impl<E: Engine> Evaluation<E> {
             None if gc::collects(&self.request) => {
                 replica.latches.try_acquire(&gc::latches(&self.spans))
             }
-            None if wants::skips_latches(&self.request) => Some(replica.latches.acquire(&[])),
+            None if classify::skips_latches(&self.request) => Some(replica.latches.acquire(&[])),
             None => replica.latches.try_acquire(&self.spans),
         };
         match latch {
             Some(latch) => self.latch(latch, waker),
-            None => done(self.crowded(replica.latches.waits_max())),
+            None => done(self.queue_full(replica.latches.waits_max())),
         }
     }
 
     fn latch(&mut self, latch: LatchGuard, waker: &Waker) -> Progress {
         if latch.is_granted(waker) {
-            self.stage = Stage::Latched(latch);
+            self.stage = EvalStage::Latched(latch);
             Progress::Yield(YieldPoint::AfterLatch)
         } else {
-            self.stage = Stage::Latching(latch);
+            self.stage = EvalStage::Latching(latch);
             Progress::WaitLatch
         }
     }
@@ -380,7 +382,7 @@ impl<E: Engine> Evaluation<E> {
         Ok(())
     }
 
-    fn serving(&self, replica: &ReplicaHandle) -> Option<Serving> {
+    fn serving(&self, replica: &ReplicaHandle) -> Option<ActiveLease> {
         #[cfg(feature = "planted-bugs")]
         if self.store.shared.config.has(PlantedBug::SkipLeaseCheck) {
             return *replica.served_last.lock();
@@ -389,7 +391,7 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Whether the lease `serving` allows this request at the `chosen` timestamps.
-    fn covers(&self, serving: &Serving, now: Mono, chosen: &Chosen) -> bool {
+    fn covers(&self, serving: &ActiveLease, now: Mono, chosen: &ChosenTimestamps) -> bool {
         if self.store.shared.config.has(PlantedBug::SkipLeaseCheck) {
             return true;
         }
@@ -400,14 +402,14 @@ impl<E: Engine> Evaluation<E> {
         // or, without a handover, treats everything up to the start as read.
         let write_ok = match self.versions {
             _ if !self.writes => true,
-            Writes::AtLeast(_) => chosen.write < serving.bound,
-            Writes::Nothing | Writes::Present => serving.covers(now, chosen.write),
+            WriteMode::AtLeast(_) => chosen.write < serving.bound,
+            WriteMode::Nothing | WriteMode::Present => serving.covers(now, chosen.write),
         };
         now < serving.expires && chosen.read < serving.bound && read_ok && write_ok
     }
 
     /// Whether the lease under which the timestamps were chosen is still valid and covers them.
-    fn still_covers(&self, replica: &ReplicaHandle, now: Mono, chosen: &Chosen) -> bool {
+    fn still_covers(&self, replica: &ReplicaHandle, now: Mono, chosen: &ChosenTimestamps) -> bool {
         self.serving(replica).is_some_and(|serving| {
             serving.sequence == chosen.lease_sequence && self.covers(&serving, now, chosen)
         })
@@ -418,7 +420,7 @@ impl<E: Engine> Evaluation<E> {
     fn no_lease(&mut self, replica: &ReplicaHandle, now: Mono, waker: &Waker) -> Progress {
         if let Some((read, answer)) = follower::read(&self.store, replica, &self.request) {
             return done(match answer {
-                Ok(responses) => self.success(&Chosen::reading(read), responses),
+                Ok(responses) => self.success(&ChosenTimestamps::reading(read), responses),
                 Err(error) => BatchResponse { error: Some(*error), ..self.empty_response() },
             });
         }
@@ -426,21 +428,21 @@ impl<E: Engine> Evaluation<E> {
         if !role.is_leader || role.transferring || replica.is_removed() {
             return done(self.not_leaseholder(replica));
         }
-        if now >= self.give_up {
+        if now >= self.lease_deadline {
             return done(self.failure(
                 format!("{} has no lease: its leader cannot reach a quorum", replica.range_id),
                 ErrorKind::Unavailable(kv::Unavailable {}),
             ));
         }
         replica.wait_for_lease(waker);
-        self.stage = Stage::Start;
+        self.stage = EvalStage::Start;
         Progress::WaitLease
     }
 
     fn run(
         &mut self,
-        hold: Hold,
-        chosen: Chosen,
+        hold: EvalGuards,
+        chosen: ChosenTimestamps,
         snapshot: &E::Snapshot,
         now: Mono,
         waker: &Waker,
@@ -457,40 +459,42 @@ impl<E: Engine> Evaluation<E> {
             return self.reply_later(hold, chosen, Err(error), LockChanges::default());
         }
         let limits = &self.store.shared.config.limits;
-        if answer::is_about_locks(&self.request) {
-            return match answer::about_locks(&self.request, snapshot, limits.locks_shown_max) {
+        if response::is_lock_table_batch(&self.request) {
+            return match response::query_intents(&self.request, snapshot, limits.locks_shown_max) {
                 Ok(found) => self.reply_later(hold, chosen, Ok(found), LockChanges::default()),
-                Err(error) => self.broken(&error),
+                Err(error) => self.storage_failure(&error),
             };
         }
         match self.evaluate(&replica, &hold, &chosen, snapshot) {
-            Ok(evaluated) => self.take(&replica, hold, chosen, evaluated, now, waker),
+            Ok(evaluated) => self.accept_evaluated(&replica, hold, chosen, evaluated, now, waker),
             Err(EvalError::Kv(error)) => {
-                let changes = LockChanges::despite(&error, &self.request);
+                let changes = LockChanges::after_error(&error, &self.request);
                 self.reply_later(hold, chosen, Err(error), changes)
             }
-            Err(EvalError::Intents(intents)) => self.meet(&replica, hold, intents, now, waker),
+            Err(EvalError::Intents(intents)) => {
+                self.wait_for_intents(&replica, hold, intents, now, waker)
+            }
             Err(EvalError::WriteTooOld { newest, .. }) => {
                 // Not expected while the lease bounds hold, but harmless: retry above that version.
                 self.store.shared.clock.forward(newest);
-                self.stage = Stage::Unlocked(hold.latch);
+                self.stage = EvalStage::Unlocked(hold.latch);
                 Progress::Yield(YieldPoint::AfterLocks)
             }
-            Err(EvalError::Storage(error)) => self.broken(&error),
+            Err(EvalError::Storage(error)) => self.storage_failure(&error),
         }
     }
 
     /// Fails the request because of a storage error.
-    fn broken(&self, error: &crdb_storage::Error) -> Progress {
+    fn storage_failure(&self, error: &crdb_storage::Error) -> Progress {
         done(self.failure(error.to_string(), ErrorKind::Unavailable(kv::Unavailable {})))
     }
 
     /// Records the reads of a successful evaluation, and moves on to the reply or the proposal.
-    fn take(
+    fn accept_evaluated(
         &mut self,
         replica: &ReplicaHandle,
-        hold: Hold,
-        chosen: Chosen,
+        hold: EvalGuards,
+        chosen: ChosenTimestamps,
         evaluated: Evaluated,
         now: Mono,
         waker: &Waker,
@@ -503,7 +507,7 @@ impl<E: Engine> Evaluation<E> {
         self.record_reads(replica, &evaluated.reads);
         if let Some(moved) = evaluated.moved {
             let clock = &self.store.shared.clock;
-            replica.certainty.noted(moved, chosen.lease_sequence, clock);
+            replica.observed_timestamps.record_commit(moved, chosen.lease_sequence, clock);
         }
         let Evaluated { responses, batch, stats, locks, resolved, released, .. } = evaluated;
         let changes = LockChanges { locks, resolved, released };
@@ -518,20 +522,26 @@ impl<E: Engine> Evaluation<E> {
             return done(self.invalid(&why));
         }
         let effect = Effect::Command(gc::command(&self.request, encoded), Box::new(stats));
-        self.stage = Stage::Proposing(hold, chosen, effect, (responses, changes));
+        self.stage = EvalStage::Proposing(hold, chosen, effect, (responses, changes));
         Progress::Yield(YieldPoint::BeforePropose)
     }
 
-    fn run_admin(&mut self, hold: Hold, chosen: Chosen, outcome: admin::Outcome) -> Progress {
+    fn run_admin(
+        &mut self,
+        hold: EvalGuards,
+        chosen: ChosenTimestamps,
+        outcome: admin::AdminOutcome,
+    ) -> Progress {
         let response = |kind: Box<kv::response::Kind>| vec![Response { kind: Some(*kind) }];
         let unchanged = LockChanges::default();
         match outcome {
-            admin::Outcome::Propose(effect, kind) => {
-                let chosen = Chosen { wrote: Some(chosen.write), ..chosen };
-                self.stage = Stage::Proposing(hold, chosen, effect, (response(kind), unchanged));
+            admin::AdminOutcome::Propose(effect, kind) => {
+                let chosen = ChosenTimestamps { wrote: Some(chosen.write), ..chosen };
+                self.stage =
+                    EvalStage::Proposing(hold, chosen, effect, (response(kind), unchanged));
                 Progress::Yield(YieldPoint::BeforePropose)
             }
-            admin::Outcome::Reply(outcome) => {
+            admin::AdminOutcome::Reply(outcome) => {
                 self.reply_later(hold, chosen, outcome.map(response), unchanged)
             }
         }
@@ -539,20 +549,20 @@ impl<E: Engine> Evaluation<E> {
 
     fn reply_later(
         &mut self,
-        hold: Hold,
-        chosen: Chosen,
+        hold: EvalGuards,
+        chosen: ChosenTimestamps,
         result: Result<Vec<Response>, Box<kv::Error>>,
         changes: LockChanges,
     ) -> Progress {
-        self.stage = Stage::Replying(hold, chosen, Outcome { result, changes });
+        self.stage = EvalStage::Replying(hold, chosen, PendingReply { result, changes });
         Progress::Yield(YieldPoint::BeforeReply)
     }
 
     fn reply(
         &mut self,
-        hold: Hold,
-        chosen: Chosen,
-        outcome: Outcome,
+        hold: EvalGuards,
+        chosen: ChosenTimestamps,
+        outcome: PendingReply,
         now: Mono,
         waker: &Waker,
     ) -> Progress {
@@ -563,7 +573,7 @@ impl<E: Engine> Evaluation<E> {
             drop(hold);
             return self.no_lease(&replica, now, waker);
         }
-        let Outcome { result, changes } = outcome;
+        let PendingReply { result, changes } = outcome;
         let hold = match self.acquire(&replica, hold, &changes, now, waker) {
             Ok(hold) => hold,
             Err(progress) => return *progress,
@@ -575,15 +585,15 @@ impl<E: Engine> Evaluation<E> {
                 return done(BatchResponse { error: Some(*error), ..self.empty_response() });
             }
         };
-        answer::complete(&self.store, &replica, &self.request, &mut responses, now);
+        response::complete(&self.store, &replica, &self.request, &mut responses, now);
         drop(hold);
         done(self.success(&chosen, responses))
     }
 
     fn propose(
         &mut self,
-        hold: Hold,
-        chosen: Chosen,
+        hold: EvalGuards,
+        chosen: ChosenTimestamps,
         effect: Effect,
         (responses, changes): (Vec<Response>, LockChanges),
         now: Mono,
@@ -602,11 +612,11 @@ impl<E: Engine> Evaluation<E> {
             range_id: replica.range_id,
             lease_sequence: chosen.lease_sequence,
             effect,
-            vital: self.request.ends_waits(),
-            held: Some(Box::new(Held { replica, changes, place, hold })),
+            unblocking: self.request.ends_waits(),
+            held: Some(Box::new(ProposalGuards { replica, changes, place, hold })),
             slot: Completion::new(&slot),
         };
-        self.stage = Stage::Proposed(slot, chosen, responses);
+        self.stage = EvalStage::Proposed(slot, chosen, responses);
         Progress::Propose(proposal)
     }
 }

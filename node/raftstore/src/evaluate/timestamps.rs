@@ -10,9 +10,9 @@ use crdb_proto::kv::{self, LockStrength, TxnStatus, request};
 use crdb_storage::Engine;
 use crdb_storage::evaluate::{self, BatchTimestamps, EvalArgs, EvalError, Evaluated, ServedRead};
 
-use super::held::Hold;
-use super::wants::{self, Writes};
-use super::{Chosen, Evaluation, Progress, Stage, YieldPoint};
+use super::classify::{self, WriteMode};
+use super::held::EvalGuards;
+use super::{ChosenTimestamps, EvalStage, Evaluation, Progress, YieldPoint};
 use crate::config::Mono;
 use crate::handle::{LatchGuard, ReplicaHandle};
 
@@ -31,7 +31,7 @@ impl<E: Engine> Evaluation<E> {
         if let Err(message) = self.check_txn() {
             return Err(Box::new(self.invalid(message)));
         }
-        let latest = wants::latest_timestamp(&self.request);
+        let latest = classify::latest_timestamp(&self.request);
         if latest.is_zero() {
             return Ok(());
         }
@@ -44,15 +44,15 @@ impl<E: Engine> Evaluation<E> {
     fn check_txn(&self) -> Result<(), &'static str> {
         let Some(txn) = self.txn() else {
             // Without a transaction, the request would wait for locks that it can never hold.
-            let locks = wants::locks_rows(&self.request);
+            let locks = classify::locks_rows(&self.request);
             return if locks { Err("rows are locked by transactions only") } else { Ok(()) };
         };
         if ReaderId::new(&txn.id).is_none() {
             return Err("the id of a transaction has 16 bytes");
         }
         let one_phase = self.header().is_some_and(|header| header.one_phase);
-        let intents = self.versions != Writes::Nothing && !one_phase;
-        if txn.anchor.is_empty() && (intents || wants::locks_rows(&self.request)) {
+        let intents = self.versions != WriteMode::Nothing && !one_phase;
+        if txn.anchor.is_empty() && (intents || classify::locks_rows(&self.request)) {
             return Err("a transaction that locks or writes says where its record is");
         }
         Ok(())
@@ -70,11 +70,11 @@ impl<E: Engine> Evaluation<E> {
         };
         let clock = &self.store.shared.clock;
         let read = self.read_timestamp().unwrap_or_else(|| clock.now());
-        let read = read.max(wants::prevented(&self.request));
+        let read = read.max(classify::prevented(&self.request));
         let lowest = match self.versions {
-            Writes::Nothing => None,
-            Writes::Present => Some(clock.now()),
-            Writes::AtLeast(timestamp) => Some(timestamp),
+            WriteMode::Nothing => None,
+            WriteMode::Present => Some(clock.now()),
+            WriteMode::AtLeast(timestamp) => Some(timestamp),
         };
         let write = lowest.map(|lowest| replica.writes.begin(lowest));
         let write_at = match &write {
@@ -86,13 +86,13 @@ impl<E: Engine> Evaluation<E> {
             clock.forward(write_at);
         }
         let lease_sequence = serving.sequence;
-        let chosen = Chosen { read, write: write_at, wrote: None, lease_sequence };
-        let hold = Hold { write, latch };
+        let chosen = ChosenTimestamps { read, write: write_at, wrote: None, lease_sequence };
+        let hold = EvalGuards { write, latch };
         if !self.covers(&serving, now, &chosen) {
             drop(hold);
             return self.no_lease(&replica, now, waker);
         }
-        self.stage = Stage::Checked(hold, chosen);
+        self.stage = EvalStage::Checked(hold, chosen);
         Progress::Yield(YieldPoint::AfterLeaseCheck)
     }
 
@@ -100,8 +100,8 @@ impl<E: Engine> Evaluation<E> {
     pub(super) fn evaluate(
         &self,
         replica: &ReplicaHandle,
-        hold: &Hold,
-        chosen: &Chosen,
+        hold: &EvalGuards,
+        chosen: &ChosenTimestamps,
         snapshot: &E::Snapshot,
     ) -> Result<Evaluated, EvalError> {
         self.learn_commits(replica);
@@ -120,7 +120,7 @@ impl<E: Engine> Evaluation<E> {
             now: self.store.shared.clock.now(),
             // Read after the engine snapshot was taken, so it covers all versions that the snapshot
             // lacks.
-            gc_threshold: replica.history.threshold(),
+            gc_threshold: replica.closed_timestamps.threshold(),
             floor: &floor,
             certain_above: self.certain_above(replica, chosen),
             skip: &skip,
@@ -145,7 +145,7 @@ impl<E: Engine> Evaluation<E> {
 
     /// Returns the timestamp above which versions certainly postdate the reader's start. That is
     /// known only if this node is also the transaction's gateway; otherwise it is `Timestamp::MAX`.
-    fn certain_above(&self, replica: &ReplicaHandle, chosen: &Chosen) -> Timestamp {
+    fn certain_above(&self, replica: &ReplicaHandle, chosen: &ChosenTimestamps) -> Timestamp {
         let here = self.store.shared.config.node_id.get();
         let own = self.header().filter(|header| {
             header.gateway_node_id == here
@@ -155,18 +155,22 @@ impl<E: Engine> Evaluation<E> {
         let observed = own.and_then(|header| header.observed).map(Timestamp::from);
         observed.map_or(Timestamp::MAX, |observed| {
             let clock = &self.store.shared.clock;
-            replica.certainty.above(observed, chosen.lease_sequence, clock)
+            replica.observed_timestamps.certain_above(observed, chosen.lease_sequence, clock)
         })
     }
 
     /// Returns the timestamps after the evaluation, which may have raised them, and forwards the
     /// clock past them.
-    pub(super) fn raise(&self, chosen: Chosen, evaluated: &Evaluated) -> Chosen {
+    pub(super) fn raise(
+        &self,
+        chosen: ChosenTimestamps,
+        evaluated: &Evaluated,
+    ) -> ChosenTimestamps {
         let read = chosen.read.max(evaluated.read_timestamp);
         let wrote = evaluated.write_timestamp;
         let write = chosen.write.max(wrote.unwrap_or_default());
         self.store.shared.clock.forward(read.max(write));
-        Chosen { read, write, wrote, ..chosen }
+        ChosenTimestamps { read, write, wrote, ..chosen }
     }
 
     /// Adds `reads` to the timestamp cache, while the latches still block writers.

@@ -18,16 +18,16 @@ use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType};
 
-use super::{Ctx, Pending, Replica, fatal};
+use super::{Ctx, PendingProposal, Replica, fatal};
 use crate::command::{Command, Kind};
-use crate::handover::{Handed, Handover};
+use crate::handover::{Handover, ReceivedHandover};
 use crate::io::{DescriptorChange, ProposalResult, StoreError};
 use crate::record::{self, ConfState, RecordError};
 
 /// The side effects of applied entries, to be handled once the apply batch is written.
 #[derive(Debug, Default)]
-pub(crate) struct Effects {
-    decided: Vec<(Pending, ProposalResult)>,
+pub(crate) struct ApplyEffects {
+    decided: Vec<(PendingProposal, ProposalResult)>,
     pub(super) descriptor: Option<RangeDescriptor>,
     /// The right sides of splits, whose replicas the store has to create.
     pub(crate) created: Vec<RangeDescriptor>,
@@ -37,7 +37,7 @@ pub(crate) struct Effects {
     index: u64,
 }
 
-impl Effects {
+impl ApplyEffects {
     /// Whether the span or the replicas of the range changed.
     pub(crate) fn changes_descriptor(&self) -> bool {
         self.descriptor.is_some()
@@ -50,11 +50,11 @@ impl<E: Engine> Replica<E> {
         &mut self,
         entries: Vec<Entry>,
         batch: &mut WriteBatch,
-    ) -> Result<Option<Effects>, StoreError> {
+    ) -> Result<Option<ApplyEffects>, StoreError> {
         if entries.is_empty() {
             return Ok(None);
         }
-        let mut effects = Effects::default();
+        let mut effects = ApplyEffects::default();
         for entry in entries {
             let (index, term) = (entry.index, entry.term);
             if index != self.applied.index + 1 {
@@ -81,7 +81,7 @@ impl<E: Engine> Replica<E> {
         &mut self,
         entry: Entry,
         batch: &mut WriteBatch,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<ProposalResult, RecordError> {
         match entry.get_entry_type() {
             EntryType::EntryNormal if entry.data.is_empty() => Ok(ProposalResult::Refused),
@@ -120,7 +120,7 @@ impl<E: Engine> Replica<E> {
         entry: &Entry,
         command: Command,
         batch: &mut WriteBatch,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<ProposalResult, RecordError> {
         if let Some(Kind::AcquireLease(acquire)) = &command.kind {
             if entry.term > self.applied.lease.term {
@@ -168,7 +168,7 @@ impl<E: Engine> Replica<E> {
                 self.applied.gc_threshold = latest(self.applied.gc_threshold, Some(gc.threshold));
                 // Publish the threshold before the versions are removed, so that no reader misses
                 // them silently.
-                self.handle.history.raise_threshold(gc.threshold.into());
+                self.handle.closed_timestamps.raise_threshold(gc.threshold.into());
                 stats.change(command.stats);
                 batch.append(WriteBatch::decode(gc.batch)?);
             }
@@ -190,7 +190,7 @@ impl<E: Engine> Replica<E> {
         &mut self,
         entry: &Entry,
         batch: &mut WriteBatch,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<ProposalResult, RecordError> {
         let corrupt = |detail: String| {
             RecordError::corrupt(format!("entry {} of {}", entry.index, self.range_id), detail)
@@ -216,24 +216,24 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Updates the shared state after a lease has begun or ended.
-    fn turn_lease(&self, ctx: &Ctx<'_, E>, handover: Option<&Handover>) {
+    fn on_lease_change(&self, ctx: &Ctx<'_, E>, handover: Option<&Handover>) {
         let lease = &self.applied.lease;
         if lease.replica_id != self.replica_id.get() {
             self.handle.set_serving(None);
         } else if lease.end().is_none() {
             let (now, config) = (ctx.now, ctx.config);
-            let handed = handover.map(|handover| Handed { handover, now, config });
-            self.handle.begin_lease(lease.sequence, lease.start(), handed);
+            let received = handover.map(|handover| ReceivedHandover { handover, now, config });
+            self.handle.begin_lease(lease.sequence, lease.start(), received);
         }
     }
 
     /// Handles `effects` after the apply batch was written.
-    pub(crate) fn applied(&mut self, ctx: &mut Ctx<'_, E>, effects: Effects) {
+    pub(crate) fn applied(&mut self, ctx: &mut Ctx<'_, E>, effects: ApplyEffects) {
         let applied = (effects.index, self.applied.term);
         self.raw.mut_store().set_applied(applied, &self.applied.conf);
         self.raw.advance_apply_to(effects.index);
         if effects.lease_changed {
-            self.turn_lease(ctx, effects.handover.as_ref());
+            self.on_lease_change(ctx, effects.handover.as_ref());
         }
         // Send the commit index now instead of with the next heartbeat: the right side of a split
         // cannot serve until the followers have created their replicas.

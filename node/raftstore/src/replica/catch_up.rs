@@ -21,14 +21,14 @@ use crate::snapshot::{LogHold, SnapshotId, SnapshotOutcome, SnapshotRequest};
 
 /// The last snapshot for a replica that has not caught up since.
 #[derive(Debug)]
-struct SnapshotOut {
+struct OutgoingSnapshot {
     id: SnapshotId,
     queue: SnapshotQueue,
     /// Keeps the log after the snapshot, which the replica needs next. `None` once the snapshot is
     /// abandoned.
     hold: Option<Arc<LogHold>>,
     /// The time of the replica's last progress; `None` until the snapshot is delivered.
-    further_at: Option<Mono>,
+    progressed_at: Option<Mono>,
     /// The replica's acknowledged index at that time.
     matched: u64,
     /// The number of earlier snapshots that failed to catch the replica up, and when the first of
@@ -40,10 +40,10 @@ struct SnapshotOut {
     stalled: bool,
 }
 
-impl SnapshotOut {
+impl OutgoingSnapshot {
     /// Whether the snapshot has not been delivered.
     fn is_pending(&self) -> bool {
-        self.further_at.is_none()
+        self.progressed_at.is_none()
     }
 }
 
@@ -83,7 +83,7 @@ impl CommitHistory {
 #[derive(Debug, Default)]
 pub(super) struct CatchUp {
     /// The last snapshot of each replica that the log alone cannot catch up.
-    snapshots: BTreeMap<u64, SnapshotOut>,
+    snapshots: BTreeMap<u64, OutgoingSnapshot>,
     /// Snapshots requested in this term.
     requests: u64,
     commits: CommitHistory,
@@ -102,7 +102,7 @@ impl CatchUp {
     }
 
     /// Whether `replica` needed a snapshot and has not caught up since.
-    pub(super) fn is_cut_off(&self, replica: u64) -> bool {
+    pub(super) fn needs_snapshot(&self, replica: u64) -> bool {
         self.snapshots.contains_key(&replica)
     }
 }
@@ -129,11 +129,11 @@ impl<E: Engine> Replica<E> {
         let stalled = failures.is_some_and(|(count, since)| {
             count >= limits.snapshot_attempts && ctx.now.since(since) >= timeout
         });
-        let out = SnapshotOut {
+        let out = OutgoingSnapshot {
             id,
             queue,
             hold: Some(held),
-            further_at: None,
+            progressed_at: None,
             matched: 0,
             failures,
             deferred: false,
@@ -148,7 +148,7 @@ impl<E: Engine> Replica<E> {
     fn snapshot_queue(&self, ctx: &Ctx<'_, E>, replica: u64) -> SnapshotQueue {
         let has_log = |voter: &&u64| {
             let cut_off =
-                self.leadership.as_ref().is_some_and(|led| led.catch_up.is_cut_off(**voter));
+                self.leadership.as_ref().is_some_and(|led| led.catch_up.needs_snapshot(**voter));
             // Use this term's acknowledgements: `heard` would also count a previous leader that has
             // just crashed.
             let answers = self.tracker.acknowledged(**voter).is_some_and(|at| is_recent(ctx, at));
@@ -218,9 +218,11 @@ impl<E: Engine> Replica<E> {
             let Some(progress) = self.raw.raft.prs().get(id) else { continue };
             let heard = self.heard.get(&id).is_some_and(|at| is_recent(ctx, *at));
             // A learner that answers and needs a snapshot is judged by its snapshots.
-            let is_well = caught_up.contains(&StoreId(learner.store_id))
-                || (heard && led.catch_up.snapshots.get(&id).is_some_and(SnapshotOut::is_pending));
-            let stuck = before.get(&id).filter(|last| !is_well && last.matched == progress.matched);
+            let is_progressing = caught_up.contains(&StoreId(learner.store_id))
+                || (heard
+                    && led.catch_up.snapshots.get(&id).is_some_and(OutgoingSnapshot::is_pending));
+            let stuck =
+                before.get(&id).filter(|last| !is_progressing && last.matched == progress.matched);
             let now = LearnerProgress { matched: progress.matched, at: ctx.now };
             led.catch_up.learners.insert(id, stuck.copied().unwrap_or(now));
         }
@@ -248,10 +250,10 @@ impl<E: Engine> Replica<E> {
         led.catch_up.snapshots.retain(|replica, out| {
             let Some(progress) = raft.prs().get(*replica) else { return false };
             let matched = progress.matched;
-            if let Some(at) = &mut out.further_at {
+            if let Some(at) = &mut out.progressed_at {
                 if matched > out.matched {
                     (out.matched, *at) = (matched, ctx.now);
-                } else if ctx.now.since(*at) > limits.snapshot_adopt_wait {
+                } else if ctx.now.since(*at) > limits.snapshot_progress_timeout {
                     out.hold = None;
                 }
             }
@@ -278,7 +280,7 @@ impl<E: Engine> Replica<E> {
         let accepted = outcome == SnapshotOutcome::Delivered;
         let sent = out.hold.as_ref().and_then(|hold| hold.index());
         if accepted && let Some(index) = sent {
-            out.further_at = Some(ctx.now);
+            out.progressed_at = Some(ctx.now);
             // Resume after the index that was sent, which may be later than the one raft requested.
             let progress = self.raw.raft.mut_prs().get_mut(replica);
             if let Some(progress) = progress.filter(|it| it.state == ProgressState::Snapshot) {

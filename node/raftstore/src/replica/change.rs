@@ -44,7 +44,9 @@ impl<E: Engine> Replica<E> {
             next.next_replica_id = descriptor.next_replica_id;
         }
         let sequence = lease.sequence;
-        let Some(command) = self.number(ctx, sequence, Kind::ChangeReplicas(next)) else { return };
+        let Some(command) = self.build_command(ctx, sequence, Kind::ChangeReplicas(next)) else {
+            return;
+        };
         tracing::info!(range = %self.range_id, %change, "changes replicas");
         if let Err(error) = self.raw.propose_conf_change(command.encode_to_vec(), conf) {
             tracing::info!(range = %self.range_id, %change, %error, "raft refused the change");

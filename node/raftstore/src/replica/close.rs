@@ -5,7 +5,7 @@ use crdb_proto::peer::ClosedTimestamp;
 use crdb_storage::Engine;
 
 use super::{Ctx, Replica};
-use crate::closed::SideClosed;
+use crate::closed::SideTransportUpdate;
 use crate::handle::ReplicaHandle;
 
 /// Advances and returns the closed timestamp, if the replica holds a valid lease.
@@ -20,7 +20,7 @@ pub(super) fn close<E: Engine>(replica: &ReplicaHandle, ctx: &Ctx<'_, E>) -> Opt
 
 impl<E: Engine> Replica<E> {
     /// Sends the closed timestamp over the side transport, so that it advances without writes.
-    pub(super) fn close_aside(&mut self, ctx: &mut Ctx<'_, E>) {
+    pub(super) fn send_closed_timestamp(&mut self, ctx: &mut Ctx<'_, E>) {
         let Some(led) = self.leadership.as_ref().filter(|led| !led.is_transferring()) else {
             return;
         };
@@ -30,24 +30,24 @@ impl<E: Engine> Replica<E> {
         }
         let lease_index = led.lease_index.max(self.applied.lease_index);
         let Some(closed) = close(&self.handle, ctx) else { return };
-        let promise = SideClosed { lease_sequence: lease.sequence, lease_index, closed };
-        let wire = promise.to_wire(self.range_id.get());
+        let update = SideTransportUpdate { lease_sequence: lease.sequence, lease_index, closed };
+        let wire = update.to_wire(self.range_id.get());
         for replica in self.descriptor.iter().flat_map(|descriptor| &descriptor.replicas) {
             if replica.store_id != self.store_id.get() {
                 ctx.outbox.closed(crdb_keys::StoreId(replica.store_id), wire);
             }
         }
-        self.note_closed(promise);
+        self.record_closed(update);
     }
 
     /// Handles a closed timestamp from the side transport.
     pub(crate) fn receive_closed(&mut self, closed: &ClosedTimestamp) {
-        self.note_closed(SideClosed::from_wire(closed));
+        self.record_closed(SideTransportUpdate::from_wire(closed));
     }
 
-    fn note_closed(&mut self, promise: SideClosed) {
-        if promise.replaces(self.side_closed) && self.is_initialized() {
-            self.side_closed = Some(promise);
+    fn record_closed(&mut self, update: SideTransportUpdate) {
+        if update.replaces(self.side_update) && self.is_initialized() {
+            self.side_update = Some(update);
             self.publish_closed();
         }
     }
@@ -59,8 +59,8 @@ impl<E: Engine> Replica<E> {
             return;
         }
         let (sequence, index) = (self.applied.lease.sequence, self.applied.lease_index);
-        let aside = self.side_closed.filter(|promise| promise.counts(sequence, index));
-        let aside = aside.map_or(Timestamp::ZERO, |promise| promise.closed);
-        self.handle.history.close(self.applied.closed().max(aside));
+        let side = self.side_update.filter(|update| update.counts(sequence, index));
+        let side = side.map_or(Timestamp::ZERO, |update| update.closed);
+        self.handle.closed_timestamps.close(self.applied.closed().max(side));
     }
 }

@@ -12,7 +12,7 @@ use crate::range_stats::{RangeCount, Recount};
 
 /// A recount that the leader has proposed.
 #[derive(Debug)]
-pub(super) struct Counting {
+pub(super) struct RecountState {
     /// The index of the command that begins the recount.
     index: u64,
     /// The index of the command that ends the recount, once proposed.
@@ -32,11 +32,11 @@ impl<E: Engine> Replica<E> {
         }
         let applied = self.applied.index;
         let Some(led) = &mut self.leadership else { return };
-        let goes_on = |it: &Counting| match it.end {
+        let goes_on = |it: &RecountState| match it.end {
             Some(end) => applied < end,
             // A split, or a command without statistics, has cancelled the recount.
             None if applied >= it.index && stats.count_began != it.index => false,
-            None => ctx.now.since(it.since) < limits.count_wait,
+            None => ctx.now.since(it.since) < limits.recount_timeout,
         };
         if led.is_transferring() || led.counting.as_ref().is_some_and(goes_on) {
             return;
@@ -53,7 +53,7 @@ impl<E: Engine> Replica<E> {
         let proposed = self.propose_command(ctx, sequence, begin, MvccStats::default());
         if let (Some(pending), Some(led)) = (proposed, &mut self.leadership) {
             led.counting =
-                Some(Counting { index: pending.index, end: None, since: ctx.now, place });
+                Some(RecountState { index: pending.index, end: None, since: ctx.now, place });
         }
     }
 

@@ -32,80 +32,80 @@ use smallvec::SmallVec;
 
 use super::close::close;
 use super::load::LoadMeter;
-use super::receive::OwedAck;
+use super::receive::PendingAck;
 use super::{BatchMeta, Ctx, Replica, Tick, is_recent};
-use crate::closed::SideClosed;
+use crate::closed::SideTransportUpdate;
 use crate::config::{Mono, StoreConfig, Timing};
 use crate::handle::ReplicaHandle;
-use crate::lease::{Lease, LeaseTracker, SentAt, Serving};
-use crate::promise::Promise;
+use crate::leader_support::LeaderSupport;
+use crate::lease::{ActiveLease, Lease, LeaseTracker, SentAt};
 
 /// The state that an idle replica changes, and the state that decides whether it stays idle.
-pub(crate) struct Idle {
-    common: Common,
-    role: Role,
+pub(crate) struct IdleReplica {
+    common: IdleCommon,
+    role: IdleRole,
 }
 
 /// The state common to idle leaders and followers.
-struct Common {
+struct IdleCommon {
     handle: Arc<ReplicaHandle>,
     range_id: u64,
     replica_id: ReplicaId,
     term: u64,
-    promise: Promise,
+    leader_support: LeaderSupport,
     /// Raft's ticks since a follower last heard from its leader, or since a leader last checked its
     /// quorum.
     election_elapsed: usize,
     /// The sequence of the applied lease, and the lease index applied under it.
     applied: (u64, u64),
-    side_closed: Option<SideClosed>,
+    side_update: Option<SideTransportUpdate>,
     /// Whether the replica has work every `queue_ticks`, such as evicting cache entries.
-    has_chores: bool,
+    has_periodic_work: bool,
 }
 
 #[expect(clippy::large_enum_variant, reason = "each pointer to follow is a miss of the cache")]
-enum Role {
-    Follower(Follower),
-    Leader(Leader),
+enum IdleRole {
+    Follower(IdleFollower),
+    Leader(IdleLeader),
 }
 
-struct Follower {
+struct IdleFollower {
     leader: u64,
     leader_store: StoreId,
     committed: u64,
     heard: Mono,
-    owed_ack: Option<OwedAck>,
+    pending_ack: Option<PendingAck>,
 }
 
-struct Leader {
+struct IdleLeader {
     peers: Peers,
     voters: SmallVec<[u64; 3]>,
     lease: Lease,
     tracker: LeaseTracker,
     /// A copy of the lease cell's value.
-    serving: Serving,
+    serving: ActiveLease,
     /// Raft's count of ticks since the last heartbeat.
     heartbeat_elapsed: usize,
     /// The value of [`Ctx::placement`] when the status was computed, and the time of the next
     /// replicate queue check.
     placement: u64,
-    next_look: Mono,
+    next_queue_check: Mono,
     meter: LoadMeter,
     /// Batches served and the load, as they were when the replica became idle.
     served: u64,
     load: Option<u64>,
 }
 
-type Peers = SmallVec<[Peer; 2]>;
+type Peers = SmallVec<[IdlePeer; 2]>;
 
 /// Another replica, as its leader sees it.
-struct Peer {
+struct IdlePeer {
     id: u64,
     store: StoreId,
     /// The commit index that heartbeats to this peer carry.
     commit: u64,
     /// Whether the peer has the whole log, so that its responses cause no appends.
-    is_level: bool,
+    has_whole_log: bool,
     heard: Option<Mono>,
     /// Whether the published status counts the peer as responsive.
     is_responsive: bool,
@@ -114,29 +114,29 @@ struct Peer {
 }
 
 impl<E: Engine> Replica<E> {
-    /// Moves the heartbeat state into an [`Idle`] if the replica has nothing else to do. Called
+    /// Moves the heartbeat state into an [`IdleReplica`] if the replica has nothing else to do. Called
     /// right after a tick, so the status is up to date.
-    pub(crate) fn idle(&mut self, ctx: &Ctx<'_, E>) -> Option<Idle> {
+    pub(crate) fn idle(&mut self, ctx: &Ctx<'_, E>) -> Option<IdleReplica> {
         if !self.is_settled() {
             return None;
         }
         let role = match self.raw.raft.state {
-            StateRole::Leader => Role::Leader(self.idle_leader(ctx)?),
-            StateRole::Follower => Role::Follower(self.idle_follower()?),
+            StateRole::Leader => IdleRole::Leader(self.idle_leader(ctx)?),
+            StateRole::Follower => IdleRole::Follower(self.idle_follower()?),
             StateRole::Candidate | StateRole::PreCandidate => return None,
         };
-        let common = Common {
+        let common = IdleCommon {
             handle: Arc::clone(&self.handle),
             range_id: self.range_id.get(),
             replica_id: self.replica_id,
             term: self.raw.raft.term,
-            promise: take(&mut self.promise),
+            leader_support: take(&mut self.leader_support),
             election_elapsed: self.raw.raft.election_elapsed,
             applied: (self.applied.lease.sequence, self.applied.lease_index),
-            side_closed: self.side_closed,
-            has_chores: self.has_chores(ctx),
+            side_update: self.side_update,
+            has_periodic_work: self.has_periodic_work(ctx),
         };
-        Some(Idle { common, role })
+        Some(IdleReplica { common, role })
     }
 
     /// Whether the whole log is applied and no proposal, message or transfer is pending.
@@ -147,26 +147,26 @@ impl<E: Engine> Replica<E> {
             && !self.is_watched()
             && !self.is_ingesting()
             && !self.has_ready()
-            && !self.owes_ack()
+            && !self.has_pending_ack()
             && self.waiting.is_all_empty()
             && self.transfer_waiters.is_empty()
     }
 
-    fn idle_follower(&self) -> Option<Follower> {
+    fn idle_follower(&self) -> Option<IdleFollower> {
         let leader = self.raw.raft.leader_id;
-        (self.silent_ticks == 0).then_some(Follower {
+        (self.silent_ticks == 0).then_some(IdleFollower {
             leader,
             leader_store: *self.addresses.get(&leader)?,
             committed: self.raw.raft.raft_log.committed,
             heard: *self.heard.get(&leader)?,
-            owed_ack: None,
+            pending_ack: None,
         })
     }
 
-    fn idle_leader(&mut self, ctx: &Ctx<'_, E>) -> Option<Leader> {
+    fn idle_leader(&mut self, ctx: &Ctx<'_, E>) -> Option<IdleLeader> {
         let (led, conf) = (self.leadership.as_ref()?, &self.applied.conf);
         let busy = self.changing
-            || self.upkeep.quorum_check.is_some()
+            || self.queue_state.quorum_check.is_some()
             || conf.is_joint()
             || self.is_sole_voter()
             || self.is_log_long(ctx)
@@ -178,17 +178,17 @@ impl<E: Engine> Replica<E> {
         }
         let serving = self.handle.lease.get()?;
         let peers = self.peers(ctx)?;
-        Some(Leader {
+        Some(IdleLeader {
             peers,
             voters: SmallVec::from_slice(&conf.voters),
             lease: self.applied.lease.clone(),
             serving,
             heartbeat_elapsed: self.raw.raft.heartbeat_elapsed(),
             placement: ctx.placement,
-            next_look: self.next_look(ctx),
+            next_queue_check: self.next_queue_check(ctx),
             served: self.handle.served.load(Ordering::Relaxed),
-            load: self.upkeep.meter.load(),
-            meter: take(&mut self.upkeep.meter),
+            load: self.queue_state.meter.load(),
+            meter: take(&mut self.queue_state.meter),
             tracker: take(&mut self.tracker),
         })
     }
@@ -200,11 +200,11 @@ impl<E: Engine> Replica<E> {
         let others = self.raw.raft.prs().iter().filter(|(id, _)| **id != self.replica_id.get());
         let peers = others.map(|(id, progress)| {
             let known = progress.matched > 0 && progress.state != ProgressState::Snapshot;
-            known.then_some(Peer {
+            known.then_some(IdlePeer {
                 id: *id,
                 store: *self.addresses.get(id)?,
                 commit: progress.matched.min(log.committed),
-                is_level: progress.matched == log.last_index() && !progress.is_paused(),
+                has_whole_log: progress.matched == log.last_index() && !progress.is_paused(),
                 heard: self.heard.get(id).copied(),
                 is_responsive: self.is_responsive(ctx, *id),
                 is_active: progress.recent_active,
@@ -214,23 +214,23 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Moves the state back from `idle`, as if the replica had handled everything itself.
-    pub(crate) fn wake(&mut self, idle: Idle) {
-        let Idle { common, role } = idle;
-        self.promise = common.promise;
-        self.side_closed = common.side_closed;
+    pub(crate) fn wake(&mut self, idle: IdleReplica) {
+        let IdleReplica { common, role } = idle;
+        self.leader_support = common.leader_support;
+        self.side_update = common.side_update;
         match role {
-            Role::Follower(follower) => {
+            IdleRole::Follower(follower) => {
                 self.heard.insert(follower.leader, follower.heard);
-                self.owed_ack = follower.owed_ack;
+                self.pending_ack = follower.pending_ack;
             }
-            Role::Leader(leader) => self.wake_leader(leader),
+            IdleRole::Leader(leader) => self.wake_leader(leader),
         }
         self.raw.raft.election_elapsed = common.election_elapsed;
     }
 
-    fn wake_leader(&mut self, leader: Leader) {
+    fn wake_leader(&mut self, leader: IdleLeader) {
         self.tracker = leader.tracker;
-        self.upkeep.meter = leader.meter;
+        self.queue_state.meter = leader.meter;
         let raft = &mut self.raw.raft;
         for peer in leader.peers {
             self.heard.extend(peer.heard.map(|heard| (peer.id, heard)));
@@ -250,7 +250,7 @@ impl<E: Engine> Replica<E> {
     }
 }
 
-impl Idle {
+impl IdleReplica {
     /// Whether this is the replica `replica` of its range.
     pub(crate) fn is(&self, replica: u64) -> bool {
         self.common.replica_id.get() == replica
@@ -259,17 +259,17 @@ impl Idle {
     /// Handles one tick. Returns false if there is more to do than heartbeats.
     pub(crate) fn tick<E: Engine>(&mut self, ctx: &mut Ctx<'_, E>, tick: Tick) -> bool {
         let common = &mut self.common;
-        if tick.is_due && common.has_chores {
+        if tick.is_due && common.has_periodic_work {
             return false;
         }
         match &mut self.role {
-            Role::Leader(leader) => leader.tick(common, ctx, tick),
-            Role::Follower(_) => {
+            IdleRole::Leader(leader) => leader.tick(common, ctx, tick),
+            IdleRole::Follower(_) => {
                 let probe_ticks = usize::try_from(ctx.config.limits.probe_ticks);
-                let patience = ctx.config.timing.election_ticks.min(probe_ticks.unwrap_or(0));
-                let is_patient = common.election_elapsed + 1 < patience;
-                common.election_elapsed += usize::from(is_patient);
-                is_patient
+                let timeout = ctx.config.timing.election_ticks.min(probe_ticks.unwrap_or(0));
+                let stays_idle = common.election_elapsed + 1 < timeout;
+                common.election_elapsed += usize::from(stays_idle);
+                stays_idle
             }
         }
     }
@@ -282,7 +282,7 @@ impl Idle {
         heartbeat: &RangeHeartbeat,
         timing: &Timing,
     ) -> Option<RangeHeartbeat> {
-        let (common, Role::Follower(follower)) = (&mut self.common, &mut self.role) else {
+        let (common, IdleRole::Follower(follower)) = (&mut self.common, &mut self.role) else {
             return None;
         };
         let sender = (meta.from, heartbeat.from_replica, heartbeat.term);
@@ -294,29 +294,30 @@ impl Idle {
         common.election_elapsed = 0;
         follower.heard = now;
         if meta.creditable {
-            common.promise.support(now, meta.sent_at, common.term, timing);
-            let owed = OwedAck::new(follower.owed_ack, meta, follower.leader, common.term);
-            follower.owed_ack = Some(owed);
+            common.leader_support.support(now, meta.sent_at, common.term, timing);
+            let owed = PendingAck::new(follower.pending_ack, meta, follower.leader, common.term);
+            follower.pending_ack = Some(owed);
         }
         Some(common.heartbeat_to(follower.leader, follower.committed))
     }
 
     /// Takes a follower's pending lease acknowledgement. Called once the step is durable.
     pub(crate) fn take_ack(&mut self) -> Option<(StoreId, LeaseAck)> {
-        let Role::Follower(follower) = &mut self.role else { return None };
-        Some(follower.owed_ack.take()?.to_wire(self.common.range_id, self.common.replica_id))
+        let IdleRole::Follower(follower) = &mut self.role else { return None };
+        Some(follower.pending_ack.take()?.to_wire(self.common.range_id, self.common.replica_id))
     }
 
     /// Handles a closed timestamp from the side transport.
     pub(crate) fn receive_closed(&mut self, closed: &ClosedTimestamp) {
-        self.common.note_closed(SideClosed::from_wire(closed));
+        self.common.record_closed(SideTransportUpdate::from_wire(closed));
     }
 
     /// Handles a heartbeat response. Returns false if raft has to see it.
     pub(crate) fn heartbeat_response(&mut self, now: Mono, response: &RangeHeartbeat) -> bool {
-        let Role::Leader(leader) = &mut self.role else { return false };
+        let IdleRole::Leader(leader) = &mut self.role else { return false };
         let peer = leader.peers.iter_mut().find(|peer| peer.id == response.from_replica);
-        let Some(peer) = peer.filter(|peer| peer.is_level && response.term == self.common.term)
+        let Some(peer) =
+            peer.filter(|peer| peer.has_whole_log && response.term == self.common.term)
         else {
             return false;
         };
@@ -327,7 +328,7 @@ impl Idle {
     /// Records an acknowledgement of the batch sent at `sent`. Returns false if it is not for this
     /// leader's term.
     pub(crate) fn credit(&mut self, ack: &LeaseAck, sent: SentAt, config: &StoreConfig) -> bool {
-        let Role::Leader(leader) = &mut self.role else { return false };
+        let IdleRole::Leader(leader) = &mut self.role else { return false };
         let counts = ack.term == self.common.term;
         if counts {
             leader.tracker.credit_among(&leader.voters, ack.from_replica, sent, config);
@@ -338,7 +339,7 @@ impl Idle {
     /// Extends a leader's lease as far as its acknowledgements allow. Returns false if the lease
     /// has expired.
     pub(crate) fn renew<E: Engine>(&mut self, ctx: &Ctx<'_, E>) -> bool {
-        let (common, Role::Leader(leader)) = (&mut self.common, &mut self.role) else {
+        let (common, IdleRole::Leader(leader)) = (&mut self.common, &mut self.role) else {
             return false;
         };
         let serving = ctx
@@ -346,11 +347,11 @@ impl Idle {
             .and_then(|_| {
                 leader.tracker.quorum(common.replica_id.get(), ctx.sent, [&leader.voters[..]])
             })
-            .map(|quorum| Serving::new(&leader.lease, quorum, &ctx.config.timing));
+            .map(|quorum| ActiveLease::new(&leader.lease, quorum, &ctx.config.timing));
         let Some(serving) = serving.filter(|serving| ctx.now < serving.expires) else {
             return false;
         };
-        common.promise.support_self(ctx.sent.timestamp, common.term, ctx.config);
+        common.leader_support.support_self(ctx.sent.timestamp, common.term, ctx.config);
         if replace(&mut leader.serving, serving) != serving {
             common.handle.set_serving(Some(serving));
         }
@@ -358,12 +359,12 @@ impl Idle {
     }
 
     /// Whether the last tick sent heartbeats, after which a leader renews its lease.
-    pub(crate) fn has_beaten(&self) -> bool {
-        matches!(&self.role, Role::Leader(leader) if leader.heartbeat_elapsed == 0)
+    pub(crate) fn sent_heartbeats(&self) -> bool {
+        matches!(&self.role, IdleRole::Leader(leader) if leader.heartbeat_elapsed == 0)
     }
 }
 
-impl Common {
+impl IdleCommon {
     fn heartbeat_to(&self, to_replica: u64, commit: u64) -> RangeHeartbeat {
         let from_replica = self.replica_id.get();
         RangeHeartbeat {
@@ -375,22 +376,27 @@ impl Common {
         }
     }
 
-    fn note_closed(&mut self, promise: SideClosed) {
-        if promise.replaces(self.side_closed) {
-            self.side_closed = Some(promise);
-            if promise.counts(self.applied.0, self.applied.1) {
-                self.handle.history.close(promise.closed);
+    fn record_closed(&mut self, update: SideTransportUpdate) {
+        if update.replaces(self.side_update) {
+            self.side_update = Some(update);
+            if update.counts(self.applied.0, self.applied.1) {
+                self.handle.closed_timestamps.close(update.closed);
             }
         }
     }
 }
 
-impl Leader {
-    fn tick<E: Engine>(&mut self, common: &mut Common, ctx: &mut Ctx<'_, E>, tick: Tick) -> bool {
+impl IdleLeader {
+    fn tick<E: Engine>(
+        &mut self,
+        common: &mut IdleCommon,
+        ctx: &mut Ctx<'_, E>,
+        tick: Tick,
+    ) -> bool {
         let timing = &ctx.config.timing;
         let checks_quorum = common.election_elapsed + 1 >= timing.election_ticks;
         let misses_peer = checks_quorum && self.peers.iter().any(|peer| !peer.is_active);
-        if misses_peer || self.has_news(common, ctx, tick) {
+        if misses_peer || self.needs_full_tick(common, ctx, tick) {
             return false;
         }
         common.election_elapsed = (common.election_elapsed + 1) % timing.election_ticks;
@@ -399,7 +405,7 @@ impl Leader {
         }
         self.heartbeat_elapsed = (self.heartbeat_elapsed + 1) % timing.heartbeat_ticks;
         if self.heartbeat_elapsed == 0 {
-            common.promise.support_self(ctx.sent.timestamp, common.term, ctx.config);
+            common.leader_support.support_self(ctx.sent.timestamp, common.term, ctx.config);
             for peer in &self.peers {
                 ctx.outbox.heartbeat(peer.store, common.heartbeat_to(peer.id, peer.commit));
             }
@@ -408,28 +414,33 @@ impl Leader {
             && let Some(closed) = close(&common.handle, ctx)
         {
             let (lease_sequence, lease_index) = common.applied;
-            let promise = SideClosed { lease_sequence, lease_index, closed };
+            let update = SideTransportUpdate { lease_sequence, lease_index, closed };
             for peer in &self.peers {
-                ctx.outbox.closed(peer.store, promise.to_wire(common.range_id));
+                ctx.outbox.closed(peer.store, update.to_wire(common.range_id));
             }
-            common.note_closed(promise);
+            common.record_closed(update);
         }
         true
     }
 
     /// Whether the status of the range would change, or the leader has something to decide.
-    fn has_news<E: Engine>(&mut self, common: &Common, ctx: &Ctx<'_, E>, tick: Tick) -> bool {
+    fn needs_full_tick<E: Engine>(
+        &mut self,
+        common: &IdleCommon,
+        ctx: &Ctx<'_, E>,
+        tick: Tick,
+    ) -> bool {
         // Reads bypass the scheduler, but they change the load and fill the timestamp cache, which
         // has to be expired.
         let served = || common.handle.served.load(Ordering::Relaxed);
-        self.meter.sample(ctx.now, served, ctx.config.limits.load_sample);
-        let came_or_went =
-            |peer: &Peer| peer.heard.is_some_and(|at| is_recent(ctx, at)) != peer.is_responsive;
+        self.meter.sample(ctx.now, served, ctx.config.limits.load_sample_interval);
+        let responsiveness_changed =
+            |peer: &IdlePeer| peer.heard.is_some_and(|at| is_recent(ctx, at)) != peer.is_responsive;
         ctx.draining
-            || ctx.now >= self.serving.expires.min(self.next_look)
+            || ctx.now >= self.serving.expires.min(self.next_queue_check)
             || ctx.placement != self.placement
             || self.meter.load() != self.load
             || (tick.is_due && served() != self.served)
-            || self.peers.iter().any(came_or_went)
+            || self.peers.iter().any(responsiveness_changed)
     }
 }

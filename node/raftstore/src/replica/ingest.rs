@@ -15,7 +15,7 @@ use super::{Ctx, Replica};
 use crate::config::PlantedBug;
 use crate::io::StoreError;
 use crate::record;
-use crate::snapshot::{self, Incoming, SnapshotWork};
+use crate::snapshot::{self, IncomingSnapshot, SnapshotWork};
 
 /// A replica's progress in ingesting a snapshot and applying the entries committed meanwhile.
 #[derive(Debug, Default)]
@@ -65,8 +65,8 @@ impl<E: Engine> Replica<E> {
             });
         };
         let applied = &incoming.applied;
-        self.handle.history.suspend();
-        self.handle.history.raise_threshold(applied.gc_threshold());
+        self.handle.closed_timestamps.suspend();
+        self.handle.closed_timestamps.raise_threshold(applied.gc_threshold());
         // If the snapshot skips a split, the keys of the right side no longer belong to this
         // replica.
         if let Some(old) = &self.descriptor
@@ -84,8 +84,8 @@ impl<E: Engine> Replica<E> {
 
     /// Switches to the state of a snapshot that is now on disk, and requests the ingestion of its
     /// data.
-    pub(super) fn adopt(&mut self, ctx: &mut Ctx<'_, E>, incoming: Incoming) {
-        let Incoming { descriptor, applied, .. } = incoming;
+    pub(super) fn adopt(&mut self, ctx: &mut Ctx<'_, E>, incoming: IncomingSnapshot) {
+        let IncomingSnapshot { descriptor, applied, .. } = incoming;
         self.applied = applied;
         self.raw.advance_apply_to(self.applied.index);
         // The snapshot covers this replica's earlier proposals but does not tell their outcome, so

@@ -7,15 +7,15 @@ use crdb_storage::Engine;
 use prost::Message as _;
 
 use super::catch_up::CatchUp;
-use super::count::Counting;
-use super::queue::Upkeep;
+use super::count::RecountState;
+use super::queue::ReplicateQueueState;
 use super::transfer::Transfer;
 use super::{Ctx, Replica};
 use crate::command::{AcquireLease, Command, Kind};
 use crate::config::{Mono, PlantedBug};
-use crate::lease::{Bound, Serving};
+use crate::leader_support;
+use crate::lease::{ActiveLease, Bound};
 use crate::outbox::Lane;
-use crate::promise;
 
 /// A large append that was sent to a replica in raft's probe state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ pub(crate) struct Leadership {
     /// Index of the last truncation proposed.
     pub(crate) truncation: u64,
     /// The most recently proposed recount.
-    pub(super) counting: Option<Counting>,
+    pub(super) counting: Option<RecountState>,
 }
 
 impl Leadership {
@@ -71,7 +71,7 @@ impl Leadership {
     /// Records a large probe to `replica`. Returns false if the same probe was sent less than
     /// `wait` ago. Raft repeats a probe on every heartbeat response, and heartbeats overtake it, so
     /// a slow connection would otherwise carry ten copies.
-    pub(super) fn note_probe(
+    pub(super) fn record_probe(
         &mut self,
         replica: u64,
         indexes: (u64, u64),
@@ -100,7 +100,7 @@ impl<E: Engine> Replica<E> {
         self.tracker.clear();
         self.failed_campaigns = 0;
         self.jitter = 0;
-        self.upkeep = Upkeep::default();
+        self.queue_state = ReplicateQueueState::default();
         self.leadership = Some(Leadership {
             term,
             since: ctx.now,
@@ -114,13 +114,13 @@ impl<E: Engine> Replica<E> {
             truncation: 0,
             counting: None,
         });
-        self.show_role();
+        self.publish_role();
         let mut bounds: Vec<Bound> = Vec::new();
         if self.votes_term == term {
             bounds.extend(self.votes.values().cloned());
         }
         if !ctx.config.has(PlantedBug::LeaseForgetsOwnBound) {
-            bounds.push(Bound::new(self.promise.bound()));
+            bounds.push(Bound::new(self.leader_support.bound()));
         }
         let acquire =
             AcquireLease { replica_id: self.replica_id.get(), now: ctx.clock.now().into(), bounds };
@@ -141,7 +141,7 @@ impl<E: Engine> Replica<E> {
             );
             self.handle.set_serving(None);
             self.tracker.clear();
-            self.show_role();
+            self.publish_role();
             self.refuse_waiting();
             // Dropping `led` releases a transfer's latch last, so requests that waited for it find
             // the lease gone.
@@ -150,7 +150,7 @@ impl<E: Engine> Replica<E> {
 
     /// Raises the leader's own support bound for the messages that it sends in this step.
     pub(super) fn support_self(&mut self, ctx: &Ctx<'_, E>) {
-        self.promise.support_self(ctx.sent.timestamp, self.raw.raft.term, ctx.config);
+        self.leader_support.support_self(ctx.sent.timestamp, self.raw.raft.term, ctx.config);
     }
 
     /// Recomputes the lease's expiration and publishes it to the evaluations.
@@ -169,13 +169,13 @@ impl<E: Engine> Replica<E> {
             self.tracker.quorum(own, ctx.sent, [&conf.voters[..], &conf.voters_outgoing[..]])
         });
         let mut serving = quorum
-            .map(|quorum| Serving::new(&self.applied.lease, quorum, &ctx.config.timing))
+            .map(|quorum| ActiveLease::new(&self.applied.lease, quorum, &ctx.config.timing))
             .filter(|serving| ctx.now < serving.expires);
         if let (Some(serving), Some(stamp), true) = (&mut serving, ctx.stamp, self.is_sole_voter())
         {
             // No other replica records a bound for a sole voter, so its wall stamp has to limit
             // what it serves.
-            serving.bound = serving.bound.min(promise::sole_voter_bound(stamp));
+            serving.bound = serving.bound.min(leader_support::sole_voter_bound(stamp));
         }
         if serving.is_some() {
             self.support_self(ctx);
@@ -191,7 +191,7 @@ impl<E: Engine> Replica<E> {
 
     /// Whether this leader must renew its lease without an acknowledgement to trigger that: it is
     /// the sole voter, or its lease is missing or has expired.
-    pub(crate) fn lapses(&self, now: Mono) -> bool {
+    pub(crate) fn must_renew(&self, now: Mono) -> bool {
         let lease = || self.handle.lease.get();
         self.is_leader()
             && (self.is_sole_voter() || lease().is_none_or(|serving| serving.expires <= now))

@@ -63,28 +63,28 @@ use raft::{RawNode, Ready, StateRole};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-pub(crate) use self::idle::Idle;
+pub(crate) use self::idle::IdleReplica;
 use self::ingest::Ingestion;
 pub(crate) use self::lead::Leadership;
-pub(crate) use self::propose::Pending;
-use self::propose::Reserved;
-use self::queue::Upkeep;
-use self::receive::OwedAck;
-pub(crate) use self::receive::{BatchMeta, Refusal, is_vote_request};
+use self::propose::LogReserve;
+pub(crate) use self::propose::PendingProposal;
+use self::queue::ReplicateQueueState;
+use self::receive::PendingAck;
+pub(crate) use self::receive::{BatchMeta, MessageError, is_vote_request};
 pub(crate) use self::tick::Tick;
-pub(crate) use self::waiting::Tally;
-use self::waiting::Waiting;
-use crate::closed::SideClosed;
+pub(crate) use self::waiting::ByteCounter;
+use self::waiting::ProposalQueues;
+use crate::closed::SideTransportUpdate;
 use crate::config::{Mono, PlantedBug, StoreConfig};
 use crate::handle::{Completion, ReplicaHandle, RoleView, StoreHandle};
 use crate::io::{Outputs, StoreError};
+use crate::leader_support::LeaderSupport;
 use crate::lease::{Bound, LeaseTracker, SentAt};
 use crate::log::LogStore;
 use crate::logger;
 use crate::outbox::Outbox;
-use crate::promise::Promise;
 use crate::record::{self, AppliedState, RecordError, SnapshotFiles};
-use crate::snapshot::Incoming;
+use crate::snapshot::IncomingSnapshot;
 
 /// The parts of its store that a replica may use during a step.
 pub(crate) struct Ctx<'a, E: Engine> {
@@ -104,7 +104,7 @@ pub(crate) struct Ctx<'a, E: Engine> {
     /// The number of ranges led by this store that are changing their replicas.
     pub(crate) moving: usize,
     /// The highest priority among the ranges that wait for permission to change their replicas.
-    pub(crate) first_turn: Option<crdb_allocator::Priority>,
+    pub(crate) top_waiting_priority: Option<crdb_allocator::Priority>,
     /// The earliest time for the store's next rebalancing move.
     pub(crate) balance_at: &'a mut Mono,
     /// For each store, the time at which a stalled replica was last removed from it.
@@ -124,27 +124,27 @@ pub(crate) struct Replica<E: Engine> {
     /// `None` until the first snapshot arrived.
     descriptor: Option<RangeDescriptor>,
     applied: AppliedState,
-    promise: Promise,
+    leader_support: LeaderSupport,
     /// The lease acknowledgements that the leader has collected.
     tracker: LeaseTracker,
     /// The support bounds that came with the votes of `votes_term`.
     votes: BTreeMap<u64, Bound>,
     votes_term: u64,
     leadership: Option<Leadership>,
-    upkeep: Upkeep,
-    pending: VecDeque<Pending>,
+    queue_state: ReplicateQueueState,
+    pending: VecDeque<PendingProposal>,
     /// Proposals that are queued for log space.
-    waiting: Waiting,
+    waiting: ProposalQueues,
     /// Uncommitted bytes in each half of the reserve for small commands.
-    reserved: Reserved,
-    owed_ack: Option<OwedAck>,
+    reserved: LogReserve,
+    pending_ack: Option<PendingAck>,
     /// The store of each replica, from the descriptor and from incoming messages.
     addresses: BTreeMap<u64, StoreId>,
     /// A snapshot that raft accepted.
-    incoming: Option<Incoming>,
+    incoming: Option<IncomingSnapshot>,
     ready: Option<Ready>,
     /// A snapshot whose state is being written by the current step.
-    adopting: Option<Incoming>,
+    adopting: Option<IncomingSnapshot>,
     ingestion: Ingestion,
     rng: StdRng,
     failed_campaigns: u32,
@@ -158,7 +158,7 @@ pub(crate) struct Replica<E: Engine> {
     /// The time of the last message from each other replica.
     heard: BTreeMap<u64, Mono>,
     /// The newest closed timestamp from the side transport.
-    side_closed: Option<SideClosed>,
+    side_update: Option<SideTransportUpdate>,
     /// The requests that wait for a lease transfer, each with its deadline.
     transfer_waiters: Vec<(Completion, Mono)>,
     /// Whether the descriptor no longer lists this replica.
@@ -187,7 +187,7 @@ impl<E: Engine> Replica<E> {
         handle: &StoreHandle<E>,
         range_id: RangeId,
         replica_id: ReplicaId,
-        promise: impl FnOnce(u64, bool) -> Promise,
+        leader_support: impl FnOnce(u64, bool) -> LeaderSupport,
     ) -> Result<Self, StoreError> {
         let shared = &handle.shared;
         let store_id = shared.config.store_id;
@@ -211,7 +211,7 @@ impl<E: Engine> Replica<E> {
         // further than its wall stamp.
         let alone = descriptor.as_ref().is_none_or(|range| range.next_replica_id <= 2);
         let sole = alone && applied.conf.is_sole_voter(replica_id.get());
-        let promise = promise(log.hard_state().term, sole);
+        let leader_support = leader_support(log.hard_state().term, sole);
         let config = raft_config(&shared.config, replica_id, applied.index);
         let logger = logger::logger(format!("{range_id}/{replica_id}"));
         let raw = RawNode::new(&config, log, &logger).map_err(|error| StoreError::Raft {
@@ -233,16 +233,16 @@ impl<E: Engine> Replica<E> {
             handle: Arc::new(ReplicaHandle::new(shown, &shared.config)),
             descriptor: None,
             applied,
-            promise,
+            leader_support,
             tracker: LeaseTracker::default(),
             votes: BTreeMap::new(),
             votes_term: 0,
             leadership: None,
-            upkeep: Upkeep::default(),
+            queue_state: ReplicateQueueState::default(),
             pending: VecDeque::new(),
-            waiting: Waiting::default(),
-            reserved: Reserved::default(),
-            owed_ack: None,
+            waiting: ProposalQueues::default(),
+            reserved: LogReserve::default(),
+            pending_ack: None,
             addresses: BTreeMap::new(),
             incoming: None,
             ready: None,
@@ -255,21 +255,21 @@ impl<E: Engine> Replica<E> {
             seen_term,
             silent_ticks: 0,
             heard: BTreeMap::new(),
-            side_closed: None,
+            side_update: None,
             transfer_waiters: Vec::new(),
             removed: false,
             changing: false,
         };
         if let Some(descriptor) = descriptor {
             replica.set_descriptor(descriptor);
-            replica.handle.history.raise_threshold(replica.applied.gc_threshold());
+            replica.handle.closed_timestamps.raise_threshold(replica.applied.gc_threshold());
             if replica.is_ingesting() {
                 replica.raw.mut_store().hold_snapshots();
             }
             replica.publish_closed();
             handle.insert(Arc::clone(&replica.handle));
         }
-        replica.retime();
+        replica.reset_election_timeout();
         Ok(replica)
     }
 
@@ -341,7 +341,7 @@ impl<E: Engine> Replica<E> {
         if term > self.seen_term {
             self.seen_term = term;
             if ctx.config.has(PlantedBug::PromiseClearedByTerm) {
-                self.promise.clear_for_planted_bug();
+                self.leader_support.clear_for_planted_bug();
             }
         }
         let leading = role == StateRole::Leader;
@@ -353,14 +353,14 @@ impl<E: Engine> Replica<E> {
             self.failed_campaigns = 0;
             self.jitter = 0;
         }
-        self.show_role();
+        self.publish_role();
         if leading && self.leadership.is_none() {
             self.gain_leadership(ctx);
         }
-        self.retime();
+        self.reset_election_timeout();
     }
 
-    fn show_role(&mut self) {
+    fn publish_role(&mut self) {
         let raft = &self.raw.raft;
         let view = RoleView {
             is_leader: raft.state == StateRole::Leader,
@@ -376,7 +376,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Counts a campaign by this replica, and draws the jitter for its next election timeout.
-    fn note_campaign(&mut self) {
+    fn record_campaign(&mut self) {
         self.failed_campaigns = self.failed_campaigns.saturating_add(1);
         let most = usize::try_from(self.failed_campaigns).unwrap_or(usize::MAX).min(5);
         self.jitter = self.rng.random_range(0..=most);
@@ -385,7 +385,7 @@ impl<E: Engine> Replica<E> {
     /// Sets the election timeout to E, plus the replica's rank among the voters other than the last
     /// leader, plus the jitter from failed campaigns. Ranks keep followers from campaigning
     /// simultaneously. Raft's own randomization is overridden because it cannot be seeded.
-    fn retime(&mut self) {
+    fn reset_election_timeout(&mut self) {
         let own = self.replica_id.get();
         let rank = self
             .applied
@@ -406,7 +406,7 @@ impl<E: Engine> Replica<E> {
 
     /// Whether this replica may vote or campaign at `now`.
     fn may_elect(&self, now: Mono) -> bool {
-        self.is_sole_voter() || !self.promise.is_active(now)
+        self.is_sole_voter() || !self.leader_support.is_active(now)
     }
 
     /// Fails all waiting requests, because the replica is being removed or stopped.

@@ -14,10 +14,10 @@ use crdb_storage::{Engine, MvccStats};
 use prost::Message as _;
 
 use super::close::close;
-use super::waiting::{Taken, Tally, Urgency};
+use super::waiting::{ByteCounter, ByteReservation, ProposalClass};
 use super::{Ctx, Replica};
 use crate::command::{Command, Kind};
-use crate::evaluate::Held;
+use crate::evaluate::ProposalGuards;
 use crate::handle::Completion;
 use crate::io::{Effect, Proposal, ProposalResult};
 
@@ -26,49 +26,49 @@ const ENVELOPE_BYTES: usize = 256;
 
 /// A proposal that was appended to the log and is not decided yet.
 #[derive(Debug)]
-pub(crate) struct Pending {
+pub(crate) struct PendingProposal {
     pub(crate) index: u64,
     pub(crate) term: u64,
     pub(crate) lease_sequence: u64,
     slot: Option<Completion>,
-    held: Option<Box<Held>>,
+    held: Option<Box<ProposalGuards>>,
     /// The size of the encoded command.
     bytes: usize,
     /// The command's share of the reserve, if it uses that.
-    reserved: Option<Taken>,
+    reserved: Option<ByteReservation>,
 }
 
 /// The uncommitted bytes in the reserve for small commands, by class.
 #[derive(Debug, Default)]
-pub(super) struct Reserved {
-    vital: Tally,
-    small: Tally,
+pub(super) struct LogReserve {
+    unblocking: ByteCounter,
+    small: ByteCounter,
 }
 
-impl Reserved {
+impl LogReserve {
     fn bytes(&self) -> usize {
-        self.vital.bytes() + self.small.bytes()
+        self.unblocking.bytes() + self.small.bytes()
     }
 
-    /// Returns the half of the reserve for `urgency`, or `None` for bulk commands.
-    fn half(&self, urgency: Urgency) -> Option<&Tally> {
-        match urgency {
-            Urgency::Vital => Some(&self.vital),
-            Urgency::Small => Some(&self.small),
-            Urgency::Bulk => None,
+    /// Returns the half of the reserve for `class`, or `None` for bulk commands.
+    fn half(&self, class: ProposalClass) -> Option<&ByteCounter> {
+        match class {
+            ProposalClass::Unblocking => Some(&self.unblocking),
+            ProposalClass::Small => Some(&self.small),
+            ProposalClass::Bulk => None,
         }
     }
 }
 
 /// The budget of uncommitted bytes that a command is charged to.
-enum Room {
+enum LogBudget {
     /// The budget shared by all commands.
     Common,
     /// One half of the reserve.
-    Reserve(Tally),
+    Reserve(ByteCounter),
 }
 
-impl Pending {
+impl PendingProposal {
     /// Updates the lock table, releases the latches and reports `result` to the waiting request.
     pub(crate) fn complete(mut self, result: ProposalResult) {
         self.finish(result);
@@ -76,7 +76,12 @@ impl Pending {
 
     /// Attaches the completion, the guards and the reservation of the request that proposed the
     /// command.
-    fn of(mut self, slot: Completion, held: Option<Box<Held>>, reserved: Option<Taken>) -> Self {
+    fn of(
+        mut self,
+        slot: Completion,
+        held: Option<Box<ProposalGuards>>,
+        reserved: Option<ByteReservation>,
+    ) -> Self {
         (self.slot, self.held, self.reserved) = (Some(slot), held, reserved);
         self
     }
@@ -91,7 +96,7 @@ impl Pending {
     }
 }
 
-impl Drop for Pending {
+impl Drop for PendingProposal {
     fn drop(&mut self) {
         self.finish(ProposalResult::Ambiguous);
     }
@@ -104,14 +109,14 @@ impl<E: Engine> Replica<E> {
             return proposal.slot.complete(ProposalResult::NotLeaseholder);
         }
         if matches!(proposal.effect, Effect::TransferLease(_) | Effect::Enqueue(_)) {
-            return self.propose_now(ctx, proposal, Room::Common);
+            return self.propose_now(ctx, proposal, LogBudget::Common);
         }
-        let urgency = Urgency::of(&proposal, &ctx.config.limits);
-        match self.room(ctx, urgency, proposal.size()).filter(|_| self.waiting.is_empty(urgency)) {
+        let class = ProposalClass::of(&proposal, &ctx.config.limits);
+        match self.room(ctx, class, proposal.size()).filter(|_| self.waiting.is_empty(class)) {
             Some(room) => self.propose_now(ctx, proposal, room),
             None => {
                 let store = &ctx.handle.shared.waiting;
-                self.waiting.push(urgency, proposal, store, &ctx.config.limits);
+                self.waiting.push(class, proposal, store, &ctx.config.limits);
             }
         }
     }
@@ -130,29 +135,29 @@ impl<E: Engine> Replica<E> {
     /// Returns the budget that has room for `bytes` more bytes. An oversized command fits if
     /// nothing else is in flight. While bulk commands are queued, small ones use only the reserve,
     /// so that they cannot starve them.
-    fn room(&self, ctx: &Ctx<'_, E>, urgency: Urgency, bytes: usize) -> Option<Room> {
+    fn room(&self, ctx: &Ctx<'_, E>, class: ProposalClass, bytes: usize) -> Option<LogBudget> {
         let limits = &ctx.config.limits;
         let max = usize::try_from(limits.uncommitted_bytes_max).unwrap_or(usize::MAX);
         let common = self.raw.raft.uncommitted_size().saturating_sub(self.reserved.bytes());
         let encoded = bytes.saturating_add(ENVELOPE_BYTES);
         let fits = common == 0 || self.pending.is_empty() || common.saturating_add(encoded) <= max;
-        if fits && (urgency == Urgency::Bulk || self.waiting.is_empty(Urgency::Bulk)) {
-            return Some(Room::Common);
+        if fits && (class == ProposalClass::Bulk || self.waiting.is_empty(ProposalClass::Bulk)) {
+            return Some(LogBudget::Common);
         }
-        let half = self.reserved.half(urgency)?;
-        half.has_room(encoded, limits.reserved_bytes / 2).then(|| Room::Reserve(half.clone()))
+        let half = self.reserved.half(class)?;
+        half.has_room(encoded, limits.reserved_bytes / 2).then(|| LogBudget::Reserve(half.clone()))
     }
 
     /// Appends the queued proposals for which there is log space again.
     pub(super) fn propose_waiting(&mut self, ctx: &mut Ctx<'_, E>) {
-        for urgency in Urgency::ALL {
-            while let Some(first) = self.waiting.first(urgency) {
+        for class in ProposalClass::ALL {
+            while let Some(first) = self.waiting.first(class) {
                 let fits = self.fits(first);
-                let room = self.room(ctx, urgency, first.size());
+                let room = self.room(ctx, class, first.size());
                 if fits && room.is_none() {
                     break;
                 }
-                let Some(first) = self.waiting.pop(urgency) else { break };
+                let Some(first) = self.waiting.pop(class) else { break };
                 match room.filter(|_| fits) {
                     Some(room) => self.propose_now(ctx, first, room),
                     None => first.slot.complete(ProposalResult::NotLeaseholder),
@@ -168,17 +173,17 @@ impl<E: Engine> Replica<E> {
         }
     }
 
-    fn propose_now(&mut self, ctx: &mut Ctx<'_, E>, proposal: Proposal, room: Room) {
+    fn propose_now(&mut self, ctx: &mut Ctx<'_, E>, proposal: Proposal, room: LogBudget) {
         let Proposal { lease_sequence, effect, held, slot, .. } = proposal;
         let (kind, stats) = match effect {
             Effect::Command(kind, stats) => (kind, *stats),
-            Effect::TransferLease(target) => return self.transfer_for(ctx, target, slot),
-            Effect::Enqueue(look) => return slot.complete(self.look_for(ctx, look)),
+            Effect::TransferLease(target) => return self.transfer_and_report(ctx, target, slot),
+            Effect::Enqueue(options) => return slot.complete(self.enqueue(ctx, options)),
         };
         if let Some(pending) = self.propose_command(ctx, lease_sequence, kind, stats) {
             let reserved = match room {
-                Room::Common => None,
-                Room::Reserve(half) => Some(half.take(pending.bytes)),
+                LogBudget::Common => None,
+                LogBudget::Reserve(half) => Some(half.take(pending.bytes)),
             };
             self.pending.push_back(pending.of(slot, held, reserved));
         } else {
@@ -193,22 +198,30 @@ impl<E: Engine> Replica<E> {
         lease_sequence: u64,
         kind: Kind,
         stats: MvccStats,
-    ) -> Option<Pending> {
-        let command = self.number(ctx, lease_sequence, kind)?;
+    ) -> Option<PendingProposal> {
+        let command = self.build_command(ctx, lease_sequence, kind)?;
         let command = Command { stats: Some(stats), ..command }.encode_to_vec();
         let (term, bytes) = (self.raw.raft.term, command.len());
         if let Err(error) = self.raw.propose(Vec::new(), command) {
             tracing::debug!(range = %self.range_id, %error, "raft refused a proposal");
             return None;
         }
-        ctx.handle.shared.done.proposals.fetch_add(1, Ordering::Relaxed);
+        ctx.handle.shared.counters.proposals.fetch_add(1, Ordering::Relaxed);
         let index = self.raw.raft.raft_log.last_index();
         self.after_raft(ctx);
-        Some(Pending { index, term, lease_sequence, slot: None, held: None, bytes, reserved: None })
+        Some(PendingProposal {
+            index,
+            term,
+            lease_sequence,
+            slot: None,
+            held: None,
+            bytes,
+            reserved: None,
+        })
     }
 
     /// Builds a command with the next lease index and the current closed timestamp.
-    pub(super) fn number(
+    pub(super) fn build_command(
         &mut self,
         ctx: &Ctx<'_, E>,
         lease_sequence: u64,
@@ -218,7 +231,7 @@ impl<E: Engine> Replica<E> {
         if let Kind::Split(split) = &mut kind {
             // The right side must also inherit timestamps closed since the split was evaluated,
             // including by this command.
-            let closed = self.handle.writes.closed().max(self.handle.history.closed());
+            let closed = self.handle.writes.closed().max(self.handle.closed_timestamps.closed());
             split.handover.closed = closed.max(split.handover.closed.into()).into();
         }
         let applied = self.applied.lease_index;
@@ -235,7 +248,7 @@ impl<E: Engine> Replica<E> {
         index: u64,
         term: u64,
         outcome: ProposalResult,
-    ) -> Vec<(Pending, ProposalResult)> {
+    ) -> Vec<(PendingProposal, ProposalResult)> {
         let mut decided = Vec::new();
         while let Some(pending) = self.pending.front() {
             if pending.index > index {
@@ -251,7 +264,7 @@ impl<E: Engine> Replica<E> {
 
     /// Removes and returns the proposals of leases before `sequence`, which can no longer take
     /// effect.
-    pub(super) fn supersede(&mut self, sequence: u64) -> Vec<(Pending, ProposalResult)> {
+    pub(super) fn supersede(&mut self, sequence: u64) -> Vec<(PendingProposal, ProposalResult)> {
         let (old, current): (Vec<_>, Vec<_>) =
             self.pending.drain(..).partition(|pending| pending.lease_sequence < sequence);
         self.pending.extend(current);

@@ -11,7 +11,7 @@
 //! ```
 //!
 //! Invariants:
-//! 1. A range to which nothing happens costs one check per `queue_scan`.
+//! 1. A range to which nothing happens costs one check per `queue_scan_interval`.
 //! 2. At most `moves_max` ranges led by a store begin to change their replicas concurrently, the
 //!    most urgent first. A range that has begun always continues.
 //! 3. Repair comes first: rebalancing starts only while few other ranges are changing.
@@ -40,11 +40,11 @@ use super::load::LoadMeter;
 use super::quorum_check::QuorumCheck;
 use super::{Ctx, Replica};
 use crate::config::{Mono, PlantedBug};
-use crate::io::{Look, ProposalResult, ReplicaChange};
+use crate::io::{EnqueueOptions, ProposalResult, ReplicaChange};
 
 /// The replicate queue's state for one range, kept by its leader.
 #[derive(Debug, Default)]
-pub(super) struct Upkeep {
+pub(super) struct ReplicateQueueState {
     /// The value of the store's placement counter at the last check.
     placement: u64,
     /// The time of the next periodic check.
@@ -52,7 +52,7 @@ pub(super) struct Upkeep {
     /// The reason why the queue cannot make progress, and since when.
     waits: Option<(WaitReason, Mono)>,
     /// The range's priority, if it waits for permission to change its replicas.
-    turn: Option<Priority>,
+    waiting_priority: Option<Priority>,
     /// A manual relocation request, and its deadline.
     relocation: Option<(Relocation, Mono)>,
     pub(super) quorum_check: Option<QuorumCheck>,
@@ -63,7 +63,7 @@ pub(super) struct Upkeep {
     pub(super) meter: LoadMeter,
 }
 
-impl Upkeep {
+impl ReplicateQueueState {
     /// Returns the reason why the queue cannot make progress, and since when.
     pub(super) fn waits(&self) -> Option<(WaitReason, Mono)> {
         self.waits
@@ -77,16 +77,18 @@ impl Upkeep {
 
 impl<E: Engine> Replica<E> {
     /// Whether the replicate queue should check the range now. `often` is true every `queue_ticks`.
-    pub(super) fn is_look_due(&self, ctx: &Ctx<'_, E>, often: bool) -> bool {
-        self.is_moving() || ctx.now >= self.next_look(ctx) || (often && self.upkeep.is_unfinished())
+    pub(super) fn is_queue_check_due(&self, ctx: &Ctx<'_, E>, often: bool) -> bool {
+        self.is_moving()
+            || ctx.now >= self.next_queue_check(ctx)
+            || (often && self.queue_state.is_unfinished())
     }
 
     /// Returns the time of the next check if nothing else triggers one.
-    pub(super) fn next_look(&self, ctx: &Ctx<'_, E>) -> Mono {
+    pub(super) fn next_queue_check(&self, ctx: &Ctx<'_, E>) -> Mono {
         if !ctx.config.replicate_queue {
             Mono::NEVER
-        } else if self.upkeep.placement == ctx.placement {
-            self.upkeep.next
+        } else if self.queue_state.placement == ctx.placement {
+            self.queue_state.next
         } else {
             Mono::default()
         }
@@ -98,8 +100,8 @@ impl<E: Engine> Replica<E> {
         let Some(span) = self.descriptor.as_ref().map(span_of) else { return false };
         let differs = self.is_leader() && !old.within(&span).eq(new.within(&span));
         if differs {
-            self.upkeep.next = Mono::default();
-            self.upkeep.assessed = None;
+            self.queue_state.next = Mono::default();
+            self.queue_state.assessed = None;
         }
         differs
     }
@@ -110,22 +112,26 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Returns the range's priority, if it waits for permission to change its replicas.
-    pub(crate) fn turn(&self) -> Option<Priority> {
-        self.upkeep.turn.filter(|_| self.is_leader())
+    pub(crate) fn waiting_priority(&self) -> Option<Priority> {
+        self.queue_state.waiting_priority.filter(|_| self.is_leader())
     }
 
     /// Runs the replicate queue for a manual enqueue request.
-    pub(super) fn look_for(&mut self, ctx: &mut Ctx<'_, E>, look: Look) -> ProposalResult {
-        if let Some(nodes) = look.relocation {
+    pub(super) fn enqueue(
+        &mut self,
+        ctx: &mut Ctx<'_, E>,
+        options: EnqueueOptions,
+    ) -> ProposalResult {
+        if let Some(nodes) = options.relocation {
             match self.relocation(ctx, nodes) {
                 Ok(relocation) => {
-                    let until = ctx.now.after(ctx.config.limits.relocation_wait);
-                    self.upkeep.relocation = Some((relocation, until));
+                    let until = ctx.now.after(ctx.config.limits.relocation_timeout);
+                    self.queue_state.relocation = Some((relocation, until));
                 }
                 Err(why) => return ProposalResult::Invalid(why),
             }
         }
-        self.look_at_replicas(ctx, look.level);
+        self.check_replicas(ctx, options.rebalance);
         ProposalResult::Applied
     }
 
@@ -150,12 +156,12 @@ impl<E: Engine> Replica<E> {
 
     /// Takes the next step towards the replicas the range should have.
     pub(crate) fn run_replicate_queue(&mut self, ctx: &mut Ctx<'_, E>) {
-        self.look_at_replicas(ctx, false);
+        self.check_replicas(ctx, false);
     }
 
     /// Asks the allocator for the next action and starts it. `rebalance` bypasses the rate limit
     /// for rebalancing.
-    fn look_at_replicas(&mut self, ctx: &mut Ctx<'_, E>, level: bool) {
+    fn check_replicas(&mut self, ctx: &mut Ctx<'_, E>, rebalance: bool) {
         let pauses = ctx.stores.is_empty() || ctx.draining;
         if !ctx.config.replicate_queue || (pauses && !self.applied.conf.is_joint()) {
             return;
@@ -164,21 +170,22 @@ impl<E: Engine> Replica<E> {
         if self.handle.lease.get().is_none() || self.raw.raft.has_pending_conf() {
             return;
         }
-        let relocation = self.upkeep.relocation;
+        let relocation = self.queue_state.relocation;
         let relocation =
             relocation.filter(|(it, until)| ctx.now < *until && !it.is_done(descriptor));
-        let (action, turn) = self.next_action(ctx, descriptor, relocation.map(|(it, _)| it), level);
+        let (action, waiting_priority) =
+            self.next_action(ctx, descriptor, relocation.map(|(it, _)| it), rebalance);
         let action = action.confined(descriptor, ctx.stores, ctx.span_configs);
-        self.upkeep.relocation = relocation;
-        self.upkeep.turn = turn;
+        self.queue_state.relocation = relocation;
+        self.queue_state.waiting_priority = waiting_priority;
         let passes = self.passes_quorum_check(ctx, &action);
         let action = if passes { action } else { Action::Wait(WaitReason::NotCaughtUp) };
-        self.note_look(ctx, &action);
+        self.record_queue_check(ctx, &action);
         let change = match action {
             Action::None | Action::Wait(_) => return,
             Action::TransferLease(target) => return self.transfer_lease(ctx, Some(target)),
             Action::AddLearner(store) => {
-                ctx.handle.shared.done.replicas_added.fetch_add(1, Ordering::Relaxed);
+                ctx.handle.shared.counters.replicas_added.fetch_add(1, Ordering::Relaxed);
                 ReplicaChange::AddLearner(store)
             }
             Action::Promote { promote, demote } => ReplicaChange::Promote { promote, demote },
@@ -197,7 +204,7 @@ impl<E: Engine> Replica<E> {
         ctx: &mut Ctx<'_, E>,
         descriptor: &RangeDescriptor,
         relocation: Option<Relocation>,
-        level: bool,
+        rebalance: bool,
     ) -> (Action, Option<Priority>) {
         let config = ctx.span_configs.at(&descriptor.start_key);
         let stalled = self.stalled_stores(ctx);
@@ -210,7 +217,7 @@ impl<E: Engine> Replica<E> {
         }
         let caught_up = self.caught_up_stores(ctx);
         let leaseholder = self.store_id;
-        let load = self.upkeep.meter.load();
+        let load = self.queue_state.meter.load();
         let bytes = self.applied.stats.unwrap_or_default().sums.version_bytes();
         let weight = Weight { load: load.unwrap_or_default(), bytes };
         let mut progress =
@@ -235,19 +242,19 @@ impl<E: Engine> Replica<E> {
         match action {
             Action::AddLearner(_) if !self.is_moving() => {
                 let own = crdb_allocator::priority(descriptor, stores, config);
-                let others_first = ctx.first_turn.is_some_and(|first| first > own);
+                let others_first = ctx.top_waiting_priority.is_some_and(|first| first > own);
                 if ctx.moving >= limits.moves_max || others_first {
                     return (Action::Wait(WaitReason::Throttled), Some(own));
                 }
                 (action, None)
             }
-            Action::None if limits.balance_moves_max > 0 && (quiet || level) => {
+            Action::None if limits.balance_moves_max > 0 && (quiet || rebalance) => {
                 progress.may_balance = true;
                 let action = crdb_allocator::next_action(descriptor, &progress, stores, config);
                 if action != Action::None {
                     tracing::info!(range = %self.range_id, %action, "levels the stores");
                     let imbalance = crdb_allocator::imbalance(&action, ctx.stores);
-                    *ctx.balance_at = ctx.now.after(limits.balance_pause / imbalance);
+                    *ctx.balance_at = ctx.now.after(limits.balance_interval / imbalance);
                 }
                 (action, None)
             }
@@ -269,14 +276,14 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Records the result of a check and schedules the next one.
-    fn note_look(&mut self, ctx: &Ctx<'_, E>, action: &Action) {
-        ctx.handle.shared.done.queue_looks.fetch_add(1, Ordering::Relaxed);
-        let scan = ctx.config.limits.queue_scan;
+    fn record_queue_check(&mut self, ctx: &Ctx<'_, E>, action: &Action) {
+        ctx.handle.shared.counters.queue_checks.fetch_add(1, Ordering::Relaxed);
+        let scan = ctx.config.limits.queue_scan_interval;
         // Stagger by range id, or ranges created together would always be checked in the same step.
         let part = u32::try_from(self.range_id.get() % 16).unwrap_or_default();
-        self.upkeep.next = ctx.now.after(scan / 2 + scan / 32 * part);
-        self.upkeep.placement = ctx.placement;
-        self.upkeep.waits = match (action, self.upkeep.waits) {
+        self.queue_state.next = ctx.now.after(scan / 2 + scan / 32 * part);
+        self.queue_state.placement = ctx.placement;
+        self.queue_state.waits = match (action, self.queue_state.waits) {
             (Action::Wait(reason), Some((before, since))) if *reason == before => {
                 Some((before, since))
             }
@@ -285,13 +292,13 @@ impl<E: Engine> Replica<E> {
         };
     }
 
-    /// Brings [`Upkeep::conformance`] up to date.
+    /// Brings [`ReplicateQueueState::conformance`] up to date.
     pub(super) fn assess(&mut self, ctx: &Ctx<'_, E>) {
         let Some(descriptor) = &self.descriptor else { return };
         let now = (ctx.placement, descriptor.generation);
-        if self.upkeep.assessed.replace(now) != Some(now) {
+        if self.queue_state.assessed.replace(now) != Some(now) {
             let config = ctx.span_configs.at(&descriptor.start_key);
-            self.upkeep.conformance =
+            self.queue_state.conformance =
                 Conformance::of(descriptor, self.store_id, ctx.stores, config);
         }
     }

@@ -25,7 +25,7 @@ impl<E: Engine> Replica<E> {
     /// Whether `action` may be proposed now. If not, heartbeats have been sent to the voters, and
     /// each acknowledgement runs the replicate queue again.
     pub(super) fn passes_quorum_check(&mut self, ctx: &mut Ctx<'_, E>, action: &Action) -> bool {
-        let earlier = self.upkeep.quorum_check.take().filter(|check| check.action == *action);
+        let earlier = self.queue_state.quorum_check.take().filter(|check| check.action == *action);
         let Action::Promote { promote, demote } = action else { return true };
         let planned_at = earlier.as_ref().map_or(ctx.now, |check| check.planned_at);
         if self.new_voters_answer(ctx, promote, demote, planned_at)
@@ -33,7 +33,7 @@ impl<E: Engine> Replica<E> {
         {
             return true;
         }
-        self.upkeep.quorum_check = Some(QuorumCheck { action: action.clone(), planned_at });
+        self.queue_state.quorum_check = Some(QuorumCheck { action: action.clone(), planned_at });
         if earlier.is_none() {
             self.raw.ping();
             self.after_raft(ctx);
@@ -43,7 +43,7 @@ impl<E: Engine> Replica<E> {
 
     /// Whether a quorum check waits for an acknowledgement of `replica`.
     pub(super) fn awaits_answer(&self, replica: u64) -> bool {
-        let check = self.upkeep.quorum_check.as_ref();
+        let check = self.queue_state.quorum_check.as_ref();
         check.is_some_and(|check| self.tracker.acknowledged(replica) < Some(check.planned_at))
     }
 

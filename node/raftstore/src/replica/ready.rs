@@ -90,7 +90,7 @@ impl<E: Engine> Replica<E> {
                 ctx.outbox.heartbeat_response(to, self.heartbeat(&message));
             }
             MessageType::MsgSnapshot => self.request_snapshot(ctx, to, message),
-            MessageType::MsgAppend if self.is_on_its_way(ctx, &message) => {}
+            MessageType::MsgAppend if self.is_in_flight(ctx, &message) => {}
             _ => {
                 for piece in pieces(message, ctx.config.limits.batch_bytes_max) {
                     let lane = self.lane(&piece, ctx.config.limits.prompt_bytes_max);
@@ -119,7 +119,7 @@ impl<E: Engine> Replica<E> {
 
     /// Whether `message` repeats a large probe that may still be in flight. If that probe was lost,
     /// raft's retry gets through after two election timeouts.
-    fn is_on_its_way(&mut self, ctx: &Ctx<'_, E>, message: &Message) -> bool {
+    fn is_in_flight(&mut self, ctx: &Ctx<'_, E>, message: &Message) -> bool {
         let Some(led) = self.leadership.as_mut() else { return false };
         let progress = self.raw.raft.prs().get(message.to);
         let bytes = message.get_entries().iter().map(entry_bytes).sum::<usize>();
@@ -130,7 +130,7 @@ impl<E: Engine> Replica<E> {
             return false;
         };
         let wait = ctx.config.timing.election_timeout() * 2;
-        !led.note_probe(message.to, (message.index, last.index), ctx.now, wait)
+        !led.record_probe(message.to, (message.index, last.index), ctx.now, wait)
     }
 
     fn heartbeat(&self, message: &Message) -> RangeHeartbeat {
@@ -149,7 +149,7 @@ impl<E: Engine> Replica<E> {
             .map_err(|error| RecordError::corrupt("a raft message", error.to_string()))?;
         let granted =
             message.get_msg_type() == MessageType::MsgRequestVoteResponse && !message.reject;
-        let (bound, bound_term) = self.promise.bound();
+        let (bound, bound_term) = self.leader_support.bound();
         let unknown = self.may_be_unknown(message);
         Ok(RaftMessage {
             range_id: self.range_id.get(),

@@ -12,7 +12,7 @@ use super::lead::Leadership;
 use super::{Ctx, Replica};
 use crate::io::StoreError;
 use crate::lease::{Bound, SentAt};
-use crate::snapshot::Incoming;
+use crate::snapshot::IncomingSnapshot;
 
 /// The sender and the send time of a batch of raft messages.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +28,7 @@ pub(crate) struct BatchMeta {
 
 /// A lease acknowledgement to send once this step is durable.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct OwedAck {
+pub(super) struct PendingAck {
     store: StoreId,
     leader: u64,
     term: u64,
@@ -36,7 +36,7 @@ pub(super) struct OwedAck {
     sequence: u64,
 }
 
-impl OwedAck {
+impl PendingAck {
     /// Returns the acknowledgement of the batch `meta` for the leader of `term`, merged with the
     /// pending one in `before`.
     pub(super) fn new(before: Option<Self>, meta: &BatchMeta, leader: u64, term: u64) -> Self {
@@ -57,7 +57,7 @@ impl OwedAck {
 
 /// The reason why a raft message was rejected.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum MessageError {
     /// The message is invalid and was dropped.
     Malformed(String),
     /// The message proves that this store lost log entries that it had acknowledged.
@@ -94,12 +94,12 @@ impl<E: Engine> Replica<E> {
         meta: &BatchMeta,
         message: Message,
         vote_bound: Option<Bound>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), MessageError> {
         let kind = message.get_msg_type();
         // Raft treats a message with term 0 as a local one.
         if !is_expected(kind) || message.term == 0 || message.from == 0 {
             let what = format!("{kind:?} of term {} does not come from a network", message.term);
-            return Err(Refusal::Malformed(what));
+            return Err(MessageError::Malformed(what));
         }
         self.check_message(&message)?;
         self.learn_address(message.from, meta.from);
@@ -110,21 +110,21 @@ impl<E: Engine> Replica<E> {
             return Ok(());
         }
         if is_vote_request(kind) && !self.may_vote_now(ctx, &message) {
-            self.promise.hold(meta.from, message);
+            self.leader_support.hold(meta.from, message);
             return Ok(());
         }
         if kind == MessageType::MsgRequestVoteResponse && !message.reject {
-            self.note_vote(&message, vote_bound);
+            self.record_vote(&message, vote_bound);
         }
         self.step(ctx, Some(meta), message);
         Ok(())
     }
 
     /// Refuses entries and indexes that raft would panic on.
-    fn check_message(&self, message: &Message) -> Result<(), Refusal> {
+    fn check_message(&self, message: &Message) -> Result<(), MessageError> {
         let kind = message.get_msg_type();
         let last = self.raw.raft.raft_log.last_index();
-        let malformed = |why: String| Err(Refusal::Malformed(why));
+        let malformed = |why: String| Err(MessageError::Malformed(why));
         // Leave room for the term to grow without overflowing.
         if message.term > u64::MAX / 2 {
             return malformed(format!("{kind:?} of term {}", message.term));
@@ -161,7 +161,7 @@ impl<E: Engine> Replica<E> {
             && message.term >= self.raw.raft.term
             && message.commit > last
         {
-            return Err(Refusal::Fatal(StoreError::Corrupt {
+            return Err(MessageError::Fatal(StoreError::Corrupt {
                 store: self.store_id,
                 what: format!("the raft log of {}", self.range_id),
                 detail: format!(
@@ -187,34 +187,34 @@ impl<E: Engine> Replica<E> {
 
     /// Passes the deferred vote requests to raft once that is allowed.
     pub(crate) fn release_held(&mut self, ctx: &mut Ctx<'_, E>) {
-        if !self.promise.has_held() || !self.may_elect(ctx.now) {
+        if !self.leader_support.has_held() || !self.may_elect(ctx.now) {
             return;
         }
-        for (from, request) in self.promise.take_held() {
+        for (from, request) in self.leader_support.take_held() {
             if self.may_vote_now(ctx, &request) {
                 self.step(ctx, None, request);
             } else {
-                self.promise.hold(from, request);
+                self.leader_support.hold(from, request);
             }
         }
     }
 
     /// Whether every step must check this replica, even if it has no input.
     pub(crate) fn is_watched(&self) -> bool {
-        self.promise.has_held()
+        self.leader_support.has_held()
             || self.removed
             || self.leadership.as_ref().is_some_and(Leadership::is_transferring)
     }
 
     /// Returns the time at which deferred vote requests may be released, if there are any.
     pub(crate) fn held_until(&self) -> Option<crate::config::Mono> {
-        self.promise.has_held().then(|| self.promise.deadline())
+        self.leader_support.has_held().then(|| self.leader_support.deadline())
     }
 
     /// Records the support bound that came with a vote for the current campaign. A late vote from
     /// an earlier term must not displace the recorded bounds, or the lease could start below what
     /// its predecessor served.
-    fn note_vote(&mut self, message: &Message, bound: Option<Bound>) {
+    fn record_vote(&mut self, message: &Message, bound: Option<Bound>) {
         if message.term != self.raw.raft.term || self.raw.raft.state != StateRole::Candidate {
             return;
         }
@@ -238,7 +238,7 @@ impl<E: Engine> Replica<E> {
             tracing::trace!(range = %self.range_id, from, ?kind, %error, "raft ignored a message");
         }
         if matches!(kind, MessageType::MsgTimeoutNow) && role != self.raw.raft.state {
-            self.note_campaign();
+            self.record_campaign();
         }
         if let Some(meta) = meta
             && matches!(kind, MessageType::MsgAppend | MessageType::MsgHeartbeat)
@@ -269,18 +269,18 @@ impl<E: Engine> Replica<E> {
         if !meta.creditable {
             return;
         }
-        self.promise.support(ctx.now, meta.sent_at, term, &ctx.config.timing);
-        self.owed_ack = Some(OwedAck::new(self.owed_ack, meta, leader, term));
+        self.leader_support.support(ctx.now, meta.sent_at, term, &ctx.config.timing);
+        self.pending_ack = Some(PendingAck::new(self.pending_ack, meta, leader, term));
     }
 
-    pub(crate) fn owes_ack(&self) -> bool {
-        self.owed_ack.is_some()
+    pub(crate) fn has_pending_ack(&self) -> bool {
+        self.pending_ack.is_some()
     }
 
     /// Takes the pending lease acknowledgement, unless the leader or the term has changed. Called
     /// once the step is durable.
     pub(crate) fn take_ack(&mut self) -> Option<(StoreId, LeaseAck)> {
-        let owed = self.owed_ack.take()?;
+        let owed = self.pending_ack.take()?;
         let raft = &self.raw.raft;
         let leads = raft.term == owed.term && raft.leader_id == owed.leader;
         leads.then(|| owed.to_wire(self.range_id.get(), self.replica_id))
@@ -305,7 +305,7 @@ impl<E: Engine> Replica<E> {
         meta: &BatchMeta,
         heartbeat: &RangeHeartbeat,
         kind: MessageType,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), MessageError> {
         let mut message = Message::default();
         message.set_msg_type(kind);
         message.from = heartbeat.from_replica;
@@ -321,8 +321,8 @@ impl<E: Engine> Replica<E> {
         &mut self,
         ctx: &mut Ctx<'_, E>,
         from: StoreId,
-        mut incoming: Incoming,
-    ) -> Option<Incoming> {
+        mut incoming: IncomingSnapshot,
+    ) -> Option<IncomingSnapshot> {
         // Ingest one snapshot at a time. The leader sends another if it is still needed.
         if self.is_ingesting() {
             return Some(incoming);

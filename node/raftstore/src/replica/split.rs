@@ -29,12 +29,12 @@ use crdb_keys::layout::RangeLocal;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_storage::{Engine, WriteBatch};
 
-use super::apply::Effects;
+use super::apply::ApplyEffects;
 use super::{Ctx, Replica};
 use crate::command::Split;
 use crate::io::ProposalResult;
+use crate::leader_support::LeaderSupport;
 use crate::lease::Lease;
-use crate::promise::Promise;
 use crate::range_stats::AppliedStats;
 use crate::record::{
     self, AppliedState, HardState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
@@ -43,7 +43,8 @@ use crate::record::{
 use crate::snapshot;
 
 /// The error for a descriptor change that lost a race with another.
-pub(super) const MOVED_ON: &str = "the range or its replicas changed at the same time, try again";
+pub(super) const CONCURRENT_CHANGE: &str =
+    "the range or its replicas changed at the same time, try again";
 
 impl<E: Engine> Replica<E> {
     /// Adds a split to `batch`.
@@ -51,10 +52,10 @@ impl<E: Engine> Replica<E> {
         &mut self,
         split: Split,
         batch: &mut WriteBatch,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> Result<ProposalResult, RecordError> {
         if !self.is_next_generation(&split.left) {
-            return Ok(ProposalResult::Failed(MOVED_ON));
+            return Ok(ProposalResult::Failed(CONCURRENT_CHANGE));
         }
         let stats = self.applied.stats.get_or_insert_default().split(split.stats.as_ref());
         if self.makes_right(&split.right)? {
@@ -76,10 +77,10 @@ impl<E: Engine> Replica<E> {
         &mut self,
         descriptor: RangeDescriptor,
         batch: &mut WriteBatch,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) -> ProposalResult {
         if !self.is_next_generation(&descriptor) {
-            return ProposalResult::Failed(MOVED_ON);
+            return ProposalResult::Failed(CONCURRENT_CHANGE);
         }
         self.replace_descriptor(descriptor, batch, effects);
         ProposalResult::Applied
@@ -89,7 +90,7 @@ impl<E: Engine> Replica<E> {
         &mut self,
         descriptor: RangeDescriptor,
         batch: &mut WriteBatch,
-        effects: &mut Effects,
+        effects: &mut ApplyEffects,
     ) {
         record::write(batch, self.range_id, RangeLocal::Descriptor, &descriptor);
         self.learn_descriptor(descriptor.clone());
@@ -114,8 +115,8 @@ impl<E: Engine> Replica<E> {
                 format!("it holds keys that {} has not given away", self.range_id),
             ));
         }
-        let buried = tombstone.is_some_and(|tombstone| own < tombstone.next_replica_id);
-        Ok(!buried && here.is_none_or(|here| here.replica_id <= own))
+        let tombstoned = tombstone.is_some_and(|tombstone| own < tombstone.next_replica_id);
+        Ok(!tombstoned && here.is_none_or(|here| here.replica_id <= own))
     }
 
     fn write_right(
@@ -157,7 +158,7 @@ impl<E: Engine> Replica<E> {
         if self.is_leader() || !self.may_elect(ctx.now) {
             return;
         }
-        self.note_campaign();
+        self.record_campaign();
         if let Err(error) = self.raw.campaign() {
             tracing::debug!(range = %self.range_id, %error, "raft refused to campaign");
         }
@@ -165,8 +166,8 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Shuts the replica down and returns its leader support, for the replica that replaces it.
-    pub(crate) fn into_promise(mut self) -> Promise {
+    pub(crate) fn into_leader_support(mut self) -> LeaderSupport {
         self.shut_down();
-        std::mem::take(&mut self.promise)
+        std::mem::take(&mut self.leader_support)
     }
 }

@@ -26,7 +26,7 @@ impl<E: Engine> Replica<E> {
         let due = tick.is_due;
         if due {
             self.raw.mut_store().expire_cache();
-            let closed = self.handle.history.closed();
+            let closed = self.handle.closed_timestamps.closed();
             self.handle.reads.lock().expire(closed);
         }
         if self.is_leader() {
@@ -35,11 +35,11 @@ impl<E: Engine> Replica<E> {
             self.tick_leader(ctx);
             self.propose_waiting(ctx);
             let served = || self.handle.served.load(Ordering::Relaxed);
-            self.upkeep.meter.sample(ctx.now, served, ctx.config.limits.load_sample);
+            self.queue_state.meter.sample(ctx.now, served, ctx.config.limits.load_sample_interval);
             if self.is_leader() && (due || self.is_log_long(ctx)) {
                 self.maybe_truncate(ctx);
             }
-            if self.is_leader() && self.is_look_due(ctx, due) {
+            if self.is_leader() && self.is_queue_check_due(ctx, due) {
                 self.run_replicate_queue(ctx);
             }
             if self.is_leader() && due {
@@ -56,16 +56,16 @@ impl<E: Engine> Replica<E> {
         self.expire_transfer_waiters(ctx.now);
         self.refresh_status(ctx);
         if tick.closes {
-            self.close_aside(ctx);
+            self.send_closed_timestamp(ctx);
         }
     }
 
     /// Whether the periodic maintenance may have anything to do.
-    pub(super) fn has_chores(&self, ctx: &Ctx<'_, E>) -> bool {
+    pub(super) fn has_periodic_work(&self, ctx: &Ctx<'_, E>) -> bool {
         let log = self.raw.store();
         let of_leader = || {
             log.bytes() >= ctx.config.limits.log_bytes_stale
-                || self.upkeep.is_unfinished()
+                || self.queue_state.is_unfinished()
                 || !self.applied.stats.is_some_and(|stats| stats.exact)
         };
         log.has_cached()
@@ -83,7 +83,7 @@ impl<E: Engine> Replica<E> {
             return;
         }
         if due && raft.promotable() {
-            self.note_campaign();
+            self.record_campaign();
         }
         self.raw.tick();
         self.after_raft(ctx);
@@ -183,7 +183,7 @@ impl<E: Engine> Replica<E> {
             let kept = log.bytes() < limits.log_bytes_lag_max.max(snapshot);
             return kept.then(|| matched.max(index));
         }
-        if led.catch_up.is_cut_off(replica) && matched < log.truncated_index() {
+        if led.catch_up.needs_snapshot(replica) && matched < log.truncated_index() {
             return None;
         }
         let here = self.is_responsive(ctx, replica) || is_recent(ctx, led.since);
@@ -215,12 +215,12 @@ impl<E: Engine> Replica<E> {
             last_index: self.raw.store().last_index(),
             log_bytes: self.raw.store().bytes(),
             under_replicated,
-            over_replicated: is_leader && self.upkeep.conformance.over_replicated,
-            violates_constraints: is_leader && self.upkeep.conformance.violates_constraints(),
-            waits: if is_leader { self.upkeep.waits() } else { None },
+            over_replicated: is_leader && self.queue_state.conformance.over_replicated,
+            violates_constraints: is_leader && self.queue_state.conformance.violates_constraints(),
+            waits: if is_leader { self.queue_state.waits() } else { None },
             unavailable: if is_leader { !is_leaseholder } else { raft.leader_id == 0 },
             live_voters: live,
-            load: self.upkeep.meter.load().filter(|_| is_leader).unwrap_or_default(),
+            load: self.queue_state.meter.load().filter(|_| is_leader).unwrap_or_default(),
             stats: stats.sums,
             estimated: !stats.exact,
         });
@@ -234,8 +234,8 @@ impl<E: Engine> Replica<E> {
         for voter in conf.voters.iter().filter(|voter| self.is_responsive(ctx, **voter)) {
             live += 1;
             // A replica that needs a snapshot lacks committed writes, so it does not protect them.
-            whole += usize::from(!led.is_some_and(|led| led.catch_up.is_cut_off(*voter)));
+            whole += usize::from(!led.is_some_and(|led| led.catch_up.needs_snapshot(*voter)));
         }
-        (live, self.upkeep.conformance.is_under_replicated(whole) || conf.is_joint())
+        (live, self.queue_state.conformance.is_under_replicated(whole) || conf.is_joint())
     }
 }

@@ -5,7 +5,7 @@
 //! 2. "The lease ended at T", with T the current time, is replicated. The next lease starts above
 //!    T, and need not wait for the support bounds of this one.
 //! 3. Raft transfers leadership to the target, whose vote requests override leader support.
-//! 4. If that has not happened within [`Limits::transfer_wait`] plus three round trips to the
+//! 4. If that has not happened within [`Limits::transfer_timeout`] plus three round trips to the
 //!    target, this replica steps down and campaigns with the same override. It never serves again
 //!    in a term whose lease it ended.
 
@@ -17,7 +17,7 @@ use crdb_keys::{ReplicaId, StoreId};
 use crdb_storage::{Engine, MvccStats};
 use raft::eraftpb::{Message, MessageType};
 
-use super::apply::Effects;
+use super::apply::ApplyEffects;
 use super::{Ctx, Replica};
 use crate::command::{EndLease, Kind};
 use crate::config::{Mono, PlantedBug};
@@ -26,7 +26,7 @@ use crate::io::ProposalResult;
 use crate::limits::Limits;
 
 #[derive(Debug)]
-enum Stage {
+enum TransferStage {
     /// Waiting for the latch on the whole range.
     Latching,
     /// The end of the lease is in the log.
@@ -39,7 +39,7 @@ enum Stage {
 #[derive(Debug)]
 pub(super) struct Transfer {
     target: Option<StoreId>,
-    stage: Stage,
+    stage: TransferStage,
     since: Mono,
     /// The round-trip time to the target; set when the leadership transfer starts.
     round_trip: Duration,
@@ -53,7 +53,7 @@ impl Transfer {
     /// log, which takes up to two round trips on a busy range, and a third passes until its vote
     /// request arrives.
     fn deadline(&self, limits: &Limits) -> Mono {
-        self.since.after(limits.transfer_wait + self.round_trip * 3)
+        self.since.after(limits.transfer_timeout + self.round_trip * 3)
     }
 }
 
@@ -68,17 +68,22 @@ impl<E: Engine> Replica<E> {
         self.handle.set_serving(None);
         led.lapsed_since = led.lapsed_since.or(Some(ctx.now));
         let guard = self.handle.latches.acquire_all();
-        let (stage, round_trip) = (Stage::Latching, Duration::ZERO);
+        let (stage, round_trip) = (TransferStage::Latching, Duration::ZERO);
         led.transfer = Some(Transfer { target, stage, since: ctx.now, round_trip, guard });
         self.refuse_waiting();
-        self.show_role();
+        self.publish_role();
         self.handle.wake_lease_waiters();
         self.advance_transfer(ctx);
     }
 
     /// Starts a transfer of the lease to `target`, and reports its success or failure through
     /// `slot`.
-    pub(super) fn transfer_for(&mut self, ctx: &mut Ctx<'_, E>, target: StoreId, slot: Completion) {
+    pub(super) fn transfer_and_report(
+        &mut self,
+        ctx: &mut Ctx<'_, E>,
+        target: StoreId,
+        slot: Completion,
+    ) {
         let there = self.transfer_target(ctx, Some(target));
         let heard = there.filter(|replica| self.is_responsive(ctx, replica.get()));
         let reason = match heard {
@@ -91,12 +96,13 @@ impl<E: Engine> Replica<E> {
         if let Some(why) = reason {
             return slot.complete(ProposalResult::Failed(why));
         }
-        self.transfer_waiters.push((slot, ctx.now.after(ctx.config.limits.transfer_answer)));
+        self.transfer_waiters
+            .push((slot, ctx.now.after(ctx.config.limits.transfer_response_timeout)));
         self.transfer_lease(ctx, Some(target));
     }
 
     /// Completes the requests that wait for a transfer, once a new lease is applied.
-    pub(super) fn settle_transfer(&mut self, effects: &Effects) {
+    pub(super) fn settle_transfer(&mut self, effects: &ApplyEffects) {
         let lease = &self.applied.lease;
         if !effects.lease_changed || lease.end().is_some() || self.transfer_waiters.is_empty() {
             return;
@@ -132,19 +138,23 @@ impl<E: Engine> Replica<E> {
             return;
         };
         match transfer.stage {
-            Stage::Latching if transfer.guard.is_granted(Waker::noop()) => self.end_lease(ctx),
-            Stage::Latching
-                if ctx.now.since(transfer.since) > ctx.config.limits.transfer_latch_wait =>
-            {
-                self.give_up_transfer("writes under way were not decided in time");
+            TransferStage::Latching if transfer.guard.is_granted(Waker::noop()) => {
+                self.end_lease(ctx)
             }
-            Stage::Latching => {}
-            Stage::Ending if self.applied.lease.end().is_some() => self.move_leadership(ctx),
-            Stage::Ending => {}
-            Stage::Moving if ctx.now > transfer.deadline(&ctx.config.limits) => {
+            TransferStage::Latching
+                if ctx.now.since(transfer.since) > ctx.config.limits.transfer_latch_timeout =>
+            {
+                self.abort_transfer("writes under way were not decided in time");
+            }
+            TransferStage::Latching => {}
+            TransferStage::Ending if self.applied.lease.end().is_some() => {
+                self.move_leadership(ctx)
+            }
+            TransferStage::Ending => {}
+            TransferStage::Moving if ctx.now > transfer.deadline(&ctx.config.limits) => {
                 self.reelect_self(ctx);
             }
-            Stage::Moving => {}
+            TransferStage::Moving => {}
         }
     }
 
@@ -157,7 +167,7 @@ impl<E: Engine> Replica<E> {
     fn end_lease(&mut self, ctx: &mut Ctx<'_, E>) {
         let sequence = self.applied.lease.sequence;
         let end = ctx.clock.now();
-        let handover = self.handle.hand_over(None, &ctx.config.limits, ctx.now);
+        let handover = self.handle.build_handover(None, &ctx.config.limits, ctx.now);
         let end = EndLease { end: end.into(), handover };
         match self.propose_command(ctx, sequence, Kind::EndLease(end), MvccStats::default()) {
             Some(pending) => {
@@ -167,15 +177,15 @@ impl<E: Engine> Replica<E> {
                 if let Some(transfer) =
                     self.leadership.as_mut().and_then(|led| led.transfer.as_mut())
                 {
-                    transfer.stage = Stage::Ending;
+                    transfer.stage = TransferStage::Ending;
                     transfer.since = ctx.now;
                 }
             }
-            None => self.give_up_transfer("raft refused the end of the lease"),
+            None => self.abort_transfer("raft refused the end of the lease"),
         }
     }
 
-    fn give_up_transfer(&mut self, why: &str) {
+    fn abort_transfer(&mut self, why: &str) {
         tracing::info!(range = %self.range_id, why, "keeps the lease");
         if let Some(led) = &mut self.leadership {
             led.transfer = None;
@@ -183,7 +193,7 @@ impl<E: Engine> Replica<E> {
         self.answer_transfer(ProposalResult::Failed(
             "the lease stays: writes under way were not decided in time",
         ));
-        self.show_role();
+        self.publish_role();
     }
 
     fn move_leadership(&mut self, ctx: &mut Ctx<'_, E>) {
@@ -193,7 +203,7 @@ impl<E: Engine> Replica<E> {
         let Some(transfer) = self.leadership.as_mut().and_then(|led| led.transfer.as_mut()) else {
             return;
         };
-        transfer.stage = Stage::Moving;
+        transfer.stage = TransferStage::Moving;
         transfer.since = ctx.now;
         if let Some(store) = store.filter(|_| !ctx.config.has(PlantedBug::FixedTransferTimeout)) {
             // The range is unavailable during the wait, so limit the effect of one slow response on
@@ -237,7 +247,8 @@ impl<E: Engine> Replica<E> {
     /// Whether a voter is responsive and has the log. One that needs a snapshot cannot win the
     /// election, and each attempt would cancel its snapshot by starting a new term.
     fn can_lead(&self, ctx: &Ctx<'_, E>, voter: u64) -> bool {
-        let cut_off = self.leadership.as_ref().is_some_and(|led| led.catch_up.is_cut_off(voter));
+        let cut_off =
+            self.leadership.as_ref().is_some_and(|led| led.catch_up.needs_snapshot(voter));
         self.is_responsive(ctx, voter) && !cut_off
     }
 
@@ -258,7 +269,7 @@ impl<E: Engine> Replica<E> {
         timeout.set_msg_type(MessageType::MsgTimeoutNow);
         timeout.from = self.replica_id.get();
         timeout.to = self.replica_id.get();
-        self.note_campaign();
+        self.record_campaign();
         if let Err(error) = self.raw.raft.step(timeout) {
             tracing::debug!(range = %self.range_id, %error, "raft refused to campaign");
         }

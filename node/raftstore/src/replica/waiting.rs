@@ -33,16 +33,16 @@ use crate::limits::Limits;
 
 /// A shared counter of bytes in use. Each reservation counts until it is dropped.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Tally(Arc<AtomicUsize>);
+pub(crate) struct ByteCounter(Arc<AtomicUsize>);
 
-impl Tally {
+impl ByteCounter {
     pub(crate) fn bytes(&self) -> usize {
         self.0.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn take(&self, bytes: usize) -> Taken {
+    pub(crate) fn take(&self, bytes: usize) -> ByteReservation {
         self.0.fetch_add(bytes, Ordering::Relaxed);
-        Taken { tally: self.clone(), bytes }
+        ByteReservation { counter: self.clone(), bytes }
     }
 
     /// Whether `bytes` more bytes stay within `max`. The first reservation always fits.
@@ -52,38 +52,38 @@ impl Tally {
     }
 }
 
-/// Bytes that count in a [`Tally`] until this value is dropped.
+/// Bytes that count in a [`ByteCounter`] until this value is dropped.
 #[derive(Debug)]
-pub(crate) struct Taken {
-    tally: Tally,
+pub(crate) struct ByteReservation {
+    counter: ByteCounter,
     bytes: usize,
 }
 
-impl Drop for Taken {
+impl Drop for ByteReservation {
     fn drop(&mut self) {
-        self.tally.0.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.counter.0.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
 /// The class of a proposal, which selects its queue and its budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Urgency {
+pub(super) enum ProposalClass {
     /// A small command that ends other requests' waits, or a transaction heartbeat.
-    Vital,
+    Unblocking,
     /// Any other small command.
     Small,
     /// A command larger than [`Limits::small_command_bytes_max`].
     Bulk,
 }
 
-impl Urgency {
-    pub(super) const ALL: [Self; 3] = [Self::Vital, Self::Small, Self::Bulk];
+impl ProposalClass {
+    pub(super) const ALL: [Self; 3] = [Self::Unblocking, Self::Small, Self::Bulk];
 
     pub(super) fn of(proposal: &Proposal, limits: &Limits) -> Self {
         if proposal.size() > limits.small_command_bytes_max {
             Self::Bulk
-        } else if proposal.vital {
-            Self::Vital
+        } else if proposal.unblocking {
+            Self::Unblocking
         } else {
             Self::Small
         }
@@ -91,61 +91,61 @@ impl Urgency {
 }
 
 #[derive(Debug)]
-struct Waiter {
+struct QueuedProposal {
     proposal: Proposal,
     /// The proposal's bytes in the range's counter and, for a bulk command, in the store's.
-    _taken: (Taken, Option<Taken>),
+    _taken: (ByteReservation, Option<ByteReservation>),
 }
 
 /// The queues of one range.
 #[derive(Debug, Default)]
-pub(super) struct Waiting {
-    vital: VecDeque<Waiter>,
-    small: VecDeque<Waiter>,
-    bulk: VecDeque<Waiter>,
-    bulk_bytes: Tally,
+pub(super) struct ProposalQueues {
+    unblocking: VecDeque<QueuedProposal>,
+    small: VecDeque<QueuedProposal>,
+    bulk: VecDeque<QueuedProposal>,
+    bulk_bytes: ByteCounter,
     /// Bytes in the two queues of small commands.
-    small_bytes: Tally,
+    small_bytes: ByteCounter,
 }
 
-impl Waiting {
-    fn queue(&self, urgency: Urgency) -> &VecDeque<Waiter> {
-        match urgency {
-            Urgency::Vital => &self.vital,
-            Urgency::Small => &self.small,
-            Urgency::Bulk => &self.bulk,
+impl ProposalQueues {
+    fn queue(&self, class: ProposalClass) -> &VecDeque<QueuedProposal> {
+        match class {
+            ProposalClass::Unblocking => &self.unblocking,
+            ProposalClass::Small => &self.small,
+            ProposalClass::Bulk => &self.bulk,
         }
     }
 
-    fn queue_mut(&mut self, urgency: Urgency) -> &mut VecDeque<Waiter> {
-        match urgency {
-            Urgency::Vital => &mut self.vital,
-            Urgency::Small => &mut self.small,
-            Urgency::Bulk => &mut self.bulk,
+    fn queue_mut(&mut self, class: ProposalClass) -> &mut VecDeque<QueuedProposal> {
+        match class {
+            ProposalClass::Unblocking => &mut self.unblocking,
+            ProposalClass::Small => &mut self.small,
+            ProposalClass::Bulk => &mut self.bulk,
         }
     }
 
-    pub(super) fn is_empty(&self, urgency: Urgency) -> bool {
-        self.queue(urgency).is_empty()
+    pub(super) fn is_empty(&self, class: ProposalClass) -> bool {
+        self.queue(class).is_empty()
     }
 
     pub(super) fn is_all_empty(&self) -> bool {
-        Urgency::ALL.into_iter().all(|urgency| self.is_empty(urgency))
+        ProposalClass::ALL.into_iter().all(|class| self.is_empty(class))
     }
 
     /// Returns the proposal at the head of the queue.
-    pub(super) fn first(&self, urgency: Urgency) -> Option<&Proposal> {
-        self.queue(urgency).front().map(|waiter| &waiter.proposal)
+    pub(super) fn first(&self, class: ProposalClass) -> Option<&Proposal> {
+        self.queue(class).front().map(|waiter| &waiter.proposal)
     }
 
     /// Removes the proposal at the head of the queue.
-    pub(super) fn pop(&mut self, urgency: Urgency) -> Option<Proposal> {
-        self.queue_mut(urgency).pop_front().map(|waiter| waiter.proposal)
+    pub(super) fn pop(&mut self, class: ProposalClass) -> Option<Proposal> {
+        self.queue_mut(class).pop_front().map(|waiter| waiter.proposal)
     }
 
     /// Removes the proposals of all queues.
     pub(super) fn drain(&mut self) -> impl Iterator<Item = Proposal> {
-        let queues = [&mut self.vital, &mut self.small, &mut self.bulk];
+        let queues = [&mut self.unblocking, &mut self.small, &mut self.bulk];
         queues.into_iter().flat_map(std::mem::take).map(|waiter| waiter.proposal)
     }
 
@@ -154,13 +154,13 @@ impl Waiting {
     /// command, so that no range starves another.
     pub(super) fn push(
         &mut self,
-        urgency: Urgency,
+        class: ProposalClass,
         proposal: Proposal,
-        store: &Tally,
+        store: &ByteCounter,
         limits: &Limits,
     ) {
         let bytes = proposal.size();
-        let bulk = urgency == Urgency::Bulk;
+        let bulk = class == ProposalClass::Bulk;
         let (range, max) = if bulk {
             (&self.bulk_bytes, limits.waiting_bytes_max)
         } else {
@@ -172,6 +172,6 @@ impl Waiting {
             return proposal.slot.complete(ProposalResult::Refused);
         }
         let taken = (range.take(bytes), bulk.then(|| store.take(bytes)));
-        self.queue_mut(urgency).push_back(Waiter { proposal, _taken: taken });
+        self.queue_mut(class).push_back(QueuedProposal { proposal, _taken: taken });
     }
 }

@@ -24,7 +24,7 @@ impl<E: Engine> StoreHandle<E> {
         from: StoreId,
         header: SnapshotHeader,
     ) -> Result<SnapshotReceiver<E>, SnapshotError> {
-        let mut incoming = Incoming::decode(header).map_err(SnapshotError::Refused)?;
+        let mut incoming = IncomingSnapshot::decode(header).map_err(SnapshotError::Refused)?;
         if let Some(other) = self.overlapping(&incoming.descriptor) {
             let why =
                 format!("{other} holds some of its keys here, and has a split to apply first");
@@ -41,7 +41,7 @@ impl<E: Engine> StoreHandle<E> {
 #[derive(Debug)]
 pub struct SnapshotReceiver<E: Engine> {
     from: StoreId,
-    incoming: Incoming,
+    incoming: IncomingSnapshot,
     writer: SpanWriter<E::Files>,
     checksum: u32,
     is_done: bool,
@@ -84,12 +84,12 @@ impl<E: Engine> SnapshotReceiver<E> {
 #[derive(Debug)]
 pub struct ReceivedSnapshot {
     pub(crate) from: StoreId,
-    pub(crate) incoming: Incoming,
+    pub(crate) incoming: IncomingSnapshot,
 }
 
 /// The decoded header of a received snapshot.
 #[derive(Clone, Debug)]
-pub(crate) struct Incoming {
+pub(crate) struct IncomingSnapshot {
     pub(crate) message: eraftpb::Message,
     pub(crate) descriptor: RangeDescriptor,
     pub(crate) applied: AppliedState,
@@ -97,7 +97,7 @@ pub(crate) struct Incoming {
     pub(crate) files: u64,
 }
 
-impl Incoming {
+impl IncomingSnapshot {
     /// Decodes and validates a header.
     fn decode(header: SnapshotHeader) -> Result<Self, String> {
         let message = eraftpb::Message::parse_from_bytes(&header.message)

@@ -129,7 +129,7 @@ fn entries_outside_of_the_range_are_refused() {
 }
 
 #[test]
-fn what_is_damaged_or_lost_on_the_way_is_noticed() {
+fn damaged_and_missing_frames_are_detected() {
     let (header, frames) = snapshot();
     let mut damaged = frames.clone();
     damaged[0].entries[0].value = "2".into();
@@ -163,7 +163,7 @@ fn a_header_that_contradicts_itself_is_refused() {
 }
 
 #[test]
-fn nothing_more_is_read_for_a_leader_that_is_none_any_more() {
+fn an_abandoned_or_failed_request_reads_nothing_and_holds_no_log() {
     let engine = MemoryEngine::new();
     let hold = Arc::new(LogHold::new());
     let request = || SnapshotRequest {

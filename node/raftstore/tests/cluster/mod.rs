@@ -55,7 +55,7 @@ pub struct Node {
 }
 
 /// A message or a piece of work in flight.
-enum Flight {
+enum InFlight {
     Batch { from: u32, to: u32, batch: RaftBatch },
     Snapshot { from: u32, to: u32, id: SnapshotId, send: Box<SnapshotSend<MemoryEngine>> },
     Work { node: u32, incarnation: u64, work: SnapshotWork<MemoryEngine> },
@@ -64,10 +64,10 @@ enum Flight {
 
 /// The events in flight, ordered by arrival time.
 #[derive(Default)]
-struct Flights(VecDeque<(Mono, Flight)>);
+struct InFlightQueue(VecDeque<(Mono, InFlight)>);
 
-impl Flights {
-    fn push(&mut self, flight: (Mono, Flight)) {
+impl InFlightQueue {
+    fn push(&mut self, flight: (Mono, InFlight)) {
         let place = self.0.partition_point(|(at, _)| *at <= flight.0);
         self.0.insert(place, flight);
     }
@@ -86,7 +86,7 @@ pub type Filter = Box<dyn FnMut(u32, u32, &mut RaftBatch)>;
 pub struct Cluster {
     pub now: Mono,
     pub nodes: BTreeMap<u32, Node>,
-    flights: Flights,
+    flights: InFlightQueue,
     /// Directed pairs of nodes between which messages are dropped.
     pub cut: BTreeSet<(u32, u32)>,
     /// A node whose raft messages take this long, each way.
@@ -126,7 +126,7 @@ impl Default for Cluster {
             // Not zero, which the store treats as an unset time.
             now: Mono(1_000_000_000),
             nodes: BTreeMap::new(),
-            flights: Flights::default(),
+            flights: InFlightQueue::default(),
             cut: BTreeSet::new(),
             distant: None,
             calls: BTreeMap::new(),
@@ -174,7 +174,7 @@ impl Cluster {
         cluster.add(3);
         cluster.start(2);
         cluster.start(3);
-        cluster.tell_stores();
+        cluster.publish_stores();
         cluster.wait("three voters of every range", |cluster| {
             let ranges = cluster.handle(1).ranges();
             ranges.iter().all(|range| range.descriptor.replicas.len() == 3 && !joint(range))
@@ -193,7 +193,7 @@ impl Cluster {
         for id in 1..=3 {
             cluster.start(id);
         }
-        cluster.tell_stores();
+        cluster.publish_stores();
         cluster.wait("a leaseholder", |cluster| cluster.leaseholder(4).is_some());
         cluster
     }
@@ -245,7 +245,7 @@ impl Cluster {
     }
 
     /// Sends the list of stores to every running store.
-    pub fn tell_stores(&mut self) {
+    pub fn publish_stores(&mut self) {
         let stores: Vec<StoreInfo> = self
             .members
             .iter()
@@ -345,10 +345,10 @@ impl Cluster {
         }
     }
 
-    fn land(&mut self, flight: Flight) {
+    fn land(&mut self, flight: InFlight) {
         let (to, input) = match flight {
-            Flight::Batch { from, to, batch } => (to, Input::Raft { from: StoreId(from), batch }),
-            Flight::Snapshot { from, to, id, send } => {
+            InFlight::Batch { from, to, batch } => (to, Input::Raft { from: StoreId(from), batch }),
+            InFlight::Snapshot { from, to, id, send } => {
                 let received = self.nodes[&to]
                     .store
                     .as_ref()
@@ -358,12 +358,12 @@ impl Cluster {
                     _ => SnapshotOutcome::Failed,
                 };
                 let report = Input::SnapshotReport { id, outcome };
-                let report = Flight::Report { to: from, input: report };
+                let report = InFlight::Report { to: from, input: report };
                 self.flights.push((self.now.after(LATENCY), report));
                 let Some(Ok(received)) = received else { return };
                 (to, Input::Snapshot(received))
             }
-            Flight::Work { node, incarnation, mut work } => {
+            InFlight::Work { node, incarnation, mut work } => {
                 if self.nodes[&node].incarnation != incarnation || !self.is_up(node) {
                     return;
                 }
@@ -378,12 +378,12 @@ impl Cluster {
                     ControlFlow::Break(None) => return,
                     ControlFlow::Break(Some(input)) => (node, input),
                     ControlFlow::Continue(()) => {
-                        let flight = Flight::Work { node, incarnation, work };
+                        let flight = InFlight::Work { node, incarnation, work };
                         return self.flights.push((self.now.after(LATENCY), flight));
                     }
                 }
             }
-            Flight::Report { to, input } => (to, input),
+            InFlight::Report { to, input } => (to, input),
         };
         let node = self.nodes.get_mut(&to).unwrap();
         if node.store.is_some() {
@@ -416,7 +416,7 @@ impl Cluster {
             if !self.cut.contains(&(from, to)) && self.nodes.contains_key(&to) {
                 let far = self.distant.filter(|(node, _)| [from, to].contains(node));
                 let at = far.map_or(at, |(_, delay)| self.now.after(delay));
-                self.flights.push((at, Flight::Batch { from, to, batch }));
+                self.flights.push((at, InFlight::Batch { from, to, batch }));
             }
         }
         for request in outputs.snapshots {
@@ -424,7 +424,7 @@ impl Cluster {
         }
         let incarnation = self.nodes[&from].incarnation;
         for work in outputs.work {
-            self.flights.push((at, Flight::Work { node: from, incarnation, work }));
+            self.flights.push((at, InFlight::Work { node: from, incarnation, work }));
         }
         for lookup in outputs.lookups {
             // Answer as a lookup through the meta range would.
@@ -435,7 +435,7 @@ impl Cluster {
             });
             if let Some(range) = holder.and_then(|store| store.descriptor_of(&lookup.key)) {
                 let input = Input::Descriptor((*range).clone());
-                self.flights.push((at, Flight::Report { to: from, input }));
+                self.flights.push((at, InFlight::Report { to: from, input }));
             }
         }
         for mut count in outputs.counts {
@@ -444,7 +444,7 @@ impl Cluster {
                     break counted;
                 }
             };
-            self.flights.push((at, Flight::Report { to: from, input: counted }));
+            self.flights.push((at, InFlight::Report { to: from, input: counted }));
         }
         self.nodes.get_mut(&from).unwrap().descriptors.extend(outputs.descriptors);
     }
@@ -457,7 +457,7 @@ impl Cluster {
         let at = self.now.after(LATENCY);
         let input = Input::SnapshotReport { id, outcome: SnapshotOutcome::Failed };
         if self.refuse_snapshots || self.full.contains(&to) {
-            return self.flights.push((at, Flight::Report { to: from, input }));
+            return self.flights.push((at, InFlight::Report { to: from, input }));
         }
         self.snapshots_sent += 1;
         let begun = self.handle(from).begin_snapshot(request);
@@ -466,9 +466,9 @@ impl Cluster {
         }
         let flight = match begun {
             Ok(send) if !self.cut.contains(&(from, to)) => {
-                Flight::Snapshot { from, to, id, send: Box::new(send) }
+                InFlight::Snapshot { from, to, id, send: Box::new(send) }
             }
-            _ => Flight::Report { to: from, input },
+            _ => InFlight::Report { to: from, input },
         };
         self.flights.push((at, flight));
     }
@@ -654,10 +654,10 @@ fn draw_limits(config: &mut StoreConfig, seed: u64) {
     let mut below = |below| rng.random_range(0..below);
     let (drawn, usual) = (crdb_raftstore::Limits::draw(&mut below), config.limits);
     config.limits = crdb_raftstore::Limits {
-        lease_wait: usual.lease_wait,
-        transfer_latch_wait: usual.transfer_latch_wait,
-        transfer_wait: usual.transfer_wait,
-        transfer_answer: usual.transfer_answer,
+        lease_wait_timeout: usual.lease_wait_timeout,
+        transfer_latch_timeout: usual.transfer_latch_timeout,
+        transfer_timeout: usual.transfer_timeout,
+        transfer_response_timeout: usual.transfer_response_timeout,
         ..drawn
     };
     config.concurrency = crdb_concurrency::Limits::draw(&mut below);

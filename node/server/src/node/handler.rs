@@ -422,7 +422,7 @@ impl HttpSource for Shared {
             ranges_underreplicated: stats.ranges_underreplicated,
             ranges_overreplicated: stats.ranges_overreplicated,
             ranges_violating: stats.ranges_violating,
-            queue_looks: counts.queue_looks,
+            queue_looks: counts.queue_checks,
             replicas_added: counts.replicas_added,
             load: counts.load,
             replicas: stats.replicas,

@@ -275,7 +275,7 @@ impl Delivery {
         } else {
             info!("the disk of the store is well again: it takes leases as before");
         }
-        self.inbox.push(Input::Ails(ails));
+        self.inbox.push(Input::Unhealthy(ails));
     }
 
     fn deliver(&self, outputs: Outputs<RocksEngine>) {

@@ -23,8 +23,8 @@
 //! readable. So `v` is at most the largest of these three timestamps.
 //!
 //! Invariants:
-//! 1. [`Certainty::noted`] is called under the key's latches, before the resolution is applied.
-//! 2. (I2) A version above the result of [`Certainty::above`] was not acknowledged before the
+//! 1. [`ObservedTimestamps::record_commit`] is called under the key's latches, before the resolution is applied.
+//! 2. (I2) A version above the result of [`ObservedTimestamps::certain_above`] was not acknowledged before the
 //!    reader began, provided that clocks are within the maximum offset.
 
 use crdb_keys::Timestamp;
@@ -33,42 +33,47 @@ use parking_lot::Mutex;
 
 /// The lower limit for the observed timestamps of one range.
 #[derive(Debug, Default)]
-pub(crate) struct Certainty {
+pub(crate) struct ObservedTimestamps {
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    /// The sequence of the lease that `doubted` applies to. No lease has sequence zero.
+    /// The sequence of the lease that `uncertain_up_to` applies to. No lease has sequence zero.
     lease: u64,
     /// Versions up to this timestamp are uncertain for every reader.
-    doubted: Timestamp,
+    uncertain_up_to: Timestamp,
 }
 
 impl State {
-    fn under(&mut self, lease: u64, clock: &Clock) {
+    fn enter_lease(&mut self, lease: u64, clock: &Clock) {
         if self.lease != lease {
             let nanos = crdb_keys::nanos(clock.max_offset());
             self.lease = lease;
-            self.doubted = self.doubted.max(clock.now().add_nanos(nanos));
+            self.uncertain_up_to = self.uncertain_up_to.max(clock.now().add_nanos(nanos));
         }
     }
 }
 
-impl Certainty {
+impl ObservedTimestamps {
     /// Returns the timestamp above which versions postdate a reader that `observed` this clock at
     /// its start.
-    pub(crate) fn above(&self, observed: Timestamp, lease: u64, clock: &Clock) -> Timestamp {
+    pub(crate) fn certain_above(
+        &self,
+        observed: Timestamp,
+        lease: u64,
+        clock: &Clock,
+    ) -> Timestamp {
         let mut state = self.state.lock();
-        state.under(lease, clock);
-        state.doubted.max(observed)
+        state.enter_lease(lease, clock);
+        state.uncertain_up_to.max(observed)
     }
 
     /// Records that an intent is resolved at `committed`, above the timestamp it was written at.
-    pub(crate) fn noted(&self, committed: Timestamp, lease: u64, clock: &Clock) {
+    pub(crate) fn record_commit(&self, committed: Timestamp, lease: u64, clock: &Clock) {
         let mut state = self.state.lock();
-        state.under(lease, clock);
-        state.doubted = state.doubted.max(committed);
+        state.enter_lease(lease, clock);
+        state.uncertain_up_to = state.uncertain_up_to.max(committed);
     }
 }
 
@@ -86,24 +91,24 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_than_the_lease_or_was_moved_is_in_doubt() {
+    fn versions_before_the_lease_or_committed_above_their_intent_are_uncertain() {
         let wall = Arc::new(ManualClock::new(1_000));
         let clock = Clock::new(Arc::clone(&wall) as _, Duration::from_nanos(500));
-        let certainty = Certainty::default();
-        let first = certainty.above(at(900), 3, &clock);
+        let observed_timestamps = ObservedTimestamps::default();
+        let first = observed_timestamps.certain_above(at(900), 3, &clock);
         assert!(first >= at(1_500) && first < at(1_501), "{first}");
         wall.set(2_000);
-        assert_eq!(certainty.above(at(1_900), 3, &clock), at(1_900));
-        certainty.noted(at(2_300), 3, &clock);
-        assert_eq!(certainty.above(at(1_900), 3, &clock), at(2_300));
-        assert_eq!(certainty.above(at(2_400), 3, &clock), at(2_400));
+        assert_eq!(observed_timestamps.certain_above(at(1_900), 3, &clock), at(1_900));
+        observed_timestamps.record_commit(at(2_300), 3, &clock);
+        assert_eq!(observed_timestamps.certain_above(at(1_900), 3, &clock), at(2_300));
+        assert_eq!(observed_timestamps.certain_above(at(2_400), 3, &clock), at(2_400));
         // The lease returns after another replica held it.
         wall.set(3_000);
-        let again = certainty.above(at(2_900), 5, &clock);
+        let again = observed_timestamps.certain_above(at(2_900), 5, &clock);
         assert!(again >= at(3_500) && again < at(3_501), "{again}");
         // The same holds if the first call under the lease records a commit.
-        let fresh = Certainty::default();
-        fresh.noted(at(2_800), 5, &clock);
-        assert!(fresh.above(at(2_900), 5, &clock) >= at(3_500));
+        let fresh = ObservedTimestamps::default();
+        fresh.record_commit(at(2_800), 5, &clock);
+        assert!(fresh.certain_above(at(2_900), 5, &clock) >= at(3_500));
     }
 }

@@ -18,17 +18,17 @@ use crate::replica::BatchMeta;
 
 /// The newest message of each sender, by range.
 #[derive(Debug)]
-pub(crate) struct EarlyMessages {
+pub(crate) struct PendingMessages {
     ranges_max: usize,
     senders_max: usize,
     ranges: BTreeMap<RangeId, (Mono, Vec<(BatchMeta, Message)>)>,
 }
 
-impl EarlyMessages {
+impl PendingMessages {
     pub(crate) fn new(limits: &Limits) -> Self {
         Self {
-            ranges_max: limits.early_ranges_max,
-            senders_max: limits.early_senders_max,
+            ranges_max: limits.pending_ranges_max,
+            senders_max: limits.pending_senders_max,
             ranges: BTreeMap::new(),
         }
     }
@@ -81,7 +81,7 @@ mod tests {
             request.set_msg_type(MessageType::MsgRequestVote);
             request
         };
-        let mut votes = EarlyMessages::new(&Limits::default());
+        let mut votes = PendingMessages::new(&Limits::default());
         for (from, term) in [(1, 6), (2, 6), (1, 7), (2, 5)] {
             votes.hold(Mono(10), RangeId(9), meta, request(from, term));
         }

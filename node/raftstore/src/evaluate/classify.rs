@@ -8,7 +8,7 @@ use crdb_proto::kv::{BatchRequest, LockStrength, Request};
 
 /// The rule by which a batch's versions and intents get their timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Writes {
+pub(super) enum WriteMode {
     /// The batch writes no versions or intents.
     Nothing,
     /// The leaseholder's current time, for a non-transactional write or a one-phase commit.
@@ -17,7 +17,7 @@ pub(super) enum Writes {
     AtLeast(Timestamp),
 }
 
-impl Writes {
+impl WriteMode {
     pub(super) fn of(batch: &BatchRequest) -> Self {
         let writes = batch.has(Effect::WritesRows);
         let header = batch.header.as_ref();

@@ -11,23 +11,23 @@ use crdb_proto::kv::{self, BatchRequest, BatchResponse, LockStrength, Response, 
 use crdb_storage::mvcc::Direction;
 use crdb_storage::{Engine, Reader, lock};
 
-use super::{Chosen, Evaluation};
+use super::{ChosenTimestamps, Evaluation};
 use crate::admin;
 use crate::config::Mono;
 use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::io::ProposalResult;
 
 /// Whether `batch` consists only of lock table requests, which bypass MVCC evaluation.
-pub(super) fn is_about_locks(batch: &BatchRequest) -> bool {
-    let about_locks = |request: &kv::Request| {
+pub(super) fn is_lock_table_batch(batch: &BatchRequest) -> bool {
+    let is_lock_request = |request: &kv::Request| {
         matches!(request.kind, Some(Request::ReleaseLocks(_) | Request::QueryLocks(_)))
     };
-    !batch.requests.is_empty() && batch.requests.iter().all(about_locks)
+    !batch.requests.is_empty() && batch.requests.iter().all(is_lock_request)
 }
 
 /// Builds the responses to a batch of lock table requests from the intents in `reader`.
 /// [`complete`] adds the unreplicated locks later.
-pub(super) fn about_locks(
+pub(super) fn query_intents(
     batch: &BatchRequest,
     reader: &impl Reader,
     most: usize,
@@ -65,7 +65,7 @@ pub(super) fn complete<E: Engine>(
     for (request, response) in batch.requests.iter().zip(responses) {
         match (&request.kind, &mut response.kind) {
             (Some(Request::PushTxn(push)), Some(Answer::PushTxn(answer))) => {
-                note_wait(store, push, answer, now);
+                register_wait(store, push, answer, now);
             }
             (Some(Request::QueryTxn(query)), Some(Answer::QueryTxn(answer))) => {
                 if let Some(txn) = &query.txn {
@@ -93,7 +93,7 @@ pub(super) fn complete<E: Engine>(
 }
 
 /// Registers the pusher as waiting for the pushee if the push failed.
-fn note_wait<E: Engine>(
+fn register_wait<E: Engine>(
     store: &StoreHandle<E>,
     push: &kv::PushTxnRequest,
     answer: &kv::PushTxnResponse,
@@ -138,7 +138,7 @@ impl<E: Engine> Evaluation<E> {
     pub(super) fn conclude(
         &self,
         result: ProposalResult,
-        chosen: &Chosen,
+        chosen: &ChosenTimestamps,
         responses: Vec<Response>,
     ) -> BatchResponse {
         match (result, &self.replica) {
@@ -164,7 +164,7 @@ impl<E: Engine> Evaluation<E> {
     /// Builds a range mismatch response with this store's descriptors for the request's keys.
     pub(super) fn misrouted(&self, mut error: kv::Error) -> BatchResponse {
         let keys = self.spans.iter().map(|(span, _)| span.start.clone());
-        admin::add_known(&self.store, keys, &mut error);
+        admin::add_known_descriptors(&self.store, keys, &mut error);
         BatchResponse { error: Some(error), ..self.empty_response() }
     }
 
@@ -201,15 +201,15 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Builds the retryable error for a full wait queue.
-    pub(super) fn crowded(&self, max: usize) -> BatchResponse {
+    pub(super) fn queue_full(&self, max: usize) -> BatchResponse {
         let range = self.range_id().unwrap_or_default();
         let message = format!("{max} requests wait for the same keys or locks of {range} already");
         self.failure(message, ErrorKind::Unavailable(kv::Unavailable {}))
     }
 
     /// Builds the retryable error for a full lock wait queue.
-    pub(super) fn crowded_locks(&self) -> BatchResponse {
-        self.crowded(self.store.shared.config.concurrency.lock_waiters_max)
+    pub(super) fn lock_queue_full(&self) -> BatchResponse {
+        self.queue_full(self.store.shared.config.concurrency.lock_waiters_max)
     }
 
     /// Builds the error for a request whose transaction ended while the request waited.
@@ -230,7 +230,11 @@ impl<E: Engine> Evaluation<E> {
         }
     }
 
-    pub(super) fn success(&self, chosen: &Chosen, responses: Vec<Response>) -> BatchResponse {
+    pub(super) fn success(
+        &self,
+        chosen: &ChosenTimestamps,
+        responses: Vec<Response>,
+    ) -> BatchResponse {
         BatchResponse {
             read_timestamp: Some(chosen.read.into()),
             write_timestamp: chosen.wrote.map(Into::into),

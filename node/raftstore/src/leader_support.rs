@@ -25,14 +25,14 @@ use crate::config::{Mono, PlantedBug, StoreConfig, Timing};
 
 /// One replica's support deadline and bound, and the vote requests deferred until the deadline.
 #[derive(Debug, Default)]
-pub(crate) struct Promise {
+pub(crate) struct LeaderSupport {
     deadline: Mono,
     bound: Timestamp,
     bound_term: u64,
     held: BTreeMap<u64, (StoreId, Message)>,
 }
 
-impl Promise {
+impl LeaderSupport {
     /// Returns the state after a restart: the previous process may have supported a leader up to
     /// `bound`, so the replica does not vote before `deadline`.
     pub(crate) fn after_start(deadline: Mono, bound: Timestamp, term: u64) -> Self {
@@ -42,7 +42,7 @@ impl Promise {
     /// Extends the support for the leader of `term`, whose message was sent at `sent_at` and is
     /// being acknowledged at `now`.
     pub(crate) fn support(&mut self, now: Mono, sent_at: Timestamp, term: u64, timing: &Timing) {
-        self.deadline = self.deadline.max(now.after(timing.promise_duration()));
+        self.deadline = self.deadline.max(now.after(timing.support_duration()));
         self.record_bound(sent_at, term, timing);
     }
 
@@ -141,27 +141,30 @@ mod tests {
     #[test]
     fn the_deadline_and_the_bound_only_grow() {
         let timing = Timing::default();
-        let mut promise = Promise::default();
-        promise.support(Mono(0), Timestamp::new(5_000_000_000, 3), 4, &timing);
-        assert!(promise.is_active(Mono(899_999_999)));
-        assert!(!promise.is_active(Mono(900_000_000)));
-        assert_eq!(promise.bound(), (Timestamp::new(5_800_000_000, 3), 4));
+        let mut leader_support = LeaderSupport::default();
+        leader_support.support(Mono(0), Timestamp::new(5_000_000_000, 3), 4, &timing);
+        assert!(leader_support.is_active(Mono(899_999_999)));
+        assert!(!leader_support.is_active(Mono(900_000_000)));
+        assert_eq!(leader_support.bound(), (Timestamp::new(5_800_000_000, 3), 4));
         // A later leader with a slower clock.
-        promise.support(Mono(100_000_000), Timestamp::new(4_900_000_000, 0), 6, &timing);
-        assert_eq!(promise.deadline(), Mono(1_000_000_000));
-        assert_eq!(promise.bound(), (Timestamp::new(5_800_000_000, 3), 6));
+        leader_support.support(Mono(100_000_000), Timestamp::new(4_900_000_000, 0), 6, &timing);
+        assert_eq!(leader_support.deadline(), Mono(1_000_000_000));
+        assert_eq!(leader_support.bound(), (Timestamp::new(5_800_000_000, 3), 6));
     }
 
     #[test]
     fn the_newest_request_of_each_candidate_is_held() {
-        let mut promise = Promise::default();
+        let mut leader_support = LeaderSupport::default();
         for (from, term) in [(2, 5), (3, 5), (2, 7), (3, 4)] {
-            promise.hold(StoreId(1), request(from, term));
+            leader_support.hold(StoreId(1), request(from, term));
         }
-        let held: Vec<_> =
-            promise.take_held().into_iter().map(|(_, held)| (held.from, held.term)).collect();
+        let held: Vec<_> = leader_support
+            .take_held()
+            .into_iter()
+            .map(|(_, held)| (held.from, held.term))
+            .collect();
         assert_eq!(held, [(2, 7), (3, 5)]);
-        assert!(!promise.has_held());
+        assert!(!leader_support.has_held());
     }
 
     #[test]
@@ -170,10 +173,10 @@ mod tests {
         let (stamp, offset) = (Timestamp::new(10_000_000_000, 0), 500_000_000);
         // The last acknowledgement the stamp allows, of a leader whose clock leads by the offset.
         let sent_at = stamp.add_nanos(nanos(STAMP_VALIDITY)).add_nanos(offset);
-        let mut promise = Promise::default();
-        promise.record_bound(sent_at, 1, &config.timing);
+        let mut leader_support = LeaderSupport::default();
+        leader_support.record_bound(sent_at, 1, &config.timing);
         // The wall clock was set back meanwhile.
         let bound = bound_after_restart(Timestamp::new(9_000_000_000, 0), stamp, offset, &config);
-        assert!(bound >= promise.bound().0);
+        assert!(bound >= leader_support.bound().0);
     }
 }
