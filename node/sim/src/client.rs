@@ -13,17 +13,17 @@ use crdb_proto::kv::{
     Request, request, response,
 };
 
-use crate::event::{Event, Note};
-use crate::exec::Want;
+use crate::event::{Event, TaskReport};
+use crate::exec::TaskRequest;
 use crate::history::{Action, MAX_OPS, Op, Value};
 use crate::node::{EPOCH, node_id};
 use crate::plan::MS;
-use crate::world::{Fate, Phase, Seen, World};
+use crate::world::{CompletedRead, Phase, World, WriteOutcome};
 
 /// The state of a non-transactional client.
 #[derive(Debug)]
 pub(crate) struct Client {
-    current: Option<Current>,
+    current: Option<ActiveOp>,
     /// The node that the client is connected to.
     gateway: Option<usize>,
     /// The last value that the client saw for each key.
@@ -33,7 +33,7 @@ pub(crate) struct Client {
 }
 
 #[derive(Debug)]
-struct Current {
+struct ActiveOp {
     id: u64,
     key: usize,
     action: Action,
@@ -55,7 +55,7 @@ impl Client {
     }
 }
 
-enum Ending {
+enum OpOutcome {
     Done(Action, Option<Timestamp>),
     Refused,
     Unknown,
@@ -69,21 +69,25 @@ impl World {
     /// Picks a live node for a client to connect to; usually its previous gateway, `before`.
     pub(crate) fn pick_gateway(&mut self, before: Option<usize>) -> Option<usize> {
         // While there is a preferred gateway, half of the clients use it and the others avoid it.
-        let liked = self.favourite.filter(|(_, until)| self.now < *until).map(|(liked, _)| liked);
-        if let Some(liked) = liked
-            && self.node(liked).is_up()
+        let preferred = self
+            .preferred_gateway
+            .filter(|(_, until)| self.now < *until)
+            .map(|(preferred, _)| preferred);
+        if let Some(preferred) = preferred
+            && self.node(preferred).is_up()
             && self.rng.chance(50)
         {
-            return Some(liked);
+            return Some(preferred);
         }
-        let before = before.filter(|index| Some(*index) != liked);
+        let before = before.filter(|index| Some(*index) != preferred);
         let before = before.filter(|index| self.node(*index).is_up());
         if before.is_some() && self.rng.chance(80) {
             return before;
         }
         let up: Vec<usize> =
             self.nodes.iter().filter(|node| node.is_up()).map(|node| node.index).collect();
-        let others: Vec<usize> = up.iter().copied().filter(|index| Some(*index) != liked).collect();
+        let others: Vec<usize> =
+            up.iter().copied().filter(|index| Some(*index) != preferred).collect();
         if others.is_empty() { self.rng.pick(&up) } else { self.rng.pick(&others) }
     }
 
@@ -119,16 +123,16 @@ impl World {
             Timestamp::new(wall, 0)
         });
         if let Some(value) = action_value(action) {
-            self.fates.insert(value, (key, Fate::Unknown));
+            self.write_outcomes.insert(value, (key, WriteOutcome::Unknown));
         }
         let invoked = self.now;
         let task = self.start_op(index, id, gateway, key, action, timed);
-        let current = Current { id, key, action, timed, invoked, task, gateway };
+        let current = ActiveOp { id, key, action, timed, invoked, task, gateway };
         let client = self.client(index);
         client.gateway = Some(gateway);
         client.current = Some(current);
-        let patience = self.rng.within(self.plan.patience / 2..self.plan.patience);
-        self.after(patience, Event::GiveUp { client: index, op: id });
+        let timeout = self.rng.within(self.plan.op_timeout / 2..self.plan.op_timeout);
+        self.after(timeout, Event::OpTimeout { client: index, op: id });
     }
 
     fn start_op(
@@ -160,7 +164,7 @@ impl World {
             BatchRequest { header: Some(header), requests: vec![Request { kind: Some(kind) }] };
         // Sometimes corrupt the leaseholder cache: a wrong entry must not affect correctness.
         let stray = self.rng.chance(self.plan.stray).then(|| self.rng.index(self.nodes.len()));
-        let hub = Arc::clone(&self.hub);
+        let runtime = Arc::clone(&self.runtime);
         let gateway_of = self.node(gateway).gateway.as_ref().expect("the node is up");
         if let Some(stray) = stray {
             let cache = gateway_of.cache();
@@ -170,7 +174,11 @@ impl World {
             }
         }
         let work = gateway_of.send(batch, move |result| {
-            hub.want(Want::Note(Box::new(Note::OpDone { client, op, result: Box::new(result) })));
+            runtime.submit(TaskRequest::Report(Box::new(TaskReport::OpDone {
+                client,
+                op,
+                result: Box::new(result),
+            })));
         });
         self.spawn(gateway, None, work)
     }
@@ -193,28 +201,33 @@ impl World {
                 match (current.action, response.responses.first()) {
                     (Action::Get(_), Some(answer)) => {
                         let value = value_of(answer)?;
-                        self.seen.push(Seen { key, timestamp: read, value, node: gateway });
-                        Ending::Done(Action::Get(value), None)
+                        self.completed_reads.push(CompletedRead {
+                            key,
+                            timestamp: read,
+                            value,
+                            node: gateway,
+                        });
+                        OpOutcome::Done(Action::Get(value), None)
                     }
                     (action, Some(_)) => {
                         let at = response.write_timestamp.ok_or("a write without timestamp")?;
-                        Ending::Done(action, Some(at.into()))
+                        OpOutcome::Done(action, Some(at.into()))
                     }
                     (_, None) => return Err("a success without a response".into()),
                 }
             }
             Err(SendError::ConditionFailed { actual, .. }) => {
                 let actual = actual.map(|bytes| parse(&bytes)).transpose()?;
-                Ending::Done(Action::CasFailed(actual), None)
+                OpOutcome::Done(Action::CasFailed(actual), None)
             }
-            Err(SendError::Ambiguous { .. }) => Ending::Unknown,
+            Err(SendError::Ambiguous { .. }) => OpOutcome::Unknown,
             Err(SendError::Unavailable { message }) => {
                 self.trace(|| format!("s{} does not serve: {message}", gateway + 1));
-                Ending::Refused
+                OpOutcome::Refused
             }
             // The gateway's clock is ahead of the store's by more than the maximum offset.
             Err(SendError::Invalid { message }) if message.contains("maximum offset") => {
-                Ending::Refused
+                OpOutcome::Refused
             }
             Err(other) => return Err(format!("s{} answered {other}: {other:?}", gateway + 1)),
         };
@@ -223,7 +236,7 @@ impl World {
     }
 
     /// Cancels an operation whose client has timed out.
-    pub(crate) fn give_up(&mut self, index: usize, op: u64) {
+    pub(crate) fn time_out(&mut self, index: usize, op: u64) {
         let Some(current) = &self.client(index).current else { return };
         if current.id != op {
             return;
@@ -245,10 +258,10 @@ impl World {
     fn lose_op(&mut self, index: usize) {
         let current = self.client(index).current.as_ref();
         let writes = current.is_some_and(|op| action_value(op.action).is_some());
-        self.end(index, if writes { Ending::Unknown } else { Ending::Refused });
+        self.end(index, if writes { OpOutcome::Unknown } else { OpOutcome::Refused });
     }
 
-    fn end(&mut self, index: usize, ending: Ending) {
+    fn end(&mut self, index: usize, ending: OpOutcome) {
         let healed = matches!(self.phase, Phase::Healing | Phase::Settling);
         let now = self.now;
         self.active_at = now;
@@ -263,8 +276,8 @@ impl World {
             ambiguous,
         };
         let value = action_value(current.action);
-        let (record, fate) = match ending {
-            Ending::Done(action, written) => {
+        let (record, outcome) = match ending {
+            OpOutcome::Done(action, written) => {
                 let seen = match action {
                     Action::Put(value) | Action::Cas(_, value) => Some(value),
                     Action::Get(value) | Action::CasFailed(value) => value,
@@ -273,31 +286,31 @@ impl World {
                     client.known.insert(key, seen);
                 }
                 client.done_since_heal += u64::from(healed);
-                let fate = written.map_or(Fate::Refused, Fate::Written);
+                let outcome = written.map_or(WriteOutcome::Refused, WriteOutcome::Written);
                 // A read at a chosen timestamp is not part of the linearizable history.
-                (current.timed.is_none().then(|| op(action, false)), fate)
+                (current.timed.is_none().then(|| op(action, false)), outcome)
             }
-            Ending::Refused => (None, Fate::Refused),
-            Ending::Unknown => (Some(op(current.action, true)), Fate::Unknown),
+            OpOutcome::Refused => (None, WriteOutcome::Refused),
+            OpOutcome::Unknown => (Some(op(current.action, true)), WriteOutcome::Unknown),
         };
-        self.count(&fate, value.is_some(), record.is_some() || current.timed.is_some());
+        self.count(&outcome, value.is_some(), record.is_some() || current.timed.is_some());
         if let Some(value) = value {
-            self.fates.insert(value, (key, fate));
+            self.write_outcomes.insert(value, (key, outcome));
         }
         if let (Some(op), Some(ops)) = (record, self.histories.get_mut(key)) {
             ops.push(op);
         }
-        self.trace(|| format!("c{index} k{key} {:?}: {fate:?} {record:?}", current.action));
+        self.trace(|| format!("c{index} k{key} {:?}: {outcome:?} {record:?}", current.action));
         let think = self.rng.within(0..self.plan.think);
         self.after(think, Event::Invoke { client: index });
     }
 
-    fn count(&mut self, fate: &Fate, writes: bool, took_place: bool) {
-        let counter = match (fate, writes) {
-            (Fate::Written(_), _) => &mut self.stats.writes,
-            (Fate::Unknown, _) => &mut self.stats.ambiguous,
-            (Fate::Refused, false) if took_place => &mut self.stats.reads,
-            (Fate::Refused, _) => &mut self.stats.refused,
+    fn count(&mut self, outcome: &WriteOutcome, writes: bool, took_place: bool) {
+        let counter = match (outcome, writes) {
+            (WriteOutcome::Written(_), _) => &mut self.stats.writes,
+            (WriteOutcome::Unknown, _) => &mut self.stats.ambiguous,
+            (WriteOutcome::Refused, false) if took_place => &mut self.stats.reads,
+            (WriteOutcome::Refused, _) => &mut self.stats.refused,
         };
         *counter += 1;
     }

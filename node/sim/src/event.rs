@@ -10,7 +10,7 @@ use crdb_proto::peer::RaftBatch;
 use crdb_raftstore::{Input, SnapshotWork};
 use crdb_storage::MemoryEngine;
 
-use crate::exec::{Answer, Caller, Slot};
+use crate::exec::{CallResult, Caller, Slot};
 use crate::snapshot::Transfer;
 
 /// An event at one point of simulated time.
@@ -37,8 +37,8 @@ pub(crate) enum Event {
         caller: Caller,
     },
     /// A KV response, or a transport error, reaches the caller.
-    Answer {
-        answer: Box<Answer>,
+    Response {
+        answer: Box<CallResult>,
         caller: Caller,
     },
     Batch {
@@ -54,14 +54,14 @@ pub(crate) enum Event {
         process: u64,
         work: Box<SnapshotWork<MemoryEngine>>,
     },
-    Tell {
+    Input {
         to: usize,
         input: Box<Input>,
     },
     Invoke {
         client: usize,
     },
-    GiveUp {
+    OpTimeout {
         client: usize,
         op: u64,
     },
@@ -96,19 +96,19 @@ pub(crate) enum Event {
 }
 
 /// A report from a task to the world.
-pub(crate) enum Note {
+pub(crate) enum TaskReport {
     /// The gateway has finished an operation of a non-transactional client.
     OpDone { client: usize, op: u64, result: Box<Result<BatchResponse, SendError>> },
     /// A transaction is about to commit.
     Committing { client: usize, op: u64, gateway: usize },
     /// A transaction that wrote `key` pauses before its commit.
-    Dawdling { key: Key },
-    /// A transaction ended. `wrong` describes a violated guarantee, if any.
-    TxnDone { client: usize, op: u64, committed: bool, wrong: Option<String> },
+    CommitDelayed { key: Key },
+    /// A transaction ended. `violation` describes a violated guarantee, if any.
+    TxnDone { client: usize, op: u64, committed: bool, violation: Option<String> },
     /// An attempt of the final sweep failed and will be retried.
     SweepFailed(String),
     /// The final sweep of all keys has finished.
-    Swept { wrong: Option<String> },
+    Swept { violation: Option<String> },
 }
 
 /// An event with its position in the total order: time, seeded tie-breaker, sequence number.

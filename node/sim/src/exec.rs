@@ -2,7 +2,7 @@
 //! determined by the seed.
 //!
 //! A task belongs to a process, and is dropped at its current await when that crashes. A task's
-//! requests to the world (timers, network, store inputs) are queued in the [`Hub`], which the world
+//! requests to the world (timers, network, store inputs) are queued in the [`Runtime`], which the world
 //! drains after each poll. Results arrive in a slot that the task awaits.
 //!
 //! ```text
@@ -28,12 +28,12 @@ use crdb_raftstore::Input;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::event::Note;
+use crate::event::TaskReport;
 use crate::rng::Rng;
-use crate::serve::Served;
+use crate::serve::ServedRequest;
 
 /// The result of a KV call between nodes.
-pub(crate) type Answer = Result<BatchResponse, TransportError>;
+pub(crate) type CallResult = Result<BatchResponse, TransportError>;
 
 /// A one-shot value, with the waker of the task that awaits it.
 #[derive(Debug)]
@@ -71,9 +71,9 @@ impl<T> Slot<T> {
 }
 
 /// The future that awaits the value of a [`Slot`].
-pub(crate) struct Arrival<T>(Arc<Slot<T>>);
+pub(crate) struct SlotFuture<T>(Arc<Slot<T>>);
 
-impl<T> Future for Arrival<T> {
+impl<T> Future for SlotFuture<T> {
     type Output = T;
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
@@ -82,48 +82,48 @@ impl<T> Future for Arrival<T> {
 }
 
 /// A request from a task to the world.
-pub(crate) enum Want {
+pub(crate) enum TaskRequest {
     /// Fill `slot` at `at`.
     Timer { at: u64, slot: Weak<Slot<()>> },
     /// Send a batch to the store of `to`.
-    Call { from: usize, to: usize, batch: Box<BatchRequest>, reply: Weak<Slot<Answer>> },
+    Call { from: usize, to: usize, batch: Box<BatchRequest>, reply: Weak<Slot<CallResult>> },
     /// Send the response to a call back to its caller.
-    Answer { from: usize, to: usize, response: Box<BatchResponse>, reply: Weak<Slot<Answer>> },
+    Response { from: usize, to: usize, response: Box<BatchResponse>, reply: Weak<Slot<CallResult>> },
     /// Hand an input to the store of a node.
-    Give { node: usize, input: Box<Input> },
+    Input { node: usize, input: Box<Input> },
     /// Run another task on a node.
     Spawn { node: usize, future: BoxFuture<'static, ()> },
     /// Print a line of the trace.
     Trace(String),
     /// Check a served request against the lease oracle.
-    Served(Box<Served>),
+    Served(Box<ServedRequest>),
     /// Report an event of the workload.
-    Note(Box<Note>),
+    Report(Box<TaskReport>),
 }
 
 /// The state shared by tasks and the world: time, randomness, and the queues of requests and
 /// wake-ups.
-pub(crate) struct Hub {
+pub(crate) struct Runtime {
     now: AtomicU64,
     numbers: AtomicU64,
     /// Whether the faults have ended, after which evaluations no longer pause for long.
-    calm: AtomicBool,
+    pauses_ended: AtomicBool,
     /// Whether tracing is enabled.
     pub(crate) traces: bool,
     rng: Mutex<Rng>,
-    wants: Mutex<Vec<Want>>,
+    requests: Mutex<Vec<TaskRequest>>,
     woken: Mutex<Vec<u64>>,
 }
 
-impl Hub {
+impl Runtime {
     pub(crate) fn new(seed: u64, traces: bool) -> Arc<Self> {
         Arc::new(Self {
-            calm: AtomicBool::new(false),
+            pauses_ended: AtomicBool::new(false),
             traces,
             now: AtomicU64::new(0),
             numbers: AtomicU64::new(0),
             rng: Mutex::new(Rng::new(seed ^ 0x5eed_0f7a_5c5c_0001)),
-            wants: Mutex::default(),
+            requests: Mutex::default(),
             woken: Mutex::default(),
         })
     }
@@ -133,12 +133,12 @@ impl Hub {
     }
 
     /// Disables the long pauses of evaluations.
-    pub(crate) fn calm_down(&self) {
-        self.calm.store(true, Ordering::Relaxed);
+    pub(crate) fn end_long_pauses(&self) {
+        self.pauses_ended.store(true, Ordering::Relaxed);
     }
 
-    pub(crate) fn is_calm(&self) -> bool {
-        self.calm.load(Ordering::Relaxed)
+    pub(crate) fn long_pauses_ended(&self) -> bool {
+        self.pauses_ended.load(Ordering::Relaxed)
     }
 
     /// Simulated time.
@@ -156,19 +156,19 @@ impl Hub {
         draw(&mut self.rng.lock())
     }
 
-    pub(crate) fn want(&self, want: Want) {
-        self.wants.lock().push(want);
+    pub(crate) fn submit(&self, request: TaskRequest) {
+        self.requests.lock().push(request);
     }
 
     /// Adds a line to the trace, if tracing is enabled.
     pub(crate) fn trace(&self, line: impl FnOnce() -> String) {
         if self.traces {
-            self.want(Want::Trace(line()));
+            self.submit(TaskRequest::Trace(line()));
         }
     }
 
-    pub(crate) fn take_wants(&self) -> Vec<Want> {
-        std::mem::take(&mut *self.wants.lock())
+    pub(crate) fn take_requests(&self) -> Vec<TaskRequest> {
+        std::mem::take(&mut *self.requests.lock())
     }
 
     pub(crate) fn take_woken(&self) -> Vec<u64> {
@@ -176,24 +176,29 @@ impl Hub {
     }
 
     /// Completes `nanos` from now, counted from the call.
-    pub(crate) fn sleep(&self, nanos: u64) -> Arrival<()> {
+    pub(crate) fn sleep(&self, nanos: u64) -> SlotFuture<()> {
         let slot = Slot::new();
         let at = self.now().saturating_add(nanos);
-        self.want(Want::Timer { at, slot: Arc::downgrade(&slot) });
-        Arrival(slot)
+        self.submit(TaskRequest::Timer { at, slot: Arc::downgrade(&slot) });
+        SlotFuture(slot)
     }
 
     /// Sends a batch from one node to another.
-    pub(crate) fn call(&self, from: usize, to: usize, batch: BatchRequest) -> Arrival<Answer> {
+    pub(crate) fn call(
+        &self,
+        from: usize,
+        to: usize,
+        batch: BatchRequest,
+    ) -> SlotFuture<CallResult> {
         let slot = Slot::new();
         let reply = Arc::downgrade(&slot);
-        self.want(Want::Call { from, to, batch: Box::new(batch), reply });
-        Arrival(slot)
+        self.submit(TaskRequest::Call { from, to, batch: Box::new(batch), reply });
+        SlotFuture(slot)
     }
 }
 
 struct TaskWaker {
-    hub: Arc<Hub>,
+    runtime: Arc<Runtime>,
     task: u64,
 }
 
@@ -203,7 +208,7 @@ impl Wake for TaskWaker {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        self.hub.woken.lock().push(self.task);
+        self.runtime.woken.lock().push(self.task);
     }
 }
 
@@ -211,7 +216,7 @@ impl Wake for TaskWaker {
 #[derive(Clone, Debug)]
 pub(crate) struct Caller {
     pub(crate) node: usize,
-    pub(crate) reply: Weak<Slot<Answer>>,
+    pub(crate) reply: Weak<Slot<CallResult>>,
 }
 
 struct Task {
@@ -234,14 +239,14 @@ impl Tasks {
     /// Adds a task of `node`. It must be polled once to start.
     pub(crate) fn add(
         &mut self,
-        hub: &Arc<Hub>,
+        runtime: &Arc<Runtime>,
         node: usize,
         caller: Option<Caller>,
         future: BoxFuture<'static, ()>,
     ) -> u64 {
         self.next += 1;
         let task = self.next;
-        let waker = Waker::from(Arc::new(TaskWaker { hub: Arc::clone(hub), task }));
+        let waker = Waker::from(Arc::new(TaskWaker { runtime: Arc::clone(runtime), task }));
         self.tasks.insert(task, Task { node, future, waker, caller, scheduled: true });
         task
     }
@@ -290,12 +295,12 @@ mod tests {
 
     #[test]
     fn a_task_sleeps_until_its_timer_fires_and_dies_with_its_node() {
-        let hub = Hub::new(1, false);
+        let runtime = Runtime::new(1, false);
         let mut tasks = Tasks::default();
-        let (done, of) = (Slot::new(), Arc::clone(&hub));
+        let (done, of) = (Slot::new(), Arc::clone(&runtime));
         let filled = Arc::clone(&done);
         let task = tasks.add(
-            &hub,
+            &runtime,
             0,
             None,
             Box::pin(async move {
@@ -304,23 +309,23 @@ mod tests {
             }),
         );
         tasks.poll(task);
-        let wants = hub.take_wants();
-        let [Want::Timer { at: 5, slot }] = wants.as_slice() else { panic!("no timer") };
+        let requests = runtime.take_requests();
+        let [TaskRequest::Timer { at: 5, slot }] = requests.as_slice() else { panic!("no timer") };
         assert_eq!(done.poll(Waker::noop()), Poll::Pending);
-        hub.set_now(7);
+        runtime.set_now(7);
         slot.upgrade().unwrap().fill(());
-        assert_eq!(hub.take_woken(), [task]);
+        assert_eq!(runtime.take_woken(), [task]);
         assert!(tasks.is_due(task) && !tasks.is_due(task));
         tasks.poll(task);
         assert_eq!(done.poll(Waker::noop()), Poll::Ready(7));
         assert_eq!(tasks.node_of(task), None);
 
-        let asleep = Arc::clone(&hub);
-        let second = tasks.add(&hub, 1, None, Box::pin(async move { asleep.sleep(1).await }));
+        let asleep = Arc::clone(&runtime);
+        let second = tasks.add(&runtime, 1, None, Box::pin(async move { asleep.sleep(1).await }));
         tasks.poll(second);
         assert!(tasks.kill(1).is_empty());
-        let wants = hub.take_wants();
-        let [Want::Timer { slot, .. }] = wants.as_slice() else { panic!("no timer") };
+        let requests = runtime.take_requests();
+        let [TaskRequest::Timer { slot, .. }] = requests.as_slice() else { panic!("no timer") };
         assert!(slot.upgrade().is_none(), "nobody waits any more");
     }
 }

@@ -16,20 +16,20 @@ use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::exec::{Hub, Want};
+use crate::exec::{Runtime, TaskRequest};
 use crate::node::{index_of_node, node_id};
 use crate::plan::MS;
 
 /// The simulated transport from one node to all stores.
-pub(crate) struct Port {
-    pub(crate) hub: Arc<Hub>,
+pub(crate) struct SimTransport {
+    pub(crate) runtime: Arc<Runtime>,
     pub(crate) node: usize,
     pub(crate) clock: Clock,
     /// The monotonic clock's reading at time zero.
     pub(crate) mono_origin: u64,
 }
 
-impl Transport for Port {
+impl Transport for SimTransport {
     fn local_node(&self) -> NodeId {
         node_id(self.node)
     }
@@ -47,12 +47,12 @@ impl Transport for Port {
         let to = index_of_node(node);
         Box::pin(async move {
             if to == self.node {
-                return self.hub.call(self.node, to, batch).await;
+                return self.runtime.call(self.node, to, batch).await;
             }
             if let Some(header) = &mut batch.header {
                 header.now = Some(self.clock.now().into());
             }
-            let response = self.hub.call(self.node, to, batch).await?;
+            let response = self.runtime.call(self.node, to, batch).await?;
             if let Some(now) = response.now {
                 // Like a real node, ignore a clock that is too far ahead.
                 self.clock.update(now.into()).ok();
@@ -62,11 +62,11 @@ impl Transport for Port {
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        Box::pin(self.hub.sleep(nanos(duration)))
+        Box::pin(self.runtime.sleep(nanos(duration)))
     }
 
     fn elapsed(&self) -> Duration {
-        Duration::from_nanos(self.mono_origin + self.hub.now())
+        Duration::from_nanos(self.mono_origin + self.runtime.now())
     }
 }
 
@@ -75,7 +75,7 @@ pub(crate) struct Gateway {
     pub(crate) sender: Arc<DistSender>,
     pub(crate) txns: TxnClient,
     pub(crate) clock: Clock,
-    hub: Arc<Hub>,
+    runtime: Arc<Runtime>,
     node: usize,
     /// For each range, the newest descriptor generation for which a meta update was started.
     newest: Arc<Mutex<BTreeMap<u64, u64>>>,
@@ -85,7 +85,7 @@ impl Gateway {
     /// Creates a gateway whose range cache holds `heard`, the cache of the previous process, and
     /// the store's own descriptors.
     pub(crate) fn new(
-        port: Port,
+        transport: SimTransport,
         store: &StoreHandle<MemoryEngine>,
         heard: Vec<RangeDescriptor>,
         (timeout, limits): (u64, Limits),
@@ -106,8 +106,9 @@ impl Gateway {
             planted: bug,
             ..DistSenderConfig::default()
         };
-        let (hub, node, clock) = (Arc::clone(&port.hub), port.node, port.clock.clone());
-        let sender = Arc::new(DistSender::new(Arc::new(port), cache, config));
+        let (runtime, node, clock) =
+            (Arc::clone(&transport.runtime), transport.node, transport.clock.clone());
+        let sender = Arc::new(DistSender::new(Arc::new(transport), cache, config));
         let config = TxnClientConfig {
             sender: Arc::<DistSender>::clone(&sender),
             clock: clock.clone(),
@@ -116,17 +117,17 @@ impl Gateway {
             limits,
         };
         let txns = TxnClient::with_bug(config, bug);
-        Self { sender, txns, clock, hub, node, newest: Arc::default() }
+        Self { sender, txns, clock, runtime, node, newest: Arc::default() }
     }
 
     /// Spawns the task that cleans up finished transactions and sends heartbeats for running ones.
     pub(crate) fn work(&self) {
-        let (txns, hub) = (self.txns.clone(), Arc::clone(&self.hub));
-        let sleep: Sleep = Arc::new(move |duration| Box::pin(hub.sleep(nanos(duration))));
+        let (txns, runtime) = (self.txns.clone(), Arc::clone(&self.runtime));
+        let sleep: Sleep = Arc::new(move |duration| Box::pin(runtime.sleep(nanos(duration))));
         let work = Box::pin(async move {
             futures::future::join(txns.run_cleanup(), txns.run_heartbeats(sleep)).await;
         });
-        self.hub.want(Want::Spawn { node: self.node, future: work });
+        self.runtime.submit(TaskRequest::Spawn { node: self.node, future: work });
     }
 
     pub(crate) fn cache(&self) -> &RangeCache {
@@ -142,29 +143,30 @@ impl Gateway {
         }
         let (range, generation) = (descriptor.range_id, descriptor.generation);
         self.newest.lock().insert(range, generation);
-        let (sender, hub) = (Arc::clone(&self.sender), Arc::clone(&self.hub));
+        let (sender, runtime) = (Arc::clone(&self.sender), Arc::clone(&self.runtime));
         let newest = Arc::clone(&self.newest);
         let update = async move {
             while newest.lock().get(&range) == Some(&generation) {
                 if update_meta(&*sender, &descriptor).await.is_ok() {
                     return;
                 }
-                hub.sleep(100 * MS).await;
+                runtime.sleep(100 * MS).await;
             }
         };
-        self.hub.want(Want::Spawn { node: self.node, future: Box::pin(update) });
+        self.runtime.submit(TaskRequest::Spawn { node: self.node, future: Box::pin(update) });
     }
 
     /// Fetches a range's descriptor for a replica that may have been removed.
     pub(crate) fn look_up(&self, lookup: Lookup) {
-        let (sender, hub, node) = (Arc::clone(&self.sender), Arc::clone(&self.hub), self.node);
+        let (sender, runtime, node) =
+            (Arc::clone(&self.sender), Arc::clone(&self.runtime), self.node);
         let ask = async move {
             if let Ok(descriptor) = fetch_descriptor(&*sender, &lookup.key).await {
                 let input = Box::new(Input::Descriptor(descriptor));
-                hub.want(Want::Give { node, input });
+                runtime.submit(TaskRequest::Input { node, input });
             }
         };
-        self.hub.want(Want::Spawn { node: self.node, future: Box::pin(ask) });
+        self.runtime.submit(TaskRequest::Spawn { node: self.node, future: Box::pin(ask) });
     }
 
     /// Sends a batch and hands its outcome to `then`.

@@ -34,6 +34,7 @@
 //! Every fourth run has a few long-lasting faults instead (`outage`), and the cluster must serve
 //! and repair itself before they end (`liveness`).
 
+mod checks;
 mod client;
 mod event;
 mod exec;
@@ -51,7 +52,6 @@ mod rng;
 mod serve;
 mod snapshot;
 mod txn;
-mod verdict;
 mod watch;
 mod world;
 mod zones;

@@ -34,7 +34,7 @@ const SHORTEST: u64 = 3_000 * MS;
 pub(crate) struct Liveness {
     /// The time of the last fault or command.
     since: u64,
-    ranges: BTreeMap<RangeId, Progress>,
+    ranges: BTreeMap<RangeId, RangeProgress>,
     /// The newest descriptor of each range, and when it was first applied.
     descriptors: BTreeMap<RangeId, (RangeDescriptor, u64)>,
     pub(crate) decommissioned_at: u64,
@@ -44,7 +44,7 @@ pub(crate) struct Liveness {
 
 /// The progress of one range since the last fault.
 #[derive(Clone, Copy, Debug, Default)]
-struct Progress {
+struct RangeProgress {
     /// The highest index that any replica had applied at the fault.
     applied_at_fault: u64,
     /// The last index of the leaseholder when it was last seen to serve.
@@ -63,7 +63,7 @@ impl World {
             let applied_at_fault = statuses.map(|it| it.applied_index).max().unwrap_or_default();
             self.liveness
                 .ranges
-                .insert(*range, Progress { applied_at_fault, ..Progress::default() });
+                .insert(*range, RangeProgress { applied_at_fault, ..RangeProgress::default() });
         }
     }
 
@@ -207,7 +207,8 @@ impl World {
                     .is_some_and(|it| it.applied_index >= index)
         };
         let allowed = self.nodes.iter().filter(|it| it.is_reachable() && !it.decommissioning);
-        let possible = allowed.clone().filter(|it| it.disk == Disk::Roomy || is_whole(it)).count();
+        let possible =
+            allowed.clone().filter(|it| it.disk == Disk::Available || is_whole(it)).count();
         !descriptor.is_changing() && allowed.filter(|it| is_whole(it)).count() >= possible.min(3)
     }
 

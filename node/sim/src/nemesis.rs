@@ -10,8 +10,8 @@ use crdb_proto::kv::{
 };
 
 use crate::event::Event;
-use crate::node::{Disk, TOLERABLE};
-use crate::plan::{Flavour, MS};
+use crate::node::{Disk, TOLERATED_OFFSET};
+use crate::plan::{FaultProfile, MS};
 use crate::world::{Phase, World};
 
 impl World {
@@ -31,12 +31,12 @@ impl World {
         let until = self.now + long;
         // Runs that concentrate on one kind of fault still get some of all others.
         let usual = self.rng.chance(15);
-        match self.plan.flavour {
-            Flavour::Handovers if !usual => {
+        match self.plan.profile {
+            FaultProfile::Handovers if !usual => {
                 return self.next_fault(|world| world.request_transfer(other));
             }
-            Flavour::LateNews if !usual => {
-                return self.next_fault(|world| world.late_news(other));
+            FaultProfile::DelayedMessages if !usual => {
+                return self.next_fault(|world| world.delay_messages(other));
             }
             _ => {}
         }
@@ -76,12 +76,12 @@ impl World {
     }
 
     /// Alternates between moving most leases to one node and delaying the messages to that node.
-    fn late_news(&mut self, first: usize) {
-        if let Some(listener) = self.listener.take() {
+    fn delay_messages(&mut self, first: usize) {
+        if let Some(delayed_node) = self.delayed_node.take() {
             let until = self.now + self.rng.within(600 * MS..1_500 * MS);
-            return self.hear_late(listener, until);
+            return self.delay_incoming(delayed_node, until);
         }
-        self.listener = Some(first);
+        self.delayed_node = Some(first);
         let keys: Vec<Key> = self.txn_keys.groups.iter().map(|(start, _)| start.clone()).collect();
         let elsewhere = self.rng.index(keys.len());
         for (at, key) in keys.into_iter().enumerate() {
@@ -94,19 +94,19 @@ impl World {
     /// Ends all faults.
     pub(crate) fn heal(&mut self) {
         self.network.heal();
-        self.hub.calm_down();
+        self.runtime.end_long_pauses();
         for index in 0..self.nodes.len() {
             let now = self.now;
             // The cluster need not recover while clock offsets exceed the maximum.
             let node = self.node(index);
-            node.offset = node.offset.min(TOLERABLE);
+            node.offset = node.offset.min(TOLERATED_OFFSET);
             node.paused_until = now;
             node.slow_disk_until = now;
             node.decommissioning = false;
-            (node.isolated, node.disk) = (false, Disk::Roomy);
+            (node.isolated, node.disk) = (false, Disk::Available);
             let up = node.is_up() || node.lost;
             let input = Box::new(crdb_raftstore::Input::Drain(false));
-            self.after(0, Event::Tell { to: index, input });
+            self.after(0, Event::Input { to: index, input });
             if !up {
                 self.after(0, Event::Restart { node: index });
             }
@@ -215,7 +215,7 @@ impl World {
         let target = Some(crate::node::store_id(target)).filter(|_| self.rng.chance(80));
         for index in 0..self.nodes.len() {
             let input = crdb_raftstore::Input::TransferLease { range_id, target };
-            self.after(0, Event::Tell { to: index, input: Box::new(input) });
+            self.after(0, Event::Input { to: index, input: Box::new(input) });
         }
     }
 
@@ -239,7 +239,7 @@ impl World {
 
     pub(crate) fn split_range(&mut self) {
         let Some(key) = self.some_key() else { return };
-        let new_range_id = 100 + self.hub.fresh();
+        let new_range_id = 100 + self.runtime.fresh();
         let sticky_until = Some(Timestamp::MAX.into()).filter(|_| self.rng.chance(50));
         self.administer(request::Kind::Split(SplitRequest { key, new_range_id, sticky_until }));
     }
@@ -267,7 +267,7 @@ impl World {
         self.trace(|| format!("s{} drains for {} ms", victim + 1, after / MS));
         let tell = |draining| {
             let input = Box::new(crdb_raftstore::Input::Drain(draining));
-            Event::Tell { to: victim, input }
+            Event::Input { to: victim, input }
         };
         self.after(0, tell(true));
         if self.rng.chance(70) {
@@ -303,7 +303,7 @@ impl World {
         self.crash(victim, 0);
         self.trace(|| format!("the disk of s{} is gone", victim + 1));
         self.node(victim).lose();
-        self.seen_replicas.forget(victim);
+        self.replica_states.forget(victim);
     }
 
     /// Runs a scripted fault sequence on a leader L, a follower A that supports it, and a follower
@@ -384,22 +384,22 @@ impl World {
     /// of writes elsewhere.
     fn play_late(&mut self, until: u64) {
         if let Some((leader, _)) = self.some_leader() {
-            self.hear_late(leader, until);
+            self.delay_incoming(leader, until);
         }
     }
 
-    fn hear_late(&mut self, listener: usize, until: u64) {
-        self.trace(|| format!("s{} hears everything late", listener + 1));
+    fn delay_incoming(&mut self, delayed_node: usize, until: u64) {
+        self.trace(|| format!("s{} hears everything late", delayed_node + 1));
         let offset = self.plan.offset;
         for node in 0..self.nodes.len() {
-            if node != listener {
+            if node != delayed_node {
                 let late = self.rng.within(80 * MS..250 * MS);
-                self.network.slow(node, listener, late, until);
+                self.network.slow(node, delayed_node, late, until);
                 self.node(node).offset = offset;
             }
         }
-        self.node(listener).offset = 0;
-        self.favourite = Some((listener, until));
+        self.node(delayed_node).offset = 0;
+        self.preferred_gateway = Some((delayed_node, until));
     }
 
     /// Makes every link lossy until `until`.

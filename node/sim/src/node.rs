@@ -10,16 +10,16 @@ use crdb_proto::kv::RangeDescriptor;
 use crdb_raftstore::{Input, Mono, RangeStatus, Store, StoreConfig, StoreError, StoreHandle};
 use crdb_storage::MemoryEngine;
 
-use crate::exec::Hub;
-use crate::gateway::{Gateway, Port};
+use crate::exec::Runtime;
+use crate::gateway::{Gateway, SimTransport};
 use crate::plan::{Bug, MS, Options, Plan};
-use crate::serve::Desk;
+use crate::serve::RequestServer;
 
 /// The maximum clock offset that the stores are configured with.
 pub(crate) const MAX_OFFSET: Duration = Duration::from_millis(500);
 
 /// The largest clock offset at which the cluster must make progress.
-pub(crate) const TOLERABLE: u64 = 400 * MS;
+pub(crate) const TOLERATED_OFFSET: u64 = 400 * MS;
 
 /// Wall time when a run starts.
 pub(crate) const EPOCH: u64 = 1_700_000_000_000_000_000;
@@ -27,7 +27,7 @@ pub(crate) const EPOCH: u64 = 1_700_000_000_000_000_000;
 /// The free space of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Disk {
-    Roomy,
+    Available,
     /// The store rejects snapshots, and reports that it is full.
     Full,
     /// The store rejects snapshots although it reports free space, as when the range is larger than
@@ -64,7 +64,7 @@ pub(crate) struct Node {
     pub(crate) lost: bool,
     /// The range cache of the previous process.
     heard: Vec<RangeDescriptor>,
-    pub(crate) desk: Option<Desk>,
+    pub(crate) server: Option<RequestServer>,
     pub(crate) gateway: Option<Gateway>,
 }
 
@@ -87,10 +87,10 @@ impl Node {
             down_since: 0,
             decommissioning: false,
             isolated: false,
-            disk: Disk::Roomy,
+            disk: Disk::Available,
             lost: false,
             heard: Vec::new(),
-            desk: None,
+            server: None,
             gateway: None,
         }
     }
@@ -118,7 +118,7 @@ impl Node {
     }
 
     /// Sets the wall clock to match `now`, and returns the monotonic time.
-    pub(crate) fn tell_time(&self, now: u64) -> Mono {
+    pub(crate) fn set_time(&self, now: u64) -> Mono {
         self.wall.set(EPOCH + now + self.offset);
         self.mono(now)
     }
@@ -138,13 +138,13 @@ impl Node {
         &mut self,
         now: u64,
         bits: u64,
-        hub: &Arc<Hub>,
+        runtime: &Arc<Runtime>,
         options: Options,
         plan: &Plan,
     ) -> Result<(), StoreError> {
         self.process += 1;
         self.mono_origin = 1_000 * MS + bits % (1 << 40);
-        let mono = self.tell_time(now);
+        let mono = self.set_time(now);
         let mut config = StoreConfig::new(self.node_id(), self.store_id(), bits | 1);
         config.planted = options.bug.and_then(Bug::of_store);
         config.limits = plan.limits;
@@ -154,19 +154,21 @@ impl Node {
         let clock = self.clock();
         let store = Store::open(self.engine.clone(), clock.clone(), config, mono)?;
         let handle = store.handle();
-        let (hub, mono_origin) = (Arc::clone(hub), self.mono_origin);
+        let (runtime, mono_origin) = (Arc::clone(runtime), self.mono_origin);
         let bug = options.bug.and_then(Bug::of_gateway);
-        let port = Port { hub: Arc::clone(&hub), node: self.index, clock, mono_origin };
+        let transport =
+            SimTransport { runtime: Arc::clone(&runtime), node: self.index, clock, mono_origin };
         let heard = std::mem::take(&mut self.heard);
-        let gateway = Gateway::new(port, &handle, heard, (plan.call_timeout, plan.kv), (bits, bug));
+        let gateway =
+            Gateway::new(transport, &handle, heard, (plan.call_timeout, plan.kv), (bits, bug));
         gateway.work();
-        self.desk = Some(Desk {
-            hub,
+        self.server = Some(RequestServer {
+            runtime,
             node: self.index,
             store: handle.clone(),
             sender: Arc::<DistSender>::clone(&gateway.sender),
             mono_origin,
-            linger: plan.linger,
+            long_pause: plan.long_pause,
             bug,
         });
         self.gateway = Some(gateway);
@@ -189,7 +191,7 @@ impl Node {
         if let Some(gateway) = self.gateway.take() {
             self.heard = gateway.cache().descriptors();
         }
-        self.desk = None;
+        self.server = None;
         self.handle = None;
         self.store = None;
         self.wake_at = u64::MAX;

@@ -6,7 +6,7 @@ use crdb_keys::{RangeId, Timestamp};
 
 /// Timestamps served under one lease.
 #[derive(Clone, Copy, Debug)]
-struct Served {
+struct ServedInterval {
     node: usize,
     /// The lowest timestamp that the leaseholder chose from its clock.
     min: Timestamp,
@@ -17,7 +17,7 @@ struct Served {
 /// A record of the leases of all ranges, and of the timestamps served under them.
 #[derive(Debug, Default)]
 pub(crate) struct Oracle {
-    leases: BTreeMap<RangeId, BTreeMap<u64, Served>>,
+    leases: BTreeMap<RangeId, BTreeMap<u64, ServedInterval>>,
     /// Start and largest bound of each lease that was held.
     intervals: BTreeMap<RangeId, BTreeMap<u64, (Timestamp, Timestamp)>>,
 }
@@ -35,7 +35,7 @@ impl Oracle {
     ) -> Result<(), String> {
         let leases = self.leases.entry(range).or_default();
         let min = if present { timestamp } else { Timestamp::MAX };
-        let entry = leases.entry(sequence).or_insert(Served { node, min, max: timestamp });
+        let entry = leases.entry(sequence).or_insert(ServedInterval { node, min, max: timestamp });
         if entry.node != node {
             return Err(format!(
                 "lease {sequence} of {range} is used by s{} and s{}",

@@ -56,7 +56,7 @@ impl Scenario {
 }
 
 #[derive(Clone, Copy, Debug)]
-enum Step {
+enum OutageStep {
     Crash(usize),
     Isolate(usize),
     Return(usize),
@@ -82,7 +82,7 @@ struct Roles {
 pub(crate) struct Outage {
     scenario: Scenario,
     /// The steps to come, each with the pause that follows it.
-    steps: VecDeque<(Step, u64)>,
+    steps: VecDeque<(OutageStep, u64)>,
 }
 
 impl Outage {
@@ -144,13 +144,13 @@ impl World {
         Roles { leader, followers, spare: self.rng.pick(&spares) }
     }
 
-    fn draw_steps(&mut self, scenario: Scenario, roles: &Roles) -> Vec<(Step, u64)> {
+    fn draw_steps(&mut self, scenario: Scenario, roles: &Roles) -> Vec<(OutageStep, u64)> {
         let Roles { leader, followers: [first, second], spare } = *roles;
         let spare = spare.unwrap_or(second);
         let rng = &mut self.rng;
         let other = if rng.chance(50) { leader } else { second };
         let any = if rng.chance(30) { leader } else { first };
-        let fail = if rng.chance(70) { Step::Crash } else { Step::Isolate };
+        let fail = if rng.chance(70) { OutageStep::Crash } else { OutageStep::Isolate };
         let full = if rng.chance(75) { Disk::NearlyFull } else { Disk::Full };
         // Long enough for the leader to truncate its log.
         let away = rng.within(3_000 * MS..5_000 * MS);
@@ -160,35 +160,39 @@ impl World {
         match scenario {
             Scenario::SecondFailure => {
                 let mut steps = vec![(fail(first), away)];
-                steps.extend(rng.chance(30).then_some((Step::Split, soon)));
-                let mut last = [(fail(other), soon), (Step::Return(first), soon)];
+                steps.extend(rng.chance(30).then_some((OutageStep::Split, soon)));
+                let mut last = [(fail(other), soon), (OutageStep::Return(first), soon)];
                 last.rotate_left(rng.index(2));
                 steps.extend(last);
                 steps
             }
             Scenario::LeaseBounce => vec![
                 (fail(first), away),
-                (Step::Return(first), 500 * MS + soon),
-                (Step::MoveLease(second), rng.within(100 * MS..1_000 * MS)),
-                (Step::MoveLease(leader), 0),
+                (OutageStep::Return(first), 500 * MS + soon),
+                (OutageStep::MoveLease(second), rng.within(100 * MS..1_000 * MS)),
+                (OutageStep::MoveLease(leader), 0),
             ],
             Scenario::DecommissionAfterFailure => {
-                vec![(fail(first), soon), (Step::Decommission(other), 0)]
+                vec![(fail(first), soon), (OutageStep::Decommission(other), 0)]
             }
             Scenario::FullSpare => {
-                let leave = if rng.chance(50) { fail } else { Step::Decommission };
-                vec![(Step::Fill(spare, full), soon), (leave(any), 0)]
+                let leave = if rng.chance(50) { fail } else { OutageStep::Decommission };
+                vec![(OutageStep::Fill(spare, full), soon), (leave(any), 0)]
             }
             Scenario::FullVoter => {
-                vec![(Step::Fill(any, full), 0), (fail(any), away), (Step::Return(any), 0)]
+                vec![
+                    (OutageStep::Fill(any, full), 0),
+                    (fail(any), away),
+                    (OutageStep::Return(any), 0),
+                ]
             }
             Scenario::DistantSpare => {
                 self.plan.distance = Distance { round_trip, ..far(spare) };
-                vec![(Step::Decommission(any), 0)]
+                vec![(OutageStep::Decommission(any), 0)]
             }
             Scenario::DistantLease => {
                 self.plan.distance = Distance { round_trip, ..far(first) };
-                vec![(Step::DemandLease(first), 0)]
+                vec![(OutageStep::DemandLease(first), 0)]
             }
         }
     }
@@ -201,13 +205,13 @@ impl World {
         let (now, nodes) = (self.now, self.nodes.len());
         match step {
             // Longer than any run.
-            Step::Crash(node) => self.crash(node, 3_600_000 * MS),
-            Step::Isolate(node) => {
+            OutageStep::Crash(node) => self.crash(node, 3_600_000 * MS),
+            OutageStep::Isolate(node) => {
                 (0..nodes).for_each(|other| self.cut_both(node, other, u64::MAX));
                 let node = self.node(node);
                 (node.isolated, node.down_since) = (true, now);
             }
-            Step::Return(node) => {
+            OutageStep::Return(node) => {
                 self.node(node).isolated = false;
                 for other in 0..nodes {
                     if !self.node(other).isolated {
@@ -217,14 +221,14 @@ impl World {
                 }
                 self.after(0, Event::Restart { node });
             }
-            Step::Decommission(node) => {
+            OutageStep::Decommission(node) => {
                 self.node(node).decommissioning = true;
                 self.liveness.decommissioned_at = now;
             }
-            Step::Fill(node, disk) => self.node(node).disk = disk,
-            Step::Split => self.split_range(),
-            Step::MoveLease(node) => self.move_busy_lease(node),
-            Step::DemandLease(node) => self.liveness.lease_wanted_at = Some(node),
+            OutageStep::Fill(node, disk) => self.node(node).disk = disk,
+            OutageStep::Split => self.split_range(),
+            OutageStep::MoveLease(node) => self.move_busy_lease(node),
+            OutageStep::DemandLease(node) => self.liveness.lease_wanted_at = Some(node),
         }
         self.restart_liveness();
         self.after(pause, Event::Fault);

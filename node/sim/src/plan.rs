@@ -7,7 +7,7 @@ use crdb_kv::PlantedTxnBug;
 use crdb_raftstore::{Limits, PlantedBug};
 
 use crate::rng::Rng;
-use crate::txn::work::Habits;
+use crate::txn::work::WorkloadMix;
 
 /// One millisecond, in the nanoseconds of the simulated time.
 pub(crate) const MS: u64 = 1_000_000;
@@ -63,15 +63,15 @@ pub struct Options {
 
 /// The kind of fault that a run concentrates on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Flavour {
+pub(crate) enum FaultProfile {
     /// All kinds of faults.
     Mixed,
     /// Repeated lease transfers under slow transactions.
     Handovers,
     /// Delayed messages to a node whose clock is behind.
-    LateNews,
+    DelayedMessages,
     /// Clients cancel slow statements and roll back to a savepoint.
-    GivingUp,
+    Cancellations,
     /// A few persistent faults, during which the ranges must serve and be repaired; see `outage`.
     Outage,
 }
@@ -100,7 +100,7 @@ impl Distance {
 /// The parameters of a run. Times are in nanoseconds.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
-    pub(crate) flavour: Flavour,
+    pub(crate) profile: FaultProfile,
     pub(crate) stores: usize,
     pub(crate) clients: usize,
     pub(crate) keys_per_range: usize,
@@ -125,7 +125,7 @@ pub(crate) struct Plan {
     /// The duration of the fault phase.
     pub(crate) faulty: u64,
     /// The maximum duration of an evaluation's occasional long pause at a yield point.
-    pub(crate) linger: u64,
+    pub(crate) long_pause: u64,
     /// The percentage of reads at a timestamp chosen by the client.
     pub(crate) timed_reads: u32,
     /// Whether the run has no lease transfers, so that the oracle can compare the leases'
@@ -140,13 +140,13 @@ pub(crate) struct Plan {
     pub(crate) txn_clients: usize,
     pub(crate) txn_keys: usize,
     pub(crate) accounts: usize,
-    pub(crate) habits: Habits,
+    pub(crate) mix: WorkloadMix,
     /// The maximum timeout after which a client abandons a transaction.
-    pub(crate) txn_patience: u64,
+    pub(crate) txn_timeout: u64,
     /// The timeout for a gateway's request to a range, including retries.
     pub(crate) call_timeout: u64,
     /// The maximum timeout after which a client abandons an operation.
-    pub(crate) patience: u64,
+    pub(crate) op_timeout: u64,
     /// The limits of the stores.
     pub(crate) limits: Limits,
     /// The limits of evaluations and of gateways.
@@ -165,7 +165,7 @@ impl Plan {
             _ => 900 * MS,
         };
         let mixed = Self {
-            flavour: Flavour::Mixed,
+            profile: FaultProfile::Mixed,
             stores: 3 + rng.index(3) * usize::from(rng.chance(50)),
             clients: 2 + rng.index(3),
             keys_per_range: 1 + rng.index(3),
@@ -180,7 +180,7 @@ impl Plan {
             offset,
             fault_gap: rng.within(200 * MS..900 * MS),
             faulty: rng.within(4_000 * MS..8_000 * MS),
-            linger: if rng.chance(30) { 1_500 * MS } else { 20 * MS },
+            long_pause: if rng.chance(30) { 1_500 * MS } else { 20 * MS },
             timed_reads: if rng.chance(50) { 30 } else { 5 },
             steady: rng.chance(50),
             stray: 25,
@@ -188,10 +188,10 @@ impl Plan {
             txn_clients: if rng.chance(15) { 0 } else { 1 + rng.index(4) },
             txn_keys: 3 + rng.index(8),
             accounts: 3,
-            habits: habits(rng),
-            txn_patience: if rng.chance(20) { 1_500 * MS } else { 12_000 * MS },
+            mix: mix(rng),
+            txn_timeout: if rng.chance(20) { 1_500 * MS } else { 12_000 * MS },
             call_timeout: if rng.chance(20) { 10_000 * MS } else { 2_200 * MS },
-            patience: if rng.chance(20) { 800 * MS } else { 3_000 * MS },
+            op_timeout: if rng.chance(20) { 800 * MS } else { 3_000 * MS },
             limits: if rng.chance(60) { short_logs() } else { Limits::default() },
             storage: crdb_storage::Limits::default(),
             kv: crdb_kv::Limits::default(),
@@ -201,11 +201,11 @@ impl Plan {
         let plan = match rng.index(100) {
             85.. => mixed.far_and_slow(rng),
             0..15 => mixed.with_handovers(rng),
-            15..30 => mixed.with_late_news(rng),
-            30..40 => mixed.with_giving_up(),
+            15..30 => mixed.with_delayed_messages(rng),
+            30..40 => mixed.with_cancellations(),
             _ => {
-                let give_up = if rng.chance(50) { 25 } else { 0 };
-                Self { habits: Habits { give_up, ..mixed.habits }, ..mixed }
+                let cancel = if rng.chance(50) { 25 } else { 0 };
+                Self { mix: WorkloadMix { cancel, ..mixed.mix }, ..mixed }
             }
         };
         // Rebalancing transfers leases too.
@@ -226,7 +226,7 @@ impl Plan {
             ..short_logs()
         };
         Self {
-            flavour: Flavour::Outage,
+            profile: FaultProfile::Outage,
             stores,
             clients: 2,
             txn_clients: self.txn_clients.min(1),
@@ -260,8 +260,8 @@ impl Plan {
 
     /// Makes transactions write many keys.
     fn with_many_keys(self, rng: &mut Rng) -> Self {
-        let habits = Habits { steps: 20 + rng.index(40), ..self.habits };
-        Self { habits, txn_keys: 20 + rng.index(40), think: 10 * MS, ..self }
+        let mix = WorkloadMix { steps: 20 + rng.index(40), ..self.mix };
+        Self { mix, txn_keys: 20 + rng.index(40), think: 10 * MS, ..self }
     }
 
     /// Runs many transactions on few keys, with few other disturbances.
@@ -274,46 +274,48 @@ impl Plan {
             delay: (MS / 10, 3 * MS),
             drop: 0,
             sync: MS,
-            linger: 20 * MS,
+            long_pause: 20 * MS,
             steady: false,
             future_reads: false,
-            txn_patience: 12_000 * MS,
-            habits: Habits { across: true, rollback: 1, steps: 3, ..self.habits },
+            txn_timeout: 12_000 * MS,
+            mix: WorkloadMix { across: true, rollback: 1, steps: 3, ..self.mix },
             ..self
         }
     }
 
     fn with_handovers(self, rng: &mut Rng) -> Self {
-        let habits = Habits { dawdle: 70, locking: 0, single: 0, read_committed: 0, ..self.habits };
+        let mix =
+            WorkloadMix { delay_commit: 70, locking: 0, single: 0, read_committed: 0, ..self.mix };
         let fault_gap = rng.within(100 * MS..300 * MS);
         let offset = self.offset.min(250 * MS);
-        let plan = Self { flavour: Flavour::Handovers, offset, fault_gap, ..self };
+        let plan = Self { profile: FaultProfile::Handovers, offset, fault_gap, ..self };
         let plan = plan.busy();
-        Self { habits: Habits { across: true, rollback: 1, steps: 3, ..habits }, ..plan }
+        Self { mix: WorkloadMix { across: true, rollback: 1, steps: 3, ..mix }, ..plan }
     }
 
-    fn with_late_news(self, rng: &mut Rng) -> Self {
+    fn with_delayed_messages(self, rng: &mut Rng) -> Self {
         let fault_gap = rng.within(500 * MS..1_200 * MS);
         let offset = 500 * MS;
-        let plan = Self { flavour: Flavour::LateNews, offset, fault_gap, ..self }.busy();
+        let plan =
+            Self { profile: FaultProfile::DelayedMessages, offset, fault_gap, ..self }.busy();
         // Short writes, and many reads that take no locks.
-        let habits = Habits {
+        let mix = WorkloadMix {
             read_only: 60,
             as_of: 0,
             bank: 10,
             single: 45,
             locking: 0,
             flush: 0,
-            dawdle: 0,
-            ..plan.habits
+            delay_commit: 0,
+            ..plan.mix
         };
-        Self { habits, txn_keys: 6, ..plan }
+        Self { mix, txn_keys: 6, ..plan }
     }
 
-    fn with_giving_up(self) -> Self {
-        let plan = Self { flavour: Flavour::GivingUp, ..self }.busy();
+    fn with_cancellations(self) -> Self {
+        let plan = Self { profile: FaultProfile::Cancellations, ..self }.busy();
         // Writes that are flushed before the commit and wait for locks.
-        let habits = Habits {
+        let mix = WorkloadMix {
             read_committed: 0,
             read_only: 0,
             as_of: 0,
@@ -322,18 +324,18 @@ impl Plan {
             locking: 50,
             flush: 100,
             savepoint: 100,
-            dawdle: 30,
-            give_up: 50,
+            delay_commit: 30,
+            cancel: 50,
             steps: 8,
-            ..plan.habits
+            ..plan.mix
         };
-        Self { habits, ..plan }
+        Self { mix, ..plan }
     }
 }
 
-fn habits(rng: &mut Rng) -> Habits {
+fn mix(rng: &mut Rng) -> WorkloadMix {
     let mut often = |usual: u32, seldom: u32| if rng.chance(50) { usual } else { seldom };
-    Habits {
+    WorkloadMix {
         read_committed: often(40, 0),
         read_only: often(15, 2),
         as_of: often(10, 0),
@@ -343,11 +345,11 @@ fn habits(rng: &mut Rng) -> Habits {
         flush: often(60, 0),
         savepoint: often(80, 0),
         rollback: often(8, 1),
-        dawdle: often(25, 3),
+        delay_commit: often(25, 3),
         large: often(30, 0),
         steps: if rng.chance(50) { 3 } else { 8 },
         across: rng.chance(65),
-        give_up: 0,
+        cancel: 0,
     }
 }
 

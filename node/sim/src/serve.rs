@@ -14,13 +14,13 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::event::Event;
-use crate::exec::{Answer, Caller, Hub, Want};
+use crate::exec::{CallResult, Caller, Runtime, TaskRequest};
 use crate::plan::MS;
 use crate::world::World;
 
 /// A request that a store served.
 #[derive(Debug)]
-pub(crate) struct Served {
+pub(crate) struct ServedRequest {
     node: usize,
     range: RangeId,
     /// The sequence of the lease under which the request was last checked.
@@ -35,32 +35,34 @@ pub(crate) struct Served {
 
 /// The handles with which a process serves KV requests.
 #[derive(Clone)]
-pub(crate) struct Desk {
-    pub(crate) hub: Arc<Hub>,
+pub(crate) struct RequestServer {
+    pub(crate) runtime: Arc<Runtime>,
     pub(crate) node: usize,
     pub(crate) store: StoreHandle<MemoryEngine>,
     /// The sender for pushing and querying other transactions.
     pub(crate) sender: Arc<dyn Sender>,
     pub(crate) mono_origin: u64,
     /// The maximum duration of an occasional long pause at a yield point.
-    pub(crate) linger: u64,
+    pub(crate) long_pause: u64,
     pub(crate) bug: Option<PlantedTxnBug>,
 }
 
-impl Desk {
+impl RequestServer {
     /// Serves one batch, reports it to the oracle, and sends the response.
     async fn serve(self, batch: BatchRequest, caller: Caller) {
         let kind = ServedAs::of(&batch);
         let nearest = batch.header.as_ref().is_some_and(|h| h.routing() == Routing::Nearest);
-        let asked = if self.hub.traces { show(&batch) } else { String::new() };
+        let asked = if self.runtime.traces { show(&batch) } else { String::new() };
         let (me, from) = (self.node + 1, caller.node + 1);
-        self.hub.trace(|| format!("s{me} for s{from} begins {asked}"));
-        let place = Place { lease: Mutex::new(None), desk: self };
+        self.runtime.trace(|| format!("s{me} for s{from} begins {asked}"));
+        let host = SimEvalHost { lease: Mutex::new(None), server: self };
         let waiter = Waiter::of(&batch);
-        let mut evaluation = place.desk.store.evaluate(batch, place.mono());
-        let response = contention::drive(&mut evaluation, &waiter, &place).await;
-        let Place { desk, lease } = place;
-        desk.hub.trace(|| format!("s{me} for s{from} ends {asked} ─▶ {}", show_answer(&response)));
+        let mut evaluation = host.server.store.evaluate(batch, host.mono());
+        let response = contention::drive(&mut evaluation, &waiter, &host).await;
+        let SimEvalHost { server, lease } = host;
+        server
+            .runtime
+            .trace(|| format!("s{me} for s{from} ends {asked} ─▶ {}", show_answer(&response)));
         let at = |at: Option<kv::Timestamp>| at.map(Timestamp::from).unwrap_or_default();
         let served = match kind {
             _ if response.error.is_some() => None,
@@ -71,8 +73,8 @@ impl Desk {
         // A write without effect has no timestamp to check.
         let served = served.filter(|(timestamp, _)| !timestamp.is_zero());
         if let Some((timestamp, present)) = served {
-            desk.hub.want(Want::Served(Box::new(Served {
-                node: desk.node,
+            server.runtime.submit(TaskRequest::Served(Box::new(ServedRequest {
+                node: server.node,
                 range: evaluation.range_id().unwrap_or_default(),
                 lease: lease.into_inner(),
                 timestamp,
@@ -80,9 +82,9 @@ impl Desk {
                 nearest,
             })));
         }
-        let (from, to) = (desk.node, caller.node);
+        let (from, to) = (server.node, caller.node);
         let response = Box::new(response);
-        desk.hub.want(Want::Answer { from, to, response, reply: caller.reply });
+        server.runtime.submit(TaskRequest::Response { from, to, response, reply: caller.reply });
     }
 }
 
@@ -172,60 +174,61 @@ impl ServedAs {
 }
 
 /// The environment in which one request is evaluated.
-struct Place {
-    desk: Desk,
+struct SimEvalHost {
+    server: RequestServer,
     /// The sequence of the lease under which the request was last checked.
     lease: Mutex<Option<u64>>,
 }
 
-impl EvalHost for Place {
+impl EvalHost for SimEvalHost {
     fn mono(&self) -> Mono {
-        Mono(self.desk.mono_origin + self.desk.hub.now())
+        Mono(self.server.mono_origin + self.server.runtime.now())
     }
 
     fn propose(&self, proposal: Proposal) {
         let input = Box::new(Input::Propose(proposal));
-        self.desk.hub.want(Want::Give { node: self.desk.node, input });
+        self.server.runtime.submit(TaskRequest::Input { node: self.server.node, input });
     }
 
     fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
-        Box::pin(self.desk.hub.sleep(nanos(duration)))
+        Box::pin(self.server.runtime.sleep(nanos(duration)))
     }
 
     fn sender(&self) -> Option<Arc<dyn Sender>> {
-        Some(Arc::clone(&self.desk.sender))
+        Some(Arc::clone(&self.server.sender))
     }
 
     fn staging_is_aborted(&self) -> bool {
-        self.desk.bug == Some(PlantedTxnBug::StagingIsAborted)
+        self.server.bug == Some(PlantedTxnBug::StagingIsAborted)
     }
 
     /// Pauses the evaluation, usually briefly, so that other tasks run.
     fn at(&self, point: YieldPoint, range: Option<RangeId>) -> Option<BoxFuture<'static, ()>> {
         if point == YieldPoint::AfterLeaseCheck {
-            let view = self.desk.store.lease_of(range.unwrap_or_default(), self.mono());
+            let view = self.server.store.lease_of(range.unwrap_or_default(), self.mono());
             *self.lease.lock() = view.map(|view| view.sequence);
         }
         // Long pauses can keep a lock queue from ever draining, so they stop when the faults end.
-        let linger = if self.desk.hub.is_calm() { 0 } else { self.desk.linger };
-        let pause = self.desk.hub.draw(|rng| {
+        let long_pause =
+            if self.server.runtime.long_pauses_ended() { 0 } else { self.server.long_pause };
+        let pause = self.server.runtime.draw(|rng| {
             let long = rng.chance(5);
-            rng.within(0..MS / 10) + if long { rng.within(0..linger) } else { 0 }
+            rng.within(0..MS / 10) + if long { rng.within(0..long_pause) } else { 0 }
         });
-        Some(Box::pin(self.desk.hub.sleep(pause)))
+        Some(Box::pin(self.server.runtime.sleep(pause)))
     }
 }
 
 impl World {
     /// Starts serving a call that has reached the node `to`.
     pub(crate) fn call_arrives(&mut self, to: usize, batch: BatchRequest, caller: Caller) {
-        let Some(desk) = self.node(to).desk.clone() else {
+        let Some(server) = self.node(to).server.clone() else {
             self.break_call(caller, 5 * MS, "connection refused");
             return;
         };
         self.is_written_late |= batch.has_writes() && caller.reply.strong_count() == 0;
         let answer_to = caller.clone();
-        self.spawn(to, Some(answer_to), Box::pin(desk.serve(batch, caller)));
+        self.spawn(to, Some(answer_to), Box::pin(server.serve(batch, caller)));
     }
 
     /// Breaks the connection of a call. The caller usually gets an error, and otherwise has to time
@@ -233,21 +236,21 @@ impl World {
     pub(crate) fn break_call(&mut self, caller: Caller, within: u64, why: &str) {
         if self.rng.chance(70) {
             let delay = self.rng.within(0..within);
-            let answer: Answer = Err(crdb_kv::TransportError::Lost(why.to_owned()));
-            self.after(delay, Event::Answer { answer: Box::new(answer), caller });
+            let answer: CallResult = Err(crdb_kv::TransportError::Lost(why.to_owned()));
+            self.after(delay, Event::Response { answer: Box::new(answer), caller });
         }
     }
 
     /// Delivers a response, unless its caller has cancelled.
-    pub(crate) fn answer_arrives(&mut self, caller: &Caller, answer: Answer) {
+    pub(crate) fn response_arrives(&mut self, caller: &Caller, answer: CallResult) {
         if let Some(slot) = caller.reply.upgrade() {
             slot.fill(answer);
         }
     }
 
     /// Checks a served request against the lease oracle.
-    pub(crate) fn served(&mut self, served: &Served) -> Result<(), String> {
-        let Served { node, range, lease, timestamp, present, nearest } = *served;
+    pub(crate) fn served(&mut self, served: &ServedRequest) -> Result<(), String> {
+        let ServedRequest { node, range, lease, timestamp, present, nearest } = *served;
         let Some(sequence) = lease else {
             if nearest && !present {
                 // A follower read needs no lease. The final checks verify its result.

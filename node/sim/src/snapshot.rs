@@ -21,12 +21,12 @@ pub(crate) struct Transfer {
     /// The sender's and the receiver's process numbers. The transfer fails if either restarts.
     processes: (u64, u64),
     id: SnapshotId,
-    stage: Stage,
+    stage: TransferStage,
     /// During the fault phase, no data arrives before this time.
     slow_until: u64,
 }
 
-enum Stage {
+enum TransferStage {
     /// The snapshot is queued at the sender.
     Waiting(Box<SnapshotRequest>),
     Sending(Box<(SnapshotStream<MemoryEngine>, SnapshotReceiver<MemoryEngine>)>),
@@ -41,7 +41,7 @@ impl World {
         let to = index_of(request.to);
         let processes = (self.node(from).process, self.node(to).process);
         let id = request.id;
-        let stage = Stage::Waiting(Box::new(request));
+        let stage = TransferStage::Waiting(Box::new(request));
         let transfer = Transfer { from, to, processes, id, stage, slow_until: 0 };
         let longest = if self.rng.chance(20) { 500 * MS } else { 5 * MS };
         let delay = self.rng.within(0..longest);
@@ -65,15 +65,15 @@ impl World {
             Ok(Some(received)) => {
                 self.deliver(from, to, received);
                 // If the confirmation is lost, the sender reports a failure.
-                if !self.send(to, from, 0, Event::Tell { to: from, input: taken }) {
-                    self.after(300 * MS, Event::Tell { to: from, input: lost });
+                if !self.send(to, from, 0, Event::Input { to: from, input: taken }) {
+                    self.after(300 * MS, Event::Input { to: from, input: lost });
                 }
             }
             Err(why) => {
                 self.trace(|| format!("s{}: {:?} is lost: {why}", from + 1, transfer.id.range_id));
                 // A node pauses for a second before it reports a failure.
                 let pause = if self.plan.snapshot_time > 0 { 1_000 * MS } else { 100 * MS };
-                self.after(pause, Event::Tell { to: from, input: lost });
+                self.after(pause, Event::Input { to: from, input: lost });
             }
         }
     }
@@ -89,7 +89,7 @@ impl World {
         if !there || self.network.is_cut(from, to, now) || self.network.is_cut(to, from, now) {
             return Err("the connection broke".into());
         }
-        if self.node(to).disk != Disk::Roomy {
+        if self.node(to).disk != Disk::Available {
             return Err("the disk is full".into());
         }
         let slow = self.is_slow(transfer);
@@ -99,19 +99,19 @@ impl World {
         let (Some(sender), Some(receiver)) = (handle(from), handle(to)) else {
             return Err("a store is gone".into());
         };
-        match std::mem::replace(&mut transfer.stage, Stage::Over) {
-            Stage::Waiting(request) => {
+        match std::mem::replace(&mut transfer.stage, TransferStage::Over) {
+            TransferStage::Waiting(request) => {
                 let send = sender.begin_snapshot(*request).map_err(text)?;
                 let taker = receiver.receive_snapshot(store_id(from), send.header).map_err(text)?;
-                transfer.stage = Stage::Sending(Box::new((send.stream, taker)));
+                transfer.stage = TransferStage::Sending(Box::new((send.stream, taker)));
                 transfer.slow_until = now + self.plan.snapshot_time;
                 Ok(None)
             }
-            Stage::Sending(ends) if slow && !ends.0.is_abandoned() => {
-                transfer.stage = Stage::Sending(ends);
+            TransferStage::Sending(ends) if slow && !ends.0.is_abandoned() => {
+                transfer.stage = TransferStage::Sending(ends);
                 Ok(None)
             }
-            Stage::Sending(ends) => {
+            TransferStage::Sending(ends) => {
                 let (mut stream, mut taker) = *ends;
                 let mut frame = stream.next_frame().map_err(text)?.ok_or("it has no end")?;
                 if damaged && let Some(entry) = frame.entries.first_mut() {
@@ -121,10 +121,10 @@ impl World {
                     let received = taker.finish().map_err(text)?;
                     return Ok(Some(Input::Snapshot(Box::new(received))));
                 }
-                transfer.stage = Stage::Sending(Box::new((stream, taker)));
+                transfer.stage = TransferStage::Sending(Box::new((stream, taker)));
                 Ok(None)
             }
-            Stage::Over => Err("it is over".into()),
+            TransferStage::Over => Err("it is over".into()),
         }
     }
 

@@ -151,7 +151,7 @@ impl World {
         let Some(gateway) = self.pick_gateway(None) else { return };
         let mut job = self.txn_job(self.txn_clients.len(), gateway);
         // The sweep must finish, and may flush each write separately, so it never cancels.
-        job.habits.give_up = 0;
+        job.mix.cancel = 0;
         self.spawn(gateway, None, Box::pin(job.sweep()));
     }
 

@@ -11,13 +11,14 @@ use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
+use crate::checks;
 use crate::client::Client;
-use crate::event::{Event, Note, Scheduled};
-use crate::exec::{Caller, Hub, Tasks, Want};
+use crate::event::{Event, Scheduled, TaskReport};
+use crate::exec::{Caller, Runtime, TaskRequest, Tasks};
 use crate::history::Op;
 use crate::liveness::Liveness;
 use crate::network::Network;
-use crate::node::{Node, TOLERABLE, index_of, store_id};
+use crate::node::{Node, TOLERATED_OFFSET, index_of, store_id};
 use crate::oracle::Oracle;
 use crate::outage::Outage;
 use crate::outcome::{Outcome, Stats};
@@ -26,7 +27,6 @@ use crate::rng::Rng;
 use crate::txn::drive::TxnClientState;
 use crate::txn::log::Log;
 use crate::txn::work::Keys;
-use crate::verdict;
 
 /// Runs a seed.
 #[must_use]
@@ -48,7 +48,7 @@ pub fn run(seed: u64, options: Options) -> Outcome {
 }
 
 /// The interval between checks whether a run has settled and can end.
-const LOOK: u64 = 10 * MS;
+const SETTLED_CHECK_INTERVAL: u64 = 10 * MS;
 
 /// A phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,7 +63,7 @@ pub(crate) enum Phase {
 
 /// A completed non-transactional read.
 #[derive(Clone, Debug)]
-pub(crate) struct Seen {
+pub(crate) struct CompletedRead {
     pub(crate) key: usize,
     pub(crate) timestamp: Timestamp,
     pub(crate) value: Option<u64>,
@@ -72,7 +72,7 @@ pub(crate) struct Seen {
 
 /// The outcome of a non-transactional write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum WriteOutcome {
     Written(Timestamp),
     Refused,
     Unknown,
@@ -95,10 +95,10 @@ pub(crate) struct World {
     pub(crate) clients: Vec<Client>,
     pub(crate) keys: Vec<Key>,
     pub(crate) histories: Vec<Vec<Op>>,
-    pub(crate) fates: BTreeMap<u64, (usize, Fate)>,
-    pub(crate) seen: Vec<Seen>,
+    pub(crate) write_outcomes: BTreeMap<u64, (usize, WriteOutcome)>,
+    pub(crate) completed_reads: Vec<CompletedRead>,
     pub(crate) oracle: Oracle,
-    pub(crate) seen_replicas: verdict::Seen,
+    pub(crate) replica_states: checks::ReplicaStates,
     pub(crate) next_id: u64,
     /// The time at which a client last finished an operation.
     pub(crate) active_at: u64,
@@ -111,16 +111,16 @@ pub(crate) struct World {
     /// Whether clocks may differ by more than the maximum offset in this run.
     pub(crate) skewed: bool,
     /// The gateway that clients prefer, and until when.
-    pub(crate) favourite: Option<(usize, u64)>,
+    pub(crate) preferred_gateway: Option<(usize, u64)>,
     /// The node whose incoming messages the next fault delays.
-    pub(crate) listener: Option<usize>,
+    pub(crate) delayed_node: Option<usize>,
     /// The time of the last collection of abandoned transaction records.
     pub(crate) collected_at: u64,
     /// Whether a write of a cancelled request arrived since the sweep began. The sweep may have
     /// missed its intent, which only the next reader would resolve.
     pub(crate) is_written_late: bool,
     /// The time of the last check whether the run has settled.
-    looked_at: u64,
+    settled_checked_at: u64,
     /// The last error of the sweep.
     pub(crate) swept: Result<(), String>,
     /// The configuration of all ranges, in a run that draws them.
@@ -128,7 +128,7 @@ pub(crate) struct World {
     /// The faults of a run that has an outage instead of random ones.
     pub(crate) outage: Option<Outage>,
     pub(crate) liveness: Liveness,
-    pub(crate) hub: Arc<Hub>,
+    pub(crate) runtime: Arc<Runtime>,
     pub(crate) tasks: Tasks,
     pub(crate) stats: Stats,
 }
@@ -169,10 +169,10 @@ impl World {
             clients: (0..plan.clients).map(|_| Client::new()).collect(),
             histories: vec![Vec::new(); keys.len()],
             keys,
-            fates: BTreeMap::new(),
-            seen: Vec::new(),
+            write_outcomes: BTreeMap::new(),
+            completed_reads: Vec::new(),
             oracle: Oracle::default(),
-            seen_replicas: verdict::Seen::default(),
+            replica_states: checks::ReplicaStates::default(),
             next_id: 0,
             active_at: 0,
             txn_clients: (0..plan.txn_clients).map(|_| TxnClientState::default()).collect(),
@@ -181,17 +181,17 @@ impl World {
                 &["\x05", "\x04", "\x03"],
                 plan.txn_keys,
                 plan.accounts,
-                plan.habits.across,
+                plan.mix.across,
             )),
             txn_ends: BTreeMap::new(),
             skewed: plan.offset > 500 * MS || plan.future_reads,
-            favourite: None,
-            listener: None,
+            preferred_gateway: None,
+            delayed_node: None,
             collected_at: 0,
             is_written_late: false,
-            looked_at: 0,
+            settled_checked_at: 0,
             swept: Ok(()),
-            hub: Hub::new(seed, options.trace),
+            runtime: Runtime::new(seed, options.trace),
             tasks: Tasks::default(),
             stats: Stats::default(),
             plan,
@@ -208,14 +208,16 @@ impl World {
             self.digest = (self.digest ^ next.at ^ next.tie.rotate_left(17))
                 .wrapping_mul(0x9e37_79b9_7f4a_7c15)
                 .rotate_left(29);
-            self.hub.set_now(self.now);
+            self.runtime.set_now(self.now);
             self.handle(next.event)?;
             self.serve_tasks()?;
             // Checking all ranges costs more than most events.
-            if self.phase == Phase::Settling && self.now >= self.looked_at + LOOK {
-                self.looked_at = self.now;
+            if self.phase == Phase::Settling
+                && self.now >= self.settled_checked_at + SETTLED_CHECK_INTERVAL
+            {
+                self.settled_checked_at = self.now;
                 if self.is_settled() {
-                    return self.verdict();
+                    return self.final_checks();
                 }
             }
         }
@@ -226,10 +228,10 @@ impl World {
         for node in 0..self.nodes.len() {
             // Rebalancing may move a lease to any node, so all clocks must be within the maximum
             // offset while the cluster forms.
-            self.node(node).offset = self.rng_offset().min(TOLERABLE);
+            self.node(node).offset = self.rng_offset().min(TOLERATED_OFFSET);
             if node == 0 {
                 let first = self.node(0);
-                first.tell_time(0);
+                first.set_time(0);
                 let clock = first.clock();
                 Store::bootstrap(&first.engine, &clock, first.node_id(), first.store_id(), &[])
                     .map_err(|error| error.to_string())?;
@@ -277,16 +279,16 @@ impl World {
                 }
             }
             Event::Call { to, batch, caller } => self.call_arrives(to, *batch, caller),
-            Event::Answer { answer, caller } => self.answer_arrives(&caller, *answer),
+            Event::Response { answer, caller } => self.response_arrives(&caller, *answer),
             Event::Batch { from, to, batch } => {
                 let input = Input::Raft { from: store_id(from), batch: *batch };
                 self.deliver(from, to, input);
             }
             Event::Snapshot(transfer) => self.carry_snapshot(transfer),
             Event::Work { node, process, work } => self.work(node, process, work),
-            Event::Tell { to, input } => self.give(to, *input),
+            Event::Input { to, input } => self.give(to, *input),
             Event::Invoke { client } => self.invoke(client),
-            Event::GiveUp { client, op } => self.give_up(client, op),
+            Event::OpTimeout { client, op } => self.time_out(client, op),
             Event::InvokeTxn { client } => self.invoke_txn(client),
             Event::CancelTxn { client, op } => self.cancel_txn(client, op),
             Event::Fault => self.fault(),
@@ -316,7 +318,7 @@ impl World {
         caller: Option<Caller>,
         future: BoxFuture<'static, ()>,
     ) -> u64 {
-        let task = self.tasks.add(&self.hub, node, caller, future);
+        let task = self.tasks.add(&self.runtime, node, caller, future);
         self.after(0, Event::Poll { task });
         task
     }
@@ -330,36 +332,36 @@ impl World {
             self.after(delay, Event::Poll { task });
             return;
         }
-        node.tell_time(now);
+        node.set_time(now);
         self.tasks.poll(task);
     }
 
     /// Handles the requests of the tasks, and schedules polls for those that were woken.
     fn serve_tasks(&mut self) -> Result<(), String> {
-        for want in self.hub.take_wants() {
-            match want {
-                Want::Timer { at, slot } => {
+        for request in self.runtime.take_requests() {
+            match request {
+                TaskRequest::Timer { at, slot } => {
                     self.after(at.saturating_sub(self.now), Event::Timer { slot });
                 }
-                Want::Call { from, to, batch, reply } => {
+                TaskRequest::Call { from, to, batch, reply } => {
                     let caller = Caller { node: from, reply };
                     let call = Event::Call { to, batch, caller: caller.clone() };
                     self.send_call(from, to, call, caller);
                 }
-                Want::Answer { from, to, response, reply } => {
+                TaskRequest::Response { from, to, response, reply } => {
                     let caller = Caller { node: to, reply };
                     let answer = Box::new(Ok(*response));
-                    let answer = Event::Answer { answer, caller: caller.clone() };
+                    let answer = Event::Response { answer, caller: caller.clone() };
                     self.send_call(from, to, answer, caller);
                 }
-                Want::Give { node, input } => self.give(node, *input),
-                Want::Spawn { node, future } => drop(self.spawn(node, None, future)),
-                Want::Trace(line) => self.trace(|| line),
-                Want::Served(served) => self.served(&served)?,
-                Want::Note(note) => self.hear(*note)?,
+                TaskRequest::Input { node, input } => self.give(node, *input),
+                TaskRequest::Spawn { node, future } => drop(self.spawn(node, None, future)),
+                TaskRequest::Trace(line) => self.trace(|| line),
+                TaskRequest::Served(served) => self.served(&served)?,
+                TaskRequest::Report(report) => self.handle_report(*report)?,
             }
         }
-        for task in self.hub.take_woken() {
+        for task in self.runtime.take_woken() {
             if self.tasks.is_due(task) {
                 let delay = self.rng.within(0..MS / 20);
                 self.after(delay, Event::Poll { task });
@@ -368,23 +370,23 @@ impl World {
         Ok(())
     }
 
-    fn hear(&mut self, note: Note) -> Result<(), String> {
-        match note {
-            Note::OpDone { client, op, result } => self.op_done(client, op, *result)?,
-            Note::Committing { client, op, gateway } => self.committing(client, op, gateway),
-            Note::Dawdling { key } => self.dawdling(key),
-            Note::TxnDone { client, op, committed, wrong } => {
-                self.txn_done(client, op, committed, wrong)?;
+    fn handle_report(&mut self, report: TaskReport) -> Result<(), String> {
+        match report {
+            TaskReport::OpDone { client, op, result } => self.op_done(client, op, *result)?,
+            TaskReport::Committing { client, op, gateway } => self.committing(client, op, gateway),
+            TaskReport::CommitDelayed { key } => self.commit_delayed(key),
+            TaskReport::TxnDone { client, op, committed, violation } => {
+                self.txn_done(client, op, committed, violation)?;
             }
-            Note::SweepFailed(why) => {
+            TaskReport::SweepFailed(why) => {
                 self.trace(|| format!("the sweep failed: {why}"));
                 self.swept = Err(why);
             }
-            Note::Swept { wrong: None } => {
+            TaskReport::Swept { violation: None } => {
                 self.active_at = self.now;
                 self.enter(Phase::Settling);
             }
-            Note::Swept { wrong: Some(why) } => return Err(why),
+            TaskReport::Swept { violation: Some(why) } => return Err(why),
         }
         Ok(())
     }
@@ -403,7 +405,7 @@ impl World {
     fn start(&mut self, index: usize) -> Result<(), String> {
         let (now, bits, options) = (self.now, self.rng.bits(), self.options);
         let node = self.nodes.get_mut(index).expect("nodes are numbered from zero");
-        node.start(now, bits, &self.hub, options, &self.plan)
+        node.start(now, bits, &self.runtime, options, &self.plan)
             .map_err(|error| format!("cannot start: {error}"))?;
         let process = node.process;
         self.trace(|| format!("s{} starts as process {process}", index + 1));
@@ -451,7 +453,7 @@ impl World {
             self.give(to, input);
         } else if self.rng.chance(50) {
             let lost = Input::Unreachable(store_id(to));
-            self.send(to, from, 0, Event::Tell { to: from, input: Box::new(lost) });
+            self.send(to, from, 0, Event::Input { to: from, input: Box::new(lost) });
         }
     }
 
@@ -485,14 +487,14 @@ impl World {
             self.after(delay, Event::Step { node: index });
             return Ok(());
         }
-        let mono = node.tell_time(now);
+        let mono = node.set_time(now);
         let Some(store) = &mut node.store else { return Ok(()) };
         let outputs =
             store.begin(mono, &mut node.inputs).map_err(|error| format!("step: {error}"))?;
         node.busy = true;
         node.wake_at = u64::MAX;
         let process = node.process;
-        self.put_out(index, outputs)?;
+        self.dispatch_outputs(index, outputs)?;
         self.after(disk, Event::Finish { node: index, process });
         Ok(())
     }
@@ -508,7 +510,7 @@ impl World {
             self.after(delay, Event::Finish { node: index, process });
             return Ok(());
         }
-        let mono = node.tell_time(now);
+        let mono = node.set_time(now);
         let Some(store) = &mut node.store else { return Ok(()) };
         let outputs = store.finish(mono).map_err(|error| format!("finish: {error}"))?;
         node.busy = false;
@@ -518,11 +520,15 @@ impl World {
         let delay = pause + self.rng.within(0..MS / 20);
         self.node(index).wake_at = now + delay;
         self.after(delay, Event::Step { node: index });
-        self.put_out(index, outputs)?;
+        self.dispatch_outputs(index, outputs)?;
         self.check_leases()
     }
 
-    fn put_out(&mut self, from: usize, outputs: Outputs<MemoryEngine>) -> Result<(), String> {
+    fn dispatch_outputs(
+        &mut self,
+        from: usize,
+        outputs: Outputs<MemoryEngine>,
+    ) -> Result<(), String> {
         for (to, batch) in outputs.messages {
             let to = index_of(to);
             self.send(from, to, 0, Event::Batch { from, to, batch: Box::new(batch) });
@@ -561,7 +567,7 @@ impl World {
                 Ok(Some(counted)) => {
                     let takes = self.rng.within(MS..500 * MS);
                     let input = Box::new(counted);
-                    return self.after(takes, Event::Tell { to: node, input });
+                    return self.after(takes, Event::Input { to: node, input });
                 }
                 // A store whose engine cannot be read stops by itself.
                 Err(_) => return,

@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 
 use crdb_keys::Timestamp;
 
-use super::log::{Attempt, Ending, KeyId, Kind, Log, Read};
+use super::log::{Attempt, KeyId, Kind, Log, Read, TxnOutcome};
 
 /// Versions of one key, oldest first; `None` is a deletion.
 pub(crate) type Versions = BTreeMap<Timestamp, Option<u64>>;
@@ -134,13 +134,13 @@ fn effect(
     let mut present = attempt.tried.iter().filter_map(|value| writers.get(value));
     let found = present.next().copied();
     let commit = match (&attempt.ending, found) {
-        (Ending::Failed(_) | Ending::Open, Some((key, at))) => {
+        (TxnOutcome::Failed(_) | TxnOutcome::Open, Some((key, at))) => {
             let name = state.name(key);
             return Err(format!("it has no effect, yet {name} has its write at {at}"));
         }
-        (Ending::Failed(_) | Ending::Open, None) | (Ending::Unknown, None) => None,
-        (Ending::Unknown, Some((_, at))) => Some(at),
-        (Ending::Committed(at), _) => {
+        (TxnOutcome::Failed(_) | TxnOutcome::Open, None) | (TxnOutcome::Unknown, None) => None,
+        (TxnOutcome::Unknown, Some((_, at))) => Some(at),
+        (TxnOutcome::Committed(at), _) => {
             if at.is_none() && !attempt.writes.is_empty() {
                 return Err("it wrote and committed without a timestamp".into());
             }
@@ -214,7 +214,7 @@ fn check_real_time(log: &Log, commits: &[Option<Timestamp>], state: &State) -> R
     let mut known: Vec<Vec<Known>> = vec![Vec::new(); state.keys.len()];
     let attempts = || log.attempts.iter().zip(commits).enumerate();
     for (id, (attempt, commit)) in attempts() {
-        if let (Ending::Committed(_), Some(at)) = (&attempt.ending, commit) {
+        if let (TxnOutcome::Committed(_), Some(at)) = (&attempt.ending, commit) {
             for key in attempt.writes.keys() {
                 if let Some(known) = known.get_mut(*key) {
                     known.push((attempt.ended, *at, id));

@@ -24,7 +24,7 @@ use crate::world::{Phase, World};
 /// The state of a transaction client.
 #[derive(Debug, Default)]
 pub(crate) struct TxnClientState {
-    current: Option<Running>,
+    current: Option<RunningTxn>,
     /// The node that the client is connected to.
     gateway: Option<usize>,
     /// Transactions that committed since the faults ended.
@@ -32,7 +32,7 @@ pub(crate) struct TxnClientState {
 }
 
 #[derive(Debug)]
-struct Running {
+struct RunningTxn {
     op: u64,
     task: u64,
     gateway: usize,
@@ -64,24 +64,24 @@ impl World {
         let task = self.spawn(gateway, None, Box::pin(job.run()));
         let client = self.txn_client(index);
         client.gateway = Some(gateway);
-        client.current = Some(Running { op, task, gateway });
-        let patience = self.rng.within(self.plan.txn_patience / 4..self.plan.txn_patience);
-        self.after(patience, Event::CancelTxn { client: index, op });
+        client.current = Some(RunningTxn { op, task, gateway });
+        let timeout = self.rng.within(self.plan.txn_timeout / 4..self.plan.txn_timeout);
+        self.after(timeout, Event::CancelTxn { client: index, op });
     }
 
     pub(crate) fn txn_job(&mut self, client: usize, gateway: usize) -> Job {
         let of = self.node(gateway).gateway.as_ref().expect("the node is up");
         let (txns, clock) = (of.txns.clone(), of.clock.clone());
         Job {
-            hub: Arc::clone(&self.hub),
+            runtime: Arc::clone(&self.runtime),
             log: Arc::clone(&self.txn_log),
             keys: Arc::clone(&self.txn_keys),
-            habits: self.plan.habits,
+            mix: self.plan.mix,
             txns,
             clock,
             client,
             gateway,
-            op: self.hub.fresh(),
+            op: self.runtime.fresh(),
         }
     }
 
@@ -91,9 +91,9 @@ impl World {
         index: usize,
         op: u64,
         committed: bool,
-        wrong: Option<String>,
+        violation: Option<String>,
     ) -> Result<(), String> {
-        if let Some(why) = wrong {
+        if let Some(why) = violation {
             return Err(why);
         }
         let healed = self.phase == Phase::Healing;
@@ -130,7 +130,7 @@ impl World {
 
     /// Sometimes transfers the lease of a written key while its transaction pauses before the
     /// commit.
-    pub(crate) fn dawdling(&mut self, key: Key) {
+    pub(crate) fn commit_delayed(&mut self, key: Key) {
         if self.is_in_chaos() && !self.plan.steady && self.rng.chance(60) {
             self.transfer_under(key);
         }

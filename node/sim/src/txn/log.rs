@@ -24,7 +24,7 @@ pub(crate) enum Kind {
 
 /// The outcome of an attempt, as far as its client knows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Ending {
+pub(crate) enum TxnOutcome {
     /// No commit was requested, so the attempt must not take effect.
     Open,
     /// A commit was requested, and its response was lost or ambiguous.
@@ -59,7 +59,7 @@ pub(crate) struct Attempt {
     pub(crate) began: u64,
     /// The time at which the client learned the outcome.
     pub(crate) ended: u64,
-    pub(crate) ending: Ending,
+    pub(crate) ending: TxnOutcome,
     pub(crate) reads: Vec<Read>,
     /// The final writes of the transaction; `None` is a deletion.
     pub(crate) writes: BTreeMap<KeyId, Option<u64>>,
@@ -88,7 +88,7 @@ impl Log {
             kind,
             began: now,
             ended: u64::MAX,
-            ending: Ending::Open,
+            ending: TxnOutcome::Open,
             reads: Vec::new(),
             writes: BTreeMap::new(),
             tried: BTreeSet::new(),
@@ -102,19 +102,19 @@ impl Log {
         change(self.attempts.get_mut(attempt).expect("it was begun"))
     }
 
-    pub(crate) fn end(&mut self, attempt: usize, ending: Ending, now: u64) {
+    pub(crate) fn end(&mut self, attempt: usize, ending: TxnOutcome, now: u64) {
         self.with(attempt, |attempt| (attempt.ending, attempt.ended) = (ending, now));
     }
 
     /// Returns the numbers of committed, failed and ambiguous attempts.
     pub(crate) fn counts(&self) -> (u64, u64, u64) {
-        let count = |matches: fn(&Ending) -> bool| {
+        let count = |matches: fn(&TxnOutcome) -> bool| {
             self.attempts.iter().filter(|attempt| matches(&attempt.ending)).count() as u64
         };
         (
-            count(|ending| matches!(ending, Ending::Committed(_))),
-            count(|ending| matches!(ending, Ending::Failed(_) | Ending::Open)),
-            count(|ending| matches!(ending, Ending::Unknown)),
+            count(|ending| matches!(ending, TxnOutcome::Committed(_))),
+            count(|ending| matches!(ending, TxnOutcome::Failed(_) | TxnOutcome::Open)),
+            count(|ending| matches!(ending, TxnOutcome::Unknown)),
         )
     }
 }

@@ -20,9 +20,9 @@ use crdb_proto::kv::{
 use futures::future::{Either, select};
 use parking_lot::Mutex;
 
-use super::log::{Ending, KeyId, Kind, Log};
-use crate::event::Note;
-use crate::exec::{Hub, Want};
+use super::log::{KeyId, Kind, Log, TxnOutcome};
+use crate::event::TaskReport;
+use crate::exec::{Runtime, TaskRequest};
 use crate::plan::MS;
 use crate::rng::Rng;
 
@@ -78,7 +78,7 @@ impl Keys {
 
 /// The mix of the transaction workload. The `u32` fields are percentages.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Habits {
+pub(crate) struct WorkloadMix {
     pub(crate) read_committed: u32,
     pub(crate) read_only: u32,
     pub(crate) as_of: u32,
@@ -89,9 +89,9 @@ pub(crate) struct Habits {
     pub(crate) savepoint: u32,
     pub(crate) rollback: u32,
     /// Transactions that pause before their commit.
-    pub(crate) dawdle: u32,
+    pub(crate) delay_commit: u32,
     /// Operations that are cancelled while they wait, as when a statement is cancelled.
-    pub(crate) give_up: u32,
+    pub(crate) cancel: u32,
     /// Values of more than a few bytes.
     pub(crate) large: u32,
     pub(crate) steps: usize,
@@ -101,10 +101,10 @@ pub(crate) struct Habits {
 
 /// One client's execution of a transaction, including its retries.
 pub(crate) struct Job {
-    pub(crate) hub: Arc<Hub>,
+    pub(crate) runtime: Arc<Runtime>,
     pub(crate) log: Arc<Mutex<Log>>,
     pub(crate) keys: Arc<Keys>,
-    pub(crate) habits: Habits,
+    pub(crate) mix: WorkloadMix,
     pub(crate) txns: TxnClient,
     pub(crate) clock: Clock,
     pub(crate) client: usize,
@@ -115,20 +115,20 @@ pub(crate) struct Job {
 
 /// The reason why an attempt stopped.
 #[derive(Debug)]
-pub(super) enum Stop {
+pub(super) enum TxnFailure {
     Txn(TxnError),
     /// The database violated a guarantee.
-    Wrong(String),
+    Violation(String),
 }
 
-impl From<TxnError> for Stop {
+impl From<TxnError> for TxnFailure {
     fn from(error: TxnError) -> Self {
         Self::Txn(error)
     }
 }
 
 /// A transaction in progress, with the client's model of its writes.
-pub(super) struct Course {
+pub(super) struct ActiveTxn {
     pub(super) txn: Txn,
     pub(super) attempt: usize,
     pub(super) kind: Kind,
@@ -146,27 +146,27 @@ impl Job {
     pub(crate) async fn run(self) {
         let mut committed = false;
         let mut outcome = Ok(());
-        if self.draw(|rng, habits| rng.chance(habits.single)) {
+        if self.draw(|rng, mix| rng.chance(mix.single)) {
             outcome = self.single().await;
             committed = outcome.is_ok();
         } else {
             for _ in 0..TRIES {
                 match self.transaction().await {
                     Ok(()) => committed = true,
-                    Err(Stop::Txn(TxnError::Retry { .. })) => continue,
-                    Err(Stop::Txn(_)) => {}
-                    Err(Stop::Wrong(why)) => outcome = Err(why),
+                    Err(TxnFailure::Txn(TxnError::Retry { .. })) => continue,
+                    Err(TxnFailure::Txn(_)) => {}
+                    Err(TxnFailure::Violation(why)) => outcome = Err(why),
                 }
                 break;
             }
         }
-        let wrong = outcome.err();
-        self.note(Note::TxnDone { client: self.client, op: self.op, committed, wrong });
+        let violation = outcome.err();
+        self.report(TaskReport::TxnDone { client: self.client, op: self.op, committed, violation });
     }
 
     /// Locks and writes every key, so that all abandoned intents are found and resolved.
     pub(crate) async fn sweep(self) {
-        let groups: Vec<Vec<KeyId>> = if self.habits.across {
+        let groups: Vec<Vec<KeyId>> = if self.mix.across {
             vec![(0..self.keys.all.len()).collect()]
         } else {
             (0..self.keys.all.len()).map(|key| vec![key]).collect()
@@ -175,53 +175,55 @@ impl Job {
             loop {
                 match self.sweep_keys(&keys).await {
                     Ok(()) => break,
-                    Err(Stop::Wrong(why)) => {
-                        let wrong = Some(why);
-                        self.note(Note::Swept { wrong });
+                    Err(TxnFailure::Violation(why)) => {
+                        let violation = Some(why);
+                        self.report(TaskReport::Swept { violation });
                         return;
                     }
-                    Err(Stop::Txn(error)) => self.note(Note::SweepFailed(error.to_string())),
+                    Err(TxnFailure::Txn(error)) => {
+                        self.report(TaskReport::SweepFailed(error.to_string()))
+                    }
                 }
-                self.hub.sleep(20 * MS).await;
+                self.runtime.sleep(20 * MS).await;
             }
         }
-        self.note(Note::Swept { wrong: None });
+        self.report(TaskReport::Swept { violation: None });
     }
 
-    async fn sweep_keys(&self, keys: &[KeyId]) -> Result<(), Stop> {
-        let mut course = self.begin_as(Kind::Serializable, TxnOptions::default());
-        let worked = self.sweep_steps(&mut course, keys).await;
+    async fn sweep_keys(&self, keys: &[KeyId]) -> Result<(), TxnFailure> {
+        let mut active = self.begin_as(Kind::Serializable, TxnOptions::default());
+        let worked = self.sweep_steps(&mut active, keys).await;
         if let Err(stop) = worked {
-            course.txn.rollback().await;
-            self.end(&course, Ending::Failed(format!("{stop:?}")));
+            active.txn.rollback().await;
+            self.end(&active, TxnOutcome::Failed(format!("{stop:?}")));
             return Err(stop);
         }
-        self.commit(course).await
+        self.commit(active).await
     }
 
-    async fn sweep_steps(&self, course: &mut Course, keys: &[KeyId]) -> Result<(), Stop> {
+    async fn sweep_steps(&self, active: &mut ActiveTxn, keys: &[KeyId]) -> Result<(), TxnFailure> {
         for key in keys {
-            let lock = match self.habits.locking {
+            let lock = match self.mix.locking {
                 0 => LockStrength::LockNone,
                 _ => LockStrength::LockExclusive,
             };
-            let values = self.read(course, &[*key], lock, true, ReadOptions::default()).await?;
+            let values = self.read(active, &[*key], lock, true, ReadOptions::default()).await?;
             if *key < self.keys.general() {
-                self.put(course, *key).await?;
+                self.put(active, *key).await?;
                 continue;
             }
             let left = values.first().map_or(Ok(OPENING_BALANCE), balance)?;
-            self.set_balance(course, *key, left).await?;
+            self.set_balance(active, *key, left).await?;
         }
         Ok(())
     }
 
-    fn note(&self, note: Note) {
-        self.hub.want(Want::Note(Box::new(note)));
+    fn report(&self, report: TaskReport) {
+        self.runtime.submit(TaskRequest::Report(Box::new(report)));
     }
 
-    pub(super) fn draw<T>(&self, draw: impl FnOnce(&mut Rng, &Habits) -> T) -> T {
-        self.hub.draw(|rng| draw(rng, &self.habits))
+    pub(super) fn draw<T>(&self, draw: impl FnOnce(&mut Rng, &WorkloadMix) -> T) -> T {
+        self.runtime.draw(|rng| draw(rng, &self.mix))
     }
 
     /// Sends a non-transactional batch of writes to keys of one group.
@@ -230,7 +232,7 @@ impl Job {
         let (start, end) = self.group(group);
         let keys = self.keys.within(&start, &end);
         let attempt =
-            self.log.lock().begin(self.client, self.gateway, Kind::Single, self.hub.now());
+            self.log.lock().begin(self.client, self.gateway, Kind::Single, self.runtime.now());
         let mut requests = Vec::new();
         for _ in 0..count {
             let Some(key) = self.draw(|rng, _| rng.pick(&keys)) else { return Ok(()) };
@@ -239,14 +241,14 @@ impl Job {
             let put = PutRequest { key: self.keys.key(key), value: self.value(value, None) };
             requests.push(Request { kind: Some(request::Kind::Put(put)) });
         }
-        self.log.lock().with(attempt, |attempt| attempt.ending = Ending::Unknown);
+        self.log.lock().with(attempt, |attempt| attempt.ending = TxnOutcome::Unknown);
         let result = self.txns.send_non_txn(BatchRequest { header: None, requests }).await;
         let ending = match result {
-            Ok(response) => Ending::Committed(response.write_timestamp.map(Timestamp::from)),
-            Err(SendError::Ambiguous { .. }) => Ending::Unknown,
-            Err(error) => Ending::Failed(error.to_string()),
+            Ok(response) => TxnOutcome::Committed(response.write_timestamp.map(Timestamp::from)),
+            Err(SendError::Ambiguous { .. }) => TxnOutcome::Unknown,
+            Err(error) => TxnOutcome::Failed(error.to_string()),
         };
-        self.log.lock().end(attempt, ending, self.hub.now());
+        self.log.lock().end(attempt, ending, self.runtime.now());
         Ok(())
     }
 
@@ -258,39 +260,39 @@ impl Job {
 
     /// Returns a unique value to write, and logs it for `attempt`.
     pub(super) fn fresh(&self, attempt: usize) -> u64 {
-        let value = self.hub.fresh();
+        let value = self.runtime.fresh();
         self.log.lock().with(attempt, |attempt| attempt.tried.insert(value));
         value
     }
 
     /// One attempt from begin to end.
-    async fn transaction(&self) -> Result<(), Stop> {
-        let bank = self.draw(|rng, habits| rng.chance(habits.bank));
-        let mut course = self.begin(bank);
+    async fn transaction(&self) -> Result<(), TxnFailure> {
+        let bank = self.draw(|rng, mix| rng.chance(mix.bank));
+        let mut active = self.begin(bank);
         let worked =
-            if bank { self.bank(&mut course).await } else { self.steps(&mut course).await };
-        let gives_up = self.draw(|rng, habits| rng.chance(habits.rollback));
+            if bank { self.bank(&mut active).await } else { self.steps(&mut active).await };
+        let gives_up = self.draw(|rng, mix| rng.chance(mix.rollback));
         match worked {
             Ok(()) if gives_up => {
-                course.txn.rollback().await;
-                self.end(&course, Ending::Failed("rolled back".into()));
+                active.txn.rollback().await;
+                self.end(&active, TxnOutcome::Failed("rolled back".into()));
                 Ok(())
             }
-            Ok(()) => self.commit(course).await,
+            Ok(()) => self.commit(active).await,
             Err(stop) => {
-                course.txn.rollback().await;
-                self.end(&course, Ending::Failed(format!("{stop:?}")));
+                active.txn.rollback().await;
+                self.end(&active, TxnOutcome::Failed(format!("{stop:?}")));
                 Err(stop)
             }
         }
     }
 
-    fn begin(&self, bank: bool) -> Course {
-        let as_of = self.draw(|rng, habits| {
-            (!bank && rng.chance(habits.as_of)).then(|| (rng.within(0..6_000 * MS), rng.chance(70)))
+    fn begin(&self, bank: bool) -> ActiveTxn {
+        let as_of = self.draw(|rng, mix| {
+            (!bank && rng.chance(mix.as_of)).then(|| (rng.within(0..6_000 * MS), rng.chance(70)))
         });
-        let options = self.draw(|rng, habits| TxnOptions {
-            isolation: if !bank && rng.chance(habits.read_committed) {
+        let options = self.draw(|rng, mix| TxnOptions {
+            isolation: if !bank && rng.chance(mix.read_committed) {
                 Isolation::ReadCommitted
             } else {
                 Isolation::Serializable
@@ -300,7 +302,7 @@ impl Job {
                 1 => TxnPriority::PriorityHigh,
                 _ => TxnPriority::PriorityNormal,
             },
-            read_only: !bank && rng.chance(habits.read_only),
+            read_only: !bank && rng.chance(mix.read_only),
             as_of: as_of.map(|(ago, nearest)| AsOf {
                 timestamp: Timestamp::new(self.clock.wall_nanos().saturating_sub(ago), 0),
                 nearest,
@@ -315,16 +317,16 @@ impl Job {
         self.begin_as(kind, options)
     }
 
-    fn begin_as(&self, kind: Kind, options: TxnOptions) -> Course {
-        let now = self.hub.now();
+    fn begin_as(&self, kind: Kind, options: TxnOptions) -> ActiveTxn {
+        let now = self.runtime.now();
         let attempt = self.log.lock().begin(self.client, self.gateway, kind, now);
         let txn = self.txns.begin(options);
-        self.hub.trace(|| {
+        self.runtime.trace(|| {
             let id: String = txn.meta().id.iter().map(|byte| format!("{byte:02x}")).collect();
             let (client, gateway) = (self.client, self.gateway + 1);
             format!("transaction {attempt}: c{client} at s{gateway} begins {id}: {options:?}")
         });
-        Course {
+        ActiveTxn {
             txn,
             attempt,
             kind,
@@ -335,48 +337,51 @@ impl Job {
         }
     }
 
-    fn end(&self, course: &Course, ending: Ending) {
-        self.hub.trace(|| format!("transaction {}: {ending:?}", course.attempt));
-        self.log.lock().end(course.attempt, ending, self.hub.now());
+    fn end(&self, active: &ActiveTxn, ending: TxnOutcome) {
+        self.runtime.trace(|| format!("transaction {}: {ending:?}", active.attempt));
+        self.log.lock().end(active.attempt, ending, self.runtime.now());
     }
 
-    async fn commit(&self, mut course: Course) -> Result<(), Stop> {
+    async fn commit(&self, mut active: ActiveTxn) -> Result<(), TxnFailure> {
         // An insert over the transaction's own value must fail the commit, unless it was rolled
         // back.
-        let stays = |(key, value): &&(KeyId, u64)| course.own.get(key) == Some(&Some(*value));
-        if let Some((_, value)) = course.over.iter().find(stays) {
+        let stays = |(key, value): &&(KeyId, u64)| active.own.get(key) == Some(&Some(*value));
+        if let Some((_, value)) = active.over.iter().find(stays) {
             let lost = format!("its insert of {value} over its own value succeeded");
-            self.log.lock().with(course.attempt, |attempt| attempt.lost_own = Some(lost));
+            self.log.lock().with(active.attempt, |attempt| attempt.lost_own = Some(lost));
         }
         // Add a put, because the checker cannot infer an ambiguous outcome from deletions alone.
-        let writes = !course.own.is_empty();
-        if writes && course.own.values().all(Option::is_none) {
+        let writes = !active.own.is_empty();
+        if writes && active.own.values().all(Option::is_none) {
             let key = self.draw(|rng, _| rng.index(self.keys.general()));
-            let key =
-                if self.habits.across { Some(key) } else { course.own.keys().next().copied() };
-            self.put(&mut course, key.unwrap_or_default()).await?;
+            let key = if self.mix.across { Some(key) } else { active.own.keys().next().copied() };
+            self.put(&mut active, key.unwrap_or_default()).await?;
         }
-        if let Some(key) = course.own.keys().next()
-            && self.draw(|rng, habits| rng.chance(habits.dawdle))
+        if let Some(key) = active.own.keys().next()
+            && self.draw(|rng, mix| rng.chance(mix.delay_commit))
         {
-            self.note(Note::Dawdling { key: self.keys.key(*key) });
+            self.report(TaskReport::CommitDelayed { key: self.keys.key(*key) });
             let pause = self.draw(|rng, _| rng.within(0..400 * MS));
-            self.hub.sleep(pause).await;
+            self.runtime.sleep(pause).await;
         }
-        self.log.lock().with(course.attempt, |attempt| attempt.writes.clone_from(&course.own));
-        self.note(Note::Committing { client: self.client, op: self.op, gateway: self.gateway });
-        match self.commit_unless_stopped(&mut course).await {
+        self.log.lock().with(active.attempt, |attempt| attempt.writes.clone_from(&active.own));
+        self.report(TaskReport::Committing {
+            client: self.client,
+            op: self.op,
+            gateway: self.gateway,
+        });
+        match self.commit_unless_stopped(&mut active).await {
             Ok(info) => {
-                self.end(&course, Ending::Committed(info.timestamp));
+                self.end(&active, TxnOutcome::Committed(info.timestamp));
                 Ok(())
             }
             Err(error @ TxnError::Ambiguous { .. }) => {
-                self.end(&course, Ending::Unknown);
+                self.end(&active, TxnOutcome::Unknown);
                 Err(error.into())
             }
             Err(error) => {
-                course.txn.rollback().await;
-                self.end(&course, Ending::Failed(error.to_string()));
+                active.txn.rollback().await;
+                self.end(&active, TxnOutcome::Failed(error.to_string()));
                 Err(error.into())
             }
         }
@@ -384,86 +389,87 @@ impl Job {
 
     /// Commits, and keeps the logged outcome current in case the task is dropped: ambiguous while
     /// the commit is in flight, and without effect while it waits for locks first.
-    async fn commit_unless_stopped(&self, course: &mut Course) -> Result<CommitInfo, TxnError> {
-        let log = |ending| self.log.lock().with(course.attempt, |attempt| attempt.ending = ending);
+    async fn commit_unless_stopped(&self, active: &mut ActiveTxn) -> Result<CommitInfo, TxnError> {
+        let log = |ending| self.log.lock().with(active.attempt, |attempt| attempt.ending = ending);
         loop {
-            log(Ending::Unknown);
-            if let CommitOutcome::Committed(info) = course.txn.try_commit().await? {
+            log(TxnOutcome::Unknown);
+            if let CommitOutcome::Committed(info) = active.txn.try_commit().await? {
                 return Ok(info);
             }
-            log(Ending::Open);
-            let locked = self.unless_given_up(course.txn.lock_writes()).await?;
+            log(TxnOutcome::Open);
+            let locked = self.unless_cancelled(active.txn.lock_writes()).await?;
             locked.ok_or(TxnError::Cancelled { what: "a wait for locks" })?;
         }
     }
 
     /// Awaits `work`, but sometimes cancels it after a short timeout and returns `None`. Requests
     /// already sent continue.
-    pub(super) async fn unless_given_up<T>(
+    pub(super) async fn unless_cancelled<T>(
         &self,
         work: impl Future<Output = Result<T, TxnError>>,
     ) -> Result<Option<T>, TxnError> {
-        let patience = self.draw(|rng, habits| {
-            (habits.give_up > 0 && rng.chance(habits.give_up)).then(|| rng.within(0..100 * MS))
+        let timeout = self.draw(|rng, mix| {
+            (mix.cancel > 0 && rng.chance(mix.cancel)).then(|| rng.within(0..100 * MS))
         });
-        let Some(patience) = patience else { return work.await.map(Some) };
-        match select(pin!(work), self.hub.sleep(patience)).await {
+        let Some(timeout) = timeout else { return work.await.map(Some) };
+        match select(pin!(work), self.runtime.sleep(timeout)).await {
             Either::Left((done, _)) => done.map(Some),
             Either::Right(_) => Ok(None),
         }
     }
 
     /// Transfers money between two accounts, or audits the total.
-    async fn bank(&self, course: &mut Course) -> Result<(), Stop> {
-        course.txn.begin_statement();
+    async fn bank(&self, active: &mut ActiveTxn) -> Result<(), TxnFailure> {
+        active.txn.begin_statement();
         let accounts = self.keys.accounts;
-        let (audit, from, by, lock) = self.draw(|rng, habits| {
+        let (audit, from, by, lock) = self.draw(|rng, mix| {
             (
                 rng.chance(30),
                 rng.index(accounts),
                 1 + rng.index(accounts.max(2) - 1),
-                rng.chance(habits.locking),
+                rng.chance(mix.locking),
             )
         });
         let lock = if lock { LockStrength::LockExclusive } else { LockStrength::LockNone };
-        if audit || course.txn.options().read_only {
+        if audit || active.txn.options().read_only {
             let all: Vec<KeyId> = (0..accounts).map(|at| self.keys.account(at)).collect();
-            let values = self.get(course, &all, LockStrength::LockNone).await?;
-            let total =
-                values.iter().try_fold(0, |sum, value| Ok::<_, Stop>(sum + balance(value)?))?;
+            let values = self.get(active, &all, LockStrength::LockNone).await?;
+            let total = values
+                .iter()
+                .try_fold(0, |sum, value| Ok::<_, TxnFailure>(sum + balance(value)?))?;
             let expected = OPENING_BALANCE * i64::try_from(accounts).unwrap_or(0);
             if total != expected {
-                let attempt = course.attempt;
-                return Err(Stop::Wrong(format!(
+                let attempt = active.attempt;
+                return Err(TxnFailure::Violation(format!(
                     "transaction {attempt} counts {total} instead of {expected}: {values:?}"
                 )));
             }
             return Ok(());
         }
         let pair = [self.keys.account(from), self.keys.account((from + by) % accounts)];
-        let values = self.get(course, &pair, lock).await?;
+        let values = self.get(active, &pair, lock).await?;
         let amount = self.draw(|rng, _| 1 + i64::try_from(rng.index(20)).unwrap_or(0));
         for ((account, value), change) in pair.iter().zip(&values).zip([-amount, amount]) {
-            self.set_balance(course, *account, balance(value)? + change).await?;
+            self.set_balance(active, *account, balance(value)? + change).await?;
         }
         Ok(())
     }
 
     async fn set_balance(
         &self,
-        course: &mut Course,
+        active: &mut ActiveTxn,
         account: KeyId,
         left: i64,
-    ) -> Result<(), Stop> {
-        let id = self.fresh(course.attempt);
+    ) -> Result<(), TxnFailure> {
+        let id = self.fresh(active.attempt);
         self.log.lock().balances.insert(id, left);
-        self.write(course, account, id, Some(left)).await
+        self.write(active, account, id, Some(left)).await
     }
 
     /// Builds a value of random size that holds `number` and, for an account, its balance.
     pub(super) fn value(&self, number: u64, balance: Option<i64>) -> Bytes {
         let balance = balance.map_or(String::new(), |balance| balance.to_string());
-        let padding = self.draw(|rng, habits| match rng.chance(habits.large) {
+        let padding = self.draw(|rng, mix| match rng.chance(mix.large) {
             false => 0,
             true if rng.chance(20) => rng.index(5_000),
             true => rng.index(300),
@@ -486,8 +492,8 @@ fn balance(value: &Option<Bytes>) -> Result<i64, String> {
     text.parse().map_err(|_| format!("{text:?} is no balance"))
 }
 
-impl From<String> for Stop {
+impl From<String> for TxnFailure {
     fn from(why: String) -> Self {
-        Self::Wrong(why)
+        Self::Violation(why)
     }
 }

@@ -19,7 +19,7 @@ fn state(keys: &[&[(u64, u64)]]) -> State {
     }
 }
 
-fn attempt(began: u64, ended: u64, ending: Ending) -> Attempt {
+fn attempt(began: u64, ended: u64, ending: TxnOutcome) -> Attempt {
     Attempt {
         client: 0,
         gateway: 0,
@@ -36,7 +36,7 @@ fn attempt(began: u64, ended: u64, ending: Ending) -> Attempt {
 }
 
 fn committed(began: u64, ended: u64, wall: u64) -> Attempt {
-    attempt(began, ended, Ending::Committed(Some(at(wall))))
+    attempt(began, ended, TxnOutcome::Committed(Some(at(wall))))
 }
 
 impl Attempt {
@@ -72,24 +72,24 @@ fn fails(attempts: Vec<Attempt>, state: &State, with: &str) {
 fn acknowledged_writes_are_there_and_failed_ones_are_not() {
     let there = state(&[&[(10, 1)], &[(10, 2)]]);
     let write = |ending| attempt(0, 5, ending).put(0, 1).put(1, 2);
-    verdict(vec![write(Ending::Committed(Some(at(10))))], &there).unwrap();
-    verdict(vec![write(Ending::Unknown)], &there).unwrap();
-    fails(vec![write(Ending::Committed(Some(at(11))))], &there, "is not there");
-    fails(vec![write(Ending::Failed(String::new()))], &there, "no effect");
-    fails(vec![write(Ending::Open)], &there, "no effect");
+    verdict(vec![write(TxnOutcome::Committed(Some(at(10))))], &there).unwrap();
+    verdict(vec![write(TxnOutcome::Unknown)], &there).unwrap();
+    fails(vec![write(TxnOutcome::Committed(Some(at(11))))], &there, "is not there");
+    fails(vec![write(TxnOutcome::Failed(String::new()))], &there, "no effect");
+    fails(vec![write(TxnOutcome::Open)], &there, "no effect");
     let gone = state(&[&[], &[]]);
-    verdict(vec![write(Ending::Unknown)], &gone).unwrap();
-    verdict(vec![write(Ending::Open)], &gone).unwrap();
-    fails(vec![write(Ending::Committed(Some(at(10))))], &gone, "is not there");
+    verdict(vec![write(TxnOutcome::Unknown)], &gone).unwrap();
+    verdict(vec![write(TxnOutcome::Open)], &gone).unwrap();
+    fails(vec![write(TxnOutcome::Committed(Some(at(10))))], &gone, "is not there");
 }
 
 #[test]
 fn an_unknown_outcome_is_all_or_nothing() {
-    let write = || attempt(0, u64::MAX, Ending::Unknown).put(0, 1).put(1, 2);
+    let write = || attempt(0, u64::MAX, TxnOutcome::Unknown).put(0, 1).put(1, 2);
     fails(vec![write()], &state(&[&[(10, 1)], &[]]), "is not there");
     fails(vec![write()], &state(&[&[(10, 1)], &[(11, 2)]]), "is not there");
     // A deletion is atomic with the other writes.
-    let write = || attempt(2, u64::MAX, Ending::Unknown).put(0, 1).delete(1);
+    let write = || attempt(2, u64::MAX, TxnOutcome::Unknown).put(0, 1).delete(1);
     let before = || committed(0, 1, 5).put(1, 3);
     verdict(vec![before(), write()], &state(&[&[(10, 1)], &[(5, 3), (10, 0)]])).unwrap();
     fails(vec![before(), write()], &state(&[&[(10, 1)], &[(5, 3)]]), "is not there");
@@ -98,7 +98,7 @@ fn an_unknown_outcome_is_all_or_nothing() {
 }
 
 #[test]
-fn what_was_taken_back_or_never_written_is_found() {
+fn rolled_back_and_unwritten_values_are_detected() {
     let mut back = committed(0, 5, 10).put(0, 2);
     back.tried.insert(1);
     fails(vec![back], &state(&[&[(9, 1), (10, 2)]]), "took back");
@@ -136,24 +136,24 @@ fn under_read_committed_the_snapshot_of_the_statement_counts() {
 }
 
 #[test]
-fn reads_of_who_did_not_commit_count_too() {
+fn reads_of_failed_transactions_are_checked_too() {
     let state = state(&[&[(10, 1)]]);
     let write = || committed(0, 5, 10).put(0, 1);
-    let read = |seen| attempt(6, 7, Ending::Failed(String::new())).read(0, seen, 12);
+    let read = |seen| attempt(6, 7, TxnOutcome::Failed(String::new())).read(0, seen, 12);
     verdict(vec![write(), read(Some(1))], &state).unwrap();
     fails(vec![write(), read(None)], &state, "its snapshot");
 }
 
 #[test]
-fn who_lost_an_own_write_does_not_commit() {
+fn a_transaction_that_lost_its_own_write_does_not_commit() {
     let written = state(&[&[(10, 1)]]);
     let lost = |mut attempt: Attempt| {
         attempt.lost_own = Some("lost".into());
         attempt.put(0, 1)
     };
     fails(vec![lost(committed(0, 5, 10))], &written, "lost");
-    fails(vec![lost(attempt(0, 5, Ending::Unknown))], &written, "lost");
-    verdict(vec![lost(attempt(0, 5, Ending::Unknown))], &state(&[&[]])).unwrap();
+    fails(vec![lost(attempt(0, 5, TxnOutcome::Unknown))], &written, "lost");
+    verdict(vec![lost(attempt(0, 5, TxnOutcome::Unknown))], &state(&[&[]])).unwrap();
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn an_insert_finds_nothing() {
 }
 
 #[test]
-fn nobody_misses_what_was_known_before() {
+fn no_transaction_misses_a_version_known_before_it_began() {
     let state = state(&[&[(10, 1)], &[(20, 2)]]);
     let write = || committed(0, 5, 10).put(0, 1);
     // The reader began after the write was acknowledged, but read below it.

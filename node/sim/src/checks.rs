@@ -16,7 +16,7 @@ use prost::Message as _;
 use crate::client::parse;
 use crate::history;
 use crate::node::{Node, index_of};
-use crate::world::{Fate, Phase, World};
+use crate::world::{Phase, World, WriteOutcome};
 
 /// Describes the entries that only one of two replicas has.
 fn difference(a: &[(Bytes, Bytes)], b: &[(Bytes, Bytes)]) -> String {
@@ -35,7 +35,7 @@ fn difference(a: &[(Bytes, Bytes)], b: &[(Bytes, Bytes)]) -> String {
 
 /// The state of one replica, as read from its store's disk.
 #[derive(Debug)]
-pub(crate) struct Replica {
+pub(crate) struct ReplicaState {
     store: usize,
     span: Span,
     /// The applied index.
@@ -47,21 +47,21 @@ pub(crate) struct Replica {
 
 /// The replica states seen so far, for comparison with other replicas at the same index.
 #[derive(Debug, Default)]
-pub(crate) struct Seen {
+pub(crate) struct ReplicaStates {
     /// The first state seen for each range and applied index.
-    states: BTreeMap<(RangeId, u64), Replica>,
+    states: BTreeMap<(RangeId, u64), ReplicaState>,
     /// The applied state of each replica at its last comparison.
     last: BTreeMap<(usize, RangeId), Bytes>,
 }
 
-impl Seen {
+impl ReplicaStates {
     /// Forgets the replicas of a store whose disk was destroyed.
     pub(crate) fn forget(&mut self, store: usize) {
         self.last.retain(|(index, _), _| *index != store);
     }
 }
 
-impl Replica {
+impl ReplicaState {
     /// Reads the replica of `range` on `node`. Returns `None` if it has no data, or if its applied
     /// state still equals `last`.
     fn read(node: &Node, range: RangeId, last: Option<&Bytes>) -> Result<Option<Self>, String> {
@@ -220,8 +220,8 @@ impl World {
             let mut lowest = u64::MAX;
             for node in &self.nodes {
                 let place = (node.index, *range);
-                let seen = &mut self.seen_replicas;
-                if let Some(replica) = Replica::read(node, *range, seen.last.get(&place))? {
+                let seen = &mut self.replica_states;
+                if let Some(replica) = ReplicaState::read(node, *range, seen.last.get(&place))? {
                     seen.last.insert(place, replica.applied.clone());
                     match seen.states.entry((*range, replica.index)) {
                         Entry::Vacant(first) => drop(first.insert(replica)),
@@ -233,7 +233,7 @@ impl World {
             }
             // Keep some older states, because a crash rolls a store's applied index back.
             let old = (*range, 0)..(*range, lowest.saturating_sub(50));
-            let states = &mut self.seen_replicas.states;
+            let states = &mut self.replica_states.states;
             let old: Vec<_> = states.range(old).map(|(at, _)| *at).collect();
             for at in old {
                 states.remove(&at);
@@ -243,7 +243,7 @@ impl World {
     }
 
     /// Runs the final checks.
-    pub(crate) fn verdict(&mut self) -> Result<(), String> {
+    pub(crate) fn final_checks(&mut self) -> Result<(), String> {
         self.check_replicas()?;
         for (at, ops) in self.histories.iter().enumerate() {
             history::check(ops).map_err(|why| format!("key k{at} is {why}"))?;
@@ -289,22 +289,22 @@ impl World {
                 }
             }
         }
-        for (value, (key, fate)) in &self.fates {
-            match (fate, found.get(value)) {
-                (Fate::Written(timestamp), Some((at, written)))
+        for (value, (key, outcome)) in &self.write_outcomes {
+            match (outcome, found.get(value)) {
+                (WriteOutcome::Written(timestamp), Some((at, written)))
                     if at == key && written == timestamp => {}
-                (Fate::Written(timestamp), other) => {
+                (WriteOutcome::Written(timestamp), other) => {
                     return Err(format!(
                         "the write of {value} to k{key} at {timestamp} was acknowledged, found is \
                          {other:?}"
                     ));
                 }
-                (Fate::Refused, Some((_, written))) => {
+                (WriteOutcome::Refused, Some((_, written))) => {
                     return Err(format!(
                         "the write of {value} to k{key} was refused, yet it is there at {written}"
                     ));
                 }
-                (Fate::Refused | Fate::Unknown, _) => {}
+                (WriteOutcome::Refused | WriteOutcome::Unknown, _) => {}
             }
         }
         Ok(())
@@ -312,7 +312,7 @@ impl World {
 
     /// Checks that each read agrees with the final state: nothing was written below it afterwards.
     fn check_reads(&self) -> Result<(), String> {
-        for seen in &self.seen {
+        for seen in &self.completed_reads {
             let Some(key) = self.keys.get(seen.key) else { continue };
             let engine = self.serving_engine(key)?;
             let now = mvcc::get(engine, key, seen.timestamp).map_err(|error| error.to_string())?;
