@@ -7,13 +7,11 @@
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 
-use crate::action::members;
 use crate::balance::Rebalancer;
+use crate::plan::next_action;
 use crate::store::holders;
-use crate::{
-    Action, Conjunction, RangeState, SpanConfig, StoreInfo, StoreStatus, WaitReason,
-    live_voters_min, next_action,
-};
+use crate::target::{live_voters_min, members};
+use crate::{Action, Conjunction, RangeState, SpanConfig, StoreInfo, StoreStatus, WaitReason};
 
 /// The differences between a range and its configuration.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -24,19 +24,21 @@ mod conformance;
 mod diversity;
 mod mixed_range;
 mod non_voters;
+mod plan;
 mod relocate;
 mod span_config;
 mod store;
 mod survival;
+mod target;
 mod weight;
 
-pub use action::{
-    Action, RangeState, WaitReason, live_voters_min, next_action, replica_target, voter_target,
-};
+pub use action::{Action, RangeState, WaitReason};
 pub use balance::imbalance;
 pub use conformance::{Conformance, unsatisfiable};
+pub use plan::next_action;
 pub use relocate::{Priority, Relocation, priority};
 pub use span_config::{Conjunction, Constraint, SpanConfig, SpanConfigs};
 pub use store::{StoreInfo, StoreStatus};
 pub use survival::critical_localities;
+pub use target::{live_voters_min, replica_target, voter_target};
 pub use weight::Weight;

@@ -3,7 +3,7 @@
 use crdb_keys::StoreId;
 use crdb_proto::kv::{RangeDescriptor, ReplicaType};
 
-use crate::action::replica_target;
+use crate::target::replica_target;
 use crate::{SpanConfig, StoreInfo, StoreStatus};
 
 /// A request to move a replica from one store to another, regardless of balance. Repairs take

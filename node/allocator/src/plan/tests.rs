@@ -8,7 +8,7 @@ use crdb_keys::NodeId;
 use test_each_file::test_each_path;
 
 use super::*;
-use crate::{Conformance, Conjunction, Constraint, StoreStatus};
+use crate::{Conformance, Conjunction, Constraint, Relocation, StoreStatus, Weight};
 
 test_each_path! { in "node/allocator/testscripts" as scripts => run_script }
 
