@@ -12,20 +12,22 @@
 
 use crdb_concurrency::{LatchGuard, Latches};
 use crdb_keys::pretty::Pretty;
-use crdb_keys::{Key, NodeId, RangeId, Span, StoreId, Timestamp, layout};
+use crdb_keys::{Key, NodeId, RangeId, Span, StoreId, Timestamp, layout, nanos};
 use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::response::Kind as Response;
 use crdb_proto::kv::{self, BatchRequest, RangeDescriptor, ReplicaType};
 use crdb_storage::evaluate::kv_error;
-use crdb_storage::{Engine, Family, mvcc};
+use crdb_storage::{Engine, SpanCount};
 
 use crate::command::{Kind as CommandKind, Split};
 use crate::config::{Mono, PlantedBug};
 use crate::handle::{ReplicaHandle, StoreHandle};
-use crate::io::{Effect, EnqueueOptions};
 use crate::limits::Limits;
+use crate::proposal::{Effect, EnqueueOptions};
 use crate::range_stats::{self, SplitStats};
+use crate::record::RecordError;
+use crate::recount;
 
 /// The result of evaluating an admin request.
 #[derive(Debug)]
@@ -92,7 +94,7 @@ pub(crate) fn evaluate<E: Engine>(
             )
         }
         Kind::RangeStatus(request) => AdminOutcome::Reply(
-            range_stats::status(store, replica, snapshot, request, (lease_sequence, now))
+            status(store, replica, snapshot, request, (lease_sequence, now))
                 .map(|status| Box::new(Response::RangeStatus(status)))
                 .map_err(|error| unavailable(error.to_string())),
         ),
@@ -126,7 +128,7 @@ fn split<E: Engine>(
     let response = Box::new(Response::Split(kv::SplitResponse { right: Some(right.clone()) }));
     let span = Span::new(right.start_key.clone(), right.end_key.clone());
     let handover = replica.build_handover(Some(&span), limits, now);
-    let mut stats = match range_stats::divide(store.engine(), snapshot, (&left, &right), limits) {
+    let mut stats = match recount::divide(store.engine(), snapshot, (&left, &right), limits) {
         Ok(stats) => stats,
         Err(error) => return AdminOutcome::Reply(Err(unavailable(error.to_string()))),
     };
@@ -242,24 +244,48 @@ pub(crate) fn add_known_descriptors<E: Engine>(
     }
 }
 
-/// Returns the engine's estimate of the range's size on disk, in bytes.
-pub(crate) fn approximate_bytes(
-    engine: &impl Engine,
-    descriptor: &RangeDescriptor,
-) -> Result<u64, crdb_storage::Error> {
-    let span = Span::new(descriptor.start_key.clone(), descriptor.end_key.clone());
-    let (start, end) = mvcc::engine_span(&span);
-    let mut bytes = 0;
-    for family in [Family::State, Family::Lock] {
-        bytes += engine.approximate_size(family, &start, &end)?;
-    }
-    Ok(bytes)
-}
-
 fn invalid(message: impl Into<String>) -> Box<kv::Error> {
     Box::new(kv_error(ErrorKind::Invalid(kv::Invalid {}), message))
 }
 
 fn unavailable(message: impl Into<String>) -> Box<kv::Error> {
     Box::new(kv_error(ErrorKind::Unavailable(kv::Unavailable {}), message))
+}
+
+/// Builds the response to a range status request.
+fn status<E: Engine>(
+    store: &StoreHandle<E>,
+    replica: &ReplicaHandle,
+    snapshot: &E::Snapshot,
+    request: &kv::RangeStatusRequest,
+    (lease_sequence, now): (u64, Mono),
+) -> Result<kv::RangeStatusResponse, RecordError> {
+    let descriptor = &*replica.descriptor();
+    let own = store.config().store_id.get();
+    let stats = request
+        .with_stats
+        .then(|| recount::stored_stats(snapshot, replica.range_id))
+        .transpose()?;
+    let (waits, live_voters) = replica.queue_status();
+    let waiting = waits.map(|(_, since)| now.since(since));
+    let probe_end = (&request.probe_end).min(&descriptor.end_key);
+    // A count with a budget of zero entries finishes only if the span is empty.
+    let probe =
+        || SpanCount::new(&Span::new(request.key.clone(), probe_end.clone())).advance(snapshot, 0);
+    let probe_empty = request.key < *probe_end && probe()?.is_some();
+    Ok(kv::RangeStatusResponse {
+        probe_empty,
+        descriptor: Some(descriptor.clone()),
+        leaseholder: descriptor.replicas.iter().find(|replica| replica.store_id == own).copied(),
+        approximate_bytes: range_stats::approximate_bytes(store.engine(), descriptor)?,
+        stats: stats.map(|stats| stats.sums.to_wire(!stats.exact)),
+        closed_timestamp: Some(
+            replica.writes.closed().max(replica.closed_timestamps.closed()).into(),
+        ),
+        gc_threshold: Some(replica.closed_timestamps.threshold().into()),
+        lease_sequence,
+        waits_for: waits.map(|(reason, _)| reason.to_string()).unwrap_or_default(),
+        waiting_nanos: waiting.map_or(0, nanos),
+        live_voters: u32::try_from(live_voters).unwrap_or(u32::MAX),
+    })
 }

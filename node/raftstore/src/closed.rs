@@ -22,12 +22,9 @@
 //!    the threshold after taking an engine snapshot notices if the snapshot may lack versions.
 //! 3. While a raft snapshot replaces the replica's data, no timestamp is closed.
 
-use crdb_keys::{RangeId, Timestamp};
+use crdb_keys::Timestamp;
 use crdb_proto::{kv, peer};
-use crdb_storage::Engine;
 use parking_lot::Mutex;
-
-use crate::handle::StoreHandle;
 
 /// The interval in which a replica may serve reads: from the GC threshold to the closed timestamp.
 #[derive(Debug, Default)]
@@ -88,14 +85,6 @@ impl ClosedTimestamps {
     pub(crate) fn raise_threshold(&self, threshold: Timestamp) {
         let bounds = &mut *self.bounds.lock();
         bounds.threshold = bounds.threshold.max(threshold);
-    }
-}
-
-impl<E: Engine> StoreHandle<E> {
-    /// Returns the closed timestamp of this store's replica of `range`.
-    #[must_use]
-    pub fn closed_of(&self, range: RangeId) -> Option<Timestamp> {
-        Some(self.find(range)?.closed_timestamps.closed())
     }
 }
 

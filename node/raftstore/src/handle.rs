@@ -9,8 +9,6 @@
 //!    scheduler for a proposal, once that is applied or can no longer be.
 //! 2. The lock table and the timestamp cache belong to the current lease or to the previous one.
 //!    They are reset before a new lease serves anything.
-//! 3. A completion slot is filled exactly once; a completion that is dropped unused reports an
-//!    ambiguous result.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,76 +16,21 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::Waker;
 
 use crdb_allocator::WaitReason;
-pub(crate) use crdb_concurrency::LatchGuard;
 use crdb_concurrency::{Latches, Locks, TimestampCache, TxnWaits, WriteTracker};
 use crdb_keys::hlc::Clock;
-use crdb_keys::{RangeId, ReplicaId, Span, StoreId, Timestamp};
-use crdb_proto::kv::{BatchRequest, RangeDescriptor, ReplicaDescriptor};
-use crdb_storage::{Engine, MvccStats};
+use crdb_keys::{RangeId, Span, Timestamp};
+use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
+use crdb_storage::Engine;
 use parking_lot::{Mutex, RwLock};
 
+use crate::byte_counter::ByteCounter;
 use crate::closed::ClosedTimestamps;
 use crate::config::{Mono, PlantedBug, StoreConfig};
-use crate::evaluate::Evaluation;
-use crate::handover::ReceivedHandover;
-use crate::io::ProposalResult;
+use crate::handover::{Handover, ReceivedHandover};
 use crate::lease::{ActiveLease, LeaseCell};
+use crate::limits::Limits;
 use crate::observed_timestamps::ObservedTimestamps;
-use crate::replica::ByteCounter;
-
-/// A one-shot slot for the result of a proposal.
-#[derive(Debug, Default)]
-pub(crate) struct CompletionSlot {
-    state: Mutex<(Option<ProposalResult>, Option<Waker>)>,
-}
-
-impl CompletionSlot {
-    fn complete(&self, result: ProposalResult) {
-        let waker = {
-            let mut state = self.state.lock();
-            if state.0.is_some() {
-                return;
-            }
-            state.0 = Some(result);
-            state.1.take()
-        };
-        if let Some(waker) = waker {
-            waker.wake();
-        }
-    }
-
-    /// Returns the result, or registers `waker` to be woken when it arrives.
-    pub(crate) fn poll(&self, waker: &Waker) -> Option<ProposalResult> {
-        let mut state = self.state.lock();
-        if state.0.is_none() {
-            state.1 = Some(waker.clone());
-        }
-        state.0
-    }
-}
-
-/// The sending end of a [`CompletionSlot`]. Dropping it without a result reports
-/// [`ProposalResult::Ambiguous`].
-#[derive(Debug)]
-pub(crate) struct Completion(Arc<CompletionSlot>);
-
-impl Completion {
-    pub(crate) fn new(slot: &Arc<CompletionSlot>) -> Self {
-        Self(Arc::clone(slot))
-    }
-
-    /// Fills the slot and wakes the request that waits for it.
-    pub(crate) fn complete(self, result: ProposalResult) {
-        self.0.complete(result);
-    }
-}
-
-impl Drop for Completion {
-    fn drop(&mut self) {
-        // Only the first result counts.
-        self.0.complete(ProposalResult::Ambiguous);
-    }
-}
+use crate::status::{LeaseView, RangeStatus, StoreCounts};
 
 /// A replica's view of the raft leadership of its range.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -215,8 +158,38 @@ impl ReplicaHandle {
         match received {
             None if self.forgets_reads => self.reads.lock().reset(Timestamp::ZERO),
             None => self.reads.lock().reset(start),
-            Some(received) => received.take_over(self),
+            Some(received) => self.import_handover(&received),
         }
+    }
+
+    /// Builds the handover for `span`, or for the whole range. The caller must have latched the
+    /// whole range. Reads beyond the size limits are covered by a low-water mark.
+    pub(crate) fn build_handover(
+        &self,
+        span: Option<&Span>,
+        limits: &Limits,
+        now: Mono,
+    ) -> Handover {
+        let bytes_max = limits.handover_bytes_max;
+        let (reads_max, locks_max) = (limits.handover_reads_max, limits.handover_locks_max);
+        Handover {
+            reads: self.reads.lock().summary(reads_max, bytes_max),
+            locks: self.locks.export(span, locks_max, bytes_max, now.0),
+            closed: self.writes.closed().max(self.closed_timestamps.closed()).into(),
+        }
+    }
+
+    /// Replaces the timestamp cache and the locks with those of the handover.
+    fn import_handover(&self, received: &ReceivedHandover<'_>) {
+        self.writes.forward(received.handover.closed.into());
+        let reads = &mut *self.reads.lock();
+        reads.reset(Timestamp::ZERO);
+        let forgets = received.config.has(PlantedBug::SkipTscacheOnTransfer)
+            || received.config.has(PlantedBug::LeaseForgetsReads);
+        if !forgets {
+            reads.import(&received.handover.reads);
+        }
+        self.locks.import(&received.handover.locks, received.now.0);
     }
 
     pub(crate) fn wait_for_lease(&self, waker: &Waker) {
@@ -256,102 +229,6 @@ impl ReplicaHandle {
         let leader = self.role().leader;
         self.descriptor().replicas.iter().find(|replica| replica.replica_id == leader).copied()
     }
-}
-
-/// The status of a range on one store, for status commands and placement.
-#[derive(Clone, Debug, Default)]
-pub struct RangeStatus {
-    /// The range's descriptor as applied here.
-    pub descriptor: Arc<RangeDescriptor>,
-    /// The id of this store's replica.
-    pub replica_id: ReplicaId,
-    /// Raft term.
-    pub term: u64,
-    /// Whether this replica is the raft leader.
-    pub is_leader: bool,
-    /// Whether this replica holds a valid lease.
-    pub is_leaseholder: bool,
-    /// Whether this replica is transferring its lease. No replica serves until the transfer ends.
-    pub transferring: bool,
-    /// Store of the leader, if known.
-    pub leader: Option<StoreId>,
-    /// The last applied index; 0 while a snapshot is being ingested.
-    pub applied_index: u64,
-    /// Last index of the log.
-    pub last_index: u64,
-    /// Bytes of the log.
-    pub log_bytes: u64,
-    /// At the leader: whether too few voters respond, a voter needs a snapshot and has not caught
-    /// up yet, or the configuration is joint.
-    pub under_replicated: bool,
-    /// At the leader: the range has more replicas than configured.
-    pub over_replicated: bool,
-    /// At the leader: its replicas violate a constraint.
-    pub violates_constraints: bool,
-    /// At the leader: the reason why the replicate queue cannot make progress, and since when.
-    pub waits: Option<(WaitReason, Mono)>,
-    /// Whether the range has no leaseholder, as far as this replica knows.
-    pub unavailable: bool,
-    /// At the leader: the number of voters that responded recently.
-    pub live_voters: usize,
-    /// At the leader: batches served per second.
-    pub load: u64,
-    /// The range's MVCC statistics.
-    pub stats: MvccStats,
-    /// Whether `stats` is an estimate that awaits a recount.
-    pub estimated: bool,
-}
-
-/// A valid lease, as the simulator and tests see it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LeaseView {
-    /// The lease's sequence number, which grows with each lease of the range.
-    pub sequence: u64,
-    /// Raft term of the leader.
-    pub term: u64,
-    /// The exclusive lower limit of the timestamps chosen under the lease.
-    pub start: Timestamp,
-    /// The time at which the lease expires.
-    pub expires: Mono,
-    /// The exclusive upper limit of the timestamps served under the lease.
-    pub bound: Timestamp,
-}
-
-/// Sums over the ranges of a store.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct StoreCounts {
-    /// Replicas here.
-    pub replicas: u64,
-    /// Ranges whose raft leader is here.
-    pub leaders: u64,
-    /// Ranges whose lease is here, including those that are being transferred away.
-    pub leases: u64,
-    /// Batches per second served under these leases.
-    pub load: u64,
-    /// Ranges led from here that miss a voter.
-    pub under_replicated: u64,
-    /// Ranges led from here with more replicas than configured.
-    pub over_replicated: u64,
-    /// Ranges led from here that violate a constraint.
-    pub violating: u64,
-    /// Ranges with a replica here and no known leaseholder.
-    pub unavailable: u64,
-    /// The sum of the MVCC statistics of the replicas here.
-    pub stats: MvccStats,
-    /// Bytes of the raft logs here.
-    pub log_bytes: u64,
-    /// Bytes of the longest raft log here.
-    pub log_bytes_longest: u64,
-    /// Commands that leaders here appended to their logs since the store was opened.
-    pub proposals: u64,
-    /// Synced log writes since the store was opened.
-    pub log_syncs: u64,
-    /// Checks of a range by the replicate queue since the store was opened.
-    pub queue_checks: u64,
-    /// Ticks of replicas that were not idle since the store was opened.
-    pub busy_ticks: u64,
-    /// Learners that the replicate queue added since the store was opened.
-    pub replicas_added: u64,
 }
 
 /// Counters of a store's activity since it was opened, for metrics and tests.
@@ -420,12 +297,6 @@ impl<E: Engine> StoreHandle<E> {
             stopped: AtomicBool::new(false),
         };
         Self { shared: Arc::new(shared) }
-    }
-
-    /// Starts the evaluation of `request`; see [`Evaluation`].
-    #[must_use]
-    pub fn evaluate(&self, request: BatchRequest, now: Mono) -> Evaluation<E> {
-        Evaluation::new(self.clone(), request, now)
     }
 
     /// The store's clock.
@@ -522,6 +393,12 @@ impl<E: Engine> StoreHandle<E> {
             expires: serving.expires,
             bound: serving.bound,
         })
+    }
+
+    /// Returns the closed timestamp of this store's replica of `range`.
+    #[must_use]
+    pub fn closed_of(&self, range: RangeId) -> Option<Timestamp> {
+        Some(self.find(range)?.closed_timestamps.closed())
     }
 
     pub(crate) fn find(&self, range: RangeId) -> Option<Arc<ReplicaHandle>> {

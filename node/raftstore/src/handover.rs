@@ -16,13 +16,10 @@
 //! 3. The new leaseholder does not write below the old one's closed timestamp.
 
 use crdb_concurrency::ReadSummary;
-use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv;
 use prost::Message;
 
-use crate::config::{Mono, PlantedBug, StoreConfig};
-use crate::handle::ReplicaHandle;
-use crate::limits::Limits;
+use crate::config::{Mono, StoreConfig};
 
 /// The state that a leaseholder passes to its successor.
 #[derive(Clone, PartialEq, Message)]
@@ -38,44 +35,10 @@ pub(crate) struct Handover {
     pub(crate) closed: kv::Timestamp,
 }
 
-impl ReplicaHandle {
-    /// Builds the handover for `span`, or for the whole range. The caller must have latched the
-    /// whole range. Reads beyond the size limits are covered by a low-water mark.
-    pub(crate) fn build_handover(
-        &self,
-        span: Option<&Span>,
-        limits: &Limits,
-        now: Mono,
-    ) -> Handover {
-        let bytes_max = limits.handover_bytes_max;
-        let (reads_max, locks_max) = (limits.handover_reads_max, limits.handover_locks_max);
-        Handover {
-            reads: self.reads.lock().summary(reads_max, bytes_max),
-            locks: self.locks.export(span, locks_max, bytes_max, now.0),
-            closed: self.writes.closed().max(self.closed_timestamps.closed()).into(),
-        }
-    }
-}
-
 /// A handover, with the time and the configuration of the store that imports it.
 #[derive(Debug)]
 pub(crate) struct ReceivedHandover<'a> {
     pub(crate) handover: &'a Handover,
     pub(crate) now: Mono,
     pub(crate) config: &'a StoreConfig,
-}
-
-impl ReceivedHandover<'_> {
-    /// Replaces the timestamp cache and the locks with those of the handover.
-    pub(crate) fn take_over(&self, replica: &ReplicaHandle) {
-        replica.writes.forward(self.handover.closed.into());
-        let reads = &mut *replica.reads.lock();
-        reads.reset(Timestamp::ZERO);
-        let forgets = self.config.has(PlantedBug::SkipTscacheOnTransfer)
-            || self.config.has(PlantedBug::LeaseForgetsReads);
-        if !forgets {
-            reads.import(&self.handover.reads);
-        }
-        replica.locks.import(&self.handover.locks, self.now.0);
-    }
 }

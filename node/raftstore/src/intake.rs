@@ -16,11 +16,14 @@ use protobuf::Message as _;
 use raft::eraftpb::{Message, MessageType};
 
 use crate::config::{Mono, PlantedBug};
-use crate::io::{DescriptorChange, Input, StoreError};
+use crate::error::{StoreError, fatal};
+use crate::input::Input;
 use crate::leader_support::LeaderSupport;
 use crate::lease::Bound;
+use crate::lease_ack::BatchMeta;
+use crate::output::DescriptorChange;
 use crate::record::{self, ReplicaRecord, Tombstone};
-use crate::replica::{BatchMeta, MessageError, Replica, fatal, is_vote_request};
+use crate::replica::{MessageError, Replica, is_vote_request};
 use crate::snapshot::{self, ReceivedSnapshot};
 use crate::store::Store;
 

@@ -36,44 +36,58 @@
 //! 5. The same inputs, clock readings and seed produce the same outputs.
 
 mod admin;
+mod byte_counter;
 mod closed;
 mod command;
+mod completion;
 mod config;
+mod error;
 mod evaluate;
 mod follower;
 mod gc;
+mod guards;
 mod handle;
 mod handover;
+mod input;
 mod intake;
-mod io;
 mod leader_support;
 mod lease;
+mod lease_ack;
 mod limits;
 mod log;
 mod logger;
 mod observed_timestamps;
 mod open;
 mod outbox;
+mod output;
 mod pending_messages;
+mod proposal;
 mod range_stats;
 mod record;
+mod recount;
 mod replica;
 mod settings;
 mod snapshot;
+mod snapshot_work;
+mod status;
 mod store;
 
+pub use completion::ProposalResult;
 pub use config::{Mono, PlantedBug, StoreConfig, Timing};
 pub use crdb_concurrency::LockWait;
+pub use error::StoreError;
 pub use evaluate::{Evaluation, Progress, YieldPoint};
-pub use handle::{LeaseView, RangeStatus, StoreCounts, StoreHandle};
-pub use io::{
-    DescriptorChange, Input, Lookup, Outputs, Proposal, ProposalResult, ReplicaChange, StoreError,
-};
+pub use handle::StoreHandle;
+pub use input::{Input, ReplicaChange};
 pub use limits::Limits;
-pub use range_stats::{RangeCount, check_stats};
+pub use output::{DescriptorChange, Lookup, Outputs};
+pub use proposal::Proposal;
+pub use recount::{RangeCount, check_stats};
 pub use settings::StoreSettings;
 pub use snapshot::{
     ReceivedSnapshot, SnapshotError, SnapshotId, SnapshotOutcome, SnapshotReceiver,
-    SnapshotRequest, SnapshotSend, SnapshotStream, SnapshotWork,
+    SnapshotRequest, SnapshotSend, SnapshotStream,
 };
+pub use snapshot_work::SnapshotWork;
+pub use status::{LeaseView, RangeStatus, StoreCounts};
 pub use store::Store;

@@ -13,15 +13,15 @@ use crdb_storage::{Durability, Engine, Family, MemoryEngine, WriteBatch, mvcc};
 use prost::Message as _;
 
 use crate::config::{Mono, PlantedBug, StoreConfig};
+use crate::error::{StoreError, fatal};
 use crate::handle::StoreHandle;
-use crate::io::StoreError;
 use crate::leader_support::LeaderSupport;
 use crate::lease::Lease;
 use crate::range_stats::AppliedStats;
 use crate::record::{
     AppliedState, ConfState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
 };
-use crate::replica::{Replica, fatal};
+use crate::replica::Replica;
 use crate::store::Store;
 use crate::{leader_support, record};
 

@@ -13,8 +13,8 @@ use crdb_keys::RangeId;
 use raft::eraftpb::Message;
 
 use crate::config::Mono;
+use crate::lease_ack::BatchMeta;
 use crate::limits::Limits;
-use crate::replica::BatchMeta;
 
 /// The newest message of each sender, by range.
 #[derive(Debug)]

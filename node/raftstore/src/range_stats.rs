@@ -17,21 +17,12 @@
 //! 1. Statistics that are marked as exact equal the result of a scan of the applied state.
 //! 2. Replicas at the same applied index have equal statistics.
 
-use std::sync::Arc;
-
-use crdb_keys::layout::RangeLocal;
-use crdb_keys::{RangeId, Span, nanos};
-use crdb_proto::kv;
+use crdb_keys::Span;
 use crdb_proto::kv::RangeDescriptor;
-use crdb_storage::{Engine, MvccStats, Reader, SpanCount};
+use crdb_storage::{Engine, Family, MvccStats, mvcc};
 use prost::Message;
 
-use crate::config::Mono;
-use crate::handle::{ReplicaHandle, StoreHandle};
-use crate::io::Input;
-use crate::limits::Limits;
-use crate::record::{AppliedState, RecordError};
-use crate::{admin, record};
+use crate::admin::{of, split};
 
 /// The MVCC statistics of a range, and the state of a running recount.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
@@ -119,137 +110,18 @@ pub(crate) struct SplitStats {
     pub(crate) estimated: bool,
 }
 
-/// Computes the statistics for a split. The range is latched meanwhile, so it counts only a side
-/// that is small. If neither is, it estimates the right side from the sizes on disk.
-pub(crate) fn divide<E: Engine>(
-    engine: &E,
-    snapshot: &E::Snapshot,
-    (left, right): (&RangeDescriptor, &RangeDescriptor),
-    limits: &Limits,
-) -> Result<SplitStats, RecordError> {
-    for (side, is_left) in [(right, false), (left, true)] {
-        let mut count = SpanCount::new(&span_of(side));
-        if let Some(sums) = count.advance(snapshot, limits.split_counted_max)? {
-            return Ok(SplitStats { sums, is_left, estimated: false });
-        }
+/// Returns the engine's estimate of the range's size on disk, in bytes.
+pub(crate) fn approximate_bytes(
+    engine: &impl Engine,
+    descriptor: &RangeDescriptor,
+) -> Result<u64, crdb_storage::Error> {
+    let span = Span::new(descriptor.start_key.clone(), descriptor.end_key.clone());
+    let (start, end) = mvcc::engine_span(&span);
+    let mut bytes = 0;
+    for family in [Family::State, Family::Lock] {
+        bytes += engine.approximate_size(family, &start, &end)?;
     }
-    let whole = applied(snapshot, RangeId(left.range_id))?;
-    let size = |side| admin::approximate_bytes(engine, side);
-    let (left, right) = (size(left)?, size(right)?);
-    let sums = whole.sums.share(right, left.saturating_add(right));
-    Ok(SplitStats { sums, is_left: false, estimated: true })
-}
-
-fn span_of(descriptor: &RangeDescriptor) -> Span {
-    Span::new(descriptor.start_key.clone(), descriptor.end_key.clone())
-}
-
-/// Reads the stored statistics of a range.
-fn applied(reader: &impl Reader, range: RangeId) -> Result<AppliedStats, RecordError> {
-    let state: Option<AppliedState> = record::read(reader, range, RangeLocal::AppliedState)?;
-    Ok(state.and_then(|state| state.stats).unwrap_or_default())
-}
-
-/// A scan that recounts a range's statistics. It reads an engine snapshot, so a worker can run it
-/// at any pace. If it is dropped, the leader restarts the recount after a timeout.
-pub struct RangeCount<E: Engine> {
-    range_id: RangeId,
-    began: u64,
-    snapshot: E::Snapshot,
-    /// The changes between the start of the recount and the engine snapshot.
-    since: MvccStats,
-    count: SpanCount,
-    page: u64,
-    /// Counts this scan against the store's limit of concurrent recounts.
-    _place: Arc<()>,
-}
-
-impl<E: Engine> std::fmt::Debug for RangeCount<E> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "count of {}", self.range_id)
-    }
-}
-
-impl<E: Engine> RangeCount<E> {
-    pub(crate) fn new(
-        store: &StoreHandle<E>,
-        descriptor: &RangeDescriptor,
-        stats: &AppliedStats,
-        place: Arc<()>,
-    ) -> Self {
-        Self {
-            range_id: RangeId(descriptor.range_id),
-            began: stats.count_began,
-            snapshot: store.engine().snapshot(),
-            since: stats.since,
-            count: SpanCount::new(&span_of(descriptor)),
-            page: store.config().limits.count_page,
-            _place: place,
-        }
-    }
-
-    /// Scans the next page. After the last one, returns the input that reports the result to the
-    /// store.
-    pub fn advance(&mut self) -> Result<Option<Input>, crdb_storage::Error> {
-        let found = self.count.advance(&self.snapshot, self.page)?;
-        Ok(found.map(|sums| Input::Counted {
-            range_id: self.range_id,
-            began: self.began,
-            base: sums - self.since,
-        }))
-    }
-}
-
-/// Builds the response to a range status request.
-pub(crate) fn status<E: Engine>(
-    store: &StoreHandle<E>,
-    replica: &ReplicaHandle,
-    snapshot: &E::Snapshot,
-    request: &kv::RangeStatusRequest,
-    (lease_sequence, now): (u64, Mono),
-) -> Result<kv::RangeStatusResponse, RecordError> {
-    let descriptor = &*replica.descriptor();
-    let own = store.config().store_id.get();
-    let stats = request.with_stats.then(|| applied(snapshot, replica.range_id)).transpose()?;
-    let (waits, live_voters) = replica.queue_status();
-    let waiting = waits.map(|(_, since)| now.since(since));
-    let probe_end = (&request.probe_end).min(&descriptor.end_key);
-    // A count with a budget of zero entries finishes only if the span is empty.
-    let probe =
-        || SpanCount::new(&Span::new(request.key.clone(), probe_end.clone())).advance(snapshot, 0);
-    let probe_empty = request.key < *probe_end && probe()?.is_some();
-    Ok(kv::RangeStatusResponse {
-        probe_empty,
-        descriptor: Some(descriptor.clone()),
-        leaseholder: descriptor.replicas.iter().find(|replica| replica.store_id == own).copied(),
-        approximate_bytes: admin::approximate_bytes(store.engine(), descriptor)?,
-        stats: stats.map(|stats| stats.sums.to_wire(!stats.exact)),
-        closed_timestamp: Some(
-            replica.writes.closed().max(replica.closed_timestamps.closed()).into(),
-        ),
-        gc_threshold: Some(replica.closed_timestamps.threshold().into()),
-        lease_sequence,
-        waits_for: waits.map(|(reason, _)| reason.to_string()).unwrap_or_default(),
-        waiting_nanos: waiting.map_or(0, nanos),
-        live_voters: u32::try_from(live_voters).unwrap_or(u32::MAX),
-    })
-}
-
-/// Checks a range's stored statistics against a scan; for tests. Returns whether they are marked as
-/// exact, `None` if there is no such range, or an error that describes the mismatch.
-pub fn check_stats(reader: &impl Reader, range: RangeId) -> Result<Option<bool>, String> {
-    let descriptor: Option<RangeDescriptor> =
-        record::read(reader, range, RangeLocal::Descriptor).map_err(|error| error.to_string())?;
-    let Some(descriptor) = descriptor else { return Ok(None) };
-    let stats = applied(reader, range).map_err(|error| error.to_string())?;
-    if stats.exact {
-        let found = crdb_storage::count(reader, &span_of(&descriptor));
-        let found = found.map_err(|error| error.to_string())?;
-        if found != stats.sums {
-            return Err(format!("{range} says that it holds {:?}, it holds {found:?}", stats.sums));
-        }
-    }
-    Ok(Some(stats.exact))
+    Ok(bytes)
 }
 
 #[cfg(test)]

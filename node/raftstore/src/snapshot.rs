@@ -24,7 +24,6 @@
 
 mod receive;
 mod send;
-mod work;
 
 use crdb_keys::Span;
 use crdb_proto::kv::RangeDescriptor;
@@ -35,13 +34,12 @@ pub(crate) use self::receive::IncomingSnapshot;
 pub use self::receive::{ReceivedSnapshot, SnapshotReceiver};
 pub(crate) use self::send::LogHold;
 pub use self::send::{SnapshotId, SnapshotOutcome, SnapshotRequest, SnapshotSend, SnapshotStream};
-pub use self::work::SnapshotWork;
 use crate::record::RecordError;
 
 /// The column families with replicated data, in the order in which they are sent and ingested. With
 /// this order, a historical read between the two ingestions at worst meets a stale intent. With the
 /// reverse order it could miss the version that the intent became.
-const DATA_FAMILIES: [Family; 2] = [Family::State, Family::Lock];
+pub(crate) const DATA_FAMILIES: [Family; 2] = [Family::State, Family::Lock];
 
 /// The error for a snapshot that cannot be sent or received.
 #[derive(Debug, thiserror::Error)]

@@ -46,15 +46,17 @@ use crdb_proto::peer::{RaftBatch, RangeHeartbeat};
 use crdb_storage::{Durability, Engine, WriteBatch};
 
 use crate::config::{Mono, PlantedBug, StoreConfig};
+use crate::error::StoreError;
 use crate::handle::StoreHandle;
-use crate::io::{Input, Outputs, StoreError};
+use crate::input::Input;
 use crate::leader_support::{STAMP_INTERVAL, STAMP_VALIDITY};
 use crate::lease::SentAt;
 use crate::outbox::Outbox;
+use crate::output::Outputs;
 use crate::pending_messages::PendingMessages;
 use crate::record;
 use crate::replica::{Ctx, IdleReplica, Replica, Tick};
-use crate::snapshot::SnapshotWork;
+use crate::snapshot_work::SnapshotWork;
 
 /// All replicas of one data directory.
 pub struct Store<E: Engine> {

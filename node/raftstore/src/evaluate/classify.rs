@@ -4,7 +4,9 @@ use crdb_concurrency::{LockRequest, LockUse};
 use crdb_keys::{Key, Span, Timestamp};
 use crdb_proto::Effect;
 use crdb_proto::kv::request::Kind;
-use crdb_proto::kv::{BatchRequest, LockStrength, Request};
+use crdb_proto::kv::{self, BatchRequest, LockStrength, Request};
+
+use crate::guards::LockChanges;
 
 /// The rule by which a batch's versions and intents get their timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -113,7 +115,7 @@ pub(super) fn locks_rows(batch: &BatchRequest) -> bool {
 }
 
 /// Returns the strongest lock that a read in `batch` requests on `key`.
-pub(super) fn lock_of(batch: &BatchRequest, key: &Key) -> Option<LockStrength> {
+fn lock_of(batch: &BatchRequest, key: &Key) -> Option<LockStrength> {
     let strengths = batch.requests.iter().map(|request| match &request.kind {
         Some(Kind::Get(get)) if get.key == *key => get.lock(),
         Some(Kind::Scan(scan)) if scan.start <= *key && *key < scan.end => scan.lock(),
@@ -160,4 +162,15 @@ pub(super) fn prevented(batch: &BatchRequest) -> Timestamp {
         _ => None,
     });
     prevented.map(Timestamp::from).max().unwrap_or_default()
+}
+
+/// Returns the lock changes of a read that failed with `error`. A locking read that fails with
+/// `WriteTooOld` still acquires the lock. Its transaction then retries at a later timestamp
+/// ahead of the queued requests, which would otherwise each fail in turn.
+pub(super) fn lock_changes_after(error: &kv::Error, batch: &BatchRequest) -> LockChanges {
+    let Some(kv::error::Kind::WriteTooOld(old)) = &error.kind else {
+        return LockChanges::default();
+    };
+    let lock = lock_of(batch, &old.key).map(|strength| (old.key.clone(), strength));
+    LockChanges { locks: lock.into_iter().collect(), ..LockChanges::default() }
 }

@@ -3,15 +3,15 @@
 use std::task::Waker;
 use std::time::Duration;
 
-use crdb_concurrency::{LockGuard, LockRequest, Sequenced};
+use crdb_concurrency::{LatchGuard, LockGuard, LockRequest, Sequenced};
 use crdb_keys::Key;
 use crdb_proto::kv::{BatchHeader, TxnMeta, WaitPolicy};
 use crdb_storage::Engine;
 
-use super::held::{EvalGuards, LockChanges};
 use super::{EvalStage, Evaluation, Progress, YieldPoint, classify, done};
 use crate::config::Mono;
-use crate::handle::{LatchGuard, ReplicaHandle};
+use crate::guards::{EvalGuards, LockChanges};
+use crate::handle::ReplicaHandle;
 
 impl<E: Engine> Evaluation<E> {
     /// Checks the lock table for conflicts, under the latches.

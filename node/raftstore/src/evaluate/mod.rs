@@ -61,8 +61,9 @@
 //!    has cancelled.
 
 mod classify;
-mod held;
+mod lock_queries;
 mod locking;
+mod progress;
 mod response;
 mod timestamps;
 
@@ -70,7 +71,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::Waker;
 
-use crdb_concurrency::{LockGuard, LockWait};
+use crdb_concurrency::{LatchGuard, LockGuard};
 use crdb_keys::{Key, RangeId, Span, Timestamp};
 use crdb_proto::kv;
 use crdb_proto::kv::error::Kind as ErrorKind;
@@ -79,51 +80,14 @@ use crdb_storage::evaluate::{Access, EvalError, Evaluated};
 use crdb_storage::{Engine, evaluate};
 
 use self::classify::WriteMode;
-pub(crate) use self::held::ProposalGuards;
-use self::held::{EvalGuards, LockChanges};
+pub use self::progress::{Progress, YieldPoint};
+use crate::completion::{Completion, CompletionSlot};
 use crate::config::{Mono, PlantedBug};
-use crate::handle::{Completion, CompletionSlot, LatchGuard, ReplicaHandle, StoreHandle};
-use crate::io::{Effect, Proposal};
+use crate::guards::{EvalGuards, LockChanges, ProposalGuards};
+use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::lease::ActiveLease;
+use crate::proposal::{Effect, Proposal};
 use crate::{admin, follower, gc};
-
-/// A point at which an evaluation yields to other tasks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum YieldPoint {
-    /// The latches are held.
-    AfterLatch,
-    /// The lock table has no conflicting lock.
-    AfterLocks,
-    /// Timestamps are chosen and the lease covers them.
-    AfterLeaseCheck,
-    /// The engine snapshot is taken.
-    AfterSnapshot,
-    /// A request that proposes nothing has its result; the lease must be checked again.
-    BeforeReply,
-    /// A write is evaluated and about to be proposed.
-    BeforePropose,
-}
-
-/// The result of polling an evaluation.
-#[derive(Debug)]
-pub enum Progress {
-    /// Poll again, now or later.
-    Yield(YieldPoint),
-    /// Other requests hold the latches. The waker is woken when they are granted.
-    WaitLatch,
-    /// Another transaction holds a lock. The waker is woken when it is released. Poll again by
-    /// [`Evaluation::lock_deadline`] at the latest.
-    WaitLock(Box<LockWait>),
-    /// The replica is the leader but has no valid lease. The waker is woken when that may have
-    /// changed.
-    WaitLease,
-    /// Hand this to the store as [`Input::Propose`](crate::Input::Propose), then poll again.
-    Propose(Proposal),
-    /// The proposal is being replicated. The waker is woken when it is decided.
-    WaitProposal,
-    /// The response.
-    Done(Box<BatchResponse>),
-}
 
 enum EvalStage<E: Engine> {
     Start,
@@ -190,8 +154,16 @@ impl<E: Engine> std::fmt::Debug for Evaluation<E> {
     }
 }
 
+impl<E: Engine> StoreHandle<E> {
+    /// Starts the evaluation of `request`; see [`Evaluation`].
+    #[must_use]
+    pub fn evaluate(&self, request: BatchRequest, now: Mono) -> Evaluation<E> {
+        Evaluation::new(self.clone(), request, now)
+    }
+}
+
 impl<E: Engine> Evaluation<E> {
-    pub(crate) fn new(store: StoreHandle<E>, request: BatchRequest, now: Mono) -> Self {
+    fn new(store: StoreHandle<E>, request: BatchRequest, now: Mono) -> Self {
         let writes = request.has_writes();
         let versions = WriteMode::of(&request);
         let spans = evaluate::latch_spans(&request);
@@ -291,7 +263,13 @@ impl<E: Engine> Evaluation<E> {
                     return Progress::WaitProposal;
                 };
                 if let Some(replica) = &self.replica {
-                    response::complete(&self.store, replica, &self.request, &mut responses, now);
+                    lock_queries::complete(
+                        &self.store,
+                        replica,
+                        &self.request,
+                        &mut responses,
+                        now,
+                    );
                 }
                 done(self.conclude(result, &chosen, responses))
             }
@@ -459,8 +437,12 @@ impl<E: Engine> Evaluation<E> {
             return self.reply_later(hold, chosen, Err(error), LockChanges::default());
         }
         let limits = &self.store.shared.config.limits;
-        if response::is_lock_table_batch(&self.request) {
-            return match response::query_intents(&self.request, snapshot, limits.locks_shown_max) {
+        if lock_queries::is_lock_table_batch(&self.request) {
+            return match lock_queries::query_intents(
+                &self.request,
+                snapshot,
+                limits.locks_shown_max,
+            ) {
                 Ok(found) => self.reply_later(hold, chosen, Ok(found), LockChanges::default()),
                 Err(error) => self.storage_failure(&error),
             };
@@ -468,7 +450,7 @@ impl<E: Engine> Evaluation<E> {
         match self.evaluate(&replica, &hold, &chosen, snapshot) {
             Ok(evaluated) => self.accept_evaluated(&replica, hold, chosen, evaluated, now, waker),
             Err(EvalError::Kv(error)) => {
-                let changes = LockChanges::after_error(&error, &self.request);
+                let changes = classify::lock_changes_after(&error, &self.request);
                 self.reply_later(hold, chosen, Err(error), changes)
             }
             Err(EvalError::Intents(intents)) => {
@@ -585,7 +567,7 @@ impl<E: Engine> Evaluation<E> {
                 return done(BatchResponse { error: Some(*error), ..self.empty_response() });
             }
         };
-        response::complete(&self.store, &replica, &self.request, &mut responses, now);
+        lock_queries::complete(&self.store, &replica, &self.request, &mut responses, now);
         drop(hold);
         done(self.success(&chosen, responses))
     }

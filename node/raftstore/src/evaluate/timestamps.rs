@@ -2,7 +2,7 @@
 
 use std::task::Waker;
 
-use crdb_concurrency::ReaderId;
+use crdb_concurrency::{LatchGuard, ReaderId};
 use crdb_keys::Timestamp;
 use crdb_proto::CheckKnown as _;
 use crdb_proto::kv::error::Kind as ErrorKind;
@@ -11,10 +11,10 @@ use crdb_storage::Engine;
 use crdb_storage::evaluate::{self, BatchTimestamps, EvalArgs, EvalError, Evaluated, ServedRead};
 
 use super::classify::{self, WriteMode};
-use super::held::EvalGuards;
 use super::{ChosenTimestamps, EvalStage, Evaluation, Progress, YieldPoint};
 use crate::config::Mono;
-use crate::handle::{LatchGuard, ReplicaHandle};
+use crate::guards::EvalGuards;
+use crate::handle::ReplicaHandle;
 
 impl<E: Engine> Evaluation<E> {
     /// The timestamp of the reads, if the sender names one.

@@ -18,10 +18,13 @@ use prost::Message as _;
 use protobuf::Message as _;
 use raft::eraftpb::{ConfChangeV2, Entry, EntryType};
 
-use super::{Ctx, PendingProposal, Replica, fatal};
+use super::pending::PendingProposal;
+use super::{Ctx, Replica};
 use crate::command::{Command, Kind};
+use crate::completion::ProposalResult;
+use crate::error::{StoreError, fatal};
 use crate::handover::{Handover, ReceivedHandover};
-use crate::io::{DescriptorChange, ProposalResult, StoreError};
+use crate::output::DescriptorChange;
 use crate::record::{self, ConfState, RecordError};
 
 /// The side effects of applied entries, to be handled once the apply batch is written.

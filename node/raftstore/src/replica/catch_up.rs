@@ -4,9 +4,8 @@
 //! it is a learner that lags without progress. The time that a snapshot spends in a queue or in
 //! transfer never counts, however long it is.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use crdb_keys::{ReplicaId, StoreId};
 use crdb_proto::kv::ReplicaType;
@@ -15,97 +14,11 @@ use crdb_storage::Engine;
 use raft::eraftpb::Message;
 use raft::{ProgressState, SnapshotStatus};
 
-use super::{Ctx, Replica, is_recent};
-use crate::config::{Mono, PlantedBug};
+use super::ctx::is_recent;
+use super::lagging::{CatchUp, LearnerProgress, OutgoingSnapshot};
+use super::{Ctx, Replica};
+use crate::config::PlantedBug;
 use crate::snapshot::{LogHold, SnapshotId, SnapshotOutcome, SnapshotRequest};
-
-/// The last snapshot for a replica that has not caught up since.
-#[derive(Debug)]
-struct OutgoingSnapshot {
-    id: SnapshotId,
-    queue: SnapshotQueue,
-    /// Keeps the log after the snapshot, which the replica needs next. `None` once the snapshot is
-    /// abandoned.
-    hold: Option<Arc<LogHold>>,
-    /// The time of the replica's last progress; `None` until the snapshot is delivered.
-    progressed_at: Option<Mono>,
-    /// The replica's acknowledged index at that time.
-    matched: u64,
-    /// The number of earlier snapshots that failed to catch the replica up, and when the first of
-    /// them ended.
-    failures: Option<(u32, Mono)>,
-    /// Whether this snapshot was deferred before it was sent.
-    deferred: bool,
-    /// Whether so many earlier snapshots failed that the replica is stalled.
-    stalled: bool,
-}
-
-impl OutgoingSnapshot {
-    /// Whether the snapshot has not been delivered.
-    fn is_pending(&self) -> bool {
-        self.progressed_at.is_none()
-    }
-}
-
-/// The last progress of a learner.
-#[derive(Clone, Copy, Debug)]
-struct LearnerProgress {
-    matched: u64,
-    at: Mono,
-}
-
-/// The recent values of a leader's commit index.
-#[derive(Debug, Default)]
-struct CommitHistory {
-    /// Commit indexes, oldest first, each with the time it was first seen. Only the first may be
-    /// older than the lag.
-    samples: VecDeque<(Mono, u64)>,
-}
-
-impl CommitHistory {
-    fn record(&mut self, now: Mono, committed: u64, lag: Duration) {
-        if self.samples.back().is_none_or(|(_, last)| *last < committed) {
-            self.samples.push_back((now, committed));
-        }
-        while self.samples.get(1).is_some_and(|(at, _)| now.since(*at) >= lag) {
-            self.samples.pop_front();
-        }
-    }
-
-    /// Returns the commit index as of `lag` ago, or the first one of the term.
-    fn before(&self, now: Mono, lag: Duration) -> Option<u64> {
-        let old = self.samples.iter().take_while(|(at, _)| now.since(*at) >= lag);
-        old.last().or(self.samples.front()).map(|(_, committed)| *committed)
-    }
-}
-
-/// The replicas that a leader has to catch up.
-#[derive(Debug, Default)]
-pub(super) struct CatchUp {
-    /// The last snapshot of each replica that the log alone cannot catch up.
-    snapshots: BTreeMap<u64, OutgoingSnapshot>,
-    /// Snapshots requested in this term.
-    requests: u64,
-    commits: CommitHistory,
-    learners: BTreeMap<u64, LearnerProgress>,
-}
-
-impl CatchUp {
-    /// Returns the log hold of the current snapshot for `replica`.
-    pub(super) fn snapshot_for(&self, replica: u64) -> Option<&LogHold> {
-        self.snapshots.get(&replica)?.hold.as_deref()
-    }
-
-    /// Whether any replica has to be caught up by a snapshot.
-    pub(super) fn sends_snapshots(&self) -> bool {
-        !self.snapshots.is_empty()
-    }
-
-    /// Whether `replica` needed a snapshot and has not caught up since.
-    pub(super) fn needs_snapshot(&self, replica: u64) -> bool {
-        self.snapshots.contains_key(&replica)
-    }
-}
 
 impl<E: Engine> Replica<E> {
     /// Requests that a snapshot be queued for sending. It supersedes any earlier one for the

@@ -11,7 +11,7 @@ use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, Conf
 use super::{Ctx, Replica};
 use crate::command::Kind;
 use crate::config::PlantedBug;
-use crate::io::ReplicaChange;
+use crate::input::ReplicaChange;
 
 impl<E: Engine> Replica<E> {
     /// Proposes `change` if this replica is the leaseholder and the change is valid.

@@ -5,22 +5,11 @@ use std::sync::Arc;
 use crdb_settings::Version;
 use crdb_storage::{Engine, MvccStats};
 
+use super::leadership::RecountState;
 use super::{Ctx, Replica};
 use crate::command::Kind;
-use crate::config::Mono;
-use crate::range_stats::{RangeCount, Recount};
-
-/// A recount that the leader has proposed.
-#[derive(Debug)]
-pub(super) struct RecountState {
-    /// The index of the command that begins the recount.
-    index: u64,
-    /// The index of the command that ends the recount, once proposed.
-    end: Option<u64>,
-    since: Mono,
-    /// The recount's share of the store's concurrency limit, until the scan takes it over.
-    place: Option<Arc<()>>,
-}
+use crate::range_stats::Recount;
+use crate::recount::RangeCount;
 
 impl<E: Engine> Replica<E> {
     /// Proposes a recount if the statistics are estimated and the store's limit allows one.

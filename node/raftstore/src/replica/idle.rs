@@ -31,14 +31,15 @@ use raft::{ProgressState, StateRole};
 use smallvec::SmallVec;
 
 use super::close::close;
+use super::ctx::is_recent;
 use super::load::LoadMeter;
-use super::receive::PendingAck;
-use super::{BatchMeta, Ctx, Replica, Tick, is_recent};
+use super::{Ctx, Replica, Tick};
 use crate::closed::SideTransportUpdate;
 use crate::config::{Mono, StoreConfig, Timing};
 use crate::handle::ReplicaHandle;
 use crate::leader_support::LeaderSupport;
 use crate::lease::{ActiveLease, Lease, LeaseTracker, SentAt};
+use crate::lease_ack::{BatchMeta, PendingAck};
 
 /// The state that an idle replica changes, and the state that decides whether it stays idle.
 pub(crate) struct IdleReplica {

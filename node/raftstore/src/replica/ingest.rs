@@ -11,26 +11,12 @@ use crdb_storage::{Engine, WriteBatch};
 use raft::eraftpb::Entry;
 use raft::{GetEntriesContext, Storage as _};
 
-use super::{Ctx, Replica};
+use super::{Ctx, Ingestion, Replica};
 use crate::config::PlantedBug;
-use crate::io::StoreError;
+use crate::error::StoreError;
 use crate::record;
-use crate::snapshot::{self, IncomingSnapshot, SnapshotWork};
-
-/// A replica's progress in ingesting a snapshot and applying the entries committed meanwhile.
-#[derive(Debug, Default)]
-pub(super) struct Ingestion {
-    /// The id of the files that are not ingested yet.
-    files: Option<u64>,
-    /// The index of the last committed entry whose application was deferred; 0 if there is none.
-    held_back: u64,
-}
-
-impl Ingestion {
-    pub(super) fn of(files: Option<u64>) -> Self {
-        Self { files, held_back: 0 }
-    }
-}
+use crate::snapshot::{self, IncomingSnapshot};
+use crate::snapshot_work::SnapshotWork;
 
 impl<E: Engine> Replica<E> {
     /// Whether the replica's state is that of a snapshot whose data is not in the engine yet.

@@ -1,96 +1,15 @@
 //! The lease of a leader: acquiring it, renewing it, and stepping down without it.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use crdb_storage::Engine;
 use prost::Message as _;
 
-use super::catch_up::CatchUp;
-use super::count::RecountState;
-use super::queue::ReplicateQueueState;
-use super::transfer::Transfer;
+use super::leadership::Leadership;
+use super::queue_state::ReplicateQueueState;
 use super::{Ctx, Replica};
 use crate::command::{AcquireLease, Command, Kind};
 use crate::config::{Mono, PlantedBug};
 use crate::leader_support;
 use crate::lease::{ActiveLease, Bound};
-use crate::outbox::Lane;
-
-/// A large append that was sent to a replica in raft's probe state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Probe {
-    /// The index that precedes the append, and the index of its last entry.
-    indexes: (u64, u64),
-    at: Mono,
-}
-
-/// The state that a replica keeps while it is the leader.
-#[derive(Debug)]
-pub(crate) struct Leadership {
-    pub(crate) term: u64,
-    /// The time at which the replica became leader.
-    pub(super) since: Mono,
-    /// The highest lease index assigned to a command.
-    pub(crate) lease_index: u64,
-    /// The time since which the leader has had neither a valid lease nor a quorum that is catching
-    /// up.
-    pub(super) lapsed_since: Option<Mono>,
-    /// The last time at which a snapshot for a voter was in progress, or else `since`.
-    catching_up_at: Mono,
-    pub(super) transfer: Option<Transfer>,
-    pub(super) catch_up: CatchUp,
-    /// For each replica, the index of the last entry sent on the bulk lane.
-    bulk: BTreeMap<u64, u64>,
-    /// For each replica, the last large probe.
-    probes: BTreeMap<u64, Probe>,
-    /// Index of the last truncation proposed.
-    pub(crate) truncation: u64,
-    /// The most recently proposed recount.
-    pub(super) counting: Option<RecountState>,
-}
-
-impl Leadership {
-    pub(crate) fn is_transferring(&self) -> bool {
-        self.transfer.is_some()
-    }
-
-    /// Chooses the lane for an append up to `last` to `replica`, which has acknowledged `matched`.
-    /// An append must not overtake an earlier one: the replica would reject it, and all missing
-    /// entries would be sent again.
-    pub(super) fn lane(&mut self, replica: u64, matched: u64, last: u64, is_large: bool) -> Lane {
-        let before = self.bulk.get(&replica).copied().filter(|sent| matched < *sent);
-        if is_large || before.is_some() {
-            self.bulk.insert(replica, last.max(before.unwrap_or_default()));
-            return Lane::Bulk;
-        }
-        self.bulk.remove(&replica);
-        Lane::Prompt
-    }
-
-    /// Records a large probe to `replica`. Returns false if the same probe was sent less than
-    /// `wait` ago. Raft repeats a probe on every heartbeat response, and heartbeats overtake it, so
-    /// a slow connection would otherwise carry ten copies.
-    pub(super) fn record_probe(
-        &mut self,
-        replica: u64,
-        indexes: (u64, u64),
-        now: Mono,
-        wait: Duration,
-    ) -> bool {
-        let before = self.probes.get(&replica);
-        if before.is_some_and(|probe| probe.indexes == indexes && now.since(probe.at) < wait) {
-            return false;
-        }
-        self.probes.insert(replica, Probe { indexes, at: now });
-        true
-    }
-
-    /// Forgets the last probe to `replica`, because it was lost.
-    pub(super) fn forget_probe(&mut self, replica: u64) {
-        self.probes.remove(&replica);
-    }
-}
 
 impl<E: Engine> Replica<E> {
     /// Initializes the leader's state and proposes the lease, right after raft's own empty entry.
@@ -101,19 +20,7 @@ impl<E: Engine> Replica<E> {
         self.failed_campaigns = 0;
         self.jitter = 0;
         self.queue_state = ReplicateQueueState::default();
-        self.leadership = Some(Leadership {
-            term,
-            since: ctx.now,
-            lease_index: self.applied.lease_index,
-            lapsed_since: Some(ctx.now),
-            catching_up_at: ctx.now,
-            transfer: None,
-            catch_up: CatchUp::default(),
-            bulk: BTreeMap::new(),
-            probes: BTreeMap::new(),
-            truncation: 0,
-            counting: None,
-        });
+        self.leadership = Some(Leadership::new(term, self.applied.lease_index, ctx.now));
         self.publish_role();
         let mut bounds: Vec<Bound> = Vec::new();
         if self.votes_term == term {

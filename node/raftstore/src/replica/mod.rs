@@ -36,12 +36,17 @@ mod catch_up;
 mod change;
 mod close;
 mod count;
+mod ctx;
 mod idle;
 mod ingest;
+mod lagging;
 mod lead;
+mod leadership;
 mod load;
+mod pending;
 mod propose;
 mod queue;
+mod queue_state;
 mod quorum_check;
 mod ready;
 mod receive;
@@ -53,9 +58,8 @@ mod waiting;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use crdb_keys::hlc::Clock;
 use crdb_keys::layout::RangeLocal;
-use crdb_keys::{RangeId, ReplicaId, StoreId, Timestamp};
+use crdb_keys::{RangeId, ReplicaId, StoreId};
 use crdb_proto::CheckKnown as _;
 use crdb_proto::kv::RangeDescriptor;
 use crdb_storage::Engine;
@@ -63,56 +67,27 @@ use raft::{RawNode, Ready, StateRole};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
+pub(crate) use self::ctx::Ctx;
+use self::ctx::is_recent;
 pub(crate) use self::idle::IdleReplica;
-use self::ingest::Ingestion;
-pub(crate) use self::lead::Leadership;
-use self::propose::LogReserve;
-pub(crate) use self::propose::PendingProposal;
-use self::queue::ReplicateQueueState;
-use self::receive::PendingAck;
-pub(crate) use self::receive::{BatchMeta, MessageError, is_vote_request};
+use self::leadership::Leadership;
+use self::pending::{LogReserve, PendingProposal};
+use self::queue_state::ReplicateQueueState;
+pub(crate) use self::receive::{MessageError, is_vote_request};
 pub(crate) use self::tick::Tick;
-pub(crate) use self::waiting::ByteCounter;
 use self::waiting::ProposalQueues;
 use crate::closed::SideTransportUpdate;
+use crate::completion::Completion;
 use crate::config::{Mono, PlantedBug, StoreConfig};
-use crate::handle::{Completion, ReplicaHandle, RoleView, StoreHandle};
-use crate::io::{Outputs, StoreError};
+use crate::error::{StoreError, fatal};
+use crate::handle::{ReplicaHandle, RoleView, StoreHandle};
 use crate::leader_support::LeaderSupport;
-use crate::lease::{Bound, LeaseTracker, SentAt};
+use crate::lease::{Bound, LeaseTracker};
+use crate::lease_ack::PendingAck;
 use crate::log::LogStore;
 use crate::logger;
-use crate::outbox::Outbox;
 use crate::record::{self, AppliedState, RecordError, SnapshotFiles};
 use crate::snapshot::IncomingSnapshot;
-
-/// The parts of its store that a replica may use during a step.
-pub(crate) struct Ctx<'a, E: Engine> {
-    pub(crate) now: Mono,
-    /// Both clocks at the start of this half of the step; the send time of its messages.
-    pub(crate) sent: SentAt,
-    /// The persisted wall stamp, if it is recent enough to cover `sent`.
-    pub(crate) stamp: Option<Timestamp>,
-    pub(crate) clock: &'a Clock,
-    pub(crate) config: &'a StoreConfig,
-    pub(crate) handle: &'a StoreHandle<E>,
-    pub(crate) stores: &'a [crdb_allocator::StoreInfo],
-    pub(crate) span_configs: &'a crdb_allocator::SpanConfigs,
-    /// A counter of the changes to the stores that require the replicate queue to check every
-    /// range.
-    pub(crate) placement: u64,
-    /// The number of ranges led by this store that are changing their replicas.
-    pub(crate) moving: usize,
-    /// The highest priority among the ranges that wait for permission to change their replicas.
-    pub(crate) top_waiting_priority: Option<crdb_allocator::Priority>,
-    /// The earliest time for the store's next rebalancing move.
-    pub(crate) balance_at: &'a mut Mono,
-    /// For each store, the time at which a stalled replica was last removed from it.
-    pub(crate) stalled_at: &'a mut BTreeMap<StoreId, Mono>,
-    pub(crate) outbox: &'a mut Outbox,
-    pub(crate) outputs: &'a mut Outputs<E>,
-    pub(crate) draining: bool,
-}
 
 /// One replica of a range.
 pub(crate) struct Replica<E: Engine> {
@@ -418,12 +393,6 @@ impl<E: Engine> Replica<E> {
     }
 }
 
-/// Whether `at` is less than two election timeouts ago, the window in which a replica counts as
-/// responsive.
-fn is_recent<E: Engine>(ctx: &Ctx<'_, E>, at: Mono) -> bool {
-    ctx.now.since(at) < ctx.config.timing.election_timeout() * 2
-}
-
 fn raft_config(config: &StoreConfig, replica_id: ReplicaId, applied: u64) -> raft::Config {
     raft::Config {
         id: replica_id.get(),
@@ -449,10 +418,17 @@ fn raft_config(config: &StoreConfig, replica_id: ReplicaId, applied: u64) -> raf
     }
 }
 
-/// Converts the failure to read or encode a record into the error that stops the store.
-pub(crate) fn fatal(store: StoreId, error: RecordError) -> StoreError {
-    match error {
-        RecordError::Storage(source) => StoreError::Storage { store, source },
-        RecordError::Corrupt { what, detail } => StoreError::Corrupt { store, what, detail },
+/// A replica's progress in ingesting a snapshot and applying the entries committed meanwhile.
+#[derive(Debug, Default)]
+struct Ingestion {
+    /// The id of the files that are not ingested yet.
+    files: Option<u64>,
+    /// The index of the last committed entry whose application was deferred; 0 if there is none.
+    held_back: u64,
+}
+
+impl Ingestion {
+    fn of(files: Option<u64>) -> Self {
+        Self { files, held_back: 0 }
     }
 }

@@ -14,51 +14,16 @@ use crdb_storage::{Engine, MvccStats};
 use prost::Message as _;
 
 use super::close::close;
-use super::waiting::{ByteCounter, ByteReservation, ProposalClass};
+use super::pending::PendingProposal;
+use super::waiting::ProposalClass;
 use super::{Ctx, Replica};
+use crate::byte_counter::ByteCounter;
 use crate::command::{Command, Kind};
-use crate::evaluate::ProposalGuards;
-use crate::handle::Completion;
-use crate::io::{Effect, Proposal, ProposalResult};
+use crate::completion::ProposalResult;
+use crate::proposal::{Effect, Proposal};
 
 /// The maximum size that a command adds to its write batch in the log.
 const ENVELOPE_BYTES: usize = 256;
-
-/// A proposal that was appended to the log and is not decided yet.
-#[derive(Debug)]
-pub(crate) struct PendingProposal {
-    pub(crate) index: u64,
-    pub(crate) term: u64,
-    pub(crate) lease_sequence: u64,
-    slot: Option<Completion>,
-    held: Option<Box<ProposalGuards>>,
-    /// The size of the encoded command.
-    bytes: usize,
-    /// The command's share of the reserve, if it uses that.
-    reserved: Option<ByteReservation>,
-}
-
-/// The uncommitted bytes in the reserve for small commands, by class.
-#[derive(Debug, Default)]
-pub(super) struct LogReserve {
-    unblocking: ByteCounter,
-    small: ByteCounter,
-}
-
-impl LogReserve {
-    fn bytes(&self) -> usize {
-        self.unblocking.bytes() + self.small.bytes()
-    }
-
-    /// Returns the half of the reserve for `class`, or `None` for bulk commands.
-    fn half(&self, class: ProposalClass) -> Option<&ByteCounter> {
-        match class {
-            ProposalClass::Unblocking => Some(&self.unblocking),
-            ProposalClass::Small => Some(&self.small),
-            ProposalClass::Bulk => None,
-        }
-    }
-}
 
 /// The budget of uncommitted bytes that a command is charged to.
 enum LogBudget {
@@ -66,40 +31,6 @@ enum LogBudget {
     Common,
     /// One half of the reserve.
     Reserve(ByteCounter),
-}
-
-impl PendingProposal {
-    /// Updates the lock table, releases the latches and reports `result` to the waiting request.
-    pub(crate) fn complete(mut self, result: ProposalResult) {
-        self.finish(result);
-    }
-
-    /// Attaches the completion, the guards and the reservation of the request that proposed the
-    /// command.
-    fn of(
-        mut self,
-        slot: Completion,
-        held: Option<Box<ProposalGuards>>,
-        reserved: Option<ByteReservation>,
-    ) -> Self {
-        (self.slot, self.held, self.reserved) = (Some(slot), held, reserved);
-        self
-    }
-
-    fn finish(&mut self, result: ProposalResult) {
-        if let Some(held) = self.held.take() {
-            held.complete(result);
-        }
-        if let Some(slot) = self.slot.take() {
-            slot.complete(result);
-        }
-    }
-}
-
-impl Drop for PendingProposal {
-    fn drop(&mut self) {
-        self.finish(ProposalResult::Ambiguous);
-    }
 }
 
 impl<E: Engine> Replica<E> {

@@ -36,44 +36,11 @@ use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor};
 use crdb_storage::Engine;
 use raft::ProgressState;
 
-use super::load::LoadMeter;
-use super::quorum_check::QuorumCheck;
 use super::{Ctx, Replica};
+use crate::completion::ProposalResult;
 use crate::config::{Mono, PlantedBug};
-use crate::io::{EnqueueOptions, ProposalResult, ReplicaChange};
-
-/// The replicate queue's state for one range, kept by its leader.
-#[derive(Debug, Default)]
-pub(super) struct ReplicateQueueState {
-    /// The value of the store's placement counter at the last check.
-    placement: u64,
-    /// The time of the next periodic check.
-    next: Mono,
-    /// The reason why the queue cannot make progress, and since when.
-    waits: Option<(WaitReason, Mono)>,
-    /// The range's priority, if it waits for permission to change its replicas.
-    waiting_priority: Option<Priority>,
-    /// A manual relocation request, and its deadline.
-    relocation: Option<(Relocation, Mono)>,
-    pub(super) quorum_check: Option<QuorumCheck>,
-    /// The differences between the range and its configuration.
-    pub(super) conformance: Conformance,
-    /// The placement counter and the descriptor generation for which `conformance` was computed.
-    assessed: Option<(u64, u64)>,
-    pub(super) meter: LoadMeter,
-}
-
-impl ReplicateQueueState {
-    /// Returns the reason why the queue cannot make progress, and since when.
-    pub(super) fn waits(&self) -> Option<(WaitReason, Mono)> {
-        self.waits
-    }
-
-    /// Whether the range still needs a change of its replicas or its lease.
-    pub(super) fn is_unfinished(&self) -> bool {
-        self.waits.is_some() || self.conformance.pending
-    }
-}
+use crate::input::ReplicaChange;
+use crate::proposal::EnqueueOptions;
 
 impl<E: Engine> Replica<E> {
     /// Whether the replicate queue should check the range now. `often` is true every `queue_ticks`.

@@ -11,15 +11,10 @@ use crdb_allocator::Action;
 use crdb_keys::StoreId;
 use crdb_storage::Engine;
 
-use super::{Ctx, Replica, is_recent};
+use super::ctx::is_recent;
+use super::queue_state::QuorumCheck;
+use super::{Ctx, Replica};
 use crate::config::{Mono, PlantedBug};
-
-/// A planned change of voters that waits for their acknowledgements.
-#[derive(Debug)]
-pub(super) struct QuorumCheck {
-    action: Action,
-    planned_at: Mono,
-}
 
 impl<E: Engine> Replica<E> {
     /// Whether `action` may be proposed now. If not, heartbeats have been sent to the voters, and

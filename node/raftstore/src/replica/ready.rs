@@ -11,9 +11,9 @@ use protobuf::Message as _;
 use raft::ProgressState;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
-use super::{Ctx, Replica, fatal, is_vote_request};
+use super::{Ctx, Replica, is_vote_request};
 use crate::config::PlantedBug;
-use crate::io::StoreError;
+use crate::error::{StoreError, fatal};
 use crate::outbox::Lane;
 use crate::record::{HardState, RecordError};
 

@@ -2,58 +2,18 @@
 
 use std::cmp::Reverse;
 
-use crdb_keys::{ReplicaId, StoreId, Timestamp};
+use crdb_keys::StoreId;
 use crdb_proto::peer::{LeaseAck, RangeHeartbeat};
 use crdb_storage::Engine;
 use raft::eraftpb::{Message, MessageType};
 use raft::{CAMPAIGN_TRANSFER, StateRole};
 
-use super::lead::Leadership;
+use super::leadership::Leadership;
 use super::{Ctx, Replica};
-use crate::io::StoreError;
+use crate::error::StoreError;
 use crate::lease::{Bound, SentAt};
+use crate::lease_ack::{BatchMeta, PendingAck};
 use crate::snapshot::IncomingSnapshot;
-
-/// The sender and the send time of a batch of raft messages.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct BatchMeta {
-    pub(crate) from: StoreId,
-    pub(crate) incarnation: u64,
-    pub(crate) sequence: u64,
-    pub(crate) sent_at: Timestamp,
-    /// Whether the batch may be acknowledged: `sent_at` is at most the maximum offset ahead of this
-    /// store's wall clock.
-    pub(crate) creditable: bool,
-}
-
-/// A lease acknowledgement to send once this step is durable.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct PendingAck {
-    store: StoreId,
-    leader: u64,
-    term: u64,
-    incarnation: u64,
-    sequence: u64,
-}
-
-impl PendingAck {
-    /// Returns the acknowledgement of the batch `meta` for the leader of `term`, merged with the
-    /// pending one in `before`.
-    pub(super) fn new(before: Option<Self>, meta: &BatchMeta, leader: u64, term: u64) -> Self {
-        let before = before.filter(|owed| {
-            owed.term == term && owed.leader == leader && owed.incarnation == meta.incarnation
-        });
-        let sequence = before.map_or(0, |owed| owed.sequence).max(meta.sequence);
-        Self { store: meta.from, leader, term, incarnation: meta.incarnation, sequence }
-    }
-
-    /// Returns the destination store and the message that the replica `from` sends to it.
-    pub(super) fn to_wire(self, range_id: u64, from: ReplicaId) -> (StoreId, LeaseAck) {
-        let Self { store, leader: to_replica, term, incarnation, sequence } = self;
-        let from_replica = from.get();
-        (store, LeaseAck { range_id, from_replica, to_replica, term, incarnation, sequence })
-    }
-}
 
 /// The reason why a raft message was rejected.
 #[derive(Debug)]

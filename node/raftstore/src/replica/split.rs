@@ -32,7 +32,7 @@ use crdb_storage::{Engine, WriteBatch};
 use super::apply::ApplyEffects;
 use super::{Ctx, Replica};
 use crate::command::Split;
-use crate::io::ProposalResult;
+use crate::completion::ProposalResult;
 use crate::leader_support::LeaderSupport;
 use crate::lease::Lease;
 use crate::range_stats::AppliedStats;

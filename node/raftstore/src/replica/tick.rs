@@ -6,10 +6,12 @@ use crdb_keys::StoreId;
 use crdb_storage::{Engine, MvccStats};
 use raft::{Progress, StateRole};
 
-use super::{Ctx, Leadership, Replica, is_recent};
+use super::ctx::is_recent;
+use super::leadership::Leadership;
+use super::{Ctx, Replica};
 use crate::command::Kind;
-use crate::handle::RangeStatus;
-use crate::io::Lookup;
+use crate::output::Lookup;
+use crate::status::RangeStatus;
 
 /// The periodic work that is due in a tick, besides ticking raft.
 #[derive(Clone, Copy, Debug)]

@@ -18,44 +18,12 @@ use crdb_storage::{Engine, MvccStats};
 use raft::eraftpb::{Message, MessageType};
 
 use super::apply::ApplyEffects;
+use super::leadership::{Transfer, TransferStage};
 use super::{Ctx, Replica};
 use crate::command::{EndLease, Kind};
+use crate::completion::{Completion, ProposalResult};
 use crate::config::{Mono, PlantedBug};
-use crate::handle::{Completion, LatchGuard};
-use crate::io::ProposalResult;
 use crate::limits::Limits;
-
-#[derive(Debug)]
-enum TransferStage {
-    /// Waiting for the latch on the whole range.
-    Latching,
-    /// The end of the lease is in the log.
-    Ending,
-    /// The lease has ended, and raft is transferring leadership.
-    Moving,
-}
-
-/// A lease transfer in progress.
-#[derive(Debug)]
-pub(super) struct Transfer {
-    target: Option<StoreId>,
-    stage: TransferStage,
-    since: Mono,
-    /// The round-trip time to the target; set when the leadership transfer starts.
-    round_trip: Duration,
-    /// The latch on the whole range. It is held until leadership is lost, so that waiting requests
-    /// are redirected to the new leader.
-    guard: LatchGuard,
-}
-
-impl Transfer {
-    /// Returns the deadline for the leadership transfer. The target acknowledges the end of the
-    /// log, which takes up to two round trips on a busy range, and a third passes until its vote
-    /// request arrives.
-    fn deadline(&self, limits: &Limits) -> Mono {
-        self.since.after(limits.transfer_timeout + self.round_trip * 3)
-    }
-}
 
 impl<E: Engine> Replica<E> {
     /// Starts a transfer of the lease, if this replica holds it.

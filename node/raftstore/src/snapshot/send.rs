@@ -16,8 +16,8 @@ use protobuf::Message as _;
 use raft::eraftpb;
 
 use super::{SnapshotError, checksum, data_spans};
-use crate::admin;
 use crate::handle::StoreHandle;
+use crate::range_stats;
 use crate::record::{self, AppliedState, RecordError, SnapshotFiles, SnapshotState};
 
 /// The index after which a leader keeps its log for a snapshot. Shared with the task that sends the
@@ -179,7 +179,7 @@ impl<E: Engine> StoreHandle<E> {
     pub fn range_bytes(&self, range: RangeId) -> u64 {
         let Some(replica) = self.find(range) else { return 0 };
         // Errors are ignored: this is only an estimate, and a later one corrects it.
-        admin::approximate_bytes(&self.shared.engine, &replica.descriptor()).unwrap_or(0)
+        range_stats::approximate_bytes(&self.shared.engine, &replica.descriptor()).unwrap_or(0)
     }
 
     /// Takes an engine snapshot and builds the header. From here on, the leader keeps the log

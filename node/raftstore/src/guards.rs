@@ -3,47 +3,36 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use crdb_concurrency::{LockGuard, WriteGuard};
+use crdb_concurrency::{LatchGuard, LockGuard, WriteGuard};
 use crdb_keys::{Key, Span};
-use crdb_proto::kv::error::Kind as ErrorKind;
-use crdb_proto::kv::{self, BatchRequest, LockStrength};
+use crdb_proto::kv::LockStrength;
 
-use super::classify;
-use crate::handle::{LatchGuard, ReplicaHandle};
-use crate::io::ProposalResult;
+use crate::completion::ProposalResult;
+use crate::handle::ReplicaHandle;
 
 /// The guards that an evaluation holds once it has chosen its timestamps.
 #[derive(Debug)]
-pub(super) struct EvalGuards {
+pub(crate) struct EvalGuards {
     /// Keeps the closed timestamp below the write. Released before the latches.
-    pub(super) write: Option<WriteGuard>,
-    pub(super) latch: LatchGuard,
+    pub(crate) write: Option<WriteGuard>,
+    pub(crate) latch: LatchGuard,
 }
 
 /// The changes that a request makes to the lock table when it responds or is applied.
 #[derive(Debug, Default)]
-pub(super) struct LockChanges {
+pub(crate) struct LockChanges {
     /// Unreplicated locks to acquire for the transaction while the latches are still held.
-    pub(super) locks: Vec<(Key, LockStrength)>,
+    pub(crate) locks: Vec<(Key, LockStrength)>,
     /// Transaction ids, each with a span in which its intents were resolved.
-    pub(super) resolved: Vec<(Bytes, Span)>,
+    pub(crate) resolved: Vec<(Bytes, Span)>,
     /// The id of a transaction that has committed in this range; all its locks are released.
-    pub(super) released: Option<Bytes>,
+    pub(crate) released: Option<Bytes>,
 }
 
 impl LockChanges {
-    /// Returns the lock changes of a read that failed with `error`. A locking read that fails with
-    /// `WriteTooOld` still acquires the lock. Its transaction then retries at a later timestamp
-    /// ahead of the queued requests, which would otherwise each fail in turn.
-    pub(super) fn after_error(error: &kv::Error, batch: &BatchRequest) -> Self {
-        let Some(ErrorKind::WriteTooOld(old)) = &error.kind else { return Self::default() };
-        let lock = classify::lock_of(batch, &old.key).map(|strength| (old.key.clone(), strength));
-        Self { locks: lock.into_iter().collect(), ..Self::default() }
-    }
-
     /// Removes the resolved and released locks from the lock table. This is safe even if the
     /// outcome is ambiguous: locks are advisory, and remaining intents are discovered again.
-    pub(super) fn release(&self, replica: &ReplicaHandle) {
+    pub(crate) fn release(&self, replica: &ReplicaHandle) {
         for (txn, span) in &self.resolved {
             replica.locks.release(txn, Some(span));
         }
@@ -57,10 +46,10 @@ impl LockChanges {
 /// caller cancels. Dropping this releases the latches and the queue position and changes no lock.
 #[derive(Debug)]
 pub(crate) struct ProposalGuards {
-    pub(super) replica: Arc<ReplicaHandle>,
-    pub(super) changes: LockChanges,
-    pub(super) place: Option<LockGuard>,
-    pub(super) hold: EvalGuards,
+    pub(crate) replica: Arc<ReplicaHandle>,
+    pub(crate) changes: LockChanges,
+    pub(crate) place: Option<LockGuard>,
+    pub(crate) hold: EvalGuards,
 }
 
 impl ProposalGuards {

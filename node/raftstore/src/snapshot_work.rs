@@ -5,8 +5,8 @@ use std::ops::ControlFlow;
 use crdb_keys::RangeId;
 use crdb_storage::{Engine, Family};
 
-use super::DATA_FAMILIES;
-use crate::io::Input;
+use crate::input::Input;
+use crate::snapshot::DATA_FAMILIES;
 
 /// The ingestion or deletion of a snapshot's files. It would block the scheduler for too long, so a
 /// worker runs it in parts.
