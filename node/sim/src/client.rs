@@ -3,7 +3,6 @@
 //! A gateway crashes with its node, and reports an outcome that it cannot know as ambiguous. A
 //! client does the same when it loses its connection or times out.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crdb_keys::Timestamp;
@@ -13,47 +12,13 @@ use crdb_proto::kv::{
     Request, request, response,
 };
 
-use crate::event::{Event, TaskReport};
-use crate::exec::TaskRequest;
+use crate::client_state::{ActiveOp, Client, CompletedRead, WriteOutcome};
+use crate::event::Event;
+use crate::exec::{TaskReport, TaskRequest};
 use crate::history::{Action, MAX_OPS, Op, Value};
-use crate::node::{EPOCH, node_id};
-use crate::plan::MS;
-use crate::world::{CompletedRead, Phase, World, WriteOutcome};
-
-/// The state of a non-transactional client.
-#[derive(Debug)]
-pub(crate) struct Client {
-    current: Option<ActiveOp>,
-    /// The node that the client is connected to.
-    gateway: Option<usize>,
-    /// The last value that the client saw for each key.
-    known: BTreeMap<usize, Value>,
-    /// Operations that succeeded since the faults ended.
-    pub(crate) done_since_heal: u64,
-}
-
-#[derive(Debug)]
-struct ActiveOp {
-    id: u64,
-    key: usize,
-    action: Action,
-    /// The read timestamp, if the client chose one.
-    timed: Option<Timestamp>,
-    invoked: u64,
-    /// The task that runs the operation at the gateway.
-    task: u64,
-    gateway: usize,
-}
-
-impl Client {
-    pub(crate) fn new() -> Self {
-        Self { current: None, gateway: None, known: BTreeMap::new(), done_since_heal: 0 }
-    }
-
-    pub(crate) fn is_idle(&self) -> bool {
-        self.current.is_none()
-    }
-}
+use crate::ids::node_id;
+use crate::time::{EPOCH, MS};
+use crate::world::{Phase, World};
 
 enum OpOutcome {
     Done(Action, Option<Timestamp>),
@@ -334,10 +299,4 @@ fn value_of(answer: &crdb_proto::kv::Response) -> Result<Value, String> {
 pub(crate) fn parse(bytes: &[u8]) -> Result<u64, String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
     text.parse().map_err(|_| format!("nobody wrote the value {text:?}"))
-}
-
-/// Prints a line of the trace.
-#[expect(clippy::print_stdout, reason = "the trace is what the user asked for")]
-pub(crate) fn print_trace(now: u64, line: &str) {
-    println!("{:>9}.{:03} ms  {line}", now / MS, now % MS / 1_000);
 }

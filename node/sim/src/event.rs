@@ -3,15 +3,14 @@
 use std::cmp::Ordering;
 use std::sync::Weak;
 
-use crdb_keys::Key;
-use crdb_kv::SendError;
-use crdb_proto::kv::{BatchRequest, BatchResponse};
+use crdb_proto::kv::BatchRequest;
 use crdb_proto::peer::RaftBatch;
-use crdb_raftstore::{Input, SnapshotWork};
+use crdb_raftstore::{
+    Input, SnapshotId, SnapshotReceiver, SnapshotRequest, SnapshotStream, SnapshotWork,
+};
 use crdb_storage::MemoryEngine;
 
 use crate::exec::{CallResult, Caller, Slot};
-use crate::snapshot::Transfer;
 
 /// An event at one point of simulated time.
 pub(crate) enum Event {
@@ -95,22 +94,6 @@ pub(crate) enum Event {
     },
 }
 
-/// A report from a task to the world.
-pub(crate) enum TaskReport {
-    /// The gateway has finished an operation of a non-transactional client.
-    OpDone { client: usize, op: u64, result: Box<Result<BatchResponse, SendError>> },
-    /// A transaction is about to commit.
-    Committing { client: usize, op: u64, gateway: usize },
-    /// A transaction that wrote `key` pauses before its commit.
-    CommitDelayed { key: Key },
-    /// A transaction ended. `violation` describes a violated guarantee, if any.
-    TxnDone { client: usize, op: u64, committed: bool, violation: Option<String> },
-    /// An attempt of the final sweep failed and will be retried.
-    SweepFailed(String),
-    /// The final sweep of all keys has finished.
-    Swept { violation: Option<String> },
-}
-
 /// An event with its position in the total order: time, seeded tie-breaker, sequence number.
 pub(crate) struct Scheduled {
     pub(crate) at: u64,
@@ -143,4 +126,23 @@ impl Ord for Scheduled {
     fn cmp(&self, other: &Self) -> Ordering {
         self.order().cmp(&other.order())
     }
+}
+
+/// A snapshot that one store sends to another.
+pub(crate) struct Transfer {
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    /// The sender's and the receiver's process numbers. The transfer fails if either restarts.
+    pub(crate) processes: (u64, u64),
+    pub(crate) id: SnapshotId,
+    pub(crate) stage: TransferStage,
+    /// During the fault phase, no data arrives before this time.
+    pub(crate) slow_until: u64,
+}
+
+pub(crate) enum TransferStage {
+    /// The snapshot is queued at the sender.
+    Waiting(Box<SnapshotRequest>),
+    Sending(Box<(SnapshotStream<MemoryEngine>, SnapshotReceiver<MemoryEngine>)>),
+    Over,
 }

@@ -22,15 +22,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
-use crdb_kv::TransportError;
+use crdb_keys::Key;
+use crdb_kv::{SendError, TransportError};
 use crdb_proto::kv::{BatchRequest, BatchResponse};
 use crdb_raftstore::Input;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::event::TaskReport;
+use crate::oracle::ServedRequest;
 use crate::rng::Rng;
-use crate::serve::ServedRequest;
 
 /// The result of a KV call between nodes.
 pub(crate) type CallResult = Result<BatchResponse, TransportError>;
@@ -287,6 +287,22 @@ impl Tasks {
         }
         callers
     }
+}
+
+/// A report from a task to the world.
+pub(crate) enum TaskReport {
+    /// The gateway has finished an operation of a non-transactional client.
+    OpDone { client: usize, op: u64, result: Box<Result<BatchResponse, SendError>> },
+    /// A transaction is about to commit.
+    Committing { client: usize, op: u64, gateway: usize },
+    /// A transaction that wrote `key` pauses before its commit.
+    CommitDelayed { key: Key },
+    /// A transaction ended. `violation` describes a violated guarantee, if any.
+    TxnDone { client: usize, op: u64, committed: bool, violation: Option<String> },
+    /// An attempt of the final sweep failed and will be retried.
+    SweepFailed(String),
+    /// The final sweep of all keys has finished.
+    Swept { violation: Option<String> },
 }
 
 #[cfg(test)]

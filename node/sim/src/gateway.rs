@@ -17,8 +17,8 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
 use crate::exec::{Runtime, TaskRequest};
-use crate::node::{index_of_node, node_id};
-use crate::plan::MS;
+use crate::ids::{index_of_node, node_id};
+use crate::time::MS;
 
 /// The simulated transport from one node to all stores.
 pub(crate) struct SimTransport {

@@ -34,13 +34,17 @@
 //! Every fourth run has a few long-lasting faults instead (`outage`), and the cluster must serve
 //! and repair itself before they end (`liveness`).
 
+mod calls;
 mod checks;
 mod client;
+mod client_state;
 mod event;
 mod exec;
 mod gateway;
 mod history;
+mod ids;
 mod liveness;
+mod liveness_state;
 mod nemesis;
 mod network;
 mod node;
@@ -48,9 +52,12 @@ mod oracle;
 mod outage;
 mod outcome;
 mod plan;
+mod replica_state;
 mod rng;
+mod scenario;
 mod serve;
 mod snapshot;
+mod time;
 mod txn;
 mod watch;
 mod world;

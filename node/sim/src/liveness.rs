@@ -8,15 +8,16 @@
 //! 3. A requested lease transfer completes.
 //! 4. No change of voters depends on a node that had failed before the change was planned.
 
-use std::collections::BTreeMap;
-
 use crdb_keys::{RangeId, StoreId};
 use crdb_proto::kv::{RangeDescriptor, ReplicaDescriptor, ReplicaType};
 use crdb_raftstore::RangeStatus;
 
-use crate::node::{Disk, Node, index_of};
-use crate::outage::{BUSY, Outage};
-use crate::plan::MS;
+use crate::ids::index_of;
+use crate::liveness_state::RangeProgress;
+use crate::node::{Disk, Node};
+use crate::outage::BUSY;
+use crate::scenario::Outage;
+use crate::time::MS;
 use crate::world::World;
 
 /// The time allowed for elections, including split votes, and for the ingestion of a snapshot.
@@ -28,31 +29,6 @@ const REPAIR: u64 = 25_000 * MS;
 
 /// The minimum duration of an outage, so that a wrong action has time to occur.
 const SHORTEST: u64 = 3_000 * MS;
-
-/// The state of the liveness check.
-#[derive(Debug, Default)]
-pub(crate) struct Liveness {
-    /// The time of the last fault or command.
-    since: u64,
-    ranges: BTreeMap<RangeId, RangeProgress>,
-    /// The newest descriptor of each range, and when it was first applied.
-    descriptors: BTreeMap<RangeId, (RangeDescriptor, u64)>,
-    pub(crate) decommissioned_at: u64,
-    /// The target of a pending lease transfer of the busy range.
-    pub(crate) lease_wanted_at: Option<usize>,
-}
-
-/// The progress of one range since the last fault.
-#[derive(Clone, Copy, Debug, Default)]
-struct RangeProgress {
-    /// The highest index that any replica had applied at the fault.
-    applied_at_fault: u64,
-    /// The last index of the leaseholder when it was last seen to serve.
-    awaited: u64,
-    /// The last time at which the range served or had no majority.
-    excused_at: u64,
-    repaired: bool,
-}
 
 impl World {
     /// Restarts all deadlines, after a fault or a command.

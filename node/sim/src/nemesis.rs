@@ -10,8 +10,10 @@ use crdb_proto::kv::{
 };
 
 use crate::event::Event;
-use crate::node::{Disk, TOLERATED_OFFSET};
-use crate::plan::{FaultProfile, MS};
+use crate::ids::{index_of, node_id, store_id};
+use crate::node::Disk;
+use crate::plan::FaultProfile;
+use crate::time::{MS, TOLERATED_OFFSET};
 use crate::world::{Phase, World};
 
 impl World {
@@ -86,7 +88,7 @@ impl World {
         let elsewhere = self.rng.index(keys.len());
         for (at, key) in keys.into_iter().enumerate() {
             let to = if at == elsewhere { (first + 1) % self.nodes.len() } else { first };
-            let to_node = crate::node::node_id(to).get();
+            let to_node = node_id(to).get();
             self.administer(request::Kind::TransferLease(TransferLeaseRequest { key, to_node }));
         }
     }
@@ -147,7 +149,7 @@ impl World {
             if status.is_leader {
                 let replicas = status.descriptor.replicas.iter();
                 let others = replicas
-                    .map(|replica| crate::node::index_of(crdb_keys::StoreId(replica.store_id)))
+                    .map(|replica| index_of(crdb_keys::StoreId(replica.store_id)))
                     .filter(|index| *index != node.index)
                     .collect();
                 return Some((node.index, others));
@@ -166,7 +168,7 @@ impl World {
         let Some((leader, range)) = found else { return false };
         self.trace(|| format!("s{} is cut off from the voters of r{}", leader + 1, range.range_id));
         let voters = range.replicas.iter().filter(|replica| replica.votes());
-        let voters = voters.map(|it| crate::node::index_of(crdb_keys::StoreId(it.store_id)));
+        let voters = voters.map(|it| index_of(crdb_keys::StoreId(it.store_id)));
         for voter in voters.filter(|voter| *voter != leader) {
             self.cut_both(leader, voter, self.now + 2_500 * MS);
         }
@@ -212,7 +214,7 @@ impl World {
 
     fn transfer(&mut self, target: usize) {
         let Some(range_id) = self.some_range() else { return };
-        let target = Some(crate::node::store_id(target)).filter(|_| self.rng.chance(80));
+        let target = Some(store_id(target)).filter(|_| self.rng.chance(80));
         for index in 0..self.nodes.len() {
             let input = crdb_raftstore::Input::TransferLease { range_id, target };
             self.after(0, Event::Input { to: index, input: Box::new(input) });
@@ -252,13 +254,13 @@ impl World {
     /// Requests a lease transfer for the range of `key`, which is about to be written.
     pub(crate) fn transfer_under(&mut self, key: Key) {
         let target = self.rng.index(self.nodes.len());
-        let to_node = crate::node::node_id(target).get();
+        let to_node = node_id(target).get();
         self.administer(request::Kind::TransferLease(TransferLeaseRequest { key, to_node }));
     }
 
     fn request_transfer(&mut self, target: usize) {
         let Some(key) = self.some_key() else { return };
-        let to_node = crate::node::node_id(target).get();
+        let to_node = node_id(target).get();
         self.administer(request::Kind::TransferLease(TransferLeaseRequest { key, to_node }));
     }
 

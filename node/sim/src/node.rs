@@ -12,17 +12,10 @@ use crdb_storage::MemoryEngine;
 
 use crate::exec::Runtime;
 use crate::gateway::{Gateway, SimTransport};
-use crate::plan::{Bug, MS, Options, Plan};
+use crate::ids::{node_id, store_id};
+use crate::plan::{Bug, Options, Plan};
 use crate::serve::RequestServer;
-
-/// The maximum clock offset that the stores are configured with.
-pub(crate) const MAX_OFFSET: Duration = Duration::from_millis(500);
-
-/// The largest clock offset at which the cluster must make progress.
-pub(crate) const TOLERATED_OFFSET: u64 = 400 * MS;
-
-/// Wall time when a run starts.
-pub(crate) const EPOCH: u64 = 1_700_000_000_000_000_000;
+use crate::time::{EPOCH, MAX_OFFSET, MS};
 
 /// The free space of a store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -198,24 +191,4 @@ impl Node {
         self.down_since = now;
         self.engine.crash(keep);
     }
-}
-
-/// The store id of node `index`.
-pub(crate) fn store_id(index: usize) -> StoreId {
-    StoreId(u32::try_from(index + 1).expect("a handful of nodes"))
-}
-
-/// The node id of node `index`, which is the number of its store.
-pub(crate) fn node_id(index: usize) -> NodeId {
-    NodeId(store_id(index).get())
-}
-
-/// The index of a node.
-pub(crate) fn index_of_node(node: NodeId) -> usize {
-    index_of(StoreId(node.get()))
-}
-
-/// The node index of a store.
-pub(crate) fn index_of(store: StoreId) -> usize {
-    (store.get() as usize).saturating_sub(1)
 }

@@ -105,6 +105,21 @@ impl Oracle {
     }
 }
 
+/// A request that a store served.
+#[derive(Debug)]
+pub(crate) struct ServedRequest {
+    pub(crate) node: usize,
+    pub(crate) range: RangeId,
+    /// The sequence of the lease under which the request was last checked.
+    pub(crate) lease: Option<u64>,
+    /// The timestamp it was served at, and whether the leaseholder chose that timestamp, which must
+    /// then be above the start of the lease.
+    pub(crate) timestamp: Timestamp,
+    pub(crate) present: bool,
+    /// Whether the request allowed a follower read.
+    pub(crate) nearest: bool,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -7,10 +7,8 @@ use crdb_kv::PlantedTxnBug;
 use crdb_raftstore::{Limits, PlantedBug};
 
 use crate::rng::Rng;
-use crate::txn::work::WorkloadMix;
-
-/// One millisecond, in the nanoseconds of the simulated time.
-pub(crate) const MS: u64 = 1_000_000;
+use crate::time::MS;
+use crate::txn::work::number;
 
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -368,4 +366,32 @@ fn short_logs() -> Limits {
         balance_interval: Duration::from_millis(300),
         ..Limits::default()
     }
+}
+
+/// The mix of the transaction workload. The `u32` fields are percentages.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct WorkloadMix {
+    pub(crate) read_committed: u32,
+    pub(crate) read_only: u32,
+    pub(crate) as_of: u32,
+    pub(crate) bank: u32,
+    pub(crate) single: u32,
+    pub(crate) locking: u32,
+    pub(crate) flush: u32,
+    pub(crate) savepoint: u32,
+    pub(crate) rollback: u32,
+    /// Transactions that pause before their commit.
+    pub(crate) delay_commit: u32,
+    /// Operations that are cancelled while they wait, as when a statement is cancelled.
+    pub(crate) cancel: u32,
+    /// Values of more than a few bytes.
+    pub(crate) large: u32,
+    pub(crate) steps: usize,
+    /// Whether one transaction may use the keys of all groups.
+    pub(crate) across: bool,
+}
+
+/// Whether the run of `seed` draws zone configurations.
+pub(crate) fn has_zone_configs(seed: u64) -> bool {
+    seed.is_multiple_of(8)
 }

@@ -13,25 +13,9 @@ use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::event::Event;
-use crate::exec::{CallResult, Caller, Runtime, TaskRequest};
-use crate::plan::MS;
-use crate::world::World;
-
-/// A request that a store served.
-#[derive(Debug)]
-pub(crate) struct ServedRequest {
-    node: usize,
-    range: RangeId,
-    /// The sequence of the lease under which the request was last checked.
-    lease: Option<u64>,
-    /// The timestamp it was served at, and whether the leaseholder chose that timestamp, which must
-    /// then be above the start of the lease.
-    timestamp: Timestamp,
-    present: bool,
-    /// Whether the request allowed a follower read.
-    nearest: bool,
-}
+use crate::exec::{Caller, Runtime, TaskRequest};
+use crate::oracle::ServedRequest;
+use crate::time::{EPOCH, MS};
 
 /// The handles with which a process serves KV requests.
 #[derive(Clone)]
@@ -49,7 +33,7 @@ pub(crate) struct RequestServer {
 
 impl RequestServer {
     /// Serves one batch, reports it to the oracle, and sends the response.
-    async fn serve(self, batch: BatchRequest, caller: Caller) {
+    pub(crate) async fn serve(self, batch: BatchRequest, caller: Caller) {
         let kind = ServedAs::of(&batch);
         let nearest = batch.header.as_ref().is_some_and(|h| h.routing() == Routing::Nearest);
         let asked = if self.runtime.traces { show(&batch) } else { String::new() };
@@ -136,7 +120,7 @@ fn show_id(id: &[u8]) -> String {
 
 /// Formats a timestamp as milliseconds since the start of the run.
 fn show_at(at: Timestamp) -> String {
-    let nanos = at.wall_nanos.saturating_sub(crate::node::EPOCH);
+    let nanos = at.wall_nanos.saturating_sub(EPOCH);
     format!("{}.{:06},{}", nanos / MS, nanos % MS, at.logical)
 }
 
@@ -216,73 +200,5 @@ impl EvalHost for SimEvalHost {
             rng.within(0..MS / 10) + if long { rng.within(0..long_pause) } else { 0 }
         });
         Some(Box::pin(self.server.runtime.sleep(pause)))
-    }
-}
-
-impl World {
-    /// Starts serving a call that has reached the node `to`.
-    pub(crate) fn call_arrives(&mut self, to: usize, batch: BatchRequest, caller: Caller) {
-        let Some(server) = self.node(to).server.clone() else {
-            self.break_call(caller, 5 * MS, "connection refused");
-            return;
-        };
-        self.is_written_late |= batch.has_writes() && caller.reply.strong_count() == 0;
-        let answer_to = caller.clone();
-        self.spawn(to, Some(answer_to), Box::pin(server.serve(batch, caller)));
-    }
-
-    /// Breaks the connection of a call. The caller usually gets an error, and otherwise has to time
-    /// out.
-    pub(crate) fn break_call(&mut self, caller: Caller, within: u64, why: &str) {
-        if self.rng.chance(70) {
-            let delay = self.rng.within(0..within);
-            let answer: CallResult = Err(crdb_kv::TransportError::Lost(why.to_owned()));
-            self.after(delay, Event::Response { answer: Box::new(answer), caller });
-        }
-    }
-
-    /// Delivers a response, unless its caller has cancelled.
-    pub(crate) fn response_arrives(&mut self, caller: &Caller, answer: CallResult) {
-        if let Some(slot) = caller.reply.upgrade() {
-            slot.fill(answer);
-        }
-    }
-
-    /// Checks a served request against the lease oracle.
-    pub(crate) fn served(&mut self, served: &ServedRequest) -> Result<(), String> {
-        let ServedRequest { node, range, lease, timestamp, present, nearest } = *served;
-        let Some(sequence) = lease else {
-            if nearest && !present {
-                // A follower read needs no lease. The final checks verify its result.
-                self.stats.follower_reads += 1;
-                return Ok(());
-            }
-            return Err(format!("s{} served {range} without its lease", node + 1));
-        };
-        self.oracle.served(range, sequence, node, timestamp, present)
-    }
-
-    /// Checks that no two stores hold the lease of one range at this moment.
-    pub(crate) fn check_leases(&mut self) -> Result<(), String> {
-        for range in self.ranges.iter().copied() {
-            let mut holder: Option<usize> = None;
-            for node in &self.nodes {
-                let Some(handle) = &node.handle else { continue };
-                let Some(lease) = handle.lease_of(range, node.mono(self.now)) else { continue };
-                if self.plan.steady {
-                    self.oracle.held(range, lease.sequence, lease.start, lease.bound)?;
-                }
-                if let Some(other) = holder {
-                    let index = node.index;
-                    return Err(format!(
-                        "s{} and s{} both hold the lease of {range}",
-                        other + 1,
-                        index + 1
-                    ));
-                }
-                holder = Some(node.index);
-            }
-        }
-        Ok(())
     }
 }

@@ -3,35 +3,14 @@
 
 use std::ops::ControlFlow;
 
-use crdb_raftstore::{
-    Input, SnapshotId, SnapshotOutcome, SnapshotReceiver, SnapshotRequest, SnapshotStream,
-    SnapshotWork,
-};
+use crdb_raftstore::{Input, SnapshotOutcome, SnapshotRequest, SnapshotWork};
 use crdb_storage::MemoryEngine;
 
-use crate::event::Event;
-use crate::node::{Disk, index_of, store_id};
-use crate::plan::MS;
+use crate::event::{Event, Transfer, TransferStage};
+use crate::ids::{index_of, store_id};
+use crate::node::Disk;
+use crate::time::MS;
 use crate::world::{Phase, World};
-
-/// A snapshot that one store sends to another.
-pub(crate) struct Transfer {
-    from: usize,
-    to: usize,
-    /// The sender's and the receiver's process numbers. The transfer fails if either restarts.
-    processes: (u64, u64),
-    id: SnapshotId,
-    stage: TransferStage,
-    /// During the fault phase, no data arrives before this time.
-    slow_until: u64,
-}
-
-enum TransferStage {
-    /// The snapshot is queued at the sender.
-    Waiting(Box<SnapshotRequest>),
-    Sending(Box<(SnapshotStream<MemoryEngine>, SnapshotReceiver<MemoryEngine>)>),
-    Over,
-}
 
 impl World {
     /// Queues a snapshot that a store has requested, with a random delay.

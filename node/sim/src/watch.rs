@@ -3,11 +3,10 @@
 use crdb_allocator::{StoreInfo, StoreStatus};
 use crdb_raftstore::Input;
 
-use crate::client::Client;
+use crate::client_state::{Client, TxnClientState};
 use crate::event::Event;
 use crate::node::{Disk, Node};
-use crate::plan::MS;
-use crate::txn::drive::TxnClientState;
+use crate::time::MS;
 use crate::world::{Phase, World};
 
 /// The time without operations after which every store has published its applied state.

@@ -11,20 +11,21 @@ use crdb_storage::MemoryEngine;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 
-use crate::checks;
-use crate::client::Client;
-use crate::event::{Event, Scheduled, TaskReport};
-use crate::exec::{Caller, Runtime, TaskRequest, Tasks};
+use crate::client_state::{Client, CompletedRead, TxnClientState, WriteOutcome};
+use crate::event::{Event, Scheduled};
+use crate::exec::{Caller, Runtime, TaskReport, TaskRequest, Tasks};
 use crate::history::Op;
-use crate::liveness::Liveness;
+use crate::ids::{index_of, store_id};
+use crate::liveness_state::Liveness;
 use crate::network::Network;
-use crate::node::{Node, TOLERATED_OFFSET, index_of, store_id};
+use crate::node::Node;
 use crate::oracle::Oracle;
-use crate::outage::Outage;
 use crate::outcome::{Outcome, Stats};
-use crate::plan::{MS, Options, Plan};
+use crate::plan::{Options, Plan, has_zone_configs};
+use crate::replica_state::ReplicaStates;
 use crate::rng::Rng;
-use crate::txn::drive::TxnClientState;
+use crate::scenario::Outage;
+use crate::time::{MS, TOLERATED_OFFSET};
 use crate::txn::log::Log;
 use crate::txn::work::Keys;
 
@@ -61,23 +62,6 @@ pub(crate) enum Phase {
     Settling,
 }
 
-/// A completed non-transactional read.
-#[derive(Clone, Debug)]
-pub(crate) struct CompletedRead {
-    pub(crate) key: usize,
-    pub(crate) timestamp: Timestamp,
-    pub(crate) value: Option<u64>,
-    pub(crate) node: usize,
-}
-
-/// The outcome of a non-transactional write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WriteOutcome {
-    Written(Timestamp),
-    Refused,
-    Unknown,
-}
-
 pub(crate) struct World {
     pub(crate) options: Options,
     pub(crate) plan: Plan,
@@ -98,7 +82,7 @@ pub(crate) struct World {
     pub(crate) write_outcomes: BTreeMap<u64, (usize, WriteOutcome)>,
     pub(crate) completed_reads: Vec<CompletedRead>,
     pub(crate) oracle: Oracle,
-    pub(crate) replica_states: checks::ReplicaStates,
+    pub(crate) replica_states: ReplicaStates,
     pub(crate) next_id: u64,
     /// The time at which a client last finished an operation.
     pub(crate) active_at: u64,
@@ -137,7 +121,7 @@ impl World {
     fn new(seed: u64, options: Options) -> Self {
         let mut rng = Rng::new(seed);
         let mut plan = Plan::new(&mut rng);
-        let zone = crate::zones::are_drawn(seed).then(crdb_allocator::SpanConfig::default);
+        let zone = has_zone_configs(seed).then(crdb_allocator::SpanConfig::default);
         if zone.is_some() {
             // A new learner may replace the leaseholder, which then hands its lease over.
             (plan.stores, plan.steady) = (5, false);
@@ -172,7 +156,7 @@ impl World {
             write_outcomes: BTreeMap::new(),
             completed_reads: Vec::new(),
             oracle: Oracle::default(),
-            replica_states: checks::ReplicaStates::default(),
+            replica_states: ReplicaStates::default(),
             next_id: 0,
             active_at: 0,
             txn_clients: (0..plan.txn_clients).map(|_| TxnClientState::default()).collect(),
@@ -264,7 +248,7 @@ impl World {
 
     pub(crate) fn trace(&self, line: impl FnOnce() -> String) {
         if self.options.trace {
-            crate::client::print_trace(self.now, &line());
+            print_trace(self.now, &line());
         }
     }
 
@@ -574,4 +558,10 @@ impl World {
             }
         }
     }
+}
+
+/// Prints a line of the trace.
+#[expect(clippy::print_stdout, reason = "the trace is what the user asked for")]
+fn print_trace(now: u64, line: &str) {
+    println!("{:>9}.{:03} ms  {line}", now / MS, now % MS / 1_000);
 }

@@ -10,13 +10,8 @@ use crdb_allocator::{Conformance, Conjunction, Constraint, SpanConfig, SpanConfi
 use crdb_proto::kv::RangeDescriptor;
 use crdb_raftstore::Input;
 
-use crate::node::store_id;
+use crate::ids::store_id;
 use crate::world::{Phase, World};
-
-/// Whether the run of `seed` draws zone configurations.
-pub(crate) fn are_drawn(seed: u64) -> bool {
-    seed.is_multiple_of(8)
-}
 
 /// The locality tier of the store `index`.
 pub(crate) fn tier(index: usize) -> (String, String) {

@@ -16,33 +16,11 @@ use prost::Message as _;
 
 use super::check::{State, check};
 use super::work::{Job, number};
+use crate::client_state::{RunningTxn, TxnClientState};
 use crate::event::Event;
 use crate::node::Node;
-use crate::plan::MS;
+use crate::time::MS;
 use crate::world::{Phase, World};
-
-/// The state of a transaction client.
-#[derive(Debug, Default)]
-pub(crate) struct TxnClientState {
-    current: Option<RunningTxn>,
-    /// The node that the client is connected to.
-    gateway: Option<usize>,
-    /// Transactions that committed since the faults ended.
-    pub(crate) done_since_heal: u64,
-}
-
-#[derive(Debug)]
-struct RunningTxn {
-    op: u64,
-    task: u64,
-    gateway: usize,
-}
-
-impl TxnClientState {
-    pub(crate) fn is_idle(&self) -> bool {
-        self.current.is_none()
-    }
-}
 
 impl World {
     fn txn_client(&mut self, index: usize) -> &mut TxnClientState {

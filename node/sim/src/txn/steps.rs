@@ -11,7 +11,7 @@ use crdb_proto::kv::{
 
 use super::log::{KeyId, Kind, Read};
 use super::work::{ActiveTxn, Job, TxnFailure, number};
-use crate::plan::MS;
+use crate::time::MS;
 
 /// The maximum number of attempts at a statement under READ COMMITTED.
 const STATEMENT_TRIES: usize = 3;

@@ -21,10 +21,10 @@ use futures::future::{Either, select};
 use parking_lot::Mutex;
 
 use super::log::{KeyId, Kind, Log, TxnOutcome};
-use crate::event::TaskReport;
-use crate::exec::{Runtime, TaskRequest};
-use crate::plan::MS;
+use crate::exec::{Runtime, TaskReport, TaskRequest};
+use crate::plan::WorkloadMix;
 use crate::rng::Rng;
+use crate::time::MS;
 
 /// The initial balance of every account.
 pub(crate) const OPENING_BALANCE: i64 = 100;
@@ -74,29 +74,6 @@ impl Keys {
     pub(super) fn within(&self, start: &Key, end: &Key) -> Vec<KeyId> {
         self.by_key.range(start.clone()..end.clone()).map(|(_, id)| *id).collect()
     }
-}
-
-/// The mix of the transaction workload. The `u32` fields are percentages.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct WorkloadMix {
-    pub(crate) read_committed: u32,
-    pub(crate) read_only: u32,
-    pub(crate) as_of: u32,
-    pub(crate) bank: u32,
-    pub(crate) single: u32,
-    pub(crate) locking: u32,
-    pub(crate) flush: u32,
-    pub(crate) savepoint: u32,
-    pub(crate) rollback: u32,
-    /// Transactions that pause before their commit.
-    pub(crate) delay_commit: u32,
-    /// Operations that are cancelled while they wait, as when a statement is cancelled.
-    pub(crate) cancel: u32,
-    /// Values of more than a few bytes.
-    pub(crate) large: u32,
-    pub(crate) steps: usize,
-    /// Whether one transaction may use the keys of all groups.
-    pub(crate) across: bool,
 }
 
 /// One client's execution of a transaction, including its retries.
