@@ -8,7 +8,6 @@ use crdb_raftstore::{Limits, PlantedBug};
 
 use crate::rng::Rng;
 use crate::time::MS;
-use crate::txn::work::number;
 
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
