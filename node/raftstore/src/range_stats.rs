@@ -22,7 +22,6 @@ use crdb_proto::kv::RangeDescriptor;
 use crdb_storage::{Engine, Family, MvccStats, mvcc};
 use prost::Message;
 
-
 /// The MVCC statistics of a range, and the state of a running recount.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct AppliedStats {

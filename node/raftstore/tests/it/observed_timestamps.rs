@@ -1,15 +1,14 @@
 //! Tests of observed timestamps: which versions a leaseholder treats as uncertain for a transaction
 //! of its own gateway, while another node's clock is ahead.
 
-mod cluster;
-
 use std::time::Duration;
 
-use cluster::{Cluster, get, key, outcome, put, transfer, value_of};
 use crdb_keys::Timestamp;
 use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{BatchHeader, BatchResponse, ResolveIntentRequest, TxnMeta, TxnStatus};
+
+use crate::cluster::{self, Cluster, get, key, outcome, put, transfer, value_of};
 
 /// The maximum clock offset that the stores are configured with.
 const MAX_OFFSET_NANOS: u64 = 500_000_000;

@@ -1,15 +1,13 @@
 //! Tests of crashes during replica changes.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::time::Duration;
 
-use cluster::{Cluster, change, get, outcome, put};
 use crdb_keys::layout::{RangeLocal, range_local_key};
 use crdb_keys::{RangeId, StoreId};
 use crdb_raftstore::{Input, ReplicaChange, StoreConfig};
 use crdb_storage::{Family, Reader as _};
+
+use crate::cluster::{self, Cluster, change, get, outcome, put};
 
 fn no_queue(config: &mut StoreConfig) {
     config.replicate_queue = false;

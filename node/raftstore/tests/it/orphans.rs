@@ -1,15 +1,13 @@
 //! Tests the removal of a replica whose range has left every store that the replica knows.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::time::Duration;
 
-use cluster::{Cluster, change, get, key, outcome, put, split, transfer};
 use crdb_keys::layout::{RangeLocal, range_local_key};
 use crdb_keys::{RangeId, StoreId};
 use crdb_raftstore::{ReplicaChange, StoreConfig};
 use crdb_storage::{Family, Reader as _};
+
+use crate::cluster::{Cluster, change, get, key, outcome, put, split, transfer};
 
 fn no_queue(config: &mut StoreConfig) {
     config.replicate_queue = false;

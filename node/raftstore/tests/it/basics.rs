@@ -1,11 +1,10 @@
 //! Tests of a cluster's basic guarantees: durability, replication, failover and draining.
 
-mod cluster;
-
 use std::time::Duration;
 
-use cluster::{Cluster, increment, outcome, put};
 use crdb_raftstore::Input;
+
+use crate::cluster::{self, Cluster, increment, outcome, put};
 
 #[test]
 fn one_store_serves_reads_and_writes() {

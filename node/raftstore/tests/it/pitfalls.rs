@@ -1,12 +1,8 @@
 //! Tests of the pitfalls of the raft library and of the lease protocol on top of it.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::task::Waker;
 use std::time::Duration;
 
-use cluster::{Cluster, batch, get, key, outcome, put};
 use crdb_keys::layout::{RangeLocal, range_local_key};
 use crdb_keys::{NodeId, RangeId, StoreId, Timestamp};
 use crdb_proto::kv::{self, BatchHeader, request};
@@ -15,6 +11,8 @@ use crdb_raftstore::{Input, Progress, ReplicaChange, Store, StoreError};
 use crdb_storage::{Durability, Engine as _, Family, Reader as _, WriteBatch};
 use protobuf::Message as _;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
+
+use crate::cluster::{Cluster, batch, get, key, outcome, put};
 
 /// Delivers a raft message for r4 to the node `to`. The sender's store id is its replica id.
 fn inject(cluster: &mut Cluster, to: u32, mut message: Message) {

@@ -1,18 +1,17 @@
 //! Runs the golden scripts of the raft store.
 
-mod cluster;
-
 use std::error::Error;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::time::Duration;
 
-use cluster::{Cluster, get, increment, outcome, put};
 use crdb_keys::{RangeId, StoreId, Timestamp};
 use crdb_proto::kv::{BatchRequest, BatchResponse, response};
 use crdb_raftstore::{Input, ReplicaChange};
 use goldenscript::ArgumentConsumer as Args;
 use test_each_file::test_each_path;
+
+use crate::cluster::{self, Cluster, get, increment, outcome, put};
 
 test_each_path! { in "node/raftstore/testscripts" as scripts => run_script }
 

@@ -1,12 +1,4 @@
 //! The test harness: a single-threaded cluster of stores on in-memory engines, with a manual clock.
-#![allow(
-    clippy::unwrap_used,
-    clippy::indexing_slicing,
-    clippy::expect_used,
-    reason = "a test that cannot go on stops"
-)]
-#![allow(dead_code, reason = "each test binary uses its own part")]
-#![allow(unreachable_pub, reason = "shared by the test binaries of this folder")]
 
 mod requests;
 
@@ -31,26 +23,26 @@ use crdb_storage::{Engine as _, MemoryEngine};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
-pub use self::requests::*;
+pub(crate) use self::requests::*;
 
 /// Wall time at which every test begins.
 const EPOCH_NANOS: u64 = 1_700_000_000_000_000_000;
 /// Time a message takes.
 const LATENCY: Duration = Duration::from_millis(1);
 
-pub const MAX_OFFSET: Duration = Duration::from_millis(500);
+pub(crate) const MAX_OFFSET: Duration = Duration::from_millis(500);
 
 /// A store with its engine, clocks and pending inputs.
-pub struct Node {
-    pub engine: MemoryEngine,
-    pub wall: Arc<ManualClock>,
+pub(crate) struct Node {
+    pub(crate) engine: MemoryEngine,
+    pub(crate) wall: Arc<ManualClock>,
     /// Nanoseconds that this node's wall clock leads.
-    pub skew: i64,
-    pub clock: Clock,
-    pub store: Option<Store<MemoryEngine>>,
-    pub inputs: Vec<Input>,
-    pub deadline: Mono,
-    pub descriptors: Vec<DescriptorChange>,
+    pub(crate) skew: i64,
+    pub(crate) clock: Clock,
+    pub(crate) store: Option<Store<MemoryEngine>>,
+    pub(crate) inputs: Vec<Input>,
+    pub(crate) deadline: Mono,
+    pub(crate) descriptors: Vec<DescriptorChange>,
     incarnation: u64,
 }
 
@@ -74,50 +66,50 @@ impl InFlightQueue {
 }
 
 /// A request in progress.
-pub struct Call {
-    pub node: u32,
-    pub evaluation: Evaluation<MemoryEngine>,
+pub(crate) struct Call {
+    pub(crate) node: u32,
+    pub(crate) evaluation: Evaluation<MemoryEngine>,
 }
 
 /// A hook that sees each batch from one node to another, and may change it.
-pub type Filter = Box<dyn FnMut(u32, u32, &mut RaftBatch)>;
+pub(crate) type Filter = Box<dyn FnMut(u32, u32, &mut RaftBatch)>;
 
 /// The cluster.
-pub struct Cluster {
-    pub now: Mono,
-    pub nodes: BTreeMap<u32, Node>,
+pub(crate) struct Cluster {
+    pub(crate) now: Mono,
+    pub(crate) nodes: BTreeMap<u32, Node>,
     flights: InFlightQueue,
     /// Directed pairs of nodes between which messages are dropped.
-    pub cut: BTreeSet<(u32, u32)>,
+    pub(crate) cut: BTreeSet<(u32, u32)>,
     /// A node whose raft messages take this long, each way.
-    pub distant: Option<(u32, Duration)>,
-    pub calls: BTreeMap<u64, Call>,
+    pub(crate) distant: Option<(u32, Duration)>,
+    pub(crate) calls: BTreeMap<u64, Call>,
     /// The lock that each blocked call is waiting for.
-    pub lock_waits: BTreeMap<u64, LockWait>,
-    pub responses: BTreeMap<u64, BatchResponse>,
+    pub(crate) lock_waits: BTreeMap<u64, LockWait>,
+    pub(crate) responses: BTreeMap<u64, BatchResponse>,
     next_call: u64,
-    pub configure: fn(&mut StoreConfig),
+    pub(crate) configure: fn(&mut StoreConfig),
     /// If set, stores that start from now on draw their limits from this seed.
-    pub limits_seed: Option<u64>,
-    pub members: BTreeSet<u32>,
-    pub dead: BTreeSet<u32>,
-    pub decommissioning: BTreeSet<u32>,
+    pub(crate) limits_seed: Option<u64>,
+    pub(crate) members: BTreeSet<u32>,
+    pub(crate) dead: BTreeSet<u32>,
+    pub(crate) decommissioning: BTreeSet<u32>,
     /// Nodes that are reported as draining.
-    pub draining: BTreeSet<u32>,
+    pub(crate) draining: BTreeSet<u32>,
     /// A hook on every batch sent.
-    pub filter: Option<Filter>,
+    pub(crate) filter: Option<Filter>,
     /// Whether snapshots are lost without a report to the sender.
-    pub lose_snapshots: bool,
+    pub(crate) lose_snapshots: bool,
     /// Whether all nodes reject snapshots.
-    pub refuse_snapshots: bool,
+    pub(crate) refuse_snapshots: bool,
     /// Nodes that have no room for a snapshot.
-    pub full: BTreeSet<u32>,
+    pub(crate) full: BTreeSet<u32>,
     /// If set, snapshot requests wait here, with their senders, until the test sends them.
-    pub held_snapshots: Option<Vec<(u32, SnapshotRequest)>>,
+    pub(crate) held_snapshots: Option<Vec<(u32, SnapshotRequest)>>,
     /// The number of snapshots sent.
-    pub snapshots_sent: usize,
+    pub(crate) snapshots_sent: usize,
     /// The number of steps of snapshot work that may still run. At zero the work pauses.
-    pub work_parts: usize,
+    pub(crate) work_parts: usize,
 }
 
 impl Default for Cluster {
@@ -152,12 +144,12 @@ impl Default for Cluster {
 
 impl Cluster {
     /// A cluster without stores; those it gets are configured by `configure`.
-    pub fn configured(configure: fn(&mut StoreConfig)) -> Self {
+    pub(crate) fn configured(configure: fn(&mut StoreConfig)) -> Self {
         Self { configure, ..Self::default() }
     }
 
     /// A cluster of one store that holds all ranges.
-    pub fn bootstrap() -> Self {
+    pub(crate) fn bootstrap() -> Self {
         let mut cluster = Self::default();
         cluster.add(1);
         let node = &cluster.nodes[&1];
@@ -168,7 +160,7 @@ impl Cluster {
     }
 
     /// A cluster of three stores, with three replicas of each range.
-    pub fn of_three() -> Self {
+    pub(crate) fn of_three() -> Self {
         let mut cluster = Self::bootstrap();
         cluster.add(2);
         cluster.add(3);
@@ -184,7 +176,7 @@ impl Cluster {
     }
 
     /// A cluster of three stores, restarted with the configuration that `configure` makes.
-    pub fn three(configure: fn(&mut StoreConfig)) -> Self {
+    pub(crate) fn three(configure: fn(&mut StoreConfig)) -> Self {
         let mut cluster = Self::of_three();
         for id in 1..=3 {
             cluster.crash(id, usize::MAX);
@@ -198,7 +190,7 @@ impl Cluster {
         cluster
     }
 
-    pub fn add(&mut self, id: u32) {
+    pub(crate) fn add(&mut self, id: u32) {
         let wall = Arc::new(ManualClock::new(EPOCH_NANOS + self.now.0));
         let clock = Clock::new(Arc::clone(&wall) as _, MAX_OFFSET);
         let node = Node {
@@ -216,7 +208,7 @@ impl Cluster {
         self.members.insert(id);
     }
 
-    pub fn start(&mut self, id: u32) {
+    pub(crate) fn start(&mut self, id: u32) {
         let (now, configure) = (self.now, self.configure);
         self.set_clock(id);
         let node = self.nodes.get_mut(&id).unwrap();
@@ -236,7 +228,7 @@ impl Cluster {
     }
 
     /// Simulates a machine crash, in which `keep` unsynced writes survive.
-    pub fn crash(&mut self, id: u32, keep: usize) {
+    pub(crate) fn crash(&mut self, id: u32, keep: usize) {
         let node = self.nodes.get_mut(&id).unwrap();
         node.store = None;
         node.inputs.clear();
@@ -245,7 +237,7 @@ impl Cluster {
     }
 
     /// Sends the list of stores to every running store.
-    pub fn publish_stores(&mut self) {
+    pub(crate) fn publish_stores(&mut self) {
         let stores: Vec<StoreInfo> = self
             .members
             .iter()
@@ -261,15 +253,15 @@ impl Cluster {
         }
     }
 
-    pub fn handle(&self, id: u32) -> StoreHandle<MemoryEngine> {
+    pub(crate) fn handle(&self, id: u32) -> StoreHandle<MemoryEngine> {
         self.nodes[&id].store.as_ref().expect("the node runs").handle()
     }
 
-    pub fn is_up(&self, id: u32) -> bool {
+    pub(crate) fn is_up(&self, id: u32) -> bool {
         self.nodes[&id].store.is_some()
     }
 
-    pub fn input(&mut self, id: u32, input: Input) {
+    pub(crate) fn input(&mut self, id: u32, input: Input) {
         self.nodes.get_mut(&id).unwrap().inputs.push(input);
     }
 
@@ -280,18 +272,18 @@ impl Cluster {
     }
 
     /// The true wall time, without any node's skew.
-    pub fn wall_nanos(&self) -> u64 {
+    pub(crate) fn wall_nanos(&self) -> u64 {
         EPOCH_NANOS + self.now.0
     }
 
     /// Advances the simulated time by `by`.
-    pub fn run(&mut self, by: Duration) {
+    pub(crate) fn run(&mut self, by: Duration) {
         let end = self.now.after(by);
         while self.advance(end) {}
     }
 
     /// Runs until `done`, for at most 30 s of cluster time.
-    pub fn wait(&mut self, what: &str, mut done: impl FnMut(&Self) -> bool) {
+    pub(crate) fn wait(&mut self, what: &str, mut done: impl FnMut(&Self) -> bool) {
         let end = self.now.after(Duration::from_secs(30));
         while !done(self) {
             assert!(self.advance(end), "not within 30 s: {what}\n{}", self.describe());
@@ -299,7 +291,7 @@ impl Cluster {
     }
 
     /// Advances to the next event before `end`. Returns false if there is none.
-    pub fn advance(&mut self, end: Mono) -> bool {
+    pub(crate) fn advance(&mut self, end: Mono) -> bool {
         self.settle();
         let flight = self.flights.0.front().map_or(Mono::NEVER, |(at, _)| *at);
         let due = self.nodes.values().filter(|node| node.store.is_some());
@@ -329,7 +321,7 @@ impl Cluster {
     }
 
     /// Steps nodes and polls requests until only time can change anything.
-    pub fn settle(&mut self) {
+    pub(crate) fn settle(&mut self) {
         loop {
             self.poll_calls();
             let busy: Vec<u32> = self
@@ -449,7 +441,7 @@ impl Cluster {
         self.nodes.get_mut(&from).unwrap().descriptors.extend(outputs.descriptors);
     }
 
-    pub fn send_snapshot(&mut self, from: u32, request: SnapshotRequest) {
+    pub(crate) fn send_snapshot(&mut self, from: u32, request: SnapshotRequest) {
         if let Some(held) = &mut self.held_snapshots {
             return held.push((from, request));
         }
@@ -475,7 +467,7 @@ impl Cluster {
 
     /// Checks each replica's statistics against a scan. Returns the numbers of replicas with exact
     /// and with estimated statistics.
-    pub fn check_stats(&self) -> (usize, usize) {
+    pub(crate) fn check_stats(&self) -> (usize, usize) {
         let (mut exact, mut estimated) = (0, 0);
         for node in self.nodes.values().filter(|node| node.store.is_some()) {
             for range in node.store.as_ref().unwrap().handle().ranges() {
@@ -491,7 +483,7 @@ impl Cluster {
     }
 
     /// Starts a request at a node.
-    pub fn call(&mut self, node: u32, request: BatchRequest) -> u64 {
+    pub(crate) fn call(&mut self, node: u32, request: BatchRequest) -> u64 {
         let evaluation = self.handle(node).evaluate(request, self.now);
         self.next_call += 1;
         self.calls.insert(self.next_call, Call { node, evaluation });
@@ -531,18 +523,18 @@ impl Cluster {
     }
 
     /// Runs a request at a node to its end.
-    pub fn request(&mut self, node: u32, request: BatchRequest) -> BatchResponse {
+    pub(crate) fn request(&mut self, node: u32, request: BatchRequest) -> BatchResponse {
         let id = self.call(node, request);
         self.wait("the response", |cluster| cluster.responses.contains_key(&id));
         self.responses.remove(&id).unwrap()
     }
 
-    pub fn put(&mut self, node: u32, key: &str, value: &str) -> BatchResponse {
+    pub(crate) fn put(&mut self, node: u32, key: &str, value: &str) -> BatchResponse {
         self.request(node, put(key, value))
     }
 
     /// The value at a node, or the error.
-    pub fn get(&mut self, node: u32, key: &str) -> Result<Option<String>, Box<kv::Error>> {
+    pub(crate) fn get(&mut self, node: u32, key: &str) -> Result<Option<String>, Box<kv::Error>> {
         let response = self.request(node, get(key));
         match response.error {
             Some(error) => Err(Box::new(error)),
@@ -551,7 +543,7 @@ impl Cluster {
     }
 
     /// The node that leads `range` and may serve it.
-    pub fn leaseholder(&self, range: u64) -> Option<u32> {
+    pub(crate) fn leaseholder(&self, range: u64) -> Option<u32> {
         self.nodes
             .iter()
             .filter(|(_, node)| node.store.is_some())
@@ -561,7 +553,7 @@ impl Cluster {
 
     /// The range that holds the row `name` by the newest descriptor, and the node that may serve
     /// it.
-    pub fn owner(&self, name: &str) -> Option<(RangeDescriptor, u32)> {
+    pub(crate) fn owner(&self, name: &str) -> Option<(RangeDescriptor, u32)> {
         let up = self.nodes.iter().filter(|(_, node)| node.store.is_some());
         let known = up.filter_map(|(id, _)| self.handle(*id).descriptor_of(&key(name)));
         let newest = known.max_by_key(|descriptor| descriptor.generation)?;
@@ -571,7 +563,7 @@ impl Cluster {
 
     /// Runs a request at the leaseholder of the row `name`, and retries while it is misrouted or
     /// the range is unavailable.
-    pub fn routed(&mut self, name: &str, request: &BatchRequest) -> BatchResponse {
+    pub(crate) fn routed(&mut self, name: &str, request: &BatchRequest) -> BatchResponse {
         use kv::error::Kind;
         let end = self.now.after(Duration::from_secs(30));
         loop {
@@ -593,12 +585,12 @@ impl Cluster {
         }
     }
 
-    pub fn status(&self, id: u32, range: u64) -> Option<RangeStatus> {
+    pub(crate) fn status(&self, id: u32, range: u64) -> Option<RangeStatus> {
         self.handle(id).ranges().into_iter().find(|status| status.descriptor.range_id == range)
     }
 
     /// Describes each node's replica of the table range, one line per node.
-    pub fn describe(&self) -> String {
+    pub(crate) fn describe(&self) -> String {
         let mut out = String::new();
         for (id, node) in &self.nodes {
             let line = match &node.store {
@@ -620,7 +612,7 @@ impl Cluster {
 }
 
 /// Passes a whole snapshot to `store`, which writes it to files.
-pub fn receive(
+pub(crate) fn receive(
     store: &StoreHandle<MemoryEngine>,
     from: u32,
     mut send: SnapshotSend<MemoryEngine>,
@@ -633,7 +625,7 @@ pub fn receive(
 }
 
 /// Changes the replicas of a range, at its leaseholder, and waits until that is done.
-pub fn change(cluster: &mut Cluster, range: u64, change: ReplicaChange) {
+pub(crate) fn change(cluster: &mut Cluster, range: u64, change: ReplicaChange) {
     let holder = cluster.leaseholder(range).unwrap();
     let before = cluster.status(holder, range).unwrap().descriptor.generation;
     cluster.input(holder, Input::ChangeReplicas { range_id: RangeId(range), change });

@@ -1,17 +1,15 @@
 //! Tests of stores under zone configurations: non-voters, and the cost of a configuration change.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{Cluster, get_nearest, key, outcome, put, split};
 use crdb_allocator::{SpanConfig, SpanConfigs, WaitReason};
 use crdb_keys::{Span, Timestamp};
 use crdb_proto::kv::ReplicaType;
 use crdb_raftstore::{Input, StoreSettings};
 use crdb_settings::Version;
+
+use crate::cluster::{Cluster, get_nearest, key, outcome, put, split};
 
 fn configure(cluster: &mut Cluster, configs: SpanConfigs) {
     let configs = Arc::new(configs);

@@ -1,18 +1,16 @@
 //! Tests that idle replicas take the fast path, and that it has no observable effect.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cluster::{Cluster, get, put, split, transfer};
 use crdb_keys::{RangeId, StoreId};
 use crdb_proto::peer::RaftBatch;
 use crdb_raftstore::{Input, StoreConfig};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+
+use crate::cluster::{Cluster, get, put, split, transfer};
 
 const NAMES: [&str; 4] = ["a", "h", "p", "x"];
 

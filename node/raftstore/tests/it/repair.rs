@@ -1,12 +1,9 @@
 //! Tests of the replicate queue with replicas that are distant, have just crashed, or cannot be
 //! caught up.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::time::Duration;
 
-use cluster::{Cluster, outcome, split, transfer};
+use crate::cluster::{Cluster, outcome, split, transfer};
 
 const TICK: Duration = Duration::from_millis(100);
 

@@ -9,26 +9,26 @@ use crdb_proto::kv::{
 use super::Cluster;
 
 /// The key of a table row called `name`.
-pub fn key(name: &str) -> Bytes {
+pub(crate) fn key(name: &str) -> Bytes {
     let mut key = layout::table_prefix(100);
     key.extend_from_slice(name.as_bytes());
     key.into()
 }
 
-pub fn batch(kinds: Vec<request::Kind>) -> BatchRequest {
+pub(crate) fn batch(kinds: Vec<request::Kind>) -> BatchRequest {
     BatchRequest {
         header: Some(BatchHeader { range_id: 4, ..BatchHeader::default() }),
         requests: kinds.into_iter().map(|kind| Request { kind: Some(kind) }).collect(),
     }
 }
 
-pub fn put(name: &str, value: &str) -> BatchRequest {
+pub(crate) fn put(name: &str, value: &str) -> BatchRequest {
     let put = kv::PutRequest { key: key(name), value: Bytes::copy_from_slice(value.as_bytes()) };
     batch(vec![request::Kind::Put(put)])
 }
 
 /// Starts `count` concurrent writes of 500 bytes each, and returns their rows and call ids.
-pub fn puts(cluster: &mut Cluster, holder: u32, count: usize) -> Vec<(String, u64)> {
+pub(crate) fn puts(cluster: &mut Cluster, holder: u32, count: usize) -> Vec<(String, u64)> {
     (0..count)
         .map(|n| {
             let name = format!("k{n}");
@@ -39,7 +39,7 @@ pub fn puts(cluster: &mut Cluster, holder: u32, count: usize) -> Vec<(String, u6
 }
 
 /// Splits at the row `name`.
-pub fn split(name: &str, range: u64, sticky_until: Option<u64>) -> BatchRequest {
+pub(crate) fn split(name: &str, range: u64, sticky_until: Option<u64>) -> BatchRequest {
     batch(vec![request::Kind::Split(kv::SplitRequest {
         key: key(name),
         new_range_id: range,
@@ -48,17 +48,17 @@ pub fn split(name: &str, range: u64, sticky_until: Option<u64>) -> BatchRequest 
     })])
 }
 
-pub fn unsplit(name: &str) -> BatchRequest {
+pub(crate) fn unsplit(name: &str) -> BatchRequest {
     batch(vec![request::Kind::Unsplit(kv::UnsplitRequest { key: key(name) })])
 }
 
 /// Builds a request to transfer the lease of the range with the row `name` to a node.
-pub fn transfer(name: &str, to_node: u32) -> BatchRequest {
+pub(crate) fn transfer(name: &str, to_node: u32) -> BatchRequest {
     let key = key(name);
     batch(vec![request::Kind::TransferLease(kv::TransferLeaseRequest { key, to_node })])
 }
 
-pub fn range_status(name: &str) -> BatchRequest {
+pub(crate) fn range_status(name: &str) -> BatchRequest {
     let key = key(name);
     batch(vec![request::Kind::RangeStatus(kv::RangeStatusRequest {
         key,
@@ -68,7 +68,7 @@ pub fn range_status(name: &str) -> BatchRequest {
 }
 
 /// Collects the garbage of a whole range.
-pub fn gc(range: &RangeDescriptor, threshold: Timestamp) -> BatchRequest {
+pub(crate) fn gc(range: &RangeDescriptor, threshold: Timestamp) -> BatchRequest {
     batch(vec![request::Kind::Gc(kv::GcRequest {
         start: range.start_key.clone(),
         end: range.end_key.clone(),
@@ -78,7 +78,7 @@ pub fn gc(range: &RangeDescriptor, threshold: Timestamp) -> BatchRequest {
 }
 
 /// Builds a follower read at `read`.
-pub fn get_nearest(name: &str, read: Timestamp) -> BatchRequest {
+pub(crate) fn get_nearest(name: &str, read: Timestamp) -> BatchRequest {
     let mut request = get(name);
     let header = request.header.get_or_insert_default();
     header.read_timestamp = Some(read.into());
@@ -86,15 +86,15 @@ pub fn get_nearest(name: &str, read: Timestamp) -> BatchRequest {
     request
 }
 
-pub fn get(name: &str) -> BatchRequest {
+pub(crate) fn get(name: &str) -> BatchRequest {
     batch(vec![request::Kind::Get(kv::GetRequest { key: key(name), ..Default::default() })])
 }
 
-pub fn increment(name: &str, delta: i64) -> BatchRequest {
+pub(crate) fn increment(name: &str, delta: i64) -> BatchRequest {
     batch(vec![request::Kind::Increment(kv::IncrementRequest { key: key(name), delta })])
 }
 
-pub fn value_of(response: &BatchResponse) -> Option<String> {
+pub(crate) fn value_of(response: &BatchResponse) -> Option<String> {
     match response.responses.first()?.kind.as_ref()? {
         kv::response::Kind::Get(get) => {
             get.value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned())
@@ -105,7 +105,7 @@ pub fn value_of(response: &BatchResponse) -> Option<String> {
 }
 
 /// Summarizes a response in one line.
-pub fn outcome(response: &BatchResponse) -> String {
+pub(crate) fn outcome(response: &BatchResponse) -> String {
     use kv::error::Kind;
     match &response.error {
         None => value_of(response).unwrap_or_else(|| "ok".into()),

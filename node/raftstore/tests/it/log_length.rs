@@ -1,15 +1,13 @@
 //! Tests of log truncation: the log is kept for a follower that needs it, but only up to a limit.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use cluster::{Cluster, outcome, put, puts, transfer};
 use crdb_keys::StoreId;
 use crdb_raftstore::{Input, StoreConfig};
+
+use crate::cluster::{Cluster, outcome, put, puts, transfer};
 
 /// Writes while one follower answers heartbeats but gets no appends. Returns the size of the
 /// leaseholder's log afterwards.

@@ -1,17 +1,15 @@
 //! Tests that snapshots catch a replica up despite crashes, splits and leader changes.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::ops::ControlFlow;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, key, outcome, put, split, transfer};
 use crdb_keys::{RangeId, StoreId, Timestamp};
 use crdb_proto::peer::SnapshotQueue;
 use crdb_raftstore::{Input, ReplicaChange, SnapshotOutcome, SnapshotRequest, StoreConfig};
 use crdb_storage::{Engine as _, Family, Reader as _};
+
+use crate::cluster::{self, Cluster, key, outcome, put, split, transfer};
 
 fn short_logs(config: &mut StoreConfig) {
     config.limits.log_bytes_stale = 1_000;

@@ -1,17 +1,15 @@
 //! Tests of splits under crashes and message loss.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::ops::ControlFlow;
 use std::time::Duration;
 
-use cluster::{Cluster, batch, change, get, key, outcome, put, split};
 use crdb_keys::layout::{self, RangeLocal, range_local_key};
 use crdb_keys::{RangeId, Span, StoreId};
 use crdb_proto::kv::{RangeDescriptor, request};
 use crdb_raftstore::{ReplicaChange, StoreConfig};
 use crdb_storage::{Family, Reader as _, mvcc};
+
+use crate::cluster::{Cluster, batch, change, get, key, outcome, put, split};
 
 /// Returns a node's data in the span of `range`.
 fn data(cluster: &Cluster, id: u32, range: &RangeDescriptor) -> Vec<(Vec<u8>, Vec<u8>)> {

@@ -1,15 +1,13 @@
 //! Tests of closed timestamps and follower reads.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::time::Duration;
 
-use cluster::{Cluster, get, get_nearest, put, split, transfer, value_of};
 use crdb_keys::Timestamp;
 use crdb_raftstore::StoreConfig;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+
+use crate::cluster::{self, Cluster, get, get_nearest, put, split, transfer, value_of};
 
 fn closes_early(config: &mut StoreConfig) {
     config.settings.set_closed_target(Duration::from_millis(5));

@@ -1,13 +1,9 @@
 //! Tests that a store at its limits splits, queues or rejects work, and loses nothing.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use cluster::{Cluster, batch, get, increment, key, outcome, put, puts, split, transfer, value_of};
 use crdb_keys::{RangeId, Timestamp};
 use crdb_proto::kv::request::Kind;
 use crdb_proto::kv::{self, BatchRequest, TxnMeta};
@@ -15,6 +11,10 @@ use crdb_raftstore::StoreConfig;
 use prost::Message as _;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+
+use crate::cluster::{
+    Cluster, batch, get, increment, key, outcome, put, puts, split, transfer, value_of,
+};
 
 /// Records the size of every batch sent from now on.
 fn sizes(cluster: &mut Cluster) -> Rc<RefCell<Vec<usize>>> {

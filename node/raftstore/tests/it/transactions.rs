@@ -2,8 +2,6 @@
 //!
 //! Blocked requests do not push here; the scripts send every push explicitly.
 
-mod cluster;
-
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt::Write as _;
@@ -11,7 +9,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::{Cluster, batch, key, outcome};
 use crdb_keys::{StoreId, Timestamp};
 use crdb_proto::kv::error::Kind as ErrorKind;
 use crdb_proto::kv::request::Kind;
@@ -23,6 +20,8 @@ use crdb_proto::kv::{
 use crdb_raftstore::Input;
 use goldenscript::ArgumentConsumer as Args;
 use test_each_file::test_each_path;
+
+use crate::cluster::{self, Cluster, batch, key, outcome};
 
 test_each_path! { in "node/raftstore/tests/txnscripts" as scripts => run_script }
 

@@ -1,15 +1,13 @@
 //! Tests that MVCC statistics stay correct through writes, splits, garbage collection and crashes.
-#![allow(clippy::unwrap_used, clippy::indexing_slicing, reason = "a test that cannot go on stops")]
-
-mod cluster;
 
 use std::time::Duration;
 
-use cluster::{Cluster, batch, gc, get, key, outcome, put, range_status, split};
 use crdb_keys::Timestamp;
 use crdb_proto::kv::{self, RangeStats, request, response};
 use crdb_raftstore::StoreConfig;
 use crdb_settings::Version;
+
+use crate::cluster::{Cluster, batch, gc, get, key, outcome, put, range_status, split};
 
 /// Returns the statistics of the range with the row `name`, from its leaseholder.
 fn stats(cluster: &mut Cluster, name: &str) -> RangeStats {

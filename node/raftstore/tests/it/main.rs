@@ -1,0 +1,24 @@
+//! Integration tests of the store: clusters of stores on in-memory engines, in simulated time.
+//!
+//! Tests with random faults run fixed lists of seeds, so every run is the same. The search under
+//! fresh seeds is the simulator's job.
+
+#![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "a failed step fails the test")]
+
+mod basics;
+mod closed;
+mod cluster;
+mod idle;
+mod limits;
+mod log_length;
+mod members;
+mod observed_timestamps;
+mod orphans;
+mod pitfalls;
+mod repair;
+mod scripts;
+mod snapshots;
+mod splits;
+mod stats;
+mod transactions;
+mod zones;
