@@ -51,6 +51,7 @@ mod node;
 mod oracle;
 mod outage;
 mod outcome;
+mod parallel;
 mod plan;
 mod replica_state;
 mod rng;
@@ -64,5 +65,7 @@ mod world;
 mod zones;
 
 pub use outcome::{Outcome, Stats};
+pub use parallel::map_in_order;
 pub use plan::{Bug, Options};
+pub use scenario::has_outage;
 pub use world::run;

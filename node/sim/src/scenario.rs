@@ -62,7 +62,7 @@ pub(crate) struct Outage {
 impl Outage {
     /// The outage of the run of `seed`, if it has one.
     pub(crate) fn of(seed: u64, rng: &mut Rng) -> Option<Self> {
-        let scenario = (seed % 4 == 2).then(|| rng.pick(&Scenario::ALL))??;
+        let scenario = has_outage(seed).then(|| rng.pick(&Scenario::ALL))??;
         Some(Self { scenario, steps: VecDeque::new() })
     }
 
@@ -81,4 +81,10 @@ impl Outage {
     pub(crate) fn is_complete(&self) -> bool {
         self.steps.is_empty()
     }
+}
+
+/// Whether the run of `seed` has an outage instead of random faults.
+#[must_use]
+pub fn has_outage(seed: u64) -> bool {
+    seed % 4 == 2
 }
