@@ -72,12 +72,10 @@ impl fmt::Display for WaitReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::NoStore => "no other live store may take a replica",
-            Self::NotCaughtUp => {
-                "replicas that are to stay have still to catch up or do not answer"
-            }
-            Self::NoLeaseTarget => "no replica that is to stay could take the lease",
+            Self::NotCaughtUp => "the remaining replicas are lagging or unresponsive",
+            Self::NoLeaseTarget => "no remaining replica can take the lease",
             Self::Throttled => "other ranges are being moved",
-            Self::Split => "it has still to be split where a zone configuration ends",
+            Self::Split => "it must first be split at a zone configuration boundary",
         })
     }
 }

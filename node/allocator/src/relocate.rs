@@ -43,23 +43,23 @@ impl Relocation {
         let leaves = on(self.from).filter(|replica| replica.votes());
         let non_voter = on(self.from).is_some_and(|it| it.r#type() == ReplicaType::NonVoter);
         match (leaves, arrived) {
-            (None, None) if non_voter => return Err("a non-voter cannot be moved by hand"),
-            (None, None) => return Err("the range has no replica on the node that it is to leave"),
+            (None, None) if non_voter => return Err("a non-voter cannot be relocated manually"),
+            (None, None) => return Err("the range has no replica on the source node"),
             (Some(leaves), Some(_)) if leaves.r#type() == ReplicaType::Voter => {
-                return Err("the range has a replica on the node that is to get one");
+                return Err("the range already has a replica on the target node");
             }
             (_, Some(_)) => return Ok(()),
             (Some(_), None) => {}
         }
         let target = stores.iter().find(|store| store.store_id == self.to);
         match target {
-            None => Err("the node that is to get the replica is not known here"),
+            None => Err("the target node is not known here"),
             Some(store) if !store.is_candidate() => Err(
-                "the node that is to get the replica takes none: it does not live, is about to stop, \
-                 leaves the cluster, or is nearly full",
+                "the target node accepts no replicas: it is down, draining, decommissioning or \
+                 nearly full",
             ),
             Some(store) if !config.allows_voter(store) => {
-                Err("the zone configuration allows no replica on the node that is to get one")
+                Err("the zone configuration allows no replica on the target node")
             }
             Some(_) => Ok(()),
         }

@@ -98,7 +98,7 @@ pub(crate) fn evaluate<E: Engine>(
                 .map(|status| Box::new(Response::RangeStatus(status)))
                 .map_err(|error| unavailable(error.to_string())),
         ),
-        _ => AdminOutcome::Reply(Err(invalid("the request is not about a range as a whole"))),
+        _ => AdminOutcome::Reply(Err(invalid("the request is not an admin request"))),
     }
 }
 
@@ -177,7 +177,7 @@ fn check_split(
     let reserved =
         layout::bootstrap_ranges().iter().any(|(id, _)| id.get() == request.new_range_id);
     if request.new_range_id == 0 || reserved || request.new_range_id == descriptor.range_id {
-        return Err(invalid(format!("{} is no number for a new range", request.new_range_id)));
+        return Err(invalid(format!("{} is not a valid id for a new range", request.new_range_id)));
     }
     if descriptor.is_changing() {
         let range = RangeId(descriptor.range_id);
@@ -215,7 +215,7 @@ fn transfer<E: Engine>(
     });
     match target {
         None => AdminOutcome::Reply(Err(invalid(format!(
-            "n{} has no voter of {}, the lease cannot go there",
+            "n{} has no voter of {}, so it cannot take the lease",
             request.to_node,
             RangeId(descriptor.range_id)
         )))),

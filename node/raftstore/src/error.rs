@@ -40,7 +40,7 @@ pub enum StoreError {
         detail: String,
     },
     /// An assertion in the store or in the raft library failed.
-    #[error("{store} stopped at a check that failed: {detail}; this is a bug, please report it")]
+    #[error("{store} stopped after a failed assertion: {detail}; this is a bug, please report it")]
     Panicked {
         /// Store concerned.
         store: StoreId,
@@ -48,7 +48,7 @@ pub enum StoreError {
         detail: String,
     },
     /// The store stopped earlier because of one of the other errors.
-    #[error("{store} stopped earlier and takes no more work")]
+    #[error("{store} has stopped after an earlier error")]
     Stopped {
         /// Store concerned.
         store: StoreId,

@@ -46,18 +46,23 @@ pub(crate) fn check(replica: &ReplicaHandle, batch: &BatchRequest) -> Option<Box
         |message: &str| Some(Box::new(kv_error(ErrorKind::Invalid(kv::Invalid {}), message)));
     let Some(gc) = of(batch) else {
         let among = batch.requests.iter().any(|r| matches!(r.kind, Some(Kind::Gc(_))));
-        return if among { invalid("garbage is collected alone") } else { None };
+        return if among {
+            invalid("a garbage collection request must be alone in its batch")
+        } else {
+            None
+        };
     };
     let descriptor = replica.descriptor();
     if gc.start < descriptor.start_key || gc.end > descriptor.end_key {
-        return invalid("garbage is collected in one range");
+        return invalid("a garbage collection request must not span ranges");
     }
     let Some(threshold) = gc.threshold.map(crdb_keys::Timestamp::from) else {
         return invalid("garbage collection needs a threshold");
     };
     let closed = replica.writes.closed().max(replica.closed_timestamps.closed());
     if threshold > closed {
-        let message = format!("{threshold} is not closed yet, {closed} is");
+        let message =
+            format!("the GC threshold {threshold} is above the closed timestamp {closed}");
         let kind = ErrorKind::Unavailable(kv::Unavailable {});
         return Some(Box::new(kv_error(kind, message)));
     }

@@ -224,7 +224,7 @@ impl<E: Engine> Store<E> {
             return Ok(());
         }
         if let Err(unknown) = envelope.descriptor.check_known() {
-            tracing::warn!(%range, from = %meta.from, %unknown, "refuses a raft message");
+            tracing::warn!(%range, from = %meta.from, %unknown, "rejected a raft message");
             return Ok(());
         }
         let to = ReplicaId(envelope.to_replica);
@@ -301,7 +301,7 @@ impl<E: Engine> Store<E> {
         if self.tombstoned.contains_key(&range) {
             return Ok(false);
         }
-        tracing::info!(%range, replica = %to, "creates a replica");
+        tracing::info!(%range, replica = %to, "creating a replica");
         record::write(
             &mut self.log_batch,
             range,
@@ -330,7 +330,7 @@ impl<E: Engine> Store<E> {
         let Some(replica_id) = self.replicas.get(&left).map(|left| left.replica_id) else {
             return Ok(());
         };
-        tracing::info!(range = %left, right = %range, "splits");
+        tracing::info!(range = %left, right = %range, "applied a split");
         // An uninitialized replica of the right side may already be supporting a leader.
         let leader_support =
             self.remove(range).map(|old| old.into_leader_support()).unwrap_or_default();
@@ -374,7 +374,7 @@ impl<E: Engine> Store<E> {
         if let Some(incoming) = &unused
             && (incoming.message.term == 0 || self.overlaps(range, &incoming.descriptor))
         {
-            tracing::warn!(%range, %from, "refuses a snapshot over another range");
+            tracing::warn!(%range, %from, "rejected a snapshot that overlaps another range");
         } else if self.admit(range, to, unused.as_ref().map(|new| new.descriptor.clone()))? {
             self.on_range(now, range, |replica, ctx| {
                 unused = unused.take().and_then(|new| replica.receive_snapshot(ctx, from, new));
@@ -456,7 +456,7 @@ impl<E: Engine> Store<E> {
         let range = RangeId(gone.range_id);
         let Some(descriptor) = gone.descriptor else { return };
         if let Err(unknown) = descriptor.check_known() {
-            tracing::warn!(%range, %unknown, "a peer says that the range went on without its replica");
+            tracing::warn!(%range, %unknown, "ignored an unreadable removal notice");
             return;
         }
         if self.is_addressed(range, gone.replica_id) && self.proves_removal(range, &descriptor) {
@@ -505,7 +505,7 @@ impl<E: Engine> Store<E> {
     /// Deletes a replica and all its data, and writes a tombstone.
     fn destroy(&mut self, range: RangeId) {
         let Some(mut replica) = self.remove(range) else { return };
-        tracing::info!(%range, replica = %replica.replica_id, "destroys a replica");
+        tracing::info!(%range, replica = %replica.replica_id, "destroying a replica");
         replica.shut_down();
         self.handle.remove(range);
         self.dirty.remove(&range);
@@ -542,7 +542,7 @@ fn check_delivery(
 ) -> Result<(), StoreError> {
     match result {
         Some(Err(MessageError::Malformed(why))) => {
-            tracing::warn!(%range, %from, why, "refuses a raft message");
+            tracing::warn!(%range, %from, why, "rejected a raft message");
             Ok(())
         }
         Some(Err(MessageError::Fatal(error))) => Err(error),

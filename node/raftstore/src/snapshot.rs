@@ -48,7 +48,7 @@ pub enum SnapshotError {
     #[error(transparent)]
     Storage(#[from] crdb_storage::Error),
     /// The sender is no longer the leader, or has superseded the snapshot.
-    #[error("nobody waits for the snapshot any more")]
+    #[error("the sender has abandoned the snapshot")]
     Abandoned,
     /// The snapshot is invalid, or overlaps another range on this store.
     #[error("the snapshot is refused: {0}")]

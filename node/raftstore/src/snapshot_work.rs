@@ -43,7 +43,7 @@ impl<E: Engine> SnapshotWork<E> {
     pub fn advance(&mut self) -> ControlFlow<Option<Input>> {
         let Some((range_id, families)) = &mut self.ingestion else {
             if let Err(error) = self.engine.0.remove_files(self.files) {
-                tracing::warn!(%error, "files of a snapshot are left until the next start");
+                tracing::warn!(%error, "cannot delete snapshot files before the next start");
             }
             return ControlFlow::Break(None);
         };

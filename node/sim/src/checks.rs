@@ -73,7 +73,10 @@ impl World {
             };
             // A lagging store may report a voter that has since been removed and left a tombstone.
             if !has(RangeLocal::AppliedState)? && !has(RangeLocal::Tombstone)? {
-                return Err(format!("s{} votes on {id} and has nothing of it", replica.store_id));
+                return Err(format!(
+                    "s{} became a voter of {id} without its data",
+                    replica.store_id
+                ));
             }
         }
         Ok(())
@@ -241,10 +244,10 @@ fn range_converged(
             && status.descriptor == leader.descriptor
     });
     if leader.estimated {
-        return Err(format!("r{range} is not counted yet\n  {}", describe()));
+        return Err(format!("r{range} still has estimated statistics\n  {}", describe()));
     }
     if voters != 3 || statuses.len() != replicas.len() || !placed || !level {
-        return Err(format!("r{range} has not its replicas\n  {}", describe()));
+        return Err(format!("r{range} is not fully replicated and caught up\n  {}", describe()));
     }
     Ok((*leader.descriptor).clone())
 }

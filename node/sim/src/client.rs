@@ -298,5 +298,5 @@ fn value_of(answer: &crdb_proto::kv::Response) -> Result<Value, String> {
 /// Parses a value that a client wrote.
 pub(crate) fn parse(bytes: &[u8]) -> Result<u64, String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
-    text.parse().map_err(|_| format!("nobody wrote the value {text:?}"))
+    text.parse().map_err(|_| format!("no client wrote the value {text:?}"))
 }

@@ -391,7 +391,7 @@ impl World {
     }
 
     fn delay_incoming(&mut self, delayed_node: usize, until: u64) {
-        self.trace(|| format!("s{} hears everything late", delayed_node + 1));
+        self.trace(|| format!("s{} receives all messages late", delayed_node + 1));
         let offset = self.plan.offset;
         for node in 0..self.nodes.len() {
             if node != delayed_node {

@@ -205,7 +205,7 @@ impl World {
                 }
             }
         }
-        Err("nothing is left to happen".into())
+        Err("the event queue is empty before the run has ended".into())
     }
 
     fn begin(&mut self) -> Result<(), String> {

@@ -128,7 +128,9 @@ impl<E: Engine> Evaluation<E> {
                 self.queue(place, now, waker)
             }
             // The error named no intent, so there is nothing to wait for.
-            Sequenced::Ready(_) => done(self.invalid("nothing is in the way of the request")),
+            Sequenced::Ready(_) => {
+                done(self.invalid("the request reported a conflict without an intent"))
+            }
             Sequenced::QueueFull => done(self.lock_queue_full()),
             Sequenced::TxnEnded => done(self.ended()),
         }

@@ -500,7 +500,7 @@ impl<E: Engine> Evaluation<E> {
         let encoded = batch.encode();
         let (bytes, max) = (encoded.len(), self.store.shared.config.limits.command_bytes_max);
         if bytes > max {
-            let why = format!("a batch writes {bytes} bytes at once, the most is {max}");
+            let why = format!("the batch writes {bytes} bytes, more than the limit of {max}");
             return done(self.invalid(&why));
         }
         let effect = Effect::Command(gc::command(&self.request, encoded), Box::new(stats));

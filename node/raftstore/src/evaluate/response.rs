@@ -22,7 +22,7 @@ impl<E: Engine> Evaluation<E> {
             (ProposalResult::Applied, _) => self.success(chosen, responses),
             (ProposalResult::NotLeaseholder, Some(replica)) => self.not_leaseholder(replica),
             (ProposalResult::Refused | ProposalResult::NotLeaseholder, _) => self.failure(
-                "the range takes no more writes at the moment".into(),
+                "the range accepts no more writes at the moment".into(),
                 ErrorKind::Unavailable(kv::Unavailable {}),
             ),
             (ProposalResult::Failed(why), _) => {
@@ -32,7 +32,7 @@ impl<E: Engine> Evaluation<E> {
                 self.failure(why.into(), ErrorKind::Invalid(kv::Invalid {}))
             }
             (ProposalResult::Ambiguous, _) => self.failure(
-                "the command was proposed and its fate is unknown".into(),
+                "the command was proposed and may or may not have been applied".into(),
                 ErrorKind::Ambiguous(kv::Ambiguous {}),
             ),
         }
@@ -69,7 +69,7 @@ impl<E: Engine> Evaluation<E> {
     ) -> BatchResponse {
         let pretty = crdb_keys::pretty::Pretty(&key);
         let message = if timed_out {
-            format!("the lock of {pretty} was not given up in time by another transaction")
+            format!("timed out waiting for another transaction's lock on {pretty}")
         } else {
             format!("{pretty} is locked by another transaction")
         };
@@ -80,7 +80,8 @@ impl<E: Engine> Evaluation<E> {
     /// Builds the retryable error for a full wait queue.
     pub(super) fn queue_full(&self, max: usize) -> BatchResponse {
         let range = self.range_id().unwrap_or_default();
-        let message = format!("{max} requests wait for the same keys or locks of {range} already");
+        let message =
+            format!("{max} requests are already waiting for the same keys or locks in {range}");
         self.failure(message, ErrorKind::Unavailable(kv::Unavailable {}))
     }
 

@@ -45,15 +45,17 @@ impl<E: Engine> Evaluation<E> {
         let Some(txn) = self.txn() else {
             // Without a transaction, the request would wait for locks that it can never hold.
             let locks = classify::locks_rows(&self.request);
-            return if locks { Err("rows are locked by transactions only") } else { Ok(()) };
+            return if locks { Err("a locking read requires a transaction") } else { Ok(()) };
         };
         if ReaderId::new(&txn.id).is_none() {
-            return Err("the id of a transaction has 16 bytes");
+            return Err("a transaction id must have 16 bytes");
         }
         let one_phase = self.header().is_some_and(|header| header.one_phase);
         let intents = self.versions != WriteMode::Nothing && !one_phase;
         if txn.anchor.is_empty() && (intents || classify::locks_rows(&self.request)) {
-            return Err("a transaction that locks or writes says where its record is");
+            return Err(
+                "a transaction that locks or writes must have an anchor key for its record",
+            );
         }
         Ok(())
     }

@@ -61,8 +61,10 @@ impl<E: Engine> Replica<E> {
         for entry in entries {
             let (index, term) = (entry.index, entry.term);
             if index != self.applied.index + 1 {
-                return Err(self
-                    .bug(format!("entry {index} is to be applied behind {}", self.applied.index)));
+                return Err(self.bug(format!(
+                    "entry {index} cannot be applied after entry {}",
+                    self.applied.index
+                )));
             }
             let outcome = self
                 .apply_entry(entry, batch, &mut effects)
@@ -143,7 +145,7 @@ impl<E: Engine> Replica<E> {
         if self.is_fenced_off(entry, &command) {
             tracing::debug!(
                 range = %self.range_id, index = entry.index, lease = command.lease_sequence,
-                "a command came after its lease"
+                "skipped a command of an earlier lease, or a duplicate"
             );
             return Ok(ProposalResult::NotLeaseholder);
         }
@@ -210,7 +212,7 @@ impl<E: Engine> Replica<E> {
         let conf = self
             .raw
             .apply_conf_change(&change)
-            .map_err(|error| corrupt(format!("raft does not take the change: {error}")))?;
+            .map_err(|error| corrupt(format!("raft rejected the change: {error}")))?;
         self.applied.lease_index = command.lease_index;
         self.applied.closed = latest(self.applied.closed, command.closed);
         self.applied.conf = ConfState::from_raft(&conf);

@@ -36,7 +36,7 @@ impl<E: Engine> Replica<E> {
         let (mut next, conf) = match plan(descriptor, change, self.store_id, node_of) {
             Ok(planned) => planned,
             Err(why) => {
-                tracing::warn!(range = %self.range_id, %change, why, "refuses to change replicas");
+                tracing::warn!(range = %self.range_id, %change, why, "rejected a replica change");
                 return;
             }
         };
@@ -47,7 +47,7 @@ impl<E: Engine> Replica<E> {
         let Some(command) = self.build_command(ctx, sequence, Kind::ChangeReplicas(next)) else {
             return;
         };
-        tracing::info!(range = %self.range_id, %change, "changes replicas");
+        tracing::info!(range = %self.range_id, %change, "changing replicas");
         if let Err(error) = self.raw.propose_conf_change(command.encode_to_vec(), conf) {
             tracing::info!(range = %self.range_id, %change, %error, "raft refused the change");
         }
@@ -66,7 +66,7 @@ fn plan(
         matches!(replica.r#type(), ReplicaType::VoterIncoming | ReplicaType::VoterOutgoing)
     });
     if joint != (*change == ReplicaChange::LeaveJoint) {
-        return Err("a joint configuration must be left, and only that");
+        return Err("leaving is the only valid change in a joint configuration, and only there");
     }
     let mut next = RangeDescriptor { generation: descriptor.generation + 1, ..descriptor.clone() };
     let mut conf = ConfChangeV2::default();

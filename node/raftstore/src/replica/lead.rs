@@ -44,7 +44,8 @@ impl<E: Engine> Replica<E> {
     pub(super) fn lose_leadership(&mut self) {
         if let Some(led) = self.leadership.take() {
             tracing::info!(
-                range = %self.range_id, replica = %self.replica_id, term = led.term, "leads no more"
+                range = %self.range_id, replica = %self.replica_id, term = led.term,
+                "lost leadership"
             );
             self.handle.set_serving(None);
             self.tracker.clear();
@@ -114,7 +115,7 @@ impl<E: Engine> Replica<E> {
         let moving = led.transfer.is_some();
         match lapsed {
             Some(lapsed) if lapsed > ctx.config.timing.election_timeout() && !moving => {
-                tracing::info!(range = %self.range_id, "steps down: no lease for an election timeout");
+                tracing::info!(range = %self.range_id, "stepping down: no lease in time");
                 let term = self.raw.raft.term;
                 self.raw.raft.become_follower(term, 0);
                 self.after_raft(ctx);

@@ -108,14 +108,13 @@ impl<E: Engine> Replica<E> {
         ctx: &Ctx<'_, E>,
         (from, to): (NodeId, NodeId),
     ) -> Result<Relocation, &'static str> {
-        let descriptor = self.descriptor.as_ref().ok_or("the range is not here yet")?;
+        let descriptor = self.descriptor.as_ref().ok_or("the replica is not initialized yet")?;
         let store_of = |node: NodeId| {
             let known = ctx.stores.iter().find(|store| store.node_id == node);
             known.map(|store| store.store_id)
         };
-        let from =
-            store_of(from).ok_or("the node that the replica is to leave is not known here")?;
-        let to = store_of(to).ok_or("the node that is to get the replica is not known here")?;
+        let from = store_of(from).ok_or("the source node is not known here")?;
+        let to = store_of(to).ok_or("the target node is not known here")?;
         let relocation = Relocation { from, to };
         let config = ctx.span_configs.at(&descriptor.start_key);
         relocation.check(descriptor, ctx.stores, config).map(|()| relocation)
@@ -219,7 +218,7 @@ impl<E: Engine> Replica<E> {
                 progress.may_balance = true;
                 let action = crdb_allocator::next_action(descriptor, &progress, stores, config);
                 if action != Action::None {
-                    tracing::info!(range = %self.range_id, %action, "levels the stores");
+                    tracing::info!(range = %self.range_id, %action, "rebalancing");
                     let imbalance = crdb_allocator::imbalance(&action, ctx.stores);
                     *ctx.balance_at = ctx.now.after(limits.balance_interval / imbalance);
                 }
@@ -228,7 +227,7 @@ impl<E: Engine> Replica<E> {
             Action::RemoveLearner(store) | Action::RemoveNonVoter(store)
                 if stalled.contains(&store) =>
             {
-                tracing::warn!(range = %self.range_id, %store, "gives up a replica that does not catch up");
+                tracing::warn!(range = %self.range_id, %store, "removing a stalled replica");
                 // Back off only from a live store. One that is down is no candidate anyway, and may
                 // be a good one when it returns.
                 let is_live =

@@ -58,7 +58,7 @@ impl<E: Engine> Replica<E> {
         let kind = message.get_msg_type();
         // Raft treats a message with term 0 as a local one.
         if !is_expected(kind) || message.term == 0 || message.from == 0 {
-            let what = format!("{kind:?} of term {} does not come from a network", message.term);
+            let what = format!("{kind:?} of term {} must not come from the network", message.term);
             return Err(MessageError::Malformed(what));
         }
         self.check_message(&message)?;
@@ -91,7 +91,7 @@ impl<E: Engine> Replica<E> {
         }
         // Raft reports term 0 for an index beyond its log, so such an append would appear to match.
         if kind == MessageType::MsgAppend && message.index > 0 && message.log_term == 0 {
-            return malformed(format!("an append behind entry {} of term 0", message.index));
+            return malformed(format!("an append after entry {} of term 0", message.index));
         }
         let mut previous = (message.index, message.log_term);
         for entry in message.get_entries() {

@@ -64,7 +64,7 @@ impl<E: Engine> Replica<E> {
         } else {
             tracing::info!(
                 range = %self.range_id, right = split.right.range_id,
-                "splits, and the right side is no longer here"
+                "applied a split whose right side was already removed from this store"
             );
             snapshot::clear_data(batch, &split.right);
         }
@@ -112,7 +112,7 @@ impl<E: Engine> Replica<E> {
         if record::read::<RangeDescriptor>(engine, range, RangeLocal::Descriptor)?.is_some() {
             return Err(RecordError::corrupt(
                 format!("{range}"),
-                format!("it holds keys that {} has not given away", self.range_id),
+                format!("it already holds keys that still belong to {}", self.range_id),
             ));
         }
         let tombstoned = tombstone.is_some_and(|tombstone| own < tombstone.next_replica_id);

@@ -55,9 +55,9 @@ impl<E: Engine> Replica<E> {
         let there = self.transfer_target(ctx, Some(target));
         let heard = there.filter(|replica| self.is_responsive(ctx, replica.get()));
         let reason = match heard {
-            None => Some("the lease stays: the node it is for was not heard from lately"),
+            None => Some("cannot transfer the lease: the target node has not responded recently"),
             Some(replica) if !self.can_lead(ctx, replica.get()) => {
-                Some("the lease stays: the node it is for has still to catch up by a snapshot")
+                Some("cannot transfer the lease: the target node must first catch up by a snapshot")
             }
             Some(_) => None,
         };
@@ -79,7 +79,9 @@ impl<E: Engine> Replica<E> {
         let result = if elsewhere {
             ProposalResult::Applied
         } else {
-            ProposalResult::Failed("the lease stays: the node it is for did not take it in time")
+            ProposalResult::Failed(
+                "the lease transfer failed: the target node did not take over in time",
+            )
         };
         self.answer_transfer(result);
     }
@@ -95,7 +97,7 @@ impl<E: Engine> Replica<E> {
         let expired = |(_, until): &mut (Completion, Mono)| *until <= now;
         for (slot, _) in self.transfer_waiters.extract_if(.., expired) {
             slot.complete(ProposalResult::Failed(
-                "the lease was given up, and nobody is known to have taken it yet",
+                "the lease transfer timed out: no new leaseholder is known yet",
             ));
         }
     }
@@ -112,7 +114,7 @@ impl<E: Engine> Replica<E> {
             TransferStage::Latching
                 if ctx.now.since(transfer.since) > ctx.config.limits.transfer_latch_timeout =>
             {
-                self.abort_transfer("writes under way were not decided in time");
+                self.abort_transfer("in-flight writes did not finish in time");
             }
             TransferStage::Latching => {}
             TransferStage::Ending if self.applied.lease.end().is_some() => {
@@ -154,12 +156,12 @@ impl<E: Engine> Replica<E> {
     }
 
     fn abort_transfer(&mut self, why: &str) {
-        tracing::info!(range = %self.range_id, why, "keeps the lease");
+        tracing::info!(range = %self.range_id, why, "lease transfer aborted");
         if let Some(led) = &mut self.leadership {
             led.transfer = None;
         }
         self.answer_transfer(ProposalResult::Failed(
-            "the lease stays: writes under way were not decided in time",
+            "the lease transfer failed: in-flight writes did not finish in time",
         ));
         self.publish_role();
     }
@@ -180,7 +182,7 @@ impl<E: Engine> Replica<E> {
             transfer.round_trip = ctx.outbox.round_trip(*store).min(longest);
         }
         if let Some(replica) = target {
-            tracing::info!(range = %self.range_id, to = %replica, "transfers leadership");
+            tracing::info!(range = %self.range_id, to = %replica, "transferring leadership");
             self.raw.transfer_leader(replica.get());
             self.after_raft(ctx);
         }
@@ -229,7 +231,7 @@ impl<E: Engine> Replica<E> {
 
     /// Campaigns for a new term after a failed transfer.
     fn reelect_self(&mut self, ctx: &mut Ctx<'_, E>) {
-        tracing::info!(range = %self.range_id, "the transfer did not happen, campaigns again");
+        tracing::info!(range = %self.range_id, "leadership transfer timed out, campaigning again");
         let term = self.raw.raft.term;
         self.raw.raft.become_follower(term, 0);
         self.after_raft(ctx);

@@ -26,8 +26,7 @@ impl<E: Engine> StoreHandle<E> {
     ) -> Result<SnapshotReceiver<E>, SnapshotError> {
         let mut incoming = IncomingSnapshot::decode(header).map_err(SnapshotError::Refused)?;
         if let Some(other) = self.overlapping(&incoming.descriptor) {
-            let why =
-                format!("{other} holds some of its keys here, and has a split to apply first");
+            let why = format!("it overlaps {other}, which must first apply a split on this store");
             return Err(SnapshotError::Refused(why));
         }
         incoming.files = self.shared.next_files.fetch_add(1, SeqCst);
@@ -53,7 +52,7 @@ impl<E: Engine> SnapshotReceiver<E> {
         let refused = |why: &str| Err(SnapshotError::Refused(why.to_owned()));
         self.checksum = checksum(self.checksum, &frame.entries);
         if self.checksum != frame.checksum {
-            return refused("a part of it was damaged or lost on the way");
+            return refused("checksum mismatch: a frame was damaged or lost");
         }
         for entry in &frame.entries {
             let Some(family) = data_family(entry.family) else {

@@ -123,7 +123,7 @@ fn stores_send_serve_and_close_the_same_whether_or_not_replicas_become_idle() {
         assert_eq!(long.len(), short.len(), "seed {seed}");
         (with, without) = (with + some, without + all);
     }
-    assert!(with < without * 3 / 4, "{with} of {without} ticks took the long way");
+    assert!(with < without * 3 / 4, "{with} of {without} ticks were off the fast path");
 }
 
 #[test]

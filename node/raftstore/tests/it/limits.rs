@@ -106,7 +106,8 @@ fn done_of_thirty(configure: fn(&mut StoreConfig)) -> usize {
     let ends: Vec<String> =
         calls.iter().map(|(_, call)| outcome(&cluster.responses[call])).collect();
     let done = ends.iter().filter(|end| *end == "ok").count();
-    let refused = ends.iter().filter(|end| end.contains("the range takes no more writes")).count();
+    let refused =
+        ends.iter().filter(|end| end.contains("the range accepts no more writes")).count();
     assert_eq!(done + refused, 30, "{ends:?}");
     done
 }
@@ -158,7 +159,7 @@ fn a_full_queue_in_one_range_does_not_starve_another() {
     cluster.run(Duration::from_secs(5));
     let ends: Vec<String> = calls.iter().map(|call| outcome(&cluster.responses[call])).collect();
     assert_eq!(ends[..2], ["ok", "ok"], "one is in the log, one waits");
-    assert!(ends[2].contains("the range takes no more writes"), "{ends:?}");
+    assert!(ends[2].contains("the range accepts no more writes"), "{ends:?}");
 }
 
 #[test]
@@ -212,7 +213,7 @@ fn an_oversized_command_is_rejected_and_the_range_keeps_serving() {
     let response = cluster.routed("a", &put("a", &"y".repeat(2_000)));
     let error = response.error.unwrap();
     assert!(matches!(error.kind, Some(kv::error::Kind::Invalid(_))), "{error:?}");
-    assert!(error.message.contains("the most is 1000"), "{}", error.message);
+    assert!(error.message.contains("more than the limit of 1000"), "{}", error.message);
     assert_eq!(outcome(&cluster.routed("a", &put("a", "small"))), "ok");
 }
 

@@ -532,7 +532,7 @@ fn a_dropped_proposal_is_ambiguous() {
     };
     drop(proposal);
     let Progress::Done(response) = evaluation.poll(cluster.now, Waker::noop()) else {
-        panic!("the fate of the proposal is known")
+        panic!("the proposal is decided")
     };
     assert_eq!(outcome(&response), "ambiguous");
     // The dropped proposal has released its latches.
@@ -540,7 +540,7 @@ fn a_dropped_proposal_is_ambiguous() {
 }
 
 #[test]
-#[should_panic(expected = "n1 stopped: s1 stopped at a check that failed")]
+#[should_panic(expected = "n1 stopped: s1 stopped after a failed assertion")]
 fn a_failed_check_stops_the_store() {
     let mut cluster = Cluster::of_three();
     cluster.crash(3, usize::MAX);

@@ -111,12 +111,12 @@ fn writers(log: &Log, state: &State) -> Result<Writers, String> {
                 ));
             }
             let Some(id) = tried.get(value) else {
-                return Err(format!("nobody wrote the value {value} that {name} has at {at}"));
+                return Err(format!("no client wrote the value {value} that {name} has at {at}"));
             };
             let kept = log.attempts.get(*id).and_then(|attempt| attempt.writes.get(&key));
             if kept != Some(&Some(*value)) {
                 return Err(format!(
-                    "transaction {id} took back the value {value} that {name} has at {at}"
+                    "transaction {id} rolled back the value {value} that {name} has at {at}"
                 ));
             }
         }
@@ -259,7 +259,7 @@ fn check_real_time(log: &Log, commits: &[Option<Timestamp>], state: &State) -> R
             let absent = !equal && !state.versions(key).contains_key(&at);
             if other > at || (!equal && !absent && other == at && who != id) {
                 return Err(format!(
-                    "{} {does} {} at {at}, although transaction {who} had told by {} ms of its \
+                    "{} {does} {} at {at}, although transaction {who} knew by {} ms of the \
                      version at {other}, and the reader began at {} ms",
                     describe(id, attempt),
                     state.name(key),

@@ -459,7 +459,7 @@ impl Job {
 pub(crate) fn number(value: &Bytes) -> Result<u64, String> {
     let text = std::str::from_utf8(value).map_err(|error| error.to_string())?;
     let text = text.split(':').next().unwrap_or_default();
-    text.parse().map_err(|_| format!("nobody wrote the value {text:?}"))
+    text.parse().map_err(|_| format!("no client wrote the value {text:?}"))
 }
 
 fn balance(value: &Option<Bytes>) -> Result<i64, String> {

@@ -101,8 +101,8 @@ fn an_unknown_outcome_is_all_or_nothing() {
 fn rolled_back_and_unwritten_values_are_detected() {
     let mut back = committed(0, 5, 10).put(0, 2);
     back.tried.insert(1);
-    fails(vec![back], &state(&[&[(9, 1), (10, 2)]]), "took back");
-    fails(vec![], &state(&[&[(9, 1)]]), "nobody wrote");
+    fails(vec![back], &state(&[&[(9, 1), (10, 2)]]), "rolled back");
+    fails(vec![], &state(&[&[(9, 1)]]), "no client wrote");
     let twice = state(&[&[(10, 1)], &[(10, 1)]]);
     fails(vec![committed(0, 5, 10).put(0, 1)], &twice, "twice");
 }
@@ -173,15 +173,15 @@ fn no_transaction_misses_a_version_known_before_it_began() {
     let write = || committed(0, 5, 10).put(0, 1);
     // The reader began after the write was acknowledged, but read below it.
     let stale = || committed(6, 8, 9).read(0, None, 9);
-    fails(vec![write(), stale()], &state_of_one(&[(10, 1)]), "had told");
+    fails(vec![write(), stale()], &state_of_one(&[(10, 1)]), "knew by");
     // Before the acknowledgement that is allowed, unless another client has already read the value.
     let early = || committed(4, 8, 9).read(0, None, 9);
     verdict(vec![write(), early()], &state_of_one(&[(10, 1)])).unwrap();
     let witness = committed(1, 3, 12).read(0, Some(1), 12);
-    fails(vec![write(), early(), witness], &state_of_one(&[(10, 1)]), "had told");
+    fails(vec![write(), early(), witness], &state_of_one(&[(10, 1)]), "knew by");
     // A later transaction may not write below the version either.
     let below = committed(6, 8, 9).put(0, 3);
-    fails(vec![write(), below], &state_of_one(&[(9, 3), (10, 1)]), "had told");
+    fails(vec![write(), below], &state_of_one(&[(9, 3), (10, 1)]), "knew by");
     verdict(vec![write(), committed(6, 8, 20).put(1, 2)], &state).unwrap();
 }
 
