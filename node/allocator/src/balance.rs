@@ -169,8 +169,8 @@ impl<'a> Rebalancer<'a> {
         self.move_replica(|score, _, _| score > now).is_some()
     }
 
-    /// Starts the best move that `is_worthwhile` accepts. It is called with the score after the move, the
-    /// old store and the new store.
+    /// Starts the best move that `is_worthwhile` accepts. It is called with the score after the
+    /// move, the old store and the new store.
     fn move_replica(
         &self,
         is_worthwhile: impl Fn(CandidateScore, &StoreInfo, &StoreInfo) -> bool,

@@ -20,9 +20,9 @@ pub struct Conformance {
     lacks_non_voters: bool,
     /// Whether the range has more voters or more non-voters than configured.
     pub over_replicated: bool,
-    /// The constraints that its replicas violate.
+    /// The constraints that the range's replicas violate.
     pub constraints: Vec<Conjunction>,
-    /// The voter constraints that its voters violate.
+    /// The voter constraints that the range's voters violate.
     pub voter_constraints: Vec<Conjunction>,
     /// The first lease preference, if the leaseholder meets none.
     pub lease_preference: Option<Conjunction>,
@@ -67,7 +67,7 @@ impl Conformance {
         }
     }
 
-    /// Whether the range lacks replicas if `live_voters` of its voters answer.
+    /// Whether the range is under-replicated if `live_voters` of its voters respond.
     #[must_use]
     pub fn is_under_replicated(&self, live_voters: usize) -> bool {
         live_voters < self.live_voters_min || self.lacks_non_voters

@@ -46,7 +46,7 @@ impl fmt::Display for Constraint {
 /// Conditions that some replicas of a range must meet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Conjunction {
-    /// How many replicas must meet all of `constraints`; `None` for all of them.
+    /// The number of replicas that must meet `constraints`; `None` means every replica.
     pub replicas: Option<u32>,
     /// The constraints that each of these replicas must meet.
     pub constraints: Vec<Constraint>,

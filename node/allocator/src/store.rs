@@ -55,7 +55,7 @@ pub struct StoreInfo {
     pub capacity_bytes: u64,
     /// Bytes of the capacity that snapshots may not use.
     pub reserved_bytes: u64,
-    /// The load of its leases and the bytes of its replicas.
+    /// The load of the store's leases and the bytes of its replicas.
     pub weight: Weight,
 }
 

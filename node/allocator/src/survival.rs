@@ -4,9 +4,10 @@
 //! that lacks a tier shares no domain of that tier with another node.
 //!
 //! The whole cluster depends on the system ranges, so their voters are placed to survive the loss
-//! of any one domain, at the broadest tier where that is possible. [`SharedDomains`] spreads the voters
-//! evenly, and [`voter_count`] drops voters that could only be added to an already crowded domain.
-//! For any range, [`critical_localities`] lists the domains whose loss it would not survive.
+//! of any one domain, at the broadest tier where that is possible. [`SharedDomains`] spreads the
+//! voters evenly, and [`voter_count`] drops voters that could only be added to an already crowded
+//! domain. For any range, [`critical_localities`] lists the domains whose loss it would not
+//! survive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,7 +22,7 @@ const TIERS: usize = 4;
 type Domain<'a> = &'a [(String, String)];
 
 /// The number of pairs of voters that share a failure domain, for each tier from the broadest.
-/// The most even distribution has the fewest, and single swaps that lower it lead there.
+/// The most even distribution minimizes it, and can be reached by swaps that each lower it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SharedDomains([usize; TIERS]);
 

@@ -1,7 +1,7 @@
 //! Balancing by load and by bytes, for ranges of unequal weight.
 //!
-//! Counts treat a hot range like an idle one, and a full range like an empty one. A [`WeightDistribution`] adds
-//! two rules for one metric:
+//! Counts treat a hot range like an idle one, and a full range like an empty one. A
+//! [`WeightDistribution`] adds two rules for one metric:
 //!
 //! 1. A store well above the mean sheds ranges that are heavier than its average range.
 //! 2. A move that only balances counts does not bring a heavy range to a store that would then be
@@ -12,7 +12,7 @@
 
 use crate::{StoreInfo, StoreStatus};
 
-/// A store is overloaded when it exceeds the mean by this share.
+/// The percentage above the mean at which a store counts as overloaded.
 const EXCESS_PERCENT: u64 = 20;
 
 /// The minimum excess load of an overloaded store, in batches per second. Less is noise.

@@ -173,11 +173,11 @@ pub enum PlantedBug {
     LeaseServesAfterEnd,
     /// The acknowledgement of a learner counts in the quorum of a lease.
     LearnerInQuorum,
-    /// The report of an earlier snapshot ends the current one.
+    /// The report of an earlier snapshot is applied to the current snapshot.
     StaleSnapshotReport,
     /// A new leader steps down while its quorum waits for a snapshot.
     StepsDownDuringSnapshot,
-    /// A replica counts as caught up only within a number of entries.
+    /// Whether a replica is caught up is judged by its lag in entries alone, not by time.
     LagInEntries,
     /// The timeout of a lease transfer ignores the distance of its target.
     FixedTransferTimeout,

@@ -48,8 +48,8 @@ impl LockChanges {
 pub(crate) struct ProposalGuards {
     pub(crate) replica: Arc<ReplicaHandle>,
     pub(crate) changes: LockChanges,
-    pub(crate) place: Option<LockGuard>,
-    pub(crate) hold: EvalGuards,
+    pub(crate) lock_guard: Option<LockGuard>,
+    pub(crate) guards: EvalGuards,
 }
 
 impl ProposalGuards {
@@ -58,7 +58,7 @@ impl ProposalGuards {
         if matches!(result, ProposalResult::Applied | ProposalResult::Ambiguous) {
             self.changes.release(&self.replica);
         }
-        drop(self.place);
-        drop(self.hold);
+        drop(self.lock_guard);
+        drop(self.guards);
     }
 }

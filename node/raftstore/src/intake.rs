@@ -308,7 +308,7 @@ impl<E: Engine> Store<E> {
             RangeLocal::Replica,
             &ReplicaRecord { replica_id: to.get() },
         );
-        let deadline = self.hold_until();
+        let deadline = self.restart_vote_deadline();
         let bound = self.restart_bound;
         let replica = Replica::load(&self.handle, range, to, |term, _| {
             LeaderSupport::after_start(deadline, bound, term)
@@ -359,7 +359,7 @@ impl<E: Engine> Store<E> {
 
     /// Returns the time until which new replicas defer votes, because the previous process may have
     /// supported a leader.
-    pub(crate) fn hold_until(&self) -> Mono {
+    pub(crate) fn restart_vote_deadline(&self) -> Mono {
         if self.restart_bound.is_zero() || self.config().has(PlantedBug::VoteAfterRestart) {
             return Mono::default();
         }

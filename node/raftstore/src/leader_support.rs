@@ -29,14 +29,14 @@ pub(crate) struct LeaderSupport {
     deadline: Mono,
     bound: Timestamp,
     bound_term: u64,
-    held: BTreeMap<u64, (StoreId, Message)>,
+    deferred: BTreeMap<u64, (StoreId, Message)>,
 }
 
 impl LeaderSupport {
     /// Returns the state after a restart: the previous process may have supported a leader up to
     /// `bound`, so the replica does not vote before `deadline`.
     pub(crate) fn after_start(deadline: Mono, bound: Timestamp, term: u64) -> Self {
-        Self { deadline, bound, bound_term: term, held: BTreeMap::new() }
+        Self { deadline, bound, bound_term: term, deferred: BTreeMap::new() }
     }
 
     /// Extends the support for the leader of `term`, whose message was sent at `sent_at` and is
@@ -75,26 +75,26 @@ impl LeaderSupport {
     }
 
     /// Defers a vote request until the support ends.
-    pub(crate) fn hold(&mut self, from: StoreId, request: Message) {
-        let newest = self.held.get(&request.from).map_or(0, |(_, held)| held.term);
+    pub(crate) fn defer_vote(&mut self, from: StoreId, request: Message) {
+        let newest = self.deferred.get(&request.from).map_or(0, |(_, deferred)| deferred.term);
         if request.term >= newest {
-            self.held.insert(request.from, (from, request));
+            self.deferred.insert(request.from, (from, request));
         }
     }
 
     /// Whether any vote request is deferred.
-    pub(crate) fn has_held(&self) -> bool {
-        !self.held.is_empty()
+    pub(crate) fn has_deferred_votes(&self) -> bool {
+        !self.deferred.is_empty()
     }
 
     /// Takes the deferred vote requests, ordered by candidate.
-    pub(crate) fn take_held(&mut self) -> Vec<(StoreId, Message)> {
-        std::mem::take(&mut self.held).into_values().collect()
+    pub(crate) fn take_deferred_votes(&mut self) -> Vec<(StoreId, Message)> {
+        std::mem::take(&mut self.deferred).into_values().collect()
     }
 
     /// Resets the deadline and the bound. Only a planted bug calls it.
     pub(crate) fn clear_for_planted_bug(&mut self) {
-        *self = Self { held: std::mem::take(&mut self.held), ..Self::default() };
+        *self = Self { deferred: std::mem::take(&mut self.deferred), ..Self::default() };
     }
 }
 
@@ -156,15 +156,15 @@ mod tests {
     fn the_newest_request_of_each_candidate_is_held() {
         let mut leader_support = LeaderSupport::default();
         for (from, term) in [(2, 5), (3, 5), (2, 7), (3, 4)] {
-            leader_support.hold(StoreId(1), request(from, term));
+            leader_support.defer_vote(StoreId(1), request(from, term));
         }
-        let held: Vec<_> = leader_support
-            .take_held()
+        let deferred: Vec<_> = leader_support
+            .take_deferred_votes()
             .into_iter()
-            .map(|(_, held)| (held.from, held.term))
+            .map(|(_, deferred)| (deferred.from, deferred.term))
             .collect();
-        assert_eq!(held, [(2, 7), (3, 5)]);
-        assert!(!leader_support.has_held());
+        assert_eq!(deferred, [(2, 7), (3, 5)]);
+        assert!(!leader_support.has_deferred_votes());
     }
 
     #[test]

@@ -31,10 +31,10 @@ pub(crate) struct Lease {
     /// The sequence number, which grows with each lease of the range.
     #[prost(uint64, tag = "1")]
     pub(crate) sequence: u64,
-    /// Raft term of the leader that holds it.
+    /// The raft term of the leader that holds the lease.
     #[prost(uint64, tag = "2")]
     pub(crate) term: u64,
-    /// The holder.
+    /// The replica id of the leaseholder.
     #[prost(uint64, tag = "3")]
     pub(crate) replica_id: u64,
     /// The exclusive lower limit of the timestamps served under the lease.
@@ -212,9 +212,9 @@ impl LeaseTracker {
 /// A lease together with the expiration and the timestamp bound that a quorum currently supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ActiveLease {
-    /// Sequence of its lease; commands carry it.
+    /// The lease's sequence number, which each command carries.
     pub(crate) sequence: u64,
-    /// Raft term of its lease.
+    /// The raft term of the lease.
     pub(crate) term: u64,
     /// The exclusive lower limit of the timestamps served.
     pub(crate) start: Timestamp,

@@ -23,9 +23,10 @@
 //! readable. So `v` is at most the largest of these three timestamps.
 //!
 //! Invariants:
-//! 1. [`ObservedTimestamps::record_commit`] is called under the key's latches, before the resolution is applied.
-//! 2. (I2) A version above the result of [`ObservedTimestamps::certain_above`] was not acknowledged before the
-//!    reader began, provided that clocks are within the maximum offset.
+//! 1. [`ObservedTimestamps::record_commit`] is called under the key's latches, before the
+//!    resolution is applied.
+//! 2. (I2) A version above the result of [`ObservedTimestamps::certain_above`] was not acknowledged
+//!    before the reader began, provided that clocks are within the maximum offset.
 
 use crdb_keys::Timestamp;
 use crdb_keys::hlc::Clock;

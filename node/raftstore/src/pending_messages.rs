@@ -1,6 +1,6 @@
 //! A buffer of vote requests and heartbeats for ranges that this store does not have yet.
 //!
-//! When a range splits, its leader campaigns for the right side at once, and the vote request may
+//! After a split, the range's leader campaigns for the right side at once, and the vote request may
 //! arrive before this store has applied the split. Dropping the request would cost an election
 //! timeout, so it is buffered for that long; by then the candidate has sent another.
 //!

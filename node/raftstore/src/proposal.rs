@@ -16,7 +16,7 @@ pub struct Proposal {
     /// Whether other requests wait for this command, such as a commit or an intent resolution.
     pub(crate) unblocking: bool,
     /// Held until the command is applied or can no longer be.
-    pub(crate) held: Option<Box<ProposalGuards>>,
+    pub(crate) guards: Option<Box<ProposalGuards>>,
     pub(crate) slot: Completion,
 }
 

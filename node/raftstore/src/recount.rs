@@ -60,7 +60,7 @@ pub struct RangeCount<E: Engine> {
     count: SpanCount,
     page: u64,
     /// Counts this scan against the store's limit of concurrent recounts.
-    _place: Arc<()>,
+    _permit: Arc<()>,
 }
 
 impl<E: Engine> std::fmt::Debug for RangeCount<E> {
@@ -74,7 +74,7 @@ impl<E: Engine> RangeCount<E> {
         store: &StoreHandle<E>,
         descriptor: &RangeDescriptor,
         stats: &AppliedStats,
-        place: Arc<()>,
+        permit: Arc<()>,
     ) -> Self {
         Self {
             range_id: RangeId(descriptor.range_id),
@@ -83,7 +83,7 @@ impl<E: Engine> RangeCount<E> {
             since: stats.since,
             count: SpanCount::new(&span_of(descriptor)),
             page: store.config().limits.count_page,
-            _place: place,
+            _permit: permit,
         }
     }
 

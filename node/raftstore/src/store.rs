@@ -99,13 +99,14 @@ pub struct Store<E: Engine> {
     pub(crate) tombstoned: BTreeMap<RangeId, u64>,
     /// Ingested snapshot files, to be deleted once the log batch has removed their record.
     pub(crate) ingested: Vec<u64>,
-    /// Messages for ranges that are not here yet.
+    /// Buffered messages for ranges that this store does not have yet.
     pub(crate) pending_messages: PendingMessages,
     pub(crate) sync_needed: bool,
     /// Whether a sync was postponed to the next write, which only a planted bug does.
     sync_owed: bool,
     pub(crate) outputs: Outputs<E>,
-    /// The wall stamp on disk, and the one in the log batch.
+    /// The persisted wall stamp, a clock reading that limits what this process acknowledges, so
+    /// that its successor can wait that out. `stamp_pending` is the one in the unwritten log batch.
     pub(crate) stamp: Option<Timestamp>,
     stamp_pending: Option<Timestamp>,
     pub(crate) sent: SentAt,
@@ -261,7 +262,7 @@ impl<E: Engine> Store<E> {
         for input in inputs.drain(..) {
             self.handle_input(now, input)?;
         }
-        self.for_watched(now, Replica::release_held);
+        self.for_watched(now, Replica::release_deferred_votes);
         if now >= self.next_tick {
             let tick = self.count_tick(now);
             self.tick(now, tick);
@@ -490,7 +491,7 @@ impl<E: Engine> Store<E> {
             .watched
             .iter()
             .filter_map(|range| self.replicas.get(range))
-            .flat_map(|replica| [replica.held_until(), replica.transfer_deadline(limits)])
+            .flat_map(|replica| [replica.votes_deferred_until(), replica.transfer_deadline(limits)])
             .flatten()
             .filter(|deadline| *deadline > now);
         waits.min().unwrap_or(Mono::NEVER).min(self.next_tick)

@@ -2,8 +2,8 @@
 //! determined by the seed.
 //!
 //! A task belongs to a process, and is dropped at its current await when that crashes. A task's
-//! requests to the world (timers, network, store inputs) are queued in the [`Runtime`], which the world
-//! drains after each poll. Results arrive in a slot that the task awaits.
+//! requests to the world (timers, network, store inputs) are queued in the [`Runtime`], which the
+//! world drains after each poll. Results arrive in a slot that the task awaits.
 //!
 //! ```text
 //! world: pop event ─ poll task ─▶ future: sleep, send ─▶ runtime ─▶ world: new events

@@ -15,11 +15,11 @@ pub(crate) type Value = Option<u64>;
 /// The effect of an operation, as its client saw it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// Wrote a value.
+    /// The operation wrote a value.
     Put(u64),
-    /// Read a value.
+    /// The operation read a value.
     Get(Value),
-    /// Replaced one value by another.
+    /// A compare-and-set replaced the first value with the second.
     Cas(Value, u64),
     /// A compare-and-set failed and returned the actual value.
     CasFailed(Value),

@@ -84,7 +84,7 @@ impl World {
     fn check_wanted_lease(&mut self, elapsed: u64) -> Result<bool, String> {
         let Some(target) = self.liveness.lease_wanted_at else { return Ok(true) };
         let status = self.node(target).status(BUSY);
-        // Rebalancing may have taken its replica away.
+        // Rebalancing may have removed the target's replica.
         if status.is_none_or(|it| it.is_leaseholder || !self.votes(target, BUSY)) {
             self.liveness.lease_wanted_at = None;
             return Ok(true);

@@ -24,7 +24,7 @@ pub struct Stats {
     pub writes: u64,
     /// Writes of unknown outcome.
     pub ambiguous: u64,
-    /// Operations certain to have had no effect.
+    /// Operations that definitely had no effect.
     pub refused: u64,
     /// Faults of all kinds.
     pub faults: u64,
@@ -38,7 +38,7 @@ pub struct Stats {
     pub follower_reads: u64,
     /// Transactions that committed.
     pub txns_committed: u64,
-    /// Transactions certain to have had no effect.
+    /// Transactions that definitely had no effect.
     pub txns_failed: u64,
     /// Transactions of unknown outcome.
     pub txns_unknown: u64,

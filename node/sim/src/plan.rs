@@ -12,9 +12,9 @@ use crate::time::MS;
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bug {
-    /// In the stores.
+    /// A bug in the stores.
     Store(PlantedBug),
-    /// In the gateways.
+    /// A bug in the gateways.
     Gateway(PlantedTxnBug),
 }
 
@@ -215,7 +215,7 @@ impl Plan {
     pub(crate) fn with_outage(self, rng: &mut Rng, stores: usize) -> Self {
         let limits = Limits {
             log_bytes_lag_max: Limits::default().log_bytes_lag_max,
-            // The load of a run is a hundredth of that of a busy range.
+            // Scaled down, because a run has a hundredth of the load of a busy production range.
             caught_up_entries: rng.within(1..4),
             catch_up_timeout: Duration::from_secs(5),
             voter_catch_up_timeout: Duration::from_secs(rng.within(5..10)),
@@ -359,7 +359,7 @@ fn short_logs() -> Limits {
         log_bytes_lag_max: 500,
         entry_cache_bytes: 300,
         snapshot_chunk_bytes: 200,
-        // Often enough for a run of seconds.
+        // Short intervals, because a run lasts only seconds.
         queue_scan_interval: Duration::from_secs(1),
         load_sample_interval: Duration::from_millis(200),
         balance_interval: Duration::from_millis(300),

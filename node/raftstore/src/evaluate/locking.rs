@@ -34,11 +34,11 @@ impl<E: Engine> Evaluation<E> {
             {
                 return done(self.lock_conflict(wait.key, wait.holder, false));
             }
-            match replica.locks.sequence(&request, self.place.take(), now.0) {
-                Sequenced::Ready(place) => self.place = place,
-                Sequenced::Queued(place) => {
+            match replica.locks.sequence(&request, self.lock_guard.take(), now.0) {
+                Sequenced::Ready(lock_guard) => self.lock_guard = lock_guard,
+                Sequenced::Queued(lock_guard) => {
                     drop(latch);
-                    return self.queue(place, now, waker);
+                    return self.queue(lock_guard, now, waker);
                 }
                 Sequenced::QueueFull => return done(self.lock_queue_full()),
                 Sequenced::TxnEnded => return done(self.ended()),
@@ -64,14 +64,14 @@ impl<E: Engine> Evaluation<E> {
         classify::locks(&self.request, read)
     }
 
-    /// Waits in the lock queue at `place` without holding latches, or restarts the evaluation if
-    /// the request is no longer blocked.
-    pub(super) fn queue(&mut self, place: LockGuard, now: Mono, waker: &Waker) -> Progress {
+    /// Waits in the lock queue at `lock_guard` without holding latches, or restarts the evaluation
+    /// if the request is no longer blocked.
+    pub(super) fn queue(&mut self, lock_guard: LockGuard, now: Mono, waker: &Waker) -> Progress {
         let lease_wait_timeout = self.store.shared.config.limits.lease_wait_timeout;
         self.lease_deadline = now.after(lease_wait_timeout);
         // Register the waker before checking the lease, so that the end of the lease wakes this
         // request.
-        let blocker = place.blocker(waker);
+        let blocker = lock_guard.blocker(waker);
         let served = self
             .replica
             .as_ref()
@@ -81,12 +81,12 @@ impl<E: Engine> Evaluation<E> {
                 if self.lock_wait_deadline(&wait.key, now).is_some_and(|deadline| deadline <= now) {
                     return done(self.lock_conflict(wait.key, wait.holder, true));
                 }
-                self.stage = EvalStage::Queued(place);
+                self.stage = EvalStage::Queued(lock_guard);
                 Progress::WaitLock(Box::new(wait))
             }
             Some(_) => self.start(now, waker),
             None => {
-                self.place = Some(place);
+                self.lock_guard = Some(lock_guard);
                 self.start(now, waker)
             }
         }
@@ -112,7 +112,7 @@ impl<E: Engine> Evaluation<E> {
     pub(super) fn wait_for_intents(
         &mut self,
         replica: &ReplicaHandle,
-        hold: EvalGuards,
+        guards: EvalGuards,
         intents: Vec<(Key, TxnMeta)>,
         now: Mono,
         waker: &Waker,
@@ -121,11 +121,11 @@ impl<E: Engine> Evaluation<E> {
             let (key, holder) = intents.into_iter().next().unwrap_or_default();
             return done(self.lock_conflict(key, holder, false));
         }
-        let place = self.place.take();
-        match replica.locks.discover(&self.lock_request(), place, &intents, now.0) {
-            Sequenced::Queued(place) => {
-                drop(hold);
-                self.queue(place, now, waker)
+        let lock_guard = self.lock_guard.take();
+        match replica.locks.discover(&self.lock_request(), lock_guard, &intents, now.0) {
+            Sequenced::Queued(lock_guard) => {
+                drop(guards);
+                self.queue(lock_guard, now, waker)
             }
             // The error named no intent, so there is nothing to wait for.
             Sequenced::Ready(_) => {
@@ -141,36 +141,37 @@ impl<E: Engine> Evaluation<E> {
     pub(super) fn acquire(
         &mut self,
         replica: &ReplicaHandle,
-        hold: EvalGuards,
+        guards: EvalGuards,
         changes: &LockChanges,
         now: Mono,
         waker: &Waker,
     ) -> Result<EvalGuards, Box<Progress>> {
         if changes.locks.is_empty() {
-            return Ok(hold);
+            return Ok(guards);
         }
         let txn = self.txn().cloned();
-        let place = match replica.locks.acquire(txn, self.place.take(), &changes.locks, now.0) {
-            Sequenced::Ready(place) => {
-                self.place = place;
-                return Ok(hold);
-            }
-            Sequenced::Queued(place) => place,
-            Sequenced::QueueFull => return Err(Box::new(done(self.lock_queue_full()))),
-            Sequenced::TxnEnded => return Err(Box::new(done(self.ended()))),
-        };
-        Err(Box::new(match (self.wait_policy(), place.blocker(waker)) {
+        let lock_guard =
+            match replica.locks.acquire(txn, self.lock_guard.take(), &changes.locks, now.0) {
+                Sequenced::Ready(lock_guard) => {
+                    self.lock_guard = lock_guard;
+                    return Ok(guards);
+                }
+                Sequenced::Queued(lock_guard) => lock_guard,
+                Sequenced::QueueFull => return Err(Box::new(done(self.lock_queue_full()))),
+                Sequenced::TxnEnded => return Err(Box::new(done(self.ended()))),
+            };
+        Err(Box::new(match (self.wait_policy(), lock_guard.blocker(waker)) {
             (WaitPolicy::WaitError, Some(wait)) => {
                 done(self.lock_conflict(wait.key, wait.holder, false))
             }
             (WaitPolicy::WaitError | WaitPolicy::WaitSkip, _) => {
-                drop(place);
-                self.stage = EvalStage::Latched(hold.latch);
+                drop(lock_guard);
+                self.stage = EvalStage::Latched(guards.latch);
                 Progress::Yield(YieldPoint::AfterLatch)
             }
             (WaitPolicy::WaitBlock, _) => {
-                drop(hold);
-                self.queue(place, now, waker)
+                drop(guards);
+                self.queue(lock_guard, now, waker)
             }
         }))
     }

@@ -141,7 +141,7 @@ pub struct Evaluation<E: Engine> {
     lease_deadline: Mono,
     /// The request's position in the lock queues, kept after a wait so that later requests cannot
     /// overtake it.
-    place: Option<LockGuard>,
+    lock_guard: Option<LockGuard>,
     /// The key whose lock the request waits for, and the deadline of that wait.
     lock_deadline: Option<(Key, Mono)>,
     stage: EvalStage<E>,
@@ -177,7 +177,7 @@ impl<E: Engine> Evaluation<E> {
             replica: None,
             descriptor: None,
             lease_deadline,
-            place: None,
+            lock_guard: None,
             lock_deadline: None,
             stage: EvalStage::Start,
         }
@@ -231,7 +231,7 @@ impl<E: Engine> Evaluation<E> {
         let progress = self.advance(now, waker);
         if matches!(progress, Progress::Done(_)) {
             // Leave the lock queues here, because the driver may keep the evaluation for a while.
-            self.place = None;
+            self.lock_guard = None;
         }
         progress
     }
@@ -241,21 +241,21 @@ impl<E: Engine> Evaluation<E> {
             EvalStage::Start => self.start(now, waker),
             EvalStage::Latching(latch) => self.latch(latch, waker),
             EvalStage::Latched(latch) => self.lock(latch, now, waker),
-            EvalStage::Queued(place) => self.queue(place, now, waker),
+            EvalStage::Queued(lock_guard) => self.queue(lock_guard, now, waker),
             EvalStage::Unlocked(latch) => self.choose(latch, now, waker),
-            EvalStage::Checked(hold, chosen) => {
+            EvalStage::Checked(guards, chosen) => {
                 let snapshot = self.store.shared.engine.short_lived_snapshot();
-                self.stage = EvalStage::Snapshotted(hold, chosen, snapshot);
+                self.stage = EvalStage::Snapshotted(guards, chosen, snapshot);
                 Progress::Yield(YieldPoint::AfterSnapshot)
             }
-            EvalStage::Snapshotted(hold, chosen, snapshot) => {
-                self.run(hold, chosen, &snapshot, now, waker)
+            EvalStage::Snapshotted(guards, chosen, snapshot) => {
+                self.run(guards, chosen, &snapshot, now, waker)
             }
-            EvalStage::Replying(hold, chosen, outcome) => {
-                self.reply(hold, chosen, outcome, now, waker)
+            EvalStage::Replying(guards, chosen, outcome) => {
+                self.reply(guards, chosen, outcome, now, waker)
             }
-            EvalStage::Proposing(hold, chosen, effect, result) => {
-                self.propose(hold, chosen, effect, result, now, waker)
+            EvalStage::Proposing(guards, chosen, effect, result) => {
+                self.propose(guards, chosen, effect, result, now, waker)
             }
             EvalStage::Proposed(slot, chosen, mut responses) => {
                 let Some(result) = slot.poll(waker) else {
@@ -419,7 +419,7 @@ impl<E: Engine> Evaluation<E> {
 
     fn run(
         &mut self,
-        hold: EvalGuards,
+        guards: EvalGuards,
         chosen: ChosenTimestamps,
         snapshot: &E::Snapshot,
         now: Mono,
@@ -431,10 +431,10 @@ impl<E: Engine> Evaluation<E> {
         if let Some(request) = admin::of(&self.request) {
             let at = (chosen.write, chosen.lease_sequence);
             let outcome = admin::evaluate(&self.store, &replica, snapshot, request, at, now);
-            return self.run_admin(hold, chosen, outcome);
+            return self.run_admin(guards, chosen, outcome);
         }
         if let Some(error) = gc::check(&replica, &self.request) {
-            return self.reply_later(hold, chosen, Err(error), LockChanges::default());
+            return self.reply_later(guards, chosen, Err(error), LockChanges::default());
         }
         let limits = &self.store.shared.config.limits;
         if lock_queries::is_lock_table_batch(&self.request) {
@@ -443,23 +443,23 @@ impl<E: Engine> Evaluation<E> {
                 snapshot,
                 limits.locks_shown_max,
             ) {
-                Ok(found) => self.reply_later(hold, chosen, Ok(found), LockChanges::default()),
+                Ok(found) => self.reply_later(guards, chosen, Ok(found), LockChanges::default()),
                 Err(error) => self.storage_failure(&error),
             };
         }
-        match self.evaluate(&replica, &hold, &chosen, snapshot) {
-            Ok(evaluated) => self.accept_evaluated(&replica, hold, chosen, evaluated, now, waker),
+        match self.evaluate(&replica, &guards, &chosen, snapshot) {
+            Ok(evaluated) => self.accept_evaluated(&replica, guards, chosen, evaluated, now, waker),
             Err(EvalError::Kv(error)) => {
                 let changes = classify::lock_changes_after(&error, &self.request);
-                self.reply_later(hold, chosen, Err(error), changes)
+                self.reply_later(guards, chosen, Err(error), changes)
             }
             Err(EvalError::Intents(intents)) => {
-                self.wait_for_intents(&replica, hold, intents, now, waker)
+                self.wait_for_intents(&replica, guards, intents, now, waker)
             }
             Err(EvalError::WriteTooOld { newest, .. }) => {
                 // Not expected while the lease bounds hold, but harmless: retry above that version.
                 self.store.shared.clock.forward(newest);
-                self.stage = EvalStage::Unlocked(hold.latch);
+                self.stage = EvalStage::Unlocked(guards.latch);
                 Progress::Yield(YieldPoint::AfterLocks)
             }
             Err(EvalError::Storage(error)) => self.storage_failure(&error),
@@ -475,7 +475,7 @@ impl<E: Engine> Evaluation<E> {
     fn accept_evaluated(
         &mut self,
         replica: &ReplicaHandle,
-        hold: EvalGuards,
+        guards: EvalGuards,
         chosen: ChosenTimestamps,
         evaluated: Evaluated,
         now: Mono,
@@ -483,7 +483,7 @@ impl<E: Engine> Evaluation<E> {
     ) -> Progress {
         let chosen = self.raise(chosen, &evaluated);
         if !self.still_covers(replica, now, &chosen) {
-            drop(hold);
+            drop(guards);
             return self.no_lease(replica, now, waker);
         }
         self.record_reads(replica, &evaluated.reads);
@@ -494,7 +494,7 @@ impl<E: Engine> Evaluation<E> {
         let Evaluated { responses, batch, stats, locks, resolved, released, .. } = evaluated;
         let changes = LockChanges { locks, resolved, released };
         if batch.is_empty() {
-            return self.reply_later(hold, chosen, Ok(responses), changes);
+            return self.reply_later(guards, chosen, Ok(responses), changes);
         }
         // Encode on the caller's thread, because the scheduler thread is shared by all ranges.
         let encoded = batch.encode();
@@ -504,13 +504,13 @@ impl<E: Engine> Evaluation<E> {
             return done(self.invalid(&why));
         }
         let effect = Effect::Command(gc::command(&self.request, encoded), Box::new(stats));
-        self.stage = EvalStage::Proposing(hold, chosen, effect, (responses, changes));
+        self.stage = EvalStage::Proposing(guards, chosen, effect, (responses, changes));
         Progress::Yield(YieldPoint::BeforePropose)
     }
 
     fn run_admin(
         &mut self,
-        hold: EvalGuards,
+        guards: EvalGuards,
         chosen: ChosenTimestamps,
         outcome: admin::AdminOutcome,
     ) -> Progress {
@@ -520,29 +520,29 @@ impl<E: Engine> Evaluation<E> {
             admin::AdminOutcome::Propose(effect, kind) => {
                 let chosen = ChosenTimestamps { wrote: Some(chosen.write), ..chosen };
                 self.stage =
-                    EvalStage::Proposing(hold, chosen, effect, (response(kind), unchanged));
+                    EvalStage::Proposing(guards, chosen, effect, (response(kind), unchanged));
                 Progress::Yield(YieldPoint::BeforePropose)
             }
             admin::AdminOutcome::Reply(outcome) => {
-                self.reply_later(hold, chosen, outcome.map(response), unchanged)
+                self.reply_later(guards, chosen, outcome.map(response), unchanged)
             }
         }
     }
 
     fn reply_later(
         &mut self,
-        hold: EvalGuards,
+        guards: EvalGuards,
         chosen: ChosenTimestamps,
         result: Result<Vec<Response>, Box<kv::Error>>,
         changes: LockChanges,
     ) -> Progress {
-        self.stage = EvalStage::Replying(hold, chosen, PendingReply { result, changes });
+        self.stage = EvalStage::Replying(guards, chosen, PendingReply { result, changes });
         Progress::Yield(YieldPoint::BeforeReply)
     }
 
     fn reply(
         &mut self,
-        hold: EvalGuards,
+        guards: EvalGuards,
         chosen: ChosenTimestamps,
         outcome: PendingReply,
         now: Mono,
@@ -552,12 +552,12 @@ impl<E: Engine> Evaluation<E> {
             return self.start(now, waker);
         };
         if !self.still_covers(&replica, now, &chosen) {
-            drop(hold);
+            drop(guards);
             return self.no_lease(&replica, now, waker);
         }
         let PendingReply { result, changes } = outcome;
-        let hold = match self.acquire(&replica, hold, &changes, now, waker) {
-            Ok(hold) => hold,
+        let guards = match self.acquire(&replica, guards, &changes, now, waker) {
+            Ok(guards) => guards,
             Err(progress) => return *progress,
         };
         changes.release(&replica);
@@ -568,13 +568,13 @@ impl<E: Engine> Evaluation<E> {
             }
         };
         lock_queries::complete(&self.store, &replica, &self.request, &mut responses, now);
-        drop(hold);
+        drop(guards);
         done(self.success(&chosen, responses))
     }
 
     fn propose(
         &mut self,
-        hold: EvalGuards,
+        guards: EvalGuards,
         chosen: ChosenTimestamps,
         effect: Effect,
         (responses, changes): (Vec<Response>, LockChanges),
@@ -584,18 +584,18 @@ impl<E: Engine> Evaluation<E> {
         let Some(replica) = self.replica.clone() else {
             return self.start(now, waker);
         };
-        let hold = match self.acquire(&replica, hold, &changes, now, waker) {
-            Ok(hold) => hold,
+        let guards = match self.acquire(&replica, guards, &changes, now, waker) {
+            Ok(guards) => guards,
             Err(progress) => return *progress,
         };
         let slot = Arc::new(CompletionSlot::default());
-        let place = self.place.take();
+        let lock_guard = self.lock_guard.take();
         let proposal = Proposal {
             range_id: replica.range_id,
             lease_sequence: chosen.lease_sequence,
             effect,
             unblocking: self.request.ends_waits(),
-            held: Some(Box::new(ProposalGuards { replica, changes, place, hold })),
+            guards: Some(Box::new(ProposalGuards { replica, changes, lock_guard, guards })),
             slot: Completion::new(&slot),
         };
         self.stage = EvalStage::Proposed(slot, chosen, responses);

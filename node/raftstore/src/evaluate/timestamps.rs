@@ -89,12 +89,12 @@ impl<E: Engine> Evaluation<E> {
         }
         let lease_sequence = serving.sequence;
         let chosen = ChosenTimestamps { read, write: write_at, wrote: None, lease_sequence };
-        let hold = EvalGuards { write, latch };
+        let guards = EvalGuards { write, latch };
         if !self.covers(&serving, now, &chosen) {
-            drop(hold);
+            drop(guards);
             return self.no_lease(&replica, now, waker);
         }
-        self.stage = EvalStage::Checked(hold, chosen);
+        self.stage = EvalStage::Checked(guards, chosen);
         Progress::Yield(YieldPoint::AfterLeaseCheck)
     }
 
@@ -102,14 +102,14 @@ impl<E: Engine> Evaluation<E> {
     pub(super) fn evaluate(
         &self,
         replica: &ReplicaHandle,
-        hold: &EvalGuards,
+        guards: &EvalGuards,
         chosen: &ChosenTimestamps,
         snapshot: &E::Snapshot,
     ) -> Result<Evaluated, EvalError> {
         self.learn_commits(replica);
         let own = self.txn().and_then(|txn| ReaderId::new(&txn.id));
         // The lowest write timestamp that the lease and the closed timestamp allow.
-        let lowest = hold.write.as_ref().map(|write| write.timestamp()).unwrap_or_default();
+        let lowest = guards.write.as_ref().map(|write| write.timestamp()).unwrap_or_default();
         let floor = |key: &[u8]| {
             let unread = replica.reads.lock().floor_of_key(key, own);
             lowest.max(unread).prev()

@@ -130,7 +130,7 @@ impl<E: Engine> Replica<E> {
             let id = learner.replica_id;
             let Some(progress) = self.raw.raft.prs().get(id) else { continue };
             let heard = self.heard.get(&id).is_some_and(|at| is_recent(ctx, *at));
-            // A learner that answers and needs a snapshot is judged by its snapshots.
+            // A responsive learner that awaits a snapshot stalls only if its snapshots fail.
             let is_progressing = caught_up.contains(&StoreId(learner.store_id))
                 || (heard
                     && led.catch_up.snapshots.get(&id).is_some_and(OutgoingSnapshot::is_pending));

@@ -31,33 +31,33 @@ impl<E: Engine> Replica<E> {
             return;
         }
         led.counting = None;
-        let places = &ctx.handle.shared.counts;
+        let permits = &ctx.handle.shared.counts;
         // One of the references is the store's own.
-        if Arc::strong_count(places) > limits.counts_max {
+        if Arc::strong_count(permits) > limits.counts_max {
             return;
         }
-        let place = Some(Arc::clone(places));
+        let permit = Some(Arc::clone(permits));
         let begin = Kind::Recount(Recount::default());
         let sequence = self.applied.lease.sequence;
         let proposed = self.propose_command(ctx, sequence, begin, MvccStats::default());
         if let (Some(pending), Some(led)) = (proposed, &mut self.leadership) {
             led.counting =
-                Some(RecountState { index: pending.index, end: None, since: ctx.now, place });
+                Some(RecountState { index: pending.index, end: None, since: ctx.now, permit });
         }
     }
 
     /// Hands the scan to the driver once the command that begins the recount is applied.
     pub(super) fn count(&mut self, ctx: &mut Ctx<'_, E>) {
         let counting = self.leadership.as_mut().and_then(|led| led.counting.as_mut());
-        let Some(counting) = counting.filter(|it| it.place.is_some()) else { return };
+        let Some(counting) = counting.filter(|it| it.permit.is_some()) else { return };
         let stats = self.applied.stats.unwrap_or_default();
         if stats.count_began != counting.index {
             return;
         }
-        let (Some(descriptor), Some(place)) = (&self.descriptor, counting.place.take()) else {
+        let (Some(descriptor), Some(permit)) = (&self.descriptor, counting.permit.take()) else {
             return;
         };
-        ctx.outputs.counts.push(RangeCount::new(ctx.handle, descriptor, &stats, place));
+        ctx.outputs.counts.push(RangeCount::new(ctx.handle, descriptor, &stats, permit));
     }
 
     /// Proposes the command that ends the recount, with the scan's result.

@@ -115,8 +115,8 @@ struct IdlePeer {
 }
 
 impl<E: Engine> Replica<E> {
-    /// Moves the heartbeat state into an [`IdleReplica`] if the replica has nothing else to do. Called
-    /// right after a tick, so the status is up to date.
+    /// Moves the heartbeat state into an [`IdleReplica`] if the replica has nothing else to do.
+    /// Called right after a tick, so the status is up to date.
     pub(crate) fn idle(&mut self, ctx: &Ctx<'_, E>) -> Option<IdleReplica> {
         if !self.is_settled() {
             return None;
@@ -252,7 +252,7 @@ impl<E: Engine> Replica<E> {
 }
 
 impl IdleReplica {
-    /// Whether this is the replica `replica` of its range.
+    /// Whether this replica has the id `replica`.
     pub(crate) fn is(&self, replica: u64) -> bool {
         self.common.replica_id.get() == replica
     }
@@ -424,7 +424,7 @@ impl IdleLeader {
         true
     }
 
-    /// Whether the status of the range would change, or the leader has something to decide.
+    /// Whether the range's status would change or the leader has work, so that it must be woken.
     fn needs_full_tick<E: Engine>(
         &mut self,
         common: &IdleCommon,

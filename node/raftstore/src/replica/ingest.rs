@@ -118,16 +118,16 @@ impl<E: Engine> Replica<E> {
         ctx: &Ctx<'_, E>,
         committed: Vec<Entry>,
     ) -> Result<Vec<Entry>, StoreError> {
-        if !self.is_ingesting() && self.ingestion.held_back == 0 {
+        if !self.is_ingesting() && self.ingestion.deferred_index == 0 {
             return Ok(committed);
         }
         if let Some(last) = committed.last() {
-            self.ingestion.held_back = last.index;
+            self.ingestion.deferred_index = last.index;
         }
-        if !self.has_held_back() {
+        if !self.has_deferred_entries() {
             return Ok(Vec::new());
         }
-        let (next, end) = (self.applied.index + 1, self.ingestion.held_back + 1);
+        let (next, end) = (self.applied.index + 1, self.ingestion.deferred_index + 1);
         let context = GetEntriesContext::empty(false);
         let bytes_max = ctx.config.limits.applied_bytes_max;
         let entries = self.raw.store().entries(next, end, bytes_max, context);
@@ -136,14 +136,14 @@ impl<E: Engine> Replica<E> {
             range_id: self.range_id,
             detail: format!("entry {next}, which is committed, cannot be read: {error}"),
         })?;
-        if entries.last().is_some_and(|last| last.index == self.ingestion.held_back) {
-            self.ingestion.held_back = 0;
+        if entries.last().is_some_and(|last| last.index == self.ingestion.deferred_index) {
+            self.ingestion.deferred_index = 0;
         }
         Ok(entries)
     }
 
-    /// Whether there are entries that were held back and can be applied now.
-    pub(super) fn has_held_back(&self) -> bool {
-        !self.is_ingesting() && self.ingestion.held_back > 0
+    /// Whether entries that were deferred during an ingestion can be applied now.
+    pub(super) fn has_deferred_entries(&self) -> bool {
+        !self.is_ingesting() && self.ingestion.deferred_index > 0
     }
 }

@@ -144,5 +144,5 @@ pub(super) struct RecountState {
     pub(super) end: Option<u64>,
     pub(super) since: Mono,
     /// The recount's share of the store's concurrency limit, until the scan takes it over.
-    pub(super) place: Option<Arc<()>>,
+    pub(super) permit: Option<Arc<()>>,
 }

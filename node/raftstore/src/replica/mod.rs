@@ -96,7 +96,7 @@ pub(crate) struct Replica<E: Engine> {
     store_id: StoreId,
     raw: RawNode<LogStore<E>>,
     pub(crate) handle: Arc<ReplicaHandle>,
-    /// `None` until the first snapshot arrived.
+    /// The applied descriptor; `None` until the replica is initialized by a snapshot.
     descriptor: Option<RangeDescriptor>,
     applied: AppliedState,
     leader_support: LeaderSupport,
@@ -274,7 +274,7 @@ impl<E: Engine> Replica<E> {
     }
 
     pub(crate) fn has_ready(&self) -> bool {
-        self.raw.has_ready() || self.has_held_back()
+        self.raw.has_ready() || self.has_deferred_entries()
     }
 
     /// Replaces the descriptor, and publishes it to the evaluations.
@@ -424,11 +424,11 @@ struct Ingestion {
     /// The id of the files that are not ingested yet.
     files: Option<u64>,
     /// The index of the last committed entry whose application was deferred; 0 if there is none.
-    held_back: u64,
+    deferred_index: u64,
 }
 
 impl Ingestion {
     fn of(files: Option<u64>) -> Self {
-        Self { files, held_back: 0 }
+        Self { files, deferred_index: 0 }
     }
 }

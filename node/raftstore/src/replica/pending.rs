@@ -13,7 +13,7 @@ pub(crate) struct PendingProposal {
     pub(crate) term: u64,
     pub(crate) lease_sequence: u64,
     pub(super) slot: Option<Completion>,
-    pub(super) held: Option<Box<ProposalGuards>>,
+    pub(super) guards: Option<Box<ProposalGuards>>,
     /// The size of the encoded command.
     pub(super) bytes: usize,
     /// The command's share of the reserve, if it uses that.
@@ -31,16 +31,16 @@ impl PendingProposal {
     pub(super) fn of(
         mut self,
         slot: Completion,
-        held: Option<Box<ProposalGuards>>,
+        guards: Option<Box<ProposalGuards>>,
         reserved: Option<ByteReservation>,
     ) -> Self {
-        (self.slot, self.held, self.reserved) = (Some(slot), held, reserved);
+        (self.slot, self.guards, self.reserved) = (Some(slot), guards, reserved);
         self
     }
 
     fn finish(&mut self, result: ProposalResult) {
-        if let Some(held) = self.held.take() {
-            held.complete(result);
+        if let Some(guards) = self.guards.take() {
+            guards.complete(result);
         }
         if let Some(slot) = self.slot.take() {
             slot.complete(result);

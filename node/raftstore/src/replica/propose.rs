@@ -105,7 +105,7 @@ impl<E: Engine> Replica<E> {
     }
 
     fn propose_now(&mut self, ctx: &mut Ctx<'_, E>, proposal: Proposal, room: LogBudget) {
-        let Proposal { lease_sequence, effect, held, slot, .. } = proposal;
+        let Proposal { lease_sequence, effect, guards, slot, .. } = proposal;
         let (kind, stats) = match effect {
             Effect::Command(kind, stats) => (kind, *stats),
             Effect::TransferLease(target) => return self.transfer_and_report(ctx, target, slot),
@@ -116,7 +116,7 @@ impl<E: Engine> Replica<E> {
                 LogBudget::Common => None,
                 LogBudget::Reserve(half) => Some(half.take(pending.bytes)),
             };
-            self.pending.push_back(pending.of(slot, held, reserved));
+            self.pending.push_back(pending.of(slot, guards, reserved));
         } else {
             slot.complete(ProposalResult::Refused);
         }
@@ -145,7 +145,7 @@ impl<E: Engine> Replica<E> {
             term,
             lease_sequence,
             slot: None,
-            held: None,
+            guards: None,
             bytes,
             reserved: None,
         })

@@ -1,11 +1,11 @@
-//! The check that precedes each change of a range's voters: the new quorum must answer.
+//! The check that precedes each change of a range's voters: the new quorum must respond.
 //!
 //! A node that crashed a moment ago still counts as live and caught up. A configuration that needs
 //! it can be entered but never left, and the range is unavailable until the node returns. So only
 //! an acknowledgement of a message that was sent after the change was planned counts.
 //!
-//! Leaving a joint configuration and removing a learner need no check: they add nobody to the
-//! quorum, and they commit only if the remaining voters answer.
+//! Leaving a joint configuration and removing a learner need no check: they add no voter to the
+//! quorum, and they commit only if the remaining voters respond.
 
 use crdb_allocator::Action;
 use crdb_keys::StoreId;

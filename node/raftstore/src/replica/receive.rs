@@ -70,7 +70,7 @@ impl<E: Engine> Replica<E> {
             return Ok(());
         }
         if is_vote_request(kind) && !self.may_vote_now(ctx, &message) {
-            self.leader_support.hold(meta.from, message);
+            self.leader_support.defer_vote(meta.from, message);
             return Ok(());
         }
         if kind == MessageType::MsgRequestVoteResponse && !message.reject {
@@ -146,29 +146,29 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Passes the deferred vote requests to raft once that is allowed.
-    pub(crate) fn release_held(&mut self, ctx: &mut Ctx<'_, E>) {
-        if !self.leader_support.has_held() || !self.may_elect(ctx.now) {
+    pub(crate) fn release_deferred_votes(&mut self, ctx: &mut Ctx<'_, E>) {
+        if !self.leader_support.has_deferred_votes() || !self.may_elect(ctx.now) {
             return;
         }
-        for (from, request) in self.leader_support.take_held() {
+        for (from, request) in self.leader_support.take_deferred_votes() {
             if self.may_vote_now(ctx, &request) {
                 self.step(ctx, None, request);
             } else {
-                self.leader_support.hold(from, request);
+                self.leader_support.defer_vote(from, request);
             }
         }
     }
 
     /// Whether every step must check this replica, even if it has no input.
     pub(crate) fn is_watched(&self) -> bool {
-        self.leader_support.has_held()
+        self.leader_support.has_deferred_votes()
             || self.removed
             || self.leadership.as_ref().is_some_and(Leadership::is_transferring)
     }
 
     /// Returns the time at which deferred vote requests may be released, if there are any.
-    pub(crate) fn held_until(&self) -> Option<crate::config::Mono> {
-        self.leader_support.has_held().then(|| self.leader_support.deadline())
+    pub(crate) fn votes_deferred_until(&self) -> Option<crate::config::Mono> {
+        self.leader_support.has_deferred_votes().then(|| self.leader_support.deadline())
     }
 
     /// Records the support bound that came with a vote for the current campaign. A late vote from

@@ -5,8 +5,8 @@
 //! apply        left: narrower descriptor        ┐ one batch, synced
 //!              right: descriptor, empty log,    │
 //!                     applied state, hard state ┘
-//! then         the store makes the right replica, steps the votes that came early,
-//!              and campaigns if the left lease is here; the latch goes
+//! then         the store creates the right replica, delivers its buffered vote requests,
+//!              and campaigns if the left lease is here; the latch is released
 //! ```
 //!
 //! No data moves. The right side begins with a lease that has no holder and ended at T. Its first

@@ -52,7 +52,7 @@ impl LogHold {
 pub struct SnapshotId {
     /// Range of the snapshot.
     pub range_id: RangeId,
-    /// Replica it is meant for.
+    /// The receiving replica.
     pub to_replica: ReplicaId,
     /// The leader's term, and the number of the request in that term.
     pub(crate) sequence: (u64, u64),
@@ -63,7 +63,7 @@ pub struct SnapshotId {
 pub enum SnapshotOutcome {
     /// The receiver has the snapshot.
     Delivered,
-    /// The receiver refused it, or the transfer broke off.
+    /// The receiver rejected the snapshot, or the transfer was interrupted.
     Failed,
     /// The sender's queue was full. This does not count against the receiver.
     Deferred,
@@ -72,11 +72,11 @@ pub enum SnapshotOutcome {
 /// A snapshot that raft has requested. A worker starts it with [`StoreHandle::begin_snapshot`], and
 /// must report every outcome with [`Input::SnapshotReport`](crate::Input::SnapshotReport).
 pub struct SnapshotRequest {
-    /// Store to send it to.
+    /// The receiving store.
     pub to: StoreId,
     /// Identifies the request in its report.
     pub id: SnapshotId,
-    /// The queue in which it is to wait.
+    /// The sender's queue for this snapshot.
     pub queue: SnapshotQueue,
     pub(crate) message: eraftpb::Message,
     pub(crate) hold: Weak<LogHold>,

@@ -16,7 +16,7 @@ use crate::{StoreConfig, StoreHandle};
 
 const RANGE: RangeId = RangeId(4);
 
-/// Released versions compute it too, so it must not change.
+/// Released versions compute the same checksum, so it must not change.
 #[test]
 fn the_checksum_is_that_of_released_versions() {
     let entry = SnapshotEntry { family: 1, key: "key".into(), value: "value".into() };

@@ -76,7 +76,7 @@ pub(crate) struct Attempt {
 #[derive(Debug, Default)]
 pub(crate) struct Log {
     pub(crate) attempts: Vec<Attempt>,
-    /// Balances of the accounts, by the number of the value.
+    /// The account balance that was written with each unique number.
     pub(crate) balances: BTreeMap<u64, i64>,
 }
 
