@@ -62,9 +62,9 @@ pub enum Input {
         /// The change to make.
         change: ReplicaChange,
     },
-    /// A range's current descriptor, in response to a [`Lookup`].
+    /// A range's current descriptor, in response to a [`Lookup`](crate::Lookup).
     Descriptor(RangeDescriptor),
-    /// A [`RangeCount`] has finished.
+    /// A [`RangeCount`](crate::RangeCount) has finished.
     Counted {
         /// Range that was counted.
         range_id: RangeId,

@@ -44,7 +44,7 @@ impl<E: Engine> Store<E> {
                 if let Some(proposal) = proposal {
                     // The replica was removed after the evaluation; the command never reached a
                     // log.
-                    proposal.slot.complete(crate::ProposalResult::NotLeaseholder);
+                    proposal.slot.complete(crate::completion::ProposalResult::NotLeaseholder);
                 }
             }
             Input::Snapshot(received) => self.handle_snapshot(now, *received)?,

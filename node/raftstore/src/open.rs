@@ -15,15 +15,16 @@ use prost::Message as _;
 use crate::config::{Mono, PlantedBug, StoreConfig};
 use crate::error::{StoreError, fatal};
 use crate::handle::StoreHandle;
+use crate::leader_support;
 use crate::leader_support::LeaderSupport;
 use crate::lease::Lease;
 use crate::range_stats::AppliedStats;
+use crate::record;
 use crate::record::{
     AppliedState, ConfState, INITIAL_INDEX, INITIAL_TERM, RecordError, ReplicaRecord,
 };
 use crate::replica::Replica;
 use crate::store::Store;
-use crate::{leader_support, record};
 
 impl<E: Engine> Store<E> {
     /// Writes the initial state of a new cluster into an empty store, at the current time: the

@@ -226,7 +226,8 @@ mod tests {
     fn batches_are_cut_at_their_size_and_each_can_be_acknowledged() {
         let limits = Limits { batch_bytes_max: 1_000, batch_signals_max: 23, ..Limits::default() };
         let (mut outbox, to) = (Outbox::new(7, &limits), StoreId(2));
-        let sent = SentAt { mono: crate::Mono(5), timestamp: crdb_keys::Timestamp::new(9, 0) };
+        let sent =
+            SentAt { mono: crate::config::Mono(5), timestamp: crdb_keys::Timestamp::new(9, 0) };
         assert!(outbox.flush(sent).is_empty());
         for bytes in [400, 400, 400, 5_000, 10] {
             outbox.message(to, Lane::Prompt, message(bytes));
@@ -264,7 +265,8 @@ mod tests {
             outbox.heartbeat(to, RangeHeartbeat::default());
             outbox.closed(to, ClosedTimestamp::default());
         }
-        let sent = SentAt { mono: crate::Mono(5), timestamp: crdb_keys::Timestamp::new(9, 0) };
+        let sent =
+            SentAt { mono: crate::config::Mono(5), timestamp: crdb_keys::Timestamp::new(9, 0) };
         assert_eq!(outbox.flush(sent).len(), 1);
     }
 
@@ -275,7 +277,8 @@ mod tests {
         outbox.message(to, Lane::Prompt, message(10));
         outbox.message(to, Lane::Bulk, message(20));
         outbox.lease_ack(to, LeaseAck::default());
-        let sent = SentAt { mono: crate::Mono(5), timestamp: crdb_keys::Timestamp::new(9, 0) };
+        let sent =
+            SentAt { mono: crate::config::Mono(5), timestamp: crdb_keys::Timestamp::new(9, 0) };
         let batches = outbox.flush(sent).into_iter();
         let shape = batches.map(|(_, batch)| {
             let sizes: Vec<_> = batch.messages.iter().map(|m| m.message.len()).collect();

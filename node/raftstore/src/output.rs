@@ -14,7 +14,7 @@ use crate::snapshot_work::SnapshotWork;
 ///
 /// The replica has had no leader for a long time, and none of its known peers has reported its
 /// removal; the range may have moved away from all of them. The driver asks the range that holds
-/// `key` and passes the result in as [`Input::Descriptor`]. Without a result, the store repeats the
+/// `key` and passes the result in as `Input::Descriptor`. Without a result, the store repeats the
 /// request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lookup {

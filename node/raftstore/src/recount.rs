@@ -11,9 +11,10 @@ use crdb_storage::{Engine, MvccStats, Reader, SpanCount};
 use crate::handle::StoreHandle;
 use crate::input::Input;
 use crate::limits::Limits;
+use crate::range_stats;
 use crate::range_stats::{AppliedStats, SplitStats};
+use crate::record;
 use crate::record::{AppliedState, RecordError};
-use crate::{range_stats, record};
 
 /// Computes the statistics for a split. The range is latched meanwhile, so it counts only a side
 /// that is small. If neither is, it estimates the right side from the sizes on disk.

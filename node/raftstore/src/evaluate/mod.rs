@@ -81,13 +81,15 @@ use crdb_storage::{Engine, evaluate};
 
 use self::classify::WriteMode;
 pub use self::progress::{Progress, YieldPoint};
+use crate::admin;
 use crate::completion::{Completion, CompletionSlot};
 use crate::config::{Mono, PlantedBug};
+use crate::follower;
+use crate::gc;
 use crate::guards::{EvalGuards, LockChanges, ProposalGuards};
 use crate::handle::{ReplicaHandle, StoreHandle};
 use crate::lease::ActiveLease;
 use crate::proposal::{Effect, Proposal};
-use crate::{admin, follower, gc};
 
 enum EvalStage<E: Engine> {
     Start,

@@ -11,8 +11,9 @@ use crdb_storage::{Durability, Engine as _, MemoryEngine};
 use raft::eraftpb;
 
 use super::*;
+use crate::config::StoreConfig;
+use crate::handle::StoreHandle;
 use crate::record::{self, AppliedState};
-use crate::{StoreConfig, StoreHandle};
 
 const RANGE: RangeId = RangeId(4);
 
