@@ -15,20 +15,20 @@ use crdb_raftstore::RangeStatus;
 use crate::ids::index_of;
 use crate::liveness_state::RangeProgress;
 use crate::node::{Disk, Node};
-use crate::outage::BUSY;
+use crate::outage::BUSY_RANGE;
 use crate::scenario::Outage;
 use crate::time::MS;
 use crate::world::World;
 
 /// The time allowed for elections, including split votes, and for the ingestion of a snapshot.
-const FAILOVER: u64 = 8_000 * MS;
+const FAILOVER_TIMEOUT: u64 = 8_000 * MS;
 
 /// The time allowed for removing a stalled learner, for the lease transfers meanwhile, and for all
 /// other steps of a repair.
-const REPAIR: u64 = 25_000 * MS;
+const REPAIR_TIMEOUT: u64 = 25_000 * MS;
 
 /// The minimum duration of an outage, so that a wrong action has time to occur.
-const SHORTEST: u64 = 3_000 * MS;
+const OUTAGE_DURATION_MIN: u64 = 3_000 * MS;
 
 impl World {
     /// Restarts all deadlines, after a fault or a command.
@@ -48,10 +48,11 @@ impl World {
         let since = self.liveness.since.max(self.phase_started);
         let elapsed = self.now - since;
         // A store that missed a split needs the snapshot of the left side before that of the right.
-        let serve_within = FAILOVER + 2 * self.plan.snapshot_time;
+        let serve_within = FAILOVER_TIMEOUT + 2 * self.plan.snapshot_time;
         // Each lease transfer restarts the snapshot.
-        let repair_within = self.plan.dead_after + REPAIR + 4 * self.plan.snapshot_time;
-        let mut done = self.outage.as_ref().is_some_and(Outage::is_complete) && elapsed > SHORTEST;
+        let repair_within = self.plan.dead_after + REPAIR_TIMEOUT + 4 * self.plan.snapshot_time;
+        let mut done =
+            self.outage.as_ref().is_some_and(Outage::is_complete) && elapsed > OUTAGE_DURATION_MIN;
         for range in self.ranges.clone() {
             let has_majority = self.has_majority(range);
             let mut progress = self.liveness.ranges.get(&range).copied().unwrap_or_default();
@@ -83,17 +84,17 @@ impl World {
     /// more.
     fn check_wanted_lease(&mut self, elapsed: u64) -> Result<bool, String> {
         let Some(target) = self.liveness.lease_wanted_at else { return Ok(true) };
-        let status = self.node(target).status(BUSY);
+        let status = self.node(target).status(BUSY_RANGE);
         // Rebalancing may have removed the target's replica.
-        if status.is_none_or(|it| it.is_leaseholder || !self.votes(target, BUSY)) {
+        if status.is_none_or(|it| it.is_leaseholder || !self.votes(target, BUSY_RANGE)) {
             self.liveness.lease_wanted_at = None;
             return Ok(true);
         }
-        if elapsed > FAILOVER {
+        if elapsed > FAILOVER_TIMEOUT {
             let what = format!("does not give its lease to s{}", target + 1);
-            return Err(self.stuck(BUSY, &what, FAILOVER));
+            return Err(self.stuck(BUSY_RANGE, &what, FAILOVER_TIMEOUT));
         }
-        if self.leaseholder(BUSY).is_some() {
+        if self.leaseholder(BUSY_RANGE).is_some() {
             self.move_busy_lease(target);
         }
         Ok(false)

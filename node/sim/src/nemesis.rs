@@ -55,17 +55,17 @@ impl World {
             7 => self.split(until),
             8 => self.pause(victim, long),
             9 | 10 if !self.plan.steady => self.transfer(other),
-            11 => self.jump(victim),
+            11 => self.jump_clock(victim),
             12 => self.node(victim).slow_disk_until = until,
             13 if !self.plan.steady => self.move_replicas(victim),
             14 if !self.plan.steady => self.drain(victim, short),
             17..20 => self.split_range(),
             20 => self.unsplit_range(),
             21..23 if !self.plan.steady => self.request_transfer(other),
-            23 => self.flake(until),
-            24 | 25 => self.play_late(until),
+            23 => self.make_links_lossy(until),
+            24 | 25 => self.delay_a_leader(until),
             26 => self.lose(victim),
-            _ => self.play(),
+            _ => self.scripted_fault(),
         }
         self.next_fault(|_| {});
     }
@@ -280,7 +280,7 @@ impl World {
         }
     }
 
-    fn jump(&mut self, victim: usize) {
+    fn jump_clock(&mut self, victim: usize) {
         let offset = self.rng_offset();
         self.trace(|| format!("the clock of s{} now leads by {} ms", victim + 1, offset / MS));
         self.node(victim).offset = offset;
@@ -310,7 +310,7 @@ impl World {
 
     /// Runs a scripted fault sequence on a leader L, a follower A that supports it, and a follower
     /// B that would replace it.
-    fn play(&mut self) {
+    fn scripted_fault(&mut self) {
         let Some((leader, mut others)) = self.some_leader() else { return };
         if self.rng.chance(50) {
             others.reverse();
@@ -321,12 +321,14 @@ impl World {
         let until = self.now + self.rng.within(1_500 * MS..3_500 * MS);
         let ripe = self.rng.within(900 * MS..1_700 * MS);
         // Sequence 3 exceeds the maximum clock offset, which only some runs allow.
-        let play = match self.rng.index(6) {
+        let script = match self.rng.index(6) {
             3 if !self.skewed => 5,
-            play => play,
+            script => script,
         };
-        self.trace(|| format!("play {play}: L s{}, A s{}, B s{}", leader + 1, a + 1, b + 1));
-        match play {
+        self.trace(|| {
+            format!("scripted fault {script}: L s{}, A s{}, B s{}", leader + 1, a + 1, b + 1)
+        });
+        match script {
             // B is cut off from L and campaigns; A restarts just after it supported L.
             0 => {
                 self.cut_both(leader, b, until);
@@ -384,7 +386,7 @@ impl World {
 
     /// Delays all messages to a leader and sets its clock behind all others, so that it learns late
     /// of writes elsewhere.
-    fn play_late(&mut self, until: u64) {
+    fn delay_a_leader(&mut self, until: u64) {
         if let Some((leader, _)) = self.some_leader() {
             self.delay_incoming(leader, until);
         }
@@ -405,7 +407,7 @@ impl World {
     }
 
     /// Makes every link lossy until `until`.
-    fn flake(&mut self, until: u64) {
+    fn make_links_lossy(&mut self, until: u64) {
         for from in 0..self.nodes.len() {
             for to in 0..self.nodes.len() {
                 self.network.lose(from, to, 15, until);

@@ -19,7 +19,7 @@ use crate::time::MS;
 use crate::world::{Phase, World};
 
 /// The range that takes the load.
-pub(crate) const BUSY: RangeId = RangeId(4);
+pub(crate) const BUSY_RANGE: RangeId = RangeId(4);
 
 /// The time between two writes of the load.
 const LOAD_INTERVAL: u64 = 40 * MS;
@@ -55,7 +55,8 @@ impl World {
     }
 
     fn roles(&mut self) -> Roles {
-        let mut statuses = self.nodes.iter().filter_map(|it| Some((it.index, it.status(BUSY)?)));
+        let mut statuses =
+            self.nodes.iter().filter_map(|it| Some((it.index, it.status(BUSY_RANGE)?)));
         let (leader, status) =
             statuses.find(|(_, status)| status.is_leaseholder).expect("the cluster has formed");
         let voters: Vec<usize> =
@@ -162,7 +163,7 @@ impl World {
         for node in (0..self.nodes.len()).filter(|node| *node != target) {
             self.give(
                 node,
-                Input::TransferLease { range_id: BUSY, target: Some(store_id(target)) },
+                Input::TransferLease { range_id: BUSY_RANGE, target: Some(store_id(target)) },
             );
         }
     }

@@ -10,11 +10,11 @@ use crate::time::MS;
 use crate::world::{Phase, World};
 
 /// The time without operations after which every store has published its applied state.
-const QUIET: u64 = 500 * MS;
+const QUIET_PERIOD: u64 = 500 * MS;
 
 /// The age at which a transaction's asynchronous cleanup counts as abandoned, and the interval at
 /// which the collector runs.
-const ABANDONED: u64 = 15_000 * MS;
+const ABANDONED_AFTER: u64 = 15_000 * MS;
 
 impl World {
     pub(crate) fn watch(&mut self) -> Result<(), String> {
@@ -67,7 +67,7 @@ impl World {
                 ));
             }
             Phase::Settling
-                if self.now > self.collected_at.max(self.phase_started) + ABANDONED
+                if self.now > self.collected_at.max(self.phase_started) + ABANDONED_AFTER
                     && self.check_intents().is_err() =>
             {
                 self.collected_at = self.now;
@@ -132,7 +132,7 @@ impl World {
 
     pub(crate) fn is_settled(&self) -> bool {
         // Stores publish their status once per tick, so wait a while after the last write.
-        let quiet = self.now > self.active_at + QUIET;
+        let quiet = self.now > self.active_at + QUIET_PERIOD;
         let idle = self.clients.iter().all(Client::is_idle)
             && self.txn_clients.iter().all(TxnClientState::is_idle);
         quiet && idle && self.converged().is_ok() && self.check_intents().is_ok()

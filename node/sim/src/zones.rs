@@ -34,8 +34,8 @@ impl World {
             let config = SpanConfig {
                 replicas: 3 + non_voters,
                 non_voters,
-                voter_constraints: self.some_place(Some(1)),
-                lease_preferences: self.some_place(None),
+                voter_constraints: self.random_zone_constraint(Some(1)),
+                lease_preferences: self.random_zone_constraint(None),
                 ..SpanConfig::default()
             };
             self.trace(|| format!("the zone is now {config:?}"));
@@ -44,7 +44,7 @@ impl World {
     }
 
     /// Draws a constraint for one random zone, or no constraint.
-    fn some_place(&mut self, replicas: Option<u32>) -> Vec<Conjunction> {
+    fn random_zone_constraint(&mut self, replicas: Option<u32>) -> Vec<Conjunction> {
         if self.rng.chance(30) {
             return Vec::new();
         }

@@ -23,7 +23,7 @@ impl<E: Engine> Evaluation<E> {
         if let Err(response) = self.check_bounds(&replica) {
             return Progress::Done(response);
         }
-        if self.writes_late(&replica, now) {
+        if self.writes_after_txn_end(&replica, now) {
             return done(self.ended());
         }
         let policy = self.wait_policy();
@@ -49,7 +49,7 @@ impl<E: Engine> Evaluation<E> {
     }
 
     /// Whether the request writes for a transaction that has already ended. Reads skip this check.
-    fn writes_late(&self, replica: &ReplicaHandle, now: Mono) -> bool {
+    fn writes_after_txn_end(&self, replica: &ReplicaHandle, now: Mono) -> bool {
         classify::WriteMode::of(&self.request) != classify::WriteMode::Nothing
             && self.txn().is_some_and(|txn| replica.locks.has_ended(&txn.id, now.0))
     }

@@ -273,7 +273,7 @@ impl<E: Engine> Evaluation<E> {
                         now,
                     );
                 }
-                done(self.conclude(result, &chosen, responses))
+                done(self.proposal_response(result, &chosen, responses))
             }
             EvalStage::Finished => done(self.invalid("the evaluation was polled after its end")),
         }

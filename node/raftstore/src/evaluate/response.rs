@@ -12,7 +12,7 @@ use crate::completion::ProposalResult;
 use crate::handle::ReplicaHandle;
 
 impl<E: Engine> Evaluation<E> {
-    pub(super) fn conclude(
+    pub(super) fn proposal_response(
         &self,
         result: ProposalResult,
         chosen: &ChosenTimestamps,

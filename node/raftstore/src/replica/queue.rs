@@ -259,7 +259,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Brings [`ReplicateQueueState::conformance`] up to date.
-    pub(super) fn assess(&mut self, ctx: &Ctx<'_, E>) {
+    pub(super) fn update_conformance(&mut self, ctx: &Ctx<'_, E>) {
         let Some(descriptor) = &self.descriptor else { return };
         let now = (ctx.placement, descriptor.generation);
         if self.queue_state.assessed.replace(now) != Some(now) {

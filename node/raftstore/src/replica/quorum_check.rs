@@ -23,7 +23,7 @@ impl<E: Engine> Replica<E> {
         let earlier = self.queue_state.quorum_check.take().filter(|check| check.action == *action);
         let Action::Promote { promote, demote } = action else { return true };
         let planned_at = earlier.as_ref().map_or(ctx.now, |check| check.planned_at);
-        if self.new_voters_answer(ctx, promote, demote, planned_at)
+        if self.new_voters_respond(ctx, promote, demote, planned_at)
             || ctx.config.has(PlantedBug::SkipQuorumCheck)
         {
             return true;
@@ -37,7 +37,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Whether a quorum check waits for an acknowledgement of `replica`.
-    pub(super) fn awaits_answer(&self, replica: u64) -> bool {
+    pub(super) fn awaits_ack(&self, replica: u64) -> bool {
         let check = self.queue_state.quorum_check.as_ref();
         check.is_some_and(|check| self.tracker.acknowledged(replica) < Some(check.planned_at))
     }
@@ -45,7 +45,7 @@ impl<E: Engine> Replica<E> {
     /// Whether a majority of the voters after the change is caught up and has responded since
     /// `planned_at`. The plan relied on every caught-up voter, so the check also waits for the rest
     /// until the allocator would notice their silence and plan again.
-    fn new_voters_answer(
+    fn new_voters_respond(
         &self,
         ctx: &Ctx<'_, E>,
         promote: &[StoreId],

@@ -92,7 +92,7 @@ impl<E: Engine> Replica<E> {
             MessageType::MsgSnapshot => self.request_snapshot(ctx, to, message),
             MessageType::MsgAppend if self.is_in_flight(ctx, &message) => {}
             _ => {
-                for piece in pieces(message, ctx.config.limits.batch_bytes_max) {
+                for piece in split_append(message, ctx.config.limits.batch_bytes_max) {
                     let lane = self.lane(&piece, ctx.config.limits.prompt_bytes_max);
                     let sent =
                         self.envelope(&piece).map_err(|error| fatal(self.store_id, error))?;
@@ -187,7 +187,7 @@ fn changes_members(entries: &[Entry]) -> bool {
 
 /// Splits an append into messages of about `bytes_max` bytes, since raft merges all that a
 /// returning replica has missed into one. A single entry may exceed the limit.
-fn pieces(mut message: Message, bytes_max: usize) -> Vec<Message> {
+fn split_append(mut message: Message, bytes_max: usize) -> Vec<Message> {
     let total: usize = message.get_entries().iter().map(entry_bytes).sum();
     if message.get_msg_type() != MessageType::MsgAppend || total <= bytes_max {
         return vec![message];
@@ -229,7 +229,7 @@ mod tests {
             append.mut_entries().push(Entry { index, term, data, ..Entry::default() });
         }
         let shape = |bytes_max| {
-            pieces(append.clone(), bytes_max)
+            split_append(append.clone(), bytes_max)
                 .into_iter()
                 .map(|piece| {
                     assert_eq!((piece.get_msg_type(), piece.commit), (MessageType::MsgAppend, 9));

@@ -249,10 +249,10 @@ impl<E: Engine> Replica<E> {
     /// Records an acknowledgement of the batch sent at `sent`.
     pub(crate) fn credit(&mut self, ctx: &mut Ctx<'_, E>, ack: &LeaseAck, sent: SentAt) {
         if self.is_leader() && self.raw.raft.term == ack.term {
-            let awaited = self.awaits_answer(ack.from_replica);
+            let awaited = self.awaits_ack(ack.from_replica);
             let voters = &self.applied.conf.voters;
             self.tracker.credit_among(voters, ack.from_replica, sent, ctx.config);
-            if awaited && !self.awaits_answer(ack.from_replica) {
+            if awaited && !self.awaits_ack(ack.from_replica) {
                 self.run_replicate_queue(ctx);
             }
         }

@@ -58,7 +58,7 @@ impl<E: Engine> Replica<E> {
             return Ok(ProposalResult::Failed(CONCURRENT_CHANGE));
         }
         let stats = self.applied.stats.get_or_insert_default().split(split.stats.as_ref());
-        if self.makes_right(&split.right)? {
+        if self.should_create_right(&split.right)? {
             self.write_right(&split, stats, batch)?;
             effects.created.push(split.right);
         } else {
@@ -104,7 +104,7 @@ impl<E: Engine> Replica<E> {
 
     /// Whether the split should create the right side's replica here: no tombstone or newer replica
     /// supersedes it.
-    fn makes_right(&self, right: &RangeDescriptor) -> Result<bool, RecordError> {
+    fn should_create_right(&self, right: &RangeDescriptor) -> Result<bool, RecordError> {
         let (engine, range) = (self.raw.store().engine(), RangeId(right.range_id));
         let own = self.replica_id.get();
         let tombstone: Option<Tombstone> = record::read(engine, range, RangeLocal::Tombstone)?;

@@ -142,8 +142,8 @@ impl<E: Engine> Replica<E> {
             return;
         }
         let replicas = self.raw.raft.prs().iter();
-        let needed =
-            replicas.filter_map(|(replica, progress)| self.needed(ctx, led, *replica, progress));
+        let needed = replicas
+            .filter_map(|(replica, progress)| self.log_needed_after(ctx, led, *replica, progress));
         let applied = self.applied.index;
         let truncated = log.truncated_index();
         let index = needed.min().unwrap_or(applied).min(applied);
@@ -169,7 +169,7 @@ impl<E: Engine> Replica<E> {
     /// A snapshot in progress is useless without the entries after it. These are kept until the
     /// replica has caught up, unless they outgrow the snapshot so far that a new one is as cheap. A
     /// new leader assumes that replicas it has not heard from yet are responsive.
-    fn needed(
+    fn log_needed_after(
         &self,
         ctx: &Ctx<'_, E>,
         led: &Leadership,
@@ -230,7 +230,7 @@ impl<E: Engine> Replica<E> {
 
     /// Returns the number of responsive voters, and whether the range is under-replicated.
     fn count_voters(&mut self, ctx: &Ctx<'_, E>) -> (usize, bool) {
-        self.assess(ctx);
+        self.update_conformance(ctx);
         let (conf, led) = (&self.applied.conf, self.leadership.as_ref());
         let (mut live, mut whole) = (0, 0);
         for voter in conf.voters.iter().filter(|voter| self.is_responsive(ctx, **voter)) {

@@ -83,10 +83,10 @@ impl<E: Engine> Replica<E> {
                 "the lease transfer failed: the target node did not take over in time",
             )
         };
-        self.answer_transfer(result);
+        self.complete_transfer_waiters(result);
     }
 
-    fn answer_transfer(&mut self, result: ProposalResult) {
+    fn complete_transfer_waiters(&mut self, result: ProposalResult) {
         for (slot, _) in self.transfer_waiters.drain(..) {
             slot.complete(result);
         }
@@ -160,7 +160,7 @@ impl<E: Engine> Replica<E> {
         if let Some(led) = &mut self.leadership {
             led.transfer = None;
         }
-        self.answer_transfer(ProposalResult::Failed(
+        self.complete_transfer_waiters(ProposalResult::Failed(
             "the lease transfer failed: in-flight writes did not finish in time",
         ));
         self.publish_role();
@@ -201,8 +201,8 @@ impl<E: Engine> Replica<E> {
             .filter_map(|voter| Some((voter, self.raw.raft.prs().get(*voter)?)))
             .max_by_key(|(voter, progress)| {
                 let there = self.can_lead(ctx, **voter);
-                let stays = there && self.stays(ctx, **voter);
-                (stays, there, progress.matched, std::cmp::Reverse(**voter))
+                let keeps = there && self.can_keep_lease(ctx, **voter);
+                (keeps, there, progress.matched, std::cmp::Reverse(**voter))
             })
             .map(|(voter, _)| ReplicaId(*voter))
     }
@@ -211,7 +211,7 @@ impl<E: Engine> Replica<E> {
     pub(crate) fn has_transfer_target(&self, ctx: &Ctx<'_, E>) -> bool {
         let mut others =
             self.applied.conf.voters.iter().filter(|voter| **voter != self.replica_id.get());
-        others.any(|voter| self.can_lead(ctx, *voter) && self.stays(ctx, *voter))
+        others.any(|voter| self.can_lead(ctx, *voter) && self.can_keep_lease(ctx, *voter))
     }
 
     /// Whether a voter is responsive and has the log. One that needs a snapshot cannot win the
@@ -223,7 +223,7 @@ impl<E: Engine> Replica<E> {
     }
 
     /// Whether the store of `replica` is neither draining nor decommissioning, as far as is known.
-    fn stays(&self, ctx: &Ctx<'_, E>, replica: u64) -> bool {
+    fn can_keep_lease(&self, ctx: &Ctx<'_, E>, replica: u64) -> bool {
         let store = self.addresses.get(&replica);
         let leaves = |info: &StoreInfo| info.draining || info.decommissioning;
         !ctx.stores.iter().any(|info| leaves(info) && Some(&info.store_id) == store)

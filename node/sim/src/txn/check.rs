@@ -207,11 +207,11 @@ fn check_read(
 }
 
 /// A client's knowledge of a version: the real time, the version's timestamp, and the attempt.
-type Known = (u64, Timestamp, usize);
+type KnownVersion = (u64, Timestamp, usize);
 
 /// Checks that no transaction misses, or writes below, a version that was known before it began.
 fn check_real_time(log: &Log, commits: &[Option<Timestamp>], state: &State) -> Result<(), String> {
-    let mut known: Vec<Vec<Known>> = vec![Vec::new(); state.keys.len()];
+    let mut known: Vec<Vec<KnownVersion>> = vec![Vec::new(); state.keys.len()];
     let attempts = || log.attempts.iter().zip(commits).enumerate();
     for (id, (attempt, commit)) in attempts() {
         if let (TxnOutcome::Committed(_), Some(at)) = (&attempt.ending, commit) {
@@ -239,7 +239,7 @@ fn check_real_time(log: &Log, commits: &[Option<Timestamp>], state: &State) -> R
     let floor = |key: KeyId, before: u64| {
         let known = known.get(key).map_or(&[][..], Vec::as_slice);
         let end = known.partition_point(|(time, _, _)| *time < before);
-        known.get(..end).and_then(<[Known]>::last).copied()
+        known.get(..end).and_then(<[KnownVersion]>::last).copied()
     };
     for (id, (attempt, commit)) in attempts() {
         if attempt.kind == Kind::AsOf {

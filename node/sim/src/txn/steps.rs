@@ -117,13 +117,13 @@ impl Job {
                 None if active.saves.is_empty() => {
                     Err(TxnFailure::Txn(TxnError::Cancelled { what: "a statement" }))
                 }
-                None => self.back(active).await,
+                None => self.rollback_to_savepoint(active).await,
             },
             Statement::Savepoint => {
                 active.saves.push((active.txn.savepoint(), active.own.clone()));
                 Ok(())
             }
-            Statement::RollbackToSavepoint => self.back(active).await,
+            Statement::RollbackToSavepoint => self.rollback_to_savepoint(active).await,
             Statement::FlushAndRollBack => {
                 active.saves.push((active.txn.savepoint(), active.own.clone()));
                 for _ in 0..self.draw(|rng, _| 1 + rng.index(4)) {
@@ -131,7 +131,7 @@ impl Job {
                     self.put(active, key).await?;
                 }
                 self.unless_cancelled(active.txn.flush()).await?;
-                self.back(active).await
+                self.rollback_to_savepoint(active).await
             }
             Statement::Pause => {
                 let pause = self.draw(|rng, _| rng.within(0..300 * MS));
@@ -142,7 +142,7 @@ impl Job {
     }
 
     /// Rolls back to the latest savepoint, if there is one.
-    async fn back(&self, active: &mut ActiveTxn) -> Result<(), TxnFailure> {
+    async fn rollback_to_savepoint(&self, active: &mut ActiveTxn) -> Result<(), TxnFailure> {
         let Some((savepoint, own)) = active.saves.pop() else { return Ok(()) };
         active.txn.rollback_to(savepoint).await?;
         active.txn.unlock_since(savepoint).await;
@@ -297,14 +297,14 @@ impl Job {
             let value = get.value.as_ref().map(number).transpose()?;
             // An absent key is locked only on request.
             let locked = lock != LockStrength::LockNone && (lock_absent || value.is_some());
-            self.saw(active, *key, value, locked)?;
+            self.record_read(active, *key, value, locked)?;
             values.push(get.value);
         }
         Ok(values)
     }
 
     /// Checks a read against the transaction's own writes, or records it for the final check.
-    fn saw(
+    fn record_read(
         &self,
         active: &ActiveTxn,
         key: KeyId,
@@ -373,7 +373,7 @@ impl Job {
             let locked = lock != LockStrength::LockNone && value.is_some();
             // A key that a SKIP LOCKED scan omits may exist, so it is not recorded as absent.
             if value.is_some() || !skips {
-                self.saw(active, key, value, locked)?;
+                self.record_read(active, key, value, locked)?;
             }
         }
         if rows.is_empty() {
