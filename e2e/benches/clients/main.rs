@@ -31,7 +31,7 @@ const JAVA_PACKAGES: [&str; 3] = [
     "org.slf4j:slf4j-api:2.0.17",
 ];
 /// The timeout for a client to start, and to respond after the last request.
-const PATIENCE: Duration = Duration::from_secs(60);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Puts steady load on an address and counts every failed or slow statement.
 ///
@@ -118,7 +118,7 @@ async fn load(mut command: Command, options: &Options) -> Result<Report> {
     let mut child = command.kill_on_drop(true).spawn()?;
     let mut requests = child.stdin.take().context("no input")?;
     let mut answers = BufReader::new(child.stdout.take().context("no output")?).lines();
-    let first = timeout(PATIENCE, answers.next_line()).await??;
+    let first = timeout(CLIENT_TIMEOUT, answers.next_line()).await??;
     ensure!(first.as_deref() == Some("ready"), "{command:?} did not start");
 
     let (start, total) = (Instant::now(), options.rate.saturating_mul(options.seconds));
@@ -131,7 +131,7 @@ async fn load(mut command: Command, options: &Options) -> Result<Report> {
                 sent += 1;
                 continue;
             }
-            () = sleep_until(due(total) + PATIENCE) => {
+            () = sleep_until(due(total) + CLIENT_TIMEOUT) => {
                 report.failures.insert("no answer".to_owned(), total - ended);
                 break;
             }

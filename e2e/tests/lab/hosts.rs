@@ -114,11 +114,11 @@ impl Host<'_> {
 /// Polls until `check` returns `expected`.
 pub(crate) async fn eventually<T: PartialEq<E> + Debug, E: Debug>(
     expected: E,
-    look: impl AsyncFn() -> Result<T>,
+    check: impl AsyncFn() -> Result<T>,
 ) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let found = look().await;
+        let found = check().await;
         if found.as_ref().is_ok_and(|found| *found == expected) {
             return Ok(());
         }

@@ -3,7 +3,7 @@
 //! `text` parses the steps, `hosts` runs their commands, and `outcomes` checks the result of each.
 
 mod hosts;
-mod promises;
+mod outcomes;
 mod text;
 
 use std::io::Write as _;
@@ -27,7 +27,7 @@ async fn perform(hosts: &Hosts, home: &str, step: &Step) -> Result<Output> {
                 let advertised =
                     line.split(' ').find_map(|it| it.strip_prefix("--advertise-addr="));
                 let opens_shell = line.starts_with("cockroach sql") && !line.contains(" -e ");
-                let typed = if opens_shell { promises::WHICH_NODE } else { "" };
+                let typed = if opens_shell { outcomes::WHICH_NODE } else { "" };
                 hosts.host(advertised.unwrap_or(home)).run(line, typed).await?
             }
             Action::Sql(statement) => hosts.host(home).sql(statement).await?,
@@ -52,11 +52,14 @@ async fn the_lab_runs_as_written() -> Result<()> {
         let name = step.name.as_str();
         let home = if REGIONAL_STEPS.contains(&name) { REGIONS[0] } else { LAPTOP };
         let output = perform(&hosts, home, step).await.with_context(|| format!("step {name}"))?;
-        let promise = promises::check(name, &hosts, &output).await.with_context(|| {
-            format!("step {name} broke its promise after:\n{}{}", output.stdout, output.stderr)
+        let outcome = outcomes::check(name, &hosts, &output).await.with_context(|| {
+            format!(
+                "step {name} did not have its expected outcome. It printed:\n{}{}",
+                output.stdout, output.stderr
+            )
         })?;
         // Unlike `println!`, this is also shown when the test passes.
-        writeln!(std::io::stderr(), "{name:<4}{:>4} s  {promise}", started.elapsed().as_secs())?;
+        writeln!(std::io::stderr(), "{name:<4}{:>4} s  {outcome}", started.elapsed().as_secs())?;
     }
     Ok(())
 }

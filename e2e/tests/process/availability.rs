@@ -2,16 +2,16 @@
 //! timeouts.
 
 use anyhow::Result;
-use crdb_workload::outage::CutOff;
+use crdb_workload::outage::SnapshotOutage;
 
 /// Sets up a cluster in which n3 needs a snapshot that takes four seconds.
-async fn cut_off() -> Result<CutOff> {
-    CutOff::new(4_200, "1 MiB", Some("raftstore.log_bytes_max=100000")).await
+async fn snapshot_outage() -> Result<SnapshotOutage> {
+    SnapshotOutage::new(4_200, "1 MiB", Some("raftstore.log_bytes_max=100000")).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_of_three_nodes_serve_although_one_needs_a_slow_snapshot() -> Result<()> {
-    let mut outage = cut_off().await?;
+    let mut outage = snapshot_outage().await?;
     outage.cluster.node(1)?.kill();
     outage.cluster.node(3)?.start()?;
     outage.wait_receiving().await?;
@@ -21,7 +21,7 @@ async fn two_of_three_nodes_serve_although_one_needs_a_slow_snapshot() -> Result
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_catches_up_although_the_lease_moved_away_and_back() -> Result<()> {
-    let mut outage = cut_off().await?;
+    let mut outage = snapshot_outage().await?;
     outage.cluster.node(3)?.start()?;
     outage.wait_receiving().await?;
     outage.move_lease(2).await?;

@@ -8,7 +8,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
 use tokio::time::Instant;
 
-use crate::cluster::{Node, PATIENCE, TestCluster, binary, within};
+use crate::cluster::{Node, PATIENCE, TestCluster, binary, with_timeout};
 
 /// Sends bytes and waits until the node closes the connection.
 async fn send_and_wait(port: u16, bytes: &[u8]) -> Result<Vec<u8>> {
@@ -28,8 +28,8 @@ async fn garbage_on_the_listener_is_refused_and_the_node_stays_up() -> Result<()
     let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
     node.start()?;
     let client = node.connect().await?;
-    within(client.batch_execute("CREATE TABLE t (id INT PRIMARY KEY)")).await?;
-    within(client.batch_execute("INSERT INTO t VALUES (1)")).await?;
+    with_timeout(client.batch_execute("CREATE TABLE t (id INT PRIMARY KEY)")).await?;
+    with_timeout(client.batch_execute("INSERT INTO t VALUES (1)")).await?;
 
     let gigabyte_startup = [&(1_u32 << 30).to_be_bytes()[..], &[0, 3, 0, 0]].concat();
     let mut gigabyte_query = startup_packet();
@@ -57,13 +57,13 @@ async fn garbage_on_the_listener_is_refused_and_the_node_stays_up() -> Result<()
         closings.spawn(async move { send_and_wait(port, &bytes).await.context(what) });
     }
     // Clients are served meanwhile.
-    let row = within(client.query_one("SELECT count(*) FROM t", &[])).await?;
+    let row = with_timeout(client.query_one("SELECT count(*) FROM t", &[])).await?;
     ensure!(row.get::<_, i64>(0) == 1);
     while let Some(closed) = closings.join_next().await {
         closed??;
     }
     ensure!(node.is_running(), "{}", node.output());
-    let row = within(client.query_one("SELECT count(*) FROM t", &[])).await?;
+    let row = with_timeout(client.query_one("SELECT count(*) FROM t", &[])).await?;
     ensure!(row.get::<_, i64>(0) == 1);
     node.connect().await?;
     Ok(())
@@ -114,7 +114,7 @@ async fn bad_flags_exit_4_and_name_the_flag() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_store_in_use_a_port_in_use_and_the_same_command_again() -> Result<()> {
+async fn start_reports_a_running_node_a_locked_store_and_a_used_port() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
     node.start()?;
@@ -155,13 +155,13 @@ async fn a_store_of_another_cluster_is_refused_and_kept() -> Result<()> {
 
     let join = format!("--join={}", cluster.node(1)?.address());
     let mut joining = Node::new(dir.path(), "stranger", "start", &[&join])?;
-    let (status, text) = joining.run_to_end().await?;
+    let (status, text) = joining.run_to_exit().await?;
     ensure!(!status.success(), "{status}");
     ensure!(text.contains("belongs to cluster"), "{text}");
 
     stranger.start()?;
     let client = stranger.connect().await?;
-    within(client.query("SELECT id FROM kept", &[])).await?;
+    with_timeout(client.query("SELECT id FROM kept", &[])).await?;
     let nodes = cluster.node(1)?.status().await?.nodes.len();
     ensure!(nodes == 3, "the stranger was admitted");
     Ok(())
@@ -180,7 +180,7 @@ async fn balancer(listener: TcpListener, to: u16) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_balancer_in_a_peers_place_confuses_nobody() -> Result<()> {
+async fn a_stream_that_a_balancer_sends_to_the_wrong_node_is_rejected() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     cluster.node(1)?.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY)").await?;
@@ -211,13 +211,13 @@ async fn a_balancer_in_a_peers_place_confuses_nobody() -> Result<()> {
     proxy.shutdown().await;
     cluster.node(3)?.start()?;
     let client = cluster.node(3)?.connect().await?;
-    let row = within(client.query_one("SELECT count(*) FROM t", &[])).await?;
+    let row = with_timeout(client.query_one("SELECT count(*) FROM t", &[])).await?;
     ensure!(row.get::<_, i64>(0) == 20);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn init_by_hand_works_once() -> Result<()> {
+async fn manual_init_succeeds_only_once() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut nodes = vec![
         Node::new(dir.path(), "node1", "start", &["--no-auto-init"])?,

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{CancelToken, Client, NoTls};
 
-use crate::cluster::{Node, PATIENCE, rows, within};
+use crate::cluster::{Node, PATIENCE, rows, with_timeout};
 
 /// A query that takes hours on this test's rows: it runs a scan for each row of the join, and
 /// another for every hundredth row of that scan.
@@ -22,12 +22,12 @@ const STATEMENTS: usize = 20;
 
 /// Statements that run until they are stopped.
 #[derive(Default)]
-struct Running {
+struct EndlessStatements {
     statements: JoinSet<Result<Option<SqlState>>>,
     tokens: Vec<CancelToken>,
 }
 
-impl Running {
+impl EndlessStatements {
     /// Starts one more statement. Its task returns the SQLSTATE that ends it.
     fn begin(&mut self, client: Client) {
         self.tokens.push(client.cancel_token());
@@ -47,16 +47,16 @@ impl Running {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn endless_statements_leave_the_node_to_others_and_stop_when_told() -> Result<()> {
+async fn cpu_bound_statements_yield_to_others_and_can_be_cancelled() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
     node.start()?;
     let other = node.connect().await?;
-    within(other.batch_execute("CREATE TABLE ft (a INT PRIMARY KEY, b INT)")).await?;
+    with_timeout(other.batch_execute("CREATE TABLE ft (a INT PRIMARY KEY, b INT)")).await?;
     let fill = format!("INSERT INTO ft SELECT g, g FROM generate_series(1, {ROWS}) AS g");
-    within(other.batch_execute(&fill)).await?;
+    with_timeout(other.batch_execute(&fill)).await?;
 
-    let mut running = Running::default();
+    let mut running = EndlessStatements::default();
     for _ in 0..STATEMENTS {
         running.begin(node.connect().await?);
     }
@@ -67,13 +67,14 @@ async fn endless_statements_leave_the_node_to_others_and_stop_when_told() -> Res
     }
     for _ in 0..10 {
         ensure!(rows(&other, "SELECT b FROM ft WHERE a = 7").await? == ["7"]);
-        within(other.batch_execute("UPDATE ft SET b = b WHERE a = 7")).await?;
+        with_timeout(other.batch_execute("UPDATE ft SET b = b WHERE a = 7")).await?;
         ensure!(node.http_get("/health").await?.0 == 200);
         ensure!(rows(&node.connect().await?, "SELECT 1").await? == ["1"]);
     }
 
-    within(other.batch_execute("SET statement_timeout = '1s'")).await?;
-    let limited = within(other.simple_query(ENDLESS)).await.err().context("it had no limit")?;
+    with_timeout(other.batch_execute("SET statement_timeout = '1s'")).await?;
+    let limited =
+        with_timeout(other.simple_query(ENDLESS)).await.err().context("it had no limit")?;
     ensure!(format!("{limited:#}").contains("statement timeout"), "{limited:#}");
 
     let half: Vec<CancelToken> = running.tokens.drain(..STATEMENTS / 2).collect();

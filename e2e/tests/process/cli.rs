@@ -16,14 +16,14 @@ use crate::cluster::{Node, PATIENCE, binary, until};
 
 /// The exit code and output of a finished command.
 #[derive(Debug)]
-pub(crate) struct Ended {
+pub(crate) struct CommandOutput {
     pub(crate) code: Option<i32>,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
 }
 
 /// Runs the binary in `dir` to completion.
-pub(crate) async fn run<A: AsRef<OsStr>>(dir: &Path, args: &[A]) -> Result<Ended> {
+pub(crate) async fn run<A: AsRef<OsStr>>(dir: &Path, args: &[A]) -> Result<CommandOutput> {
     let output = Command::new(binary()?)
         .args(args)
         .current_dir(dir)
@@ -33,7 +33,7 @@ pub(crate) async fn run<A: AsRef<OsStr>>(dir: &Path, args: &[A]) -> Result<Ended
         .kill_on_drop(true)
         .output();
     let output = tokio::time::timeout(PATIENCE, output).await.context("it did not end")??;
-    Ok(Ended {
+    Ok(CommandOutput {
         code: output.status.code(),
         stdout: String::from_utf8(output.stdout)?,
         stderr: String::from_utf8(output.stderr)?,
@@ -211,7 +211,7 @@ async fn shell(dir: &Path, url: &str) -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_without_its_cluster_says_what_is_missing_and_stops_gracefully() -> Result<()> {
+async fn a_node_that_cannot_join_reports_why_and_stops_gracefully() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let join = format!("--join=127.0.0.1:{}", reserve_port()?);
     let pid_file = dir.path().join("pid");
@@ -281,7 +281,7 @@ async fn a_demo_of_three_nodes_leaves_nothing() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn client_commands_give_up_on_a_frozen_node() -> Result<()> {
+async fn client_commands_time_out_on_a_frozen_node() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut node = Node::new(dir.path(), "node", "start-single-node", &[])?;
     node.start()?;

@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-pub(crate) use crdb_workload::process::{Node, PATIENCE, TestCluster, binary, connect, within};
+pub(crate) use crdb_workload::process::{
+    Node, PATIENCE, TestCluster, binary, connect, with_timeout,
+};
 use tokio::time::Instant;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 /// Runs a query and returns its rows, with columns joined by spaces.
 pub(crate) async fn rows(client: &Client, sql: &str) -> Result<Vec<String>> {
-    let answer = within(client.simple_query(sql)).await.with_context(|| sql.to_owned())?;
+    let answer = with_timeout(client.simple_query(sql)).await.with_context(|| sql.to_owned())?;
     let row = |message| match message {
         SimpleQueryMessage::Row(row) => {
             let columns = (0..row.len()).map(|n| row.get(n).unwrap_or("NULL"));

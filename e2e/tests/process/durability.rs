@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::task::JoinSet;
 
-use crate::cluster::{Node, TestCluster, connect, rows, within};
+use crate::cluster::{Node, TestCluster, connect, rows, with_timeout};
 
 /// The number of kill rounds, which a soak run raises.
 fn rounds() -> u32 {
@@ -31,7 +31,7 @@ async fn write(port: u16, first: i64, stop: Arc<AtomicBool>) -> Vec<i64> {
         while !stop.load(Ordering::Acquire) {
             id += 1;
             let sql = format!("INSERT INTO t (id) VALUES ({id})");
-            match within(client.batch_execute(&sql)).await {
+            match with_timeout(client.batch_execute(&sql)).await {
                 Ok(()) => acknowledged.push(id),
                 // Its fate may be unknown: the number is not used again.
                 Err(_) => break,
@@ -86,7 +86,7 @@ async fn keeps_acknowledged_rows_over_the_kill_of_all_nodes() -> Result<()> {
 async fn check(port: u16, acknowledged: &BTreeSet<i64>, node: &crate::cluster::Node) -> Result<()> {
     node.connect().await?;
     let client = connect(port).await?;
-    let rows = within(client.query("SELECT id FROM t", &[])).await?;
+    let rows = with_timeout(client.query("SELECT id FROM t", &[])).await?;
     let mut seen = BTreeSet::new();
     for row in &rows {
         let id: i64 = row.get(0);
@@ -132,7 +132,7 @@ async fn keeps_acknowledged_rows_while_nodes_are_killed_in_turn() -> Result<()> 
 /// A copied store lacks the votes and log entries that its node acknowledged since. It must never
 /// join, or the up-to-date original would be the process that stops.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_copy_of_a_store_does_not_start_beside_its_node() -> Result<()> {
+async fn a_copied_store_does_not_start_while_its_node_runs() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     let client = cluster.node(1)?.connect().await?;
@@ -147,7 +147,7 @@ async fn a_copy_of_a_store_does_not_start_beside_its_node() -> Result<()> {
     cluster.node(2)?.connect().await?;
     client.batch_execute("INSERT INTO t VALUES (2)").await?;
 
-    let (status, output) = copy.run_to_end().await?;
+    let (status, output) = copy.run_to_exit().await?;
     let expected = format!("another process runs as n2 at {}", cluster.node(2)?.address());
     ensure!(status.code() == Some(7) && output.contains(&expected), "{status}: {output}");
     ensure!(cluster.node(2)?.is_running());

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use tokio_postgres::Client;
 
-use crate::cluster::{TestCluster, rows, until, within};
+use crate::cluster::{TestCluster, rows, until, with_timeout};
 
 const TABLE_BYTES: u64 = 1_000 * 5_000;
 
@@ -40,11 +40,11 @@ async fn disk_space_comes_back_after_drop_truncate_and_delete() -> Result<()> {
         let create = format!("CREATE TABLE {table} (k INT PRIMARY KEY, v STRING)");
         let ttl = format!("ALTER TABLE {table} CONFIGURE ZONE USING gc.ttlseconds = 1");
         for sql in [create, ttl, load(table)] {
-            within(client.batch_execute(&sql)).await?;
+            with_timeout(client.batch_execute(&sql)).await?;
         }
     }
     for sql in ["DROP TABLE dropped", "TRUNCATE truncated", "DELETE FROM deleted WHERE k > 1"] {
-        within(client.batch_execute(sql)).await?;
+        with_timeout(client.batch_execute(sql)).await?;
     }
     // The rows compress too well for file sizes to show whether all three tables are gone.
     let versions = "SELECT sum((span_stats->>'val_bytes')::INT8) < 1000000 \
@@ -58,18 +58,18 @@ async fn disk_space_comes_back_after_drop_truncate_and_delete() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn intents_split_their_range_and_go_unread_once_their_gateway_has_died() -> Result<()> {
+async fn intents_split_their_range_and_are_resolved_after_their_gateway_dies() -> Result<()> {
     let limits = "server.intent_scan_interval=100,server.intent_abandoned_after=5000,\
                   server.intent_page_keys=100,sql.range_max_bytes_min=1,\
                   kv.buffer_bytes=100000,kv.flush_bytes=100000";
     let mut cluster = TestCluster::start_with(3, Some(limits)).await?;
     cluster.wait_replicated(3).await?;
     let observer = cluster.node(1)?.connect().await?;
-    within(observer.batch_execute("CREATE TABLE t (k INT PRIMARY KEY, v STRING)")).await?;
+    with_timeout(observer.batch_execute("CREATE TABLE t (k INT PRIMARY KEY, v STRING)")).await?;
     let small = "ALTER TABLE t CONFIGURE ZONE USING range_min_bytes = 0, range_max_bytes = 3000000";
-    within(observer.batch_execute(small)).await?;
+    with_timeout(observer.batch_execute(small)).await?;
     let gateway = cluster.node(2)?.connect().await?;
-    within(gateway.batch_execute(&format!("BEGIN; {}", load("t")))).await?;
+    with_timeout(gateway.batch_execute(&format!("BEGIN; {}", load("t")))).await?;
     until("a split between intents", async || {
         let intents = statistic(&observer, "intent_count").await?;
         Ok((intents.iter().filter(|count| **count > 0).count() > 1).then_some(()))

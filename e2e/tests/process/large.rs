@@ -18,11 +18,11 @@ use crate::cluster::{Node, PATIENCE, TestCluster, rows, until};
 
 /// A large transaction.
 #[derive(Clone, Copy, Debug)]
-struct Large {
+struct LargeTransaction {
     what: &'static str,
     /// A statement that prepares the table.
     before: Option<&'static str>,
-    how: How,
+    method: WriteMethod,
     /// The final number of rows.
     count: usize,
     /// The size of each value.
@@ -31,7 +31,7 @@ struct Large {
 
 /// The way in which a large transaction writes its rows. `$t` stands for the table.
 #[derive(Clone, Copy, Debug)]
-enum How {
+enum WriteMethod {
     /// One statement.
     Statement(&'static str),
     /// COPY FROM STDIN.
@@ -43,48 +43,60 @@ enum How {
 const SMALL: &str = "INSERT INTO $t SELECT g, 'small' FROM generate_series(0, 1999) AS g(g)";
 const QUARTERS: &str = "ALTER TABLE $t SPLIT AT VALUES (500), (1000), (1500)";
 
-const LARGE: [Large; 7] = [
-    Large {
+const LARGE: [LargeTransaction; 7] = [
+    LargeTransaction {
         what: "INSERT",
         before: None,
-        how: How::Statement(
+        method: WriteMethod::Statement(
             "INSERT INTO $t SELECT g, repeat('x', 20480) FROM generate_series(0, 1999) AS g(g)",
         ),
         count: 2000,
         bytes: 20480,
     },
-    Large { what: "COPY", before: None, how: How::Copy, count: 2000, bytes: 20480 },
-    Large {
-        what: "UPDATE",
-        before: Some(SMALL),
-        how: How::Statement("UPDATE $t SET v = repeat('x', 20480)"),
+    LargeTransaction {
+        what: "COPY",
+        before: None,
+        method: WriteMethod::Copy,
         count: 2000,
         bytes: 20480,
     },
-    Large {
+    LargeTransaction {
+        what: "UPDATE",
+        before: Some(SMALL),
+        method: WriteMethod::Statement("UPDATE $t SET v = repeat('x', 20480)"),
+        count: 2000,
+        bytes: 20480,
+    },
+    LargeTransaction {
         what: "UPSERT",
         before: Some(SMALL),
-        how: How::Statement(
+        method: WriteMethod::Statement(
             "UPSERT INTO $t SELECT g, repeat('x', 20480) FROM generate_series(0, 1999) AS g(g)",
         ),
         count: 2000,
         bytes: 20480,
     },
-    Large {
+    LargeTransaction {
         what: "ON CONFLICT",
         before: Some(SMALL),
-        how: How::Statement(
+        method: WriteMethod::Statement(
             "INSERT INTO $t SELECT g, repeat('x', 20480) FROM generate_series(0, 1999) AS g(g) \
              ON CONFLICT (k) DO UPDATE SET v = excluded.v",
         ),
         count: 2000,
         bytes: 20480,
     },
-    Large { what: "row by row", before: None, how: How::SingleRows, count: 1000, bytes: 20480 },
-    Large {
+    LargeTransaction {
+        what: "row by row",
+        before: None,
+        method: WriteMethod::SingleRows,
+        count: 1000,
+        bytes: 20480,
+    },
+    LargeTransaction {
         what: "four ranges",
         before: Some(QUARTERS),
-        how: How::Statement(
+        method: WriteMethod::Statement(
             "INSERT INTO $t SELECT g, repeat('x', 12288) FROM generate_series(0, 1999) AS g(g)",
         ),
         count: 2000,
@@ -101,7 +113,7 @@ async fn execute(client: &Client, sql: &str) -> Result<u64> {
     ran.with_context(|| format!("no answer: {}", short()))?.with_context(short)
 }
 
-impl Large {
+impl LargeTransaction {
     async fn prepare(&self, client: &Client, table: &str) -> Result<()> {
         execute(client, &format!("CREATE TABLE {table} (k INT PRIMARY KEY, v STRING)")).await?;
         if let Some(sql) = self.before {
@@ -113,9 +125,9 @@ impl Large {
     /// Writes all rows in one transaction and returns once it is acknowledged.
     async fn write(&self, client: &Client, table: &str) -> Result<()> {
         let value = "x".repeat(self.bytes);
-        let changed = match self.how {
-            How::Statement(sql) => execute(client, &sql.replace("$t", table)).await?,
-            How::Copy => {
+        let changed = match self.method {
+            WriteMethod::Statement(sql) => execute(client, &sql.replace("$t", table)).await?,
+            WriteMethod::Copy => {
                 let sink = client.copy_in(&format!("COPY {table} FROM STDIN")).await?;
                 futures::pin_mut!(sink);
                 for k in 0..self.count {
@@ -123,7 +135,7 @@ impl Large {
                 }
                 timeout(LARGE_PATIENCE, sink.finish()).await.context("no answer")??
             }
-            How::SingleRows => {
+            WriteMethod::SingleRows => {
                 let mut changed = 0;
                 execute(client, "BEGIN").await?;
                 for k in 0..self.count {
@@ -246,7 +258,7 @@ impl Interruption {
 
     /// Injects the fault. `gateway` is the number, from 1, of the node that committed rows to
     /// `table`.
-    async fn strike(self, cluster: &mut TestCluster, gateway: usize, table: &str) -> Result<()> {
+    async fn inject(self, cluster: &mut TestCluster, gateway: usize, table: &str) -> Result<()> {
         let other = gateway % 3 + 1;
         match self {
             Interruption::KillGateway => cluster.node(gateway)?.kill(),
@@ -347,7 +359,7 @@ async fn keeps_large_transactions_whose_clean_up_is_interrupted() -> Result<()> 
             tokio::time::sleep(after).await;
             let when = format!("after {interruption:?} {after:?} behind the COMMIT");
             interruption
-                .strike(&mut cluster, gateway, &table)
+                .inject(&mut cluster, gateway, &table)
                 .await
                 .with_context(|| when.clone())?;
             large.check(&cluster, &table, &when).await?;

@@ -8,7 +8,7 @@ use tokio_postgres::Client;
 
 use crate::cli::run;
 use crate::cluster::{Node, rows, until};
-use crate::residency::{becomes, three_regions};
+use crate::residency::{three_regions, wait_for_rows};
 
 const EU: &str = "CONFIGURE ZONE USING constraints = '[+region=eu]'";
 const COLUMNS: &str = "id INT NOT NULL, region STRING, tier INT DEFAULT 0, secret STRING";
@@ -32,7 +32,7 @@ async fn holds_none(node: &Node) -> Result<()> {
 }
 
 async fn settle(client: &Client) -> Result<()> {
-    becomes(client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await
+    wait_for_rows(client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await
 }
 
 async fn create_tables(client: &Client) -> Result<()> {
@@ -77,15 +77,15 @@ async fn change_tables(client: &Client, eu: &Node) -> Result<()> {
                 WHERE target LIKE '%)' AND verdict <> 'unconstrained' ORDER BY target";
     let reported = "DATABASE b (dropped) t; \
                     PARTITION eu OF INDEX defaultdb.public.rewritten@rewritten_pkey (old rows) t";
-    becomes(client, left, reported).await?;
+    wait_for_rows(client, left, reported).await?;
 
     // Once the rows are garbage-collected, their ranges may leave the region.
     rows(client, "ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 1").await?;
-    becomes(client, left, "").await?;
+    wait_for_rows(client, left, "").await?;
     settle(client).await?;
     let kept = until("a listing of the store", async || secrets(eu).await).await?;
     ensure!(!kept.iter().any(|line| line.contains("secret-of-b.t")), "{kept:#?}");
-    becomes(client, "SELECT count(*) FROM rewritten JOIN rekeyed USING (id)", "20").await
+    wait_for_rows(client, "SELECT count(*) FROM rewritten JOIN rekeyed USING (id)", "20").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -10,7 +10,7 @@ use crdb_proto::admin::{
 };
 use tokio_postgres::Client;
 
-use crate::cli::{Ended, run};
+use crate::cli::{CommandOutput, run};
 use crate::cluster::{TestCluster, rows, until};
 
 const DONE: &str = "\nNo more data reported on target nodes. Please verify cluster health before \
@@ -19,7 +19,11 @@ const TWO_OF_THREE: &str = "ranges will run with 2 of 3 replicas";
 const REFUSED: &str = "\nERROR: Cannot decommission nodes.\nFailed running \"node decommission\"\n";
 
 /// Runs a `crdb node` subcommand against node `at`.
-pub(crate) async fn node(cluster: &mut TestCluster, at: usize, command: &[&str]) -> Result<Ended> {
+pub(crate) async fn node(
+    cluster: &mut TestCluster,
+    at: usize,
+    command: &[&str],
+) -> Result<CommandOutput> {
     let host = format!("--host={}", cluster.node(at)?.address());
     let all: Vec<&str> =
         ["node"].iter().chain(command).copied().chain(["--insecure", &host]).collect();
@@ -27,7 +31,11 @@ pub(crate) async fn node(cluster: &mut TestCluster, at: usize, command: &[&str])
 }
 
 /// Runs a `crdb node` subcommand that must succeed.
-pub(crate) async fn done(cluster: &mut TestCluster, at: usize, command: &[&str]) -> Result<Ended> {
+pub(crate) async fn node_ok(
+    cluster: &mut TestCluster,
+    at: usize,
+    command: &[&str],
+) -> Result<CommandOutput> {
     let ended = node(cluster, at, command).await?;
     ensure!(ended.code == Some(0), "{command:?}: {ended:?}");
     Ok(ended)
@@ -39,7 +47,7 @@ async fn replicas(client: &Client) -> Result<Vec<String>> {
 }
 
 /// Checks that the table still has all its rows.
-async fn all_there(client: &Client) -> Result<()> {
+async fn check_rows(client: &Client) -> Result<()> {
     let found = rows(client, "SELECT count(*), sum(id) FROM company.employees").await?;
     ensure!(found == ["100 5050"], "{found:?}");
     Ok(())
@@ -64,35 +72,35 @@ async fn membership(cluster: &mut TestCluster, at: usize, node: u32) -> Result<M
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nodes_leave_and_come_back_as_the_lab_has_it() -> Result<()> {
+async fn nodes_are_decommissioned_and_recommissioned_as_in_the_lab() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     let client = company(&mut cluster).await?;
 
-    let left = done(&mut cluster, 1, &["decommission", "2"]).await?;
+    let left = node_ok(&mut cluster, 1, &["decommission", "2"]).await?;
     ensure!(left.stderr.contains(TWO_OF_THREE) && left.stdout.ends_with(DONE), "{left:?}");
     let found = replicas(&client).await?;
     ensure!(found.iter().all(|replicas| replicas == "{1,3}"), "{found:?}");
-    all_there(&client).await?;
+    check_rows(&client).await?;
     until("node status that agrees", async || {
-        let status = done(&mut cluster, 1, &["status", "2", "--decommission"]).await?;
+        let status = node_ok(&mut cluster, 1, &["status", "2", "--decommission"]).await?;
         Ok(status.stdout.ends_with("\t0\ttrue\tdecommissioned\tfalse\n").then_some(()))
     })
     .await?;
     // The process keeps running. It is not ready for load balancers, but serves direct clients.
     let (code, _) = cluster.node(2)?.http_get("/health?ready=1").await?;
     ensure!(code == 503, "{code}");
-    all_there(&cluster.node(2)?.connect().await?).await?;
+    check_rows(&cluster.node(2)?.connect().await?).await?;
 
-    let back = done(&mut cluster, 1, &["recommission", "2"]).await?;
+    let back = node_ok(&mut cluster, 1, &["recommission", "2"]).await?;
     ensure!(back.stdout.ends_with("\tfalse\tactive\tfalse\n"), "{back:?}");
     // Decommission another node at once, while it may hold one of a range's only two replicas.
-    let left = done(&mut cluster, 1, &["decommission", "3"]).await?;
+    let left = node_ok(&mut cluster, 1, &["decommission", "3"]).await?;
     ensure!(left.stderr.contains(TWO_OF_THREE) && left.stdout.ends_with(DONE), "{left:?}");
-    all_there(&client).await?;
+    check_rows(&client).await?;
     let found = replicas(&client).await?;
     ensure!(found.iter().all(|replicas| replicas == "{1,2}"), "{found:?}");
 
-    done(&mut cluster, 1, &["recommission", "3"]).await?;
+    node_ok(&mut cluster, 1, &["recommission", "3"]).await?;
     let strict = node(&mut cluster, 1, &["decommission", "2", "--checks=strict"]).await?;
     ensure!(strict.code == Some(1) && strict.stderr.ends_with(REFUSED), "{strict:?}");
     let reason = "0 of 2 live stores are able to take a new replica for the range (2 already have a \
@@ -102,13 +110,13 @@ async fn nodes_leave_and_come_back_as_the_lab_has_it() -> Result<()> {
     cluster.wait_replicated(3).await?;
 
     // A node can decommission itself.
-    let own = done(&mut cluster, 1, &["decommission", "--self"]).await?;
+    let own = node_ok(&mut cluster, 1, &["decommission", "--self"]).await?;
     ensure!(own.stdout.ends_with(DONE), "{own:?}");
-    all_there(&client).await?;
-    all_there(&cluster.node(1)?.connect().await?).await?;
+    check_rows(&client).await?;
+    check_rows(&cluster.node(1)?.connect().await?).await?;
     let found = replicas(&client).await?;
     ensure!(found.iter().all(|replicas| replicas == "{2,3}"), "{found:?}");
-    done(&mut cluster, 1, &["recommission", "1"]).await?;
+    node_ok(&mut cluster, 1, &["recommission", "1"]).await?;
     cluster.wait_replicated(3).await?;
     let events = "SELECT \"eventType\" FROM system.eventlog WHERE info LIKE '%\"TargetNodeID\":2%'";
     let events = rows(&client, events).await?;
@@ -127,7 +135,7 @@ async fn nodes_leave_and_come_back_as_the_lab_has_it() -> Result<()> {
 /// The membership change makes the node's next heartbeat fail, so its liveness record shows the
 /// drain only after the node was recommissioned.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_is_taken_back_right_after_its_drain_serves_again() -> Result<()> {
+async fn a_node_recommissioned_right_after_its_drain_serves_again() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     let mut admin = AdminClient::connect(format!("http://{}", cluster.node(1)?.address())).await?;
@@ -146,7 +154,7 @@ async fn a_node_that_is_taken_back_right_after_its_drain_serves_again() -> Resul
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn of_two_nodes_that_leave_at_once_one_stays_and_the_other_never_returns() -> Result<()> {
+async fn of_two_concurrent_decommissions_one_is_refused_and_the_other_is_final() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     let client = company(&mut cluster).await?;
     let hosts = [1, 2].map(|at| cluster.node(at).map(|node| format!("--host={}", node.address())));
@@ -163,10 +171,10 @@ async fn of_two_nodes_that_leave_at_once_one_stays_and_the_other_never_returns()
     ensure!(stays.code == Some(1) && stays.stderr.ends_with(REFUSED), "{stays:?}");
     let found = replicas(&client).await?;
     ensure!(found.iter().all(|replicas| replicas.split(',').count() == 2), "{found:?}");
-    all_there(&client).await?;
+    check_rows(&client).await?;
 
     cluster.node(gone)?.kill();
-    let (status, output) = cluster.node(gone)?.run_to_end().await?;
+    let (status, output) = cluster.node(gone)?.run_to_exit().await?;
     let told = format!("n{gone} was permanently removed from the cluster at ");
     ensure!(status.code() == Some(7) && output.contains(&told), "{status}: {output}");
     ensure!(output.contains("; it is not allowed to rejoin the cluster"), "{output}");
@@ -177,7 +185,7 @@ async fn of_two_nodes_that_leave_at_once_one_stays_and_the_other_never_returns()
         "ERROR: can only recommission a decommissioning node; n{gone} found to be decommissioned\n"
     );
     ensure!(back.code == Some(1) && back.stderr.contains(&expected), "{back:?}");
-    all_there(&client).await
+    check_rows(&client).await
 }
 
 /// The liveness record of the killed node is still valid during both calls.
@@ -207,7 +215,7 @@ async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
     ensure!(command.stderr.contains(DOWN), "{command:?}");
 
     ensure!(membership(&mut cluster, 1, 2).await? == Membership::Active);
-    all_there(&client).await?;
+    check_rows(&client).await?;
     cluster.node(2)?.execute_retrying("UPSERT INTO company.employees VALUES (1)").await
 }
 
@@ -225,16 +233,16 @@ async fn a_recommission_through_another_node_ends_the_command_that_waits() -> Re
         })
         .await?;
         // Node 2 learns of the change only with its next heartbeat.
-        done(&mut cluster, 2, &["recommission", "1", "2", "3"]).await
+        node_ok(&mut cluster, 2, &["recommission", "1", "2", "3"]).await
     };
     let (waited, _) = tokio::try_join!(run(Path::new("."), &command), recommission)?;
     let expected = "ERROR: n1 was recommissioned while this command waited for it\n";
     ensure!(waited.code == Some(1) && waited.stderr.contains(expected), "{waited:?}");
-    all_there(&client).await
+    check_rows(&client).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_node_with_a_range_s_only_replica_drains_and_is_missed() -> Result<()> {
+async fn draining_a_sole_replica_warns_and_its_range_is_reported_unavailable() -> Result<()> {
     let mut cluster = TestCluster::start_with(3, Some("raftstore.balance_moves_max=0")).await?;
     let client = company(&mut cluster).await?;
     client
@@ -249,7 +257,7 @@ async fn the_node_with_a_range_s_only_replica_drains_and_is_missed() -> Result<(
     let other = holder % 3 + 1;
     drop(client);
 
-    let drained = done(&mut cluster, other, &["drain", &format!("n{holder}")]).await?;
+    let drained = node_ok(&mut cluster, other, &["drain", &format!("n{holder}")]).await?;
     let warning = format!("unavailable while n{holder} is stopped");
     ensure!(drained.stdout == "drain ok\n" && drained.stderr.contains(&warning), "{drained:?}");
 
@@ -264,7 +272,7 @@ async fn the_node_with_a_range_s_only_replica_drains_and_is_missed() -> Result<(
 async fn expect_unavailable(cluster: &mut TestCluster, at: usize, count: u64) -> Result<()> {
     until(&format!("{count} unavailable ranges"), async || {
         let address = cluster.node(at)?.address();
-        let shown = done(cluster, at, &["status", &address, "--ranges"]).await?;
+        let shown = node_ok(cluster, at, &["status", &address, "--ranges"]).await?;
         let (header, row) = shown.stdout.split_once('\n').context("no row")?;
         let mut cells = header.split('\t').zip(row.split('\t'));
         let cell = cells.find(|(name, _)| *name == "ranges_unavailable");

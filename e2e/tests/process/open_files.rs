@@ -11,7 +11,7 @@ use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, NoTls};
 
-use crate::cluster::{Node, PATIENCE, TestCluster, rows, until, within};
+use crate::cluster::{Node, PATIENCE, TestCluster, rows, until, with_timeout};
 
 const LIMIT: u64 = 1_024;
 /// The number of connections of each kind that a flood keeps open. Together with the sessions they
@@ -55,12 +55,12 @@ async fn stay_connected(port: u16, opening: &[u8]) -> Result<Infallible> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_soft_limit_is_raised_and_a_hard_limit_that_is_too_low_refused() -> Result<()> {
+async fn the_soft_limit_is_raised_and_a_low_hard_limit_is_refused() -> Result<()> {
     raise_own_limit()?;
     let dir = tempfile::tempdir()?;
     let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
     node.limit_open_files(128, 128);
-    let (status, said) = node.run_to_end().await?;
+    let (status, said) = node.run_to_exit().await?;
     ensure!(!status.success() && said.contains("ulimit -n"), "{status}: {said}");
 
     node.limit_open_files(128, LIMIT);
@@ -72,7 +72,10 @@ async fn the_soft_limit_is_raised_and_a_hard_limit_that_is_too_low_refused() -> 
         burst.push(TcpStream::connect(node.address()).await?);
     }
     let config: Config = LOGIN.parse()?;
-    drop(try_join_all(burst.into_iter().map(|it| within(config.connect_raw(it, NoTls)))).await?);
+    drop(
+        try_join_all(burst.into_iter().map(|it| with_timeout(config.connect_raw(it, NoTls))))
+            .await?,
+    );
     let ended = async || Ok((node.metric("sql_conns ").await? == 0).then_some(()));
     until("the end of the burst", ended).await?;
 
@@ -86,10 +89,10 @@ async fn the_soft_limit_is_raised_and_a_hard_limit_that_is_too_low_refused() -> 
     let cancel = async {
         let running = async || Ok((node.metric("sql_statements_active").await? > 0).then_some(()));
         until("a running statement", running).await?;
-        within(first.cancel_token().cancel_query(NoTls)).await
+        with_timeout(first.cancel_token().cancel_query(NoTls)).await
     };
     let (slept, cancelled) =
-        tokio::join!(within(first.batch_execute("SELECT pg_sleep(60)")), cancel);
+        tokio::join!(with_timeout(first.batch_execute("SELECT pg_sleep(60)")), cancel);
     cancelled?;
     assert_eq!(slept.as_ref().err().and_then(sqlstate), Some(&SqlState::QUERY_CANCELED));
     drop(sessions);

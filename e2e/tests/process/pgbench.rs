@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::SinkExt as _;
 use tokio_postgres::Client;
 
-use crate::cluster::{TestCluster, rows, within};
+use crate::cluster::{TestCluster, rows, with_timeout};
 
 /// The number of accounts; pgbench has 100,000.
 const ACCOUNTS: u64 = 1000;
@@ -26,11 +26,11 @@ async fn initialize(client: &Client) -> Result<()> {
         "truncate table pgbench_accounts, pgbench_branches, pgbench_history, pgbench_tellers",
         "insert into pgbench_branches(bid,bbalance) values(1,0)",
     ] {
-        within(client.batch_execute(sql)).await.context(sql)?;
+        with_timeout(client.batch_execute(sql)).await.context(sql)?;
     }
     for teller in 1..=10 {
         let sql = format!("insert into pgbench_tellers(tid,bid,tbalance) values ({teller},1,0)");
-        within(client.batch_execute(&sql)).await?;
+        with_timeout(client.batch_execute(&sql)).await?;
     }
     let mut copy =
         Box::pin(client.copy_in("copy pgbench_accounts from stdin with (freeze on)").await?);
@@ -48,7 +48,7 @@ async fn initialize(client: &Client) -> Result<()> {
         "alter table pgbench_tellers add primary key (tid)",
         "alter table pgbench_accounts add primary key (aid)",
     ] {
-        within(client.batch_execute(sql)).await.context(sql)?;
+        with_timeout(client.batch_execute(sql)).await.context(sql)?;
     }
     Ok(())
 }
@@ -67,7 +67,7 @@ async fn tpc_b_simple(client: &Client, aid: i64, delta: i64) -> Result<()> {
         ),
         "END;".to_owned(),
     ] {
-        within(client.batch_execute(&sql)).await.context(sql)?;
+        with_timeout(client.batch_execute(&sql)).await.context(sql)?;
     }
     Ok(())
 }
@@ -75,24 +75,24 @@ async fn tpc_b_simple(client: &Client, aid: i64, delta: i64) -> Result<()> {
 /// Runs the TPC-B-like script with parameters, whose types the server infers.
 async fn tpc_b_prepared(client: &Client, aid: i64, delta: i64) -> Result<()> {
     let (tid, bid) = (7_i64, 1_i64);
-    within(client.execute("BEGIN;", &[])).await?;
+    with_timeout(client.execute("BEGIN;", &[])).await?;
     let account = "UPDATE pgbench_accounts SET abalance = abalance + $1 WHERE aid = $2;";
-    within(client.execute(account, &[&delta, &aid])).await?;
+    with_timeout(client.execute(account, &[&delta, &aid])).await?;
     let balance = "SELECT abalance FROM pgbench_accounts WHERE aid = $1;";
-    within(client.query_one(balance, &[&aid])).await?;
+    with_timeout(client.query_one(balance, &[&aid])).await?;
     let teller = "UPDATE pgbench_tellers SET tbalance = tbalance + $1 WHERE tid = $2;";
-    within(client.execute(teller, &[&delta, &tid])).await?;
+    with_timeout(client.execute(teller, &[&delta, &tid])).await?;
     let branch = "UPDATE pgbench_branches SET bbalance = bbalance + $1 WHERE bid = $2;";
-    within(client.execute(branch, &[&delta, &bid])).await?;
+    with_timeout(client.execute(branch, &[&delta, &bid])).await?;
     let history = "INSERT INTO pgbench_history (tid, bid, aid, delta, mtime) \
                    VALUES ($1, $2, $3, $4, CURRENT_TIMESTAMP);";
-    within(client.execute(history, &[&tid, &bid, &aid, &delta])).await?;
-    within(client.execute("END;", &[])).await?;
+    with_timeout(client.execute(history, &[&tid, &bid, &aid, &delta])).await?;
+    with_timeout(client.execute("END;", &[])).await?;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_that_pgbench_sends_works() -> Result<()> {
+async fn every_statement_of_pgbench_works() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     let client = cluster.node(2)?.connect().await?;
@@ -103,7 +103,7 @@ async fn all_that_pgbench_sends_works() -> Result<()> {
     ensure!(rows(&client, "select count(*) from pgbench_branches").await? == ["1"]);
     ensure!(rows(&client, PROBE).await?.len() == 1, "the probe finds no table");
     for sql in ["vacuum pgbench_branches", "vacuum pgbench_tellers", "truncate pgbench_history"] {
-        within(client.batch_execute(sql)).await.context(sql)?;
+        with_timeout(client.batch_execute(sql)).await.context(sql)?;
     }
     tpc_b_simple(&client, 5, 40).await?;
     tpc_b_prepared(&client, 5, 2).await?;

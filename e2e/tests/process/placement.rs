@@ -8,7 +8,7 @@ use tokio::task::JoinSet;
 use tokio_postgres::NoTls;
 
 use crate::cli::run;
-use crate::cluster::{TestCluster, connect, rows, until, within};
+use crate::cluster::{TestCluster, connect, rows, until, with_timeout};
 
 /// Parses a node list such as `{1,2,3}`.
 fn nodes(list: &str) -> Result<Vec<u32>> {
@@ -17,7 +17,7 @@ fn nodes(list: &str) -> Result<Vec<u32>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn replicas_go_where_they_are_sent_and_spread_when_they_are_scattered() -> Result<()> {
+async fn relocate_moves_a_replica_and_scatter_spreads_them() -> Result<()> {
     let mut cluster = TestCluster::start(4).await?;
     cluster.wait_replicated(3).await?;
     let client = cluster.node(1)?.connect().await?;
@@ -100,7 +100,7 @@ async fn a_statement_is_cancelled_though_the_request_comes_to_another_node() -> 
         .spawn(async move { client.simple_query("SELECT * FROM t WHERE k = 1 FOR UPDATE").await });
     // A cancel request that arrives before the statement has no effect, so repeat it.
     let ended = until("a cancelled statement", async || {
-        within(token.cancel_query(NoTls)).await?;
+        with_timeout(token.cancel_query(NoTls)).await?;
         Ok(statement.try_join_next())
     });
     let error = ended.await??.err().context("it was not cancelled")?;

@@ -31,12 +31,12 @@ pub(crate) async fn three_regions(dir: &Path) -> Result<([Node; 3], Client)> {
     rows(&client, "CREATE TABLE t (id INT PRIMARY KEY)").await?;
     rows(&client, "INSERT INTO t VALUES (1)").await?;
     let fewest = "SELECT min(array_length(voting_replicas, 1)) FROM [SHOW CLUSTER RANGES]";
-    becomes(&client, fewest, "3").await?;
-    becomes(&client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await?;
+    wait_for_rows(&client, fewest, "3").await?;
+    wait_for_rows(&client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await?;
     Ok((nodes, client))
 }
 
-pub(crate) async fn becomes(client: &Client, sql: &str, wanted: &str) -> Result<()> {
+pub(crate) async fn wait_for_rows(client: &Client, sql: &str, wanted: &str) -> Result<()> {
     let mut last = Ok(Vec::new());
     let done = until(wanted, async || {
         last = rows(client, sql).await;
@@ -47,7 +47,8 @@ pub(crate) async fn becomes(client: &Client, sql: &str, wanted: &str) -> Result<
 
 async fn configure(client: &Client, fields: &str) -> Result<()> {
     rows(client, &format!("ALTER TABLE t CONFIGURE ZONE USING {fields}")).await?;
-    becomes(client, &format!("SELECT ranges_to_go FROM system.replication_stats {OF_T}"), "0").await
+    wait_for_rows(client, &format!("SELECT ranges_to_go FROM system.replication_stats {OF_T}"), "0")
+        .await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -58,15 +59,15 @@ async fn a_copy_on_a_stopped_node_is_outside_until_the_node_has_deleted_it() -> 
     west.kill();
     configure(&client, "constraints = '[+region=eu]'").await?;
     let count = "SELECT array_length(replicas, 1) FROM [SHOW RANGES FROM TABLE t]";
-    becomes(&client, count, "1").await?;
+    wait_for_rows(&client, count, "1").await?;
     let stats = format!(
         "SELECT under_replicated_ranges, violating_ranges, unsatisfiable FROM system.replication_stats {OF_T}"
     );
-    becomes(&client, &stats, "1 0 1 of 3 nodes may hold replicas, of which a range needs 3")
+    wait_for_rows(&client, &stats, "1 0 1 of 3 nodes may hold replicas, of which a range needs 3")
         .await?;
     let history = format!("FROM crdb_internal.zone_residency_history {OF_T}");
     let open = format!("SELECT kind, detail LIKE '%region=west%' {history} AND ended IS NULL");
-    becomes(&client, &open, "outside t").await?;
+    wait_for_rows(&client, &open, "outside t").await?;
 
     for node in [&mut eu, &mut east] {
         node.kill();
@@ -75,13 +76,13 @@ async fn a_copy_on_a_stopped_node_is_outside_until_the_node_has_deleted_it() -> 
     let client = east.connect().await?;
     let verdict =
         format!("SELECT verdict, inside_since IS NULL FROM crdb_internal.zone_residency {OF_T}");
-    becomes(&client, &verdict, "outside t").await?;
+    wait_for_rows(&client, &verdict, "outside t").await?;
     west.start()?;
-    becomes(&client, &verdict, "inside f").await?;
+    wait_for_rows(&client, &verdict, "inside f").await?;
     let changes = format!("SELECT actor {history} AND kind = 'change'");
-    becomes(&client, &changes, "root; root").await?;
+    wait_for_rows(&client, &changes, "root; root").await?;
     println!("{}", rows(&client, &format!("SELECT * {history}")).await?.join("\n"));
-    becomes(&client, "SELECT id FROM t", "1").await
+    wait_for_rows(&client, "SELECT id FROM t", "1").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -97,20 +98,20 @@ async fn replicas_leases_and_preflight_follow_the_regions() -> Result<()> {
     let shape = "SELECT array_length(voting_replicas, 1), array_length(non_voting_replicas, 1), \
                  lease_holder_locality FROM [SHOW RANGES FROM TABLE t WITH DETAILS]";
     configure(&client, "constraints = '[+region=eu]'").await?;
-    becomes(&client, shape, "1 NULL region=eu").await?;
+    wait_for_rows(&client, shape, "1 NULL region=eu").await?;
     ensure!(verdict(&eu).await? == DecommissionVerdict::Refused);
     configure(&client, "constraints = '[-region=eu]', lease_preferences = '[[+region=west]]'")
         .await?;
-    becomes(&client, shape, "2 NULL region=west").await?;
+    wait_for_rows(&client, shape, "2 NULL region=west").await?;
     ensure!(verdict(&east).await? == DecommissionVerdict::Degraded);
     configure(&client, "constraints = '[]', num_voters = 1, voter_constraints = '[+region=east]'")
         .await?;
-    becomes(&client, shape, "1 2 region=east").await?;
+    wait_for_rows(&client, shape, "1 2 region=east").await?;
 
     // An unsatisfiable configuration is reported and blocks nothing.
     configure(&client, "num_replicas = 3, constraints = '{+region=eu: 2}'").await?;
     let violated = "SELECT type, config, violating_ranges FROM system.replication_constraint_stats";
-    becomes(&client, violated, "constraint +region=eu:2 1; lease_preference +region=west 1")
+    wait_for_rows(&client, violated, "constraint +region=eu:2 1; lease_preference +region=west 1")
         .await?;
     until("the violation in status and metrics", async || {
         let counts = eu.status().await?.ranges.unwrap_or_default();
@@ -121,7 +122,7 @@ async fn replicas_leases_and_preflight_follow_the_regions() -> Result<()> {
     })
     .await?;
     rows(&client, "INSERT INTO t VALUES (2)").await?;
-    becomes(&client, "SELECT count(*) FROM t", "2").await
+    wait_for_rows(&client, "SELECT count(*) FROM t", "2").await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -141,12 +142,13 @@ async fn the_cluster_survives_the_region_that_has_most_of_its_nodes() -> Result<
     let client = b.connect().await?;
     rows(&client, "CREATE TABLE t (id INT PRIMARY KEY); CREATE TABLE u (id INT PRIMARY KEY)")
         .await?;
-    becomes(&client, "SELECT count(*) FROM crdb_internal.gossip_nodes WHERE is_live", "5").await?;
+    wait_for_rows(&client, "SELECT count(*) FROM crdb_internal.gossip_nodes WHERE is_live", "5")
+        .await?;
     configure(&client, "constraints = '[+region=a]'").await?;
     let critical =
         "SELECT target, locality, at_risk_ranges FROM system.replication_critical_localities";
-    becomes(&client, critical, "TABLE defaultdb.public.t region=a 1").await?;
-    becomes(&client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await?;
+    wait_for_rows(&client, critical, "TABLE defaultdb.public.t region=a 1").await?;
+    wait_for_rows(&client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await?;
     let host = format!("--host={}", b.address());
     until("the critical region in status and metrics", async || {
         let status =
@@ -208,5 +210,5 @@ async fn an_owner_keeps_its_zones_through_drift_and_leaves_the_others_alone() ->
     ensure!(admin.delete_zone_config(delete("other")).await.is_err_and(not_owned));
     ensure!(admin.delete_zone_config(delete("robot")).await?.into_inner().removed);
     let summary = "SELECT summary FROM crdb_internal.zone_residency WHERE target LIKE '%defaultdb'";
-    becomes(&client, summary, "the zone configuration was removed").await
+    wait_for_rows(&client, summary, "the zone configuration was removed").await
 }

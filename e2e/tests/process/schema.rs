@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::cluster::{TestCluster, connect, within};
+use crate::cluster::{TestCluster, connect, with_timeout};
 
 /// When a statement was sent and when its success came back.
 type Span = (Instant, Instant);
@@ -26,7 +26,8 @@ async fn write(port: u16, first: i64, stop: Arc<AtomicBool>) -> BTreeMap<i64, Sp
         while !stop.load(Ordering::Acquire) {
             id += 1;
             let began = Instant::now();
-            match within(client.batch_execute(&format!("INSERT INTO t VALUES ({id})"))).await {
+            match with_timeout(client.batch_execute(&format!("INSERT INTO t VALUES ({id})"))).await
+            {
                 Ok(()) => {
                     acknowledged.insert(id, (began, Instant::now()));
                 }
@@ -58,7 +59,7 @@ async fn race(change: &[&str]) -> Result<()> {
         let client = cluster.node(round % 3 + 1)?.connect().await?;
         let began = Instant::now();
         for sql in change {
-            within(client.batch_execute(sql)).await.with_context(|| (*sql).to_owned())?;
+            with_timeout(client.batch_execute(sql)).await.with_context(|| (*sql).to_owned())?;
         }
         last = Some((began, Instant::now()));
     }
@@ -71,7 +72,7 @@ async fn race(change: &[&str]) -> Result<()> {
     let (began, ended) = last.context("nothing was changed")?;
     for n in 1..=3 {
         let client = cluster.node(n)?.connect().await?;
-        let rows = within(client.query("SELECT id FROM t", &[])).await?;
+        let rows = with_timeout(client.query("SELECT id FROM t", &[])).await?;
         let seen: std::collections::BTreeSet<i64> = rows.iter().map(|row| row.get(0)).collect();
         let (mut before, mut after) = (0, 0);
         for (id, (sent, answered)) in &acknowledged {
@@ -102,14 +103,16 @@ async fn drop_and_create_racing_inserts_loses_and_revives_nothing() -> Result<()
 /// Catalog polls are rarer here than the wait of a schema change, so the change can finish only if
 /// every node is notified of it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_nodes_are_told_of_a_schema_change() -> Result<()> {
+async fn all_nodes_are_notified_of_a_schema_change() -> Result<()> {
     let limits = "server.catalog_poll=60000,sql.schema_change_wait=15000";
     let mut cluster = TestCluster::start_with(3, Some(limits)).await?;
     cluster.wait_replicated(3).await?;
     for node in 1..=3 {
         let client = cluster.node(node)?.connect().await?;
         for sql in ["CREATE TABLE t (id INT PRIMARY KEY)", "TRUNCATE t", "DROP TABLE t"] {
-            within(client.batch_execute(sql)).await.with_context(|| format!("{sql} at {node}"))?;
+            with_timeout(client.batch_execute(sql))
+                .await
+                .with_context(|| format!("{sql} at {node}"))?;
         }
     }
     Ok(())

@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use crdb_proto::admin::Liveness;
 use tokio::time::Instant;
 
-use crate::cluster::{Node, TestCluster, until, within};
+use crate::cluster::{Node, TestCluster, until, with_timeout};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_nodes_form_a_cluster_and_any_of_them_serves() -> Result<()> {
@@ -23,11 +23,11 @@ async fn three_nodes_form_a_cluster_and_any_of_them_serves() -> Result<()> {
     ensure!(status.nodes.len() == 3, "{status:?}");
 
     let one = cluster.node(1)?.connect().await?;
-    within(one.batch_execute("CREATE TABLE t (id INT PRIMARY KEY, v STRING)")).await?;
+    with_timeout(one.batch_execute("CREATE TABLE t (id INT PRIMARY KEY, v STRING)")).await?;
     let two = cluster.node(2)?.connect().await?;
-    within(two.batch_execute("INSERT INTO t VALUES (1, 'a'), (2, 'b')")).await?;
+    with_timeout(two.batch_execute("INSERT INTO t VALUES (1, 'a'), (2, 'b')")).await?;
     let three = cluster.node(3)?.connect().await?;
-    let row = within(three.query_one("SELECT v FROM t WHERE id = 2", &[])).await?;
+    let row = with_timeout(three.query_one("SELECT v FROM t WHERE id = 2", &[])).await?;
     ensure!(row.get::<_, &str>(0) == "b");
     for n in 1..=3 {
         let node = cluster.node(n)?;
@@ -59,7 +59,7 @@ async fn survives_the_kill_of_any_one_node() -> Result<()> {
         }
         cluster.node(victim)?.start()?;
         let client = cluster.node(victim)?.connect().await?;
-        let row = within(client.query_one("SELECT count(*) FROM t", &[])).await?;
+        let row = with_timeout(client.query_one("SELECT count(*) FROM t", &[])).await?;
         ensure!(row.get::<_, i64>(0) == expected, "node {victim} sees {row:?}, not {expected}");
         cluster.wait_replicated(3).await?;
     }
@@ -72,18 +72,18 @@ async fn a_single_node_serves_and_keeps_its_rows_over_a_restart() -> Result<()> 
     let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
     node.start()?;
     let client = node.connect().await?;
-    within(client.batch_execute("CREATE TABLE t (id INT PRIMARY KEY)")).await?;
-    within(client.batch_execute("INSERT INTO t VALUES (1), (2), (3)")).await?;
+    with_timeout(client.batch_execute("CREATE TABLE t (id INT PRIMARY KEY)")).await?;
+    with_timeout(client.batch_execute("INSERT INTO t VALUES (1), (2), (3)")).await?;
     node.kill();
     node.start()?;
     let client = node.connect().await?;
-    let row = within(client.query_one("SELECT count(*) FROM t", &[])).await?;
+    let row = with_timeout(client.query_one("SELECT count(*) FROM t", &[])).await?;
     ensure!(row.get::<_, i64>(0) == 3);
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sigterm_drains_and_the_others_go_on_at_once() -> Result<()> {
+async fn sigterm_drains_a_node_without_interrupting_writes() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     cluster.node(2)?.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY)").await?;

@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_postgres::Client;
 
-use crate::cluster::{PATIENCE, TestCluster, connect, rows, within};
+use crate::cluster::{PATIENCE, TestCluster, connect, rows, with_timeout};
 
 /// Repeats a query until it returns the expected rows.
 async fn until(client: &Client, sql: &str, expected: &[&str]) -> Result<()> {
@@ -30,15 +30,15 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     let holder = cluster.node(1)?.connect().await?;
-    within(holder.batch_execute("CREATE TABLE t (k INT PRIMARY KEY, v INT)")).await?;
-    within(holder.batch_execute("INSERT INTO t VALUES (1, 0), (2, 0)")).await?;
-    within(holder.batch_execute("BEGIN; UPDATE t SET v = v + 1 WHERE k = 1")).await?;
+    with_timeout(holder.batch_execute("CREATE TABLE t (k INT PRIMARY KEY, v INT)")).await?;
+    with_timeout(holder.batch_execute("INSERT INTO t VALUES (1, 0), (2, 0)")).await?;
+    with_timeout(holder.batch_execute("BEGIN; UPDATE t SET v = v + 1 WHERE k = 1")).await?;
 
     let port = cluster.node(2)?.port;
     let mut waiter = JoinSet::new();
     waiter.spawn(async move {
         let client = connect(port).await?;
-        within(client.batch_execute("UPDATE t SET v = v + 10 WHERE k = 1")).await
+        with_timeout(client.batch_execute("UPDATE t SET v = v + 10 WHERE k = 1")).await
     });
     let observer = cluster.node(3)?.connect().await?;
     let locks = "SELECT granted, contended, lock_strength, isolation_level \
@@ -50,7 +50,7 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
     let seen = rows(&observer, transactions).await?;
     ensure!(seen == ["2 1"], "two transactions at one key, not {seen:?}");
 
-    within(holder.batch_execute("COMMIT")).await?;
+    with_timeout(holder.batch_execute("COMMIT")).await?;
     waiter.join_next().await.context("the waiter is gone")???;
     until(&observer, locks, &[]).await?;
     let row = rows(&observer, "SELECT v FROM t WHERE k = 1").await?;
@@ -91,23 +91,23 @@ async fn old_versions_are_collected_when_no_open_transaction_reads_them() -> Res
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
     let writer = cluster.node(1)?.connect().await?;
-    within(writer.batch_execute("CREATE TABLE t (k INT PRIMARY KEY, v INT)")).await?;
-    within(writer.batch_execute("INSERT INTO t VALUES (1, 0)")).await?;
+    with_timeout(writer.batch_execute("CREATE TABLE t (k INT PRIMARY KEY, v INT)")).await?;
+    with_timeout(writer.batch_execute("INSERT INTO t VALUES (1, 0)")).await?;
     let before = rows(&writer, "SELECT cluster_logical_timestamp()").await?.concat();
-    within(writer.batch_execute("UPDATE t SET v = 1")).await?;
+    with_timeout(writer.batch_execute("UPDATE t SET v = 1")).await?;
     let as_of = format!("AS OF SYSTEM TIME {before}");
 
     let port = cluster.node(2)?.port;
     let reader = Arc::new(cluster.node(2)?.connect().await?);
-    within(reader.batch_execute(&format!("BEGIN {as_of}"))).await?;
+    with_timeout(reader.batch_execute(&format!("BEGIN {as_of}"))).await?;
     ensure!(rows(&reader, "SELECT v FROM t").await? == ["0"]);
     // The reader's node must publish the read timestamp before garbage collection starts.
     until_protected(&cluster, port, &before).await?;
     let short = "ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 1";
-    within(writer.batch_execute(short)).await?;
+    with_timeout(writer.batch_execute(short)).await?;
     let set = Instant::now();
     while set.elapsed() < HELD {
-        within(writer.batch_execute("UPDATE t SET v = v + 1")).await?;
+        with_timeout(writer.batch_execute("UPDATE t SET v = v + 1")).await?;
         let seen = rows(&reader, "SELECT v FROM t").await?;
         ensure!(seen == ["0"], "after {:?}: {seen:?}", set.elapsed());
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -116,10 +116,10 @@ async fn old_versions_are_collected_when_no_open_transaction_reads_them() -> Res
     let third = cluster.node(3)?.connect().await?;
     ensure!(rows(&third, &old).await? == ["0"], "others are protected by the same");
 
-    within(reader.batch_execute("COMMIT")).await?;
+    with_timeout(reader.batch_execute("COMMIT")).await?;
     let deadline = Instant::now() + PATIENCE;
     let refused = loop {
-        within(writer.batch_execute("UPDATE t SET v = v + 1")).await?;
+        with_timeout(writer.batch_execute("UPDATE t SET v = v + 1")).await?;
         match third.simple_query(&old).await {
             Err(error) => break error,
             Ok(_) => ensure!(Instant::now() < deadline, "nothing was collected"),

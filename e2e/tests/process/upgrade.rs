@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use crdb_workload::frozen_store::{self, answer};
 use tokio::process::Command;
 
-use crate::cluster::{Node, PATIENCE, until, within};
+use crate::cluster::{Node, PATIENCE, until, with_timeout};
 
 /// The environment variable that marks a test process inside its own network namespace.
 const ISOLATED: &str = "CRDB_TEST_ISOLATED";
@@ -90,7 +90,7 @@ async fn write(node: &Node) -> Result<()> {
         "DELETE FROM shop.serial WHERE v = 'none'",
     ];
     for statement in statements {
-        within(client.batch_execute(statement)).await.context(statement)?;
+        with_timeout(client.batch_execute(statement)).await.context(statement)?;
     }
     // Ranges of version 0.1 have no statistics until they are recomputed.
     let rows = answer(&client, "SELECT count(*) FROM shop.kinds").await?;

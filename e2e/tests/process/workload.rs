@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use crdb_workload::cluster::{Cluster, ClusterOptions, drawn_limits};
-use crdb_workload::nemesis::{Faults, Pace};
+use crdb_workload::cluster::{Cluster, ClusterOptions, random_limits};
+use crdb_workload::nemesis::{FaultTiming, Faults};
 use crdb_workload::oracle;
 use crdb_workload::process::{PATIENCE, binary};
-use crdb_workload::report::AsTable;
-use crdb_workload::run::{NAMES, Plan, Target, any_level, run};
+use crdb_workload::report::ReportTable;
+use crdb_workload::run::{NAMES, Plan, Target, random_isolation, run};
 use crdb_workload::session::Isolation;
 use tokio::time::Instant;
 
@@ -20,7 +20,7 @@ async fn with_clocks(seed: u64, spare: bool) -> Result<Cluster> {
         "CRDB_TEST_CLOCK_BIN is to name a crdb built with --features test-clock, as \
          `cargo xtask test process` does",
     )?;
-    let limits = drawn_limits(&program, seed)?;
+    let limits = random_limits(&program, seed)?;
     let (program, test_clock) = (Some(program), true);
     let options = ClusterOptions {
         program,
@@ -33,9 +33,9 @@ async fn with_clocks(seed: u64, spare: bool) -> Result<Cluster> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn workloads_see_what_is_promised_under_each_kind_of_fault() -> Result<()> {
+async fn workloads_find_no_anomaly_under_each_kind_of_fault() -> Result<()> {
     // Histories of failed runs are kept in the target directory.
-    let keep = Path::new(env!("CARGO_TARGET_TMPDIR")).join("workload");
+    let history_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("workload");
     let seed = u64::from(rand::random::<u32>());
     println!("seed {seed}");
     // Each fault and each workload runs at least once. The seed decides how they are paired.
@@ -52,30 +52,30 @@ async fn workloads_see_what_is_promised_under_each_kind_of_fault() -> Result<()>
             time: Duration::from_secs(3),
             // A slow machine needs longer until each kind of call succeeded and a fault took
             // effect.
-            patience: Duration::from_secs(60),
-            most_calls: u64::MAX,
-            least_calls: 10,
+            overtime: Duration::from_secs(60),
+            max_calls: u64::MAX,
+            min_calls: 10,
             clients: 12,
-            isolation: any_level(workload, seed + n as u64),
-            pace: Pace::short(),
+            isolation: random_isolation(workload, seed + n as u64),
+            timing: FaultTiming::short(),
             seed: seed + n as u64,
-            keep: keep.clone(),
+            history_dir: history_dir.clone(),
         };
         let report = run(workload, &mut target, &plan).await.context(workload)?;
         println!("{report:#?}");
         reports.push(report);
     }
-    let table = AsTable(&reports).to_string();
+    let table = ReportTable(&reports).to_string();
     println!("{table}");
     ensure!(reports.iter().all(|report| report.is_valid()), "{table}");
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn statements_of_all_sizes_do_what_a_simple_model_does() -> Result<()> {
+async fn statements_of_all_sizes_match_the_model() -> Result<()> {
     let seed = u64::from(rand::random::<u32>());
     println!("seed {seed}");
-    let limits = drawn_limits(&binary()?, seed)?;
+    let limits = random_limits(&binary()?, seed)?;
     let options = ClusterOptions { limits, ..ClusterOptions::default() };
     let mut target = Target::Cluster(Cluster::start(&options).await?);
     let plan = Plan {
@@ -83,14 +83,14 @@ async fn statements_of_all_sizes_do_what_a_simple_model_does() -> Result<()> {
         time: Duration::from_secs(45),
         // On a slow machine with tiny limits, it takes longer until each kind of statement
         // committed.
-        patience: Duration::from_secs(180),
-        most_calls: u64::MAX,
-        least_calls: 200,
+        overtime: Duration::from_secs(180),
+        max_calls: u64::MAX,
+        min_calls: 200,
         clients: 3,
         isolation: Isolation::Serializable,
-        pace: Pace::short(),
+        timing: FaultTiming::short(),
         seed,
-        keep: Path::new(env!("CARGO_TARGET_TMPDIR")).join("workload"),
+        history_dir: Path::new(env!("CARGO_TARGET_TMPDIR")).join("workload"),
     };
     let report = run(oracle::NAME, &mut target, &plan).await?;
     println!("{report:#?}");
@@ -107,7 +107,7 @@ async fn mean_offset(cluster: &Cluster, n: usize) -> Result<f64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_whose_clock_leaves_the_others_stops_itself_and_says_so() -> Result<()> {
+async fn a_node_whose_clock_offset_is_too_large_stops_and_reports_it() -> Result<()> {
     let mut cluster = with_clocks(0, false).await?;
     let node = cluster.nodes().first().context("no node")?;
     node.execute_retrying("CREATE TABLE t (k INT PRIMARY KEY)").await?;

@@ -16,7 +16,7 @@ use tokio::process::Command;
 use tokio_postgres::Client;
 use tonic::Code;
 
-use crate::cluster::{Node, PATIENCE, TestCluster, binary, rows, until, within};
+use crate::cluster::{Node, PATIENCE, TestCluster, binary, rows, until, with_timeout};
 
 /// Runs a command against a node with `input` on stdin. Returns its exit code, stdout and stderr.
 async fn command(node: &Node, args: &[&str], input: &str) -> Result<(Option<i32>, String, String)> {
@@ -70,8 +70,9 @@ async fn the_lab_asks_for_five_replicas_on_three_nodes() -> Result<()> {
     ensure!(err.ends_with("Failed running \"zone set\"\n"), "{err}");
 
     let client = node.connect().await?;
-    within(client.batch_execute("CREATE DATABASE company")).await?;
-    within(client.batch_execute("CREATE TABLE company.employees (id INT PRIMARY KEY)")).await?;
+    with_timeout(client.batch_execute("CREATE DATABASE company")).await?;
+    with_timeout(client.batch_execute("CREATE TABLE company.employees (id INT PRIMARY KEY)"))
+        .await?;
     let yaml = |replicas: u32| {
         format!(
             "range_min_bytes: 134217728\nrange_max_bytes: 536870912\ngc:\n  ttlseconds: 14400\n\
@@ -142,7 +143,7 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
         // A single row that exceeds the table's maximum range size.
         "INSERT INTO wide VALUES (1, repeat('w', 200000))",
     ] {
-        within(writer.batch_execute(sql)).await?;
+        with_timeout(writer.batch_execute(sql)).await?;
     }
     let done = AtomicBool::new(false);
     let (mover, reader) = (cluster.node(2)?.connect().await?, cluster.node(3)?.connect().await?);
@@ -156,7 +157,7 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
                 rows_written + 1,
                 rows_written + 50
             );
-            within(writer.batch_execute(&insert)).await?;
+            with_timeout(writer.batch_execute(&insert)).await?;
             rows_written += 50;
         }
         done.store(true, Ordering::Relaxed);
@@ -167,7 +168,7 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
         while !done.load(Ordering::Relaxed) {
             let transfer = "UPDATE t SET n = n + CASE WHEN id = 1 THEN 1 ELSE -1 END \
                             WHERE id = 1 OR id = (SELECT max(id) FROM t WHERE id > 1)";
-            moved += usize::from(within(mover.batch_execute(transfer)).await.is_ok());
+            moved += usize::from(with_timeout(mover.batch_execute(transfer)).await.is_ok());
         }
         anyhow::Ok(())
     };
@@ -203,21 +204,21 @@ async fn versions(client: &Client, table: &str) -> Result<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_table_forgets_and_its_neighbour_does_not() -> Result<()> {
+async fn a_gc_ttl_applies_to_its_table_and_not_to_the_neighbours() -> Result<()> {
     const UPDATES: u64 = 40;
     let mut cluster = TestCluster::start(3).await?;
     let client = cluster.node(1)?.connect().await?;
     for table in ["before", "short", "behind"] {
         let create = format!("CREATE TABLE {table} (id INT PRIMARY KEY, n INT)");
-        within(client.batch_execute(&create)).await?;
-        within(client.batch_execute(&format!("INSERT INTO {table} VALUES (1, 0)"))).await?;
+        with_timeout(client.batch_execute(&create)).await?;
+        with_timeout(client.batch_execute(&format!("INSERT INTO {table} VALUES (1, 0)"))).await?;
     }
     let short = "ALTER TABLE short CONFIGURE ZONE USING gc.ttlseconds = 1";
-    within(client.batch_execute(short)).await?;
+    with_timeout(client.batch_execute(short)).await?;
     for _ in 0..UPDATES {
         for table in ["before", "short", "behind"] {
             let update = format!("UPDATE {table} SET n = n + 1");
-            within(client.batch_execute(&update)).await?;
+            with_timeout(client.batch_execute(&update)).await?;
         }
     }
     until("the garbage of one table gone", async || {
@@ -234,11 +235,11 @@ async fn one_table_forgets_and_its_neighbour_does_not() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn programs_read_and_change_zone_configurations() -> Result<()> {
+async fn the_admin_api_reads_and_changes_zone_configurations() -> Result<()> {
     let mut cluster = TestCluster::start(1).await?;
     let node = cluster.node(1)?;
     let client = node.connect().await?;
-    within(client.batch_execute("CREATE TABLE \"T\" (id INT PRIMARY KEY)")).await?;
+    with_timeout(client.batch_execute("CREATE TABLE \"T\" (id INT PRIMARY KEY)")).await?;
     let table = ZoneTable { database: "defaultdb".to_owned(), name: "T".to_owned() };
     let target = Some(ZoneTarget { target: Some(Target::Table(table)) });
     let mut admin = AdminClient::connect(format!("http://{}", node.address())).await?;
@@ -255,7 +256,8 @@ async fn programs_read_and_change_zone_configurations() -> Result<()> {
         ..SetZoneConfigRequest::default()
     };
     admin.set_zone_config(change(config.clone(), false)).await?;
-    let row = within(client.query_one("SHOW ZONE CONFIGURATION FROM TABLE \"T\"", &[])).await?;
+    let row =
+        with_timeout(client.query_one("SHOW ZONE CONFIGURATION FROM TABLE \"T\"", &[])).await?;
     let sql: &str = row.get(1);
     ensure!(sql.contains("num_replicas = 5,\n\tconstraints = '[-region=moon]'"), "{sql}");
 
@@ -278,7 +280,7 @@ async fn programs_read_and_change_zone_configurations() -> Result<()> {
     let remove = DeleteZoneConfigRequest { target: target.clone(), owner: String::new() };
     ensure!(admin.delete_zone_config(remove.clone()).await?.into_inner().removed, "there was one");
     ensure!(!admin.delete_zone_config(remove).await?.into_inner().removed, "it is gone");
-    within(client.batch_execute("DROP TABLE \"T\"")).await?;
+    with_timeout(client.batch_execute("DROP TABLE \"T\"")).await?;
     let gone = admin.zone_configs(of_table()).await.err().context("it is gone")?;
     ensure!(gone.code() == Code::NotFound, "{gone}");
     Ok(())

@@ -63,13 +63,13 @@ impl Cluster {
         let links = Links::open(&ports).await?;
         let last = nodes.len() - 1;
         (0..last).for_each(|n| links.set_distance(n, last, options.distance));
-        let front = |n| format!("127.0.0.1:{}", links.port(n));
-        let join: Vec<String> = (0..nodes.len()).map(front).collect();
+        let proxy = |n| format!("127.0.0.1:{}", links.port(n));
+        let join: Vec<String> = (0..nodes.len()).map(proxy).collect();
         let mut clocks = Vec::new();
         for (n, node) in nodes.iter_mut().enumerate() {
             node.set_program(&program);
             node.push_arg(format!("--join={}", join.join(",")));
-            node.push_arg(format!("--advertise-addr={}", front(n)));
+            node.push_arg(format!("--advertise-addr={}", proxy(n)));
             node.push_arg(format!("--advertise-sql-addr=127.0.0.1:{}", node.port));
             if options.test_clock {
                 let path = dir.path().join(format!("clock{}", n + 1));
@@ -220,16 +220,16 @@ impl Cluster {
     }
 
     /// Describes each node that panicked or exited without being killed.
-    pub fn complaints(&mut self) -> Vec<String> {
-        let mut complaints = Vec::new();
+    pub fn crashes(&mut self) -> Vec<String> {
+        let mut crashes = Vec::new();
         for (n, node) in self.nodes.iter_mut().enumerate() {
             if node.pid().is_ok() && !node.is_running() {
-                complaints.push(format!("node {} ended by itself: {}", n + 1, node.output()));
+                crashes.push(format!("node {} ended by itself: {}", n + 1, node.output()));
             } else if let Some(line) = node.log_line_with("panicked at") {
-                complaints.push(format!("node {} panicked: {line}", n + 1));
+                crashes.push(format!("node {} panicked: {line}", n + 1));
             }
         }
-        complaints
+        crashes
     }
 
     /// Waits until every range has three replicas.
@@ -259,7 +259,7 @@ impl Cluster {
 /// # Errors
 ///
 /// `crdb limits` fails.
-pub fn drawn_limits(program: &Path, seed: u64) -> Result<Option<String>> {
+pub fn random_limits(program: &Path, seed: u64) -> Result<Option<String>> {
     if (seed / 4).is_multiple_of(2) {
         return Ok(None);
     }

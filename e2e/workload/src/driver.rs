@@ -24,7 +24,7 @@ use rand::{Rng as _, SeedableRng as _};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
-use crate::history::{Call, Order, Outcome};
+use crate::history::{Call, EventClock, Outcome};
 use crate::report::kind;
 use crate::session::{Failure, Isolation, Session, Style};
 use crate::workload::Workload;
@@ -32,7 +32,7 @@ use crate::workload::Workload;
 /// How long the last reads are tried for, at each node.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// The pause after a failed connection attempt.
-const RECONNECT: Duration = Duration::from_millis(100);
+const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
 /// So many attempts of a setup statement.
 const SETUP_ATTEMPTS: usize = 60;
 
@@ -73,7 +73,7 @@ impl Clients {
                 if attempts == SETUP_ATTEMPTS {
                     return Err(failure).with_context(|| sql.clone());
                 }
-                tokio::time::sleep(RECONNECT * 5).await;
+                tokio::time::sleep(RECONNECT_PAUSE * 5).await;
             }
         }
         Ok(())
@@ -94,13 +94,13 @@ impl Clients {
 
 /// Runs the clients of one workload, and holds the state that they share.
 #[derive(Debug)]
-pub struct Shared<W> {
+pub struct Driver<W> {
     /// The workload.
     pub workload: W,
     /// The clients' settings.
     pub clients: Clients,
     /// The source of event numbers and times for the history.
-    pub order: Order,
+    pub clock: EventClock,
     stop: AtomicBool,
     processes: AtomicU64,
     succeeded: AtomicU64,
@@ -108,14 +108,14 @@ pub struct Shared<W> {
     kinds: Mutex<BTreeMap<String, bool>>,
 }
 
-impl<W: Workload> Shared<W> {
+impl<W: Workload> Driver<W> {
     /// Creates the driver for one run.
     #[must_use]
     pub fn new(workload: W, clients: Clients) -> Arc<Self> {
-        Arc::new(Shared {
+        Arc::new(Driver {
             workload,
             clients,
-            order: Order::default(),
+            clock: EventClock::default(),
             stop: AtomicBool::new(false),
             processes: AtomicU64::new(0),
             succeeded: AtomicU64::new(0),
@@ -144,7 +144,7 @@ impl<W: Workload> Shared<W> {
     }
 
     /// Whether at least `least` calls succeeded, including one of each kind that was tried.
-    pub fn shows_enough(&self, least: u64) -> bool {
+    pub fn is_conclusive(&self, least: u64) -> bool {
         self.succeeded() >= least && self.kinds.lock().values().all(|ok| *ok)
     }
 
@@ -152,8 +152,8 @@ impl<W: Workload> Shared<W> {
     pub fn start(self: &Arc<Self>, most: u64) -> JoinSet<Vec<Call<W::Op>>> {
         let mut clients = JoinSet::new();
         for n in 0..self.clients.count {
-            let shared = Arc::clone(self);
-            clients.spawn(async move { shared.client(n, most).await });
+            let driver = Arc::clone(self);
+            clients.spawn(async move { driver.client(n, most).await });
         }
         clients
     }
@@ -181,7 +181,7 @@ impl<W: Workload> Shared<W> {
                 None => match self.clients.connect(node, style).await {
                     Ok(open) => open,
                     Err(_) => {
-                        tokio::time::sleep(RECONNECT).await;
+                        tokio::time::sleep(RECONNECT_PAUSE).await;
                         continue;
                     }
                 },
@@ -203,29 +203,29 @@ impl<W: Workload> Shared<W> {
         process: u64,
         node: usize,
         mut session: Session,
-        asked: W::Op,
+        requested: W::Op,
     ) -> (Call<W::Op>, Option<Session>) {
-        let (invoked, invoked_at) = self.order.stamp();
-        let perform = self.workload.perform(&mut session, asked.clone());
+        let (invoked, invoked_at) = self.clock.stamp();
+        let perform = self.workload.perform(&mut session, requested.clone());
         let outcome = match timeout(self.clients.call_timeout, perform).await {
             Ok(outcome) => outcome,
             Err(_) => Err(session.interrupted("no answer in time")),
         };
-        let (completed, completed_at) = self.order.stamp();
+        let (completed, completed_at) = self.clock.stamp();
         let (outcome, op, error) = match outcome {
             Ok(op) => (Outcome::Ok, op, None),
-            Err(Failure::Info(why)) if !W::is_read(&asked) => {
-                (Outcome::Info, asked.clone(), Some(why))
+            Err(Failure::Info(why)) if !W::is_read(&requested) => {
+                (Outcome::Info, requested.clone(), Some(why))
             }
-            Err(failure) => (Outcome::Fail, asked.clone(), Some(failure.to_string())),
+            Err(failure) => (Outcome::Fail, requested.clone(), Some(failure.to_string())),
         };
-        *self.kinds.lock().entry(kind(&asked)).or_default() |= outcome == Outcome::Ok;
+        *self.kinds.lock().entry(kind(&requested)).or_default() |= outcome == Outcome::Ok;
         if outcome == Outcome::Ok {
             self.succeeded.fetch_add(1, Ordering::Relaxed);
         }
         let times = (invoked_at, completed_at);
         let kept = if outcome == Outcome::Info { None } else { self.clean(session).await };
-        let call = Call { process, node, invoked, completed, times, outcome, asked, op, error };
+        let call = Call { process, node, invoked, completed, times, outcome, requested, op, error };
         (call, kept)
     }
 
@@ -241,14 +241,14 @@ impl<W: Workload> Shared<W> {
     /// # Errors
     ///
     /// A node still fails long after all faults were healed.
-    pub async fn last_reads(&self) -> Result<Vec<Call<W::Op>>> {
+    pub async fn final_reads(&self) -> Result<Vec<Call<W::Op>>> {
         let mut calls = Vec::new();
         for node in 0..self.clients.ports.len() {
             let process = self.process();
             let style = if node % 2 == 0 { Style::Simple } else { Style::Prepared };
             let mut session: Option<Session> = None;
             let deadline = Instant::now() + PATIENCE;
-            for op in self.workload.last() {
+            for op in self.workload.final_reads() {
                 loop {
                     let open = match session.take() {
                         Some(open) => Ok(open),
@@ -270,7 +270,7 @@ impl<W: Workload> Shared<W> {
                         "the last read at node {} fails for {PATIENCE:?}: {op:?}: {why}",
                         node + 1
                     );
-                    tokio::time::sleep(RECONNECT).await;
+                    tokio::time::sleep(RECONNECT_PAUSE).await;
                 }
             }
         }

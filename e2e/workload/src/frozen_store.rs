@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, ensure};
 use tokio::process::Command;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use crate::process::{Node, PATIENCE, within};
+use crate::process::{Node, PATIENCE, with_timeout};
 
 const REGIONS: [&str; 3] = ["us", "eu", "ap"];
 const EXPECTED: &str = "expected.json";
@@ -50,7 +50,8 @@ pub fn nodes(dir: &Path) -> Result<[Node; 3]> {
 
 /// Returns the result of a query as `psql -At` prints it.
 pub async fn answer(client: &Client, query: &str) -> Result<String> {
-    let messages = within(client.simple_query(query)).await.with_context(|| query.to_owned())?;
+    let messages =
+        with_timeout(client.simple_query(query)).await.with_context(|| query.to_owned())?;
     let line = |message: &SimpleQueryMessage| {
         let SimpleQueryMessage::Row(row) = message else { return None };
         Some((0..row.len()).map(|n| row.get(n).unwrap_or_default()).collect::<Vec<_>>().join("|"))
@@ -90,7 +91,9 @@ pub async fn freeze(stores: &Path, is_released: impl Fn(&str) -> bool) -> Result
         tokio::time::timeout(PATIENCE, ready).await.context("a node does not get ready")??;
     }
     for statement in CONTENT.split_terminator(";\n") {
-        within(client.batch_execute(statement)).await.with_context(|| statement.to_owned())?;
+        with_timeout(client.batch_execute(statement))
+            .await
+            .with_context(|| statement.to_owned())?;
     }
     // A restart flushes the write-ahead log to SST files, so that the archive has both.
     second.kill();
@@ -108,7 +111,7 @@ pub async fn freeze(stores: &Path, is_released: impl Fn(&str) -> bool) -> Result
     let doomed = third.connect().await?;
     let insert = "INSERT INTO shop.abandoned \
                   SELECT g, repeat('x', 40000) FROM generate_series(100, 249) g";
-    within(doomed.batch_execute(&format!("BEGIN; {insert}"))).await?;
+    with_timeout(doomed.batch_execute(&format!("BEGIN; {insert}"))).await?;
     third.kill();
     drop(client);
     for node in [first, second] {

@@ -50,7 +50,7 @@ pub struct Call<O> {
     /// The outcome.
     pub outcome: Outcome,
     /// The operation as requested.
-    pub asked: O,
+    pub requested: O,
     /// The operation with its results if the outcome is `Ok`, otherwise as requested.
     pub op: O,
     /// The error, if the outcome is not `Ok`.
@@ -90,18 +90,18 @@ pub struct Fault {
 
 /// The source of a run's event numbers and times.
 #[derive(Debug)]
-pub struct Order {
+pub struct EventClock {
     next: AtomicU64,
     began: Instant,
 }
 
-impl Default for Order {
+impl Default for EventClock {
     fn default() -> Self {
         Self { next: AtomicU64::new(0), began: Instant::now() }
     }
 }
 
-impl Order {
+impl EventClock {
     /// Returns the next event number, and the nanoseconds since the start of the run.
     pub fn stamp(&self) -> (u64, u64) {
         let number = self.next.fetch_add(1, Ordering::SeqCst);
@@ -124,7 +124,10 @@ pub fn to_json_lines<O: Serialize>(calls: &[Call<O>], faults: &[Fault]) -> Strin
             }
             event
         };
-        lines.push((call.invoked, event(call.invoked, call.times.0, "invoke", &call.asked, None)));
+        lines.push((
+            call.invoked,
+            event(call.invoked, call.times.0, "invoke", &call.requested, None),
+        ));
         let name = call.outcome.name();
         let error = call.error.as_deref();
         lines.push((call.completed, event(call.completed, call.times.1, name, &call.op, error)));
@@ -147,16 +150,16 @@ pub fn to_json_lines<O: Serialize>(calls: &[Call<O>], faults: &[Fault]) -> Strin
 
 /// Hand-written histories for the tests of checkers.
 #[cfg(test)]
-pub(crate) mod by_hand {
+pub(crate) mod builder {
     use super::{Call, Outcome};
 
     /// A builder of histories. Calls are sequential unless marked as overlapping.
-    pub(crate) struct ByHand<O> {
+    pub(crate) struct HistoryBuilder<O> {
         calls: Vec<Call<O>>,
         next: u64,
     }
 
-    impl<O: Clone> ByHand<O> {
+    impl<O: Clone> HistoryBuilder<O> {
         pub(crate) fn new() -> Self {
             Self { calls: Vec::new(), next: 0 }
         }
@@ -171,7 +174,7 @@ pub(crate) mod by_hand {
                 completed,
                 times: (invoked, completed),
                 outcome,
-                asked: op.clone(),
+                requested: op.clone(),
                 op,
                 error: None,
             });

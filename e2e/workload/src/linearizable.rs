@@ -65,7 +65,7 @@ impl Chain {
     fn append(&mut self, steps: &[Step], value: i64) -> Result<(), String> {
         let completed = steps.iter().filter_map(|step| step.completed).min().unwrap_or(u64::MAX);
         if completed < self.invoked {
-            return Err(format!("a call saw {value} and ended before one began that it follows"));
+            return Err(format!("a call that saw {value} ended before its predecessor began"));
         }
         self.completed = self.completed.min(completed);
         self.invoked = steps.iter().map(|step| step.invoked).fold(self.invoked, u64::max);
@@ -109,7 +109,7 @@ pub fn check(initial: i64, steps: &[Step]) -> Result<(), String> {
         chains.push(new);
     }
     match seen_by.iter().find(|(_, seen)| seen.iter().any(|step| step.completed.is_some())) {
-        Some((value, _)) => Err(format!("{value} was seen, and no write leads to it")),
+        Some((value, _)) => Err(format!("{value} was read but never written")),
         None => Ok(()),
     }
 }
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_read_of_what_was_overwritten_before_it_began_is_found() {
+    fn a_stale_read_is_found() {
         let stale = [
             step(Action::Write(1), 0, 1),
             step(Action::Write(2), 2, 3),
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn small_histories_are_judged_as_by_trying_every_order() {
+    fn small_histories_agree_with_brute_force() {
         let mut linearizable = 0;
         for seed in 0..30_000 {
             let mut rng = StdRng::seed_from_u64(seed);
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn random_registers_are_judged_rightly() {
+    fn random_registers_are_checked_correctly() {
         let mut found = 0;
         for seed in 0..50 {
             assert_eq!(check(0, &random_history(seed, false)), Ok(()), "seed {seed}");

@@ -25,7 +25,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// The most bytes that a slow link buffers. Beyond it, the sender gets backpressure.
-const MOST_HELD: usize = 1024 * 1024;
+const MAX_BUFFERED_BYTES: usize = 1024 * 1024;
 
 /// The latency and faults of one directed link.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,7 +46,7 @@ pub struct Links {
     pids: Arc<Mutex<Vec<Option<u32>>>>,
     ports: Vec<u16>,
     /// The proxy tasks, aborted on drop.
-    _fronts: JoinSet<()>,
+    _proxies: JoinSet<()>,
 }
 
 impl Links {
@@ -59,14 +59,15 @@ impl Links {
         let whole = vec![vec![Link::default(); nodes.len()]; nodes.len()];
         let (state, seen) = watch::channel(whole);
         let pids = Arc::new(Mutex::new(vec![None; nodes.len()]));
-        let (mut fronts, mut ports) = (JoinSet::new(), Vec::new());
+        let (mut proxies, mut ports) = (JoinSet::new(), Vec::new());
         for (to, port) in nodes.iter().enumerate() {
             let listener = TcpListener::bind("127.0.0.1:0").await?;
             ports.push(listener.local_addr()?.port());
-            let front = Front { to, target: *port, pids: Arc::clone(&pids), state: seen.clone() };
-            fronts.spawn(front.serve(listener));
+            let proxy =
+                LinkProxy { to, target: *port, pids: Arc::clone(&pids), state: seen.clone() };
+            proxies.spawn(proxy.serve(listener));
         }
-        Ok(Links { state, pids, ports, _fronts: fronts })
+        Ok(Links { state, pids, ports, _proxies: proxies })
     }
 
     /// The port of a node's proxy.
@@ -114,14 +115,14 @@ impl Links {
 }
 
 /// The proxy in front of one node.
-struct Front {
+struct LinkProxy {
     to: usize,
     target: u16,
     pids: Arc<Mutex<Vec<Option<u32>>>>,
     state: watch::Receiver<State>,
 }
 
-impl Front {
+impl LinkProxy {
     async fn serve(self, listener: TcpListener) {
         let mut connections = JoinSet::new();
         loop {
@@ -135,7 +136,7 @@ impl Front {
                     let Ok(sockets) = std::fs::read_to_string("/proc/self/net/tcp") else { continue };
                     for (stream, peer) in waiting {
                         let (from, state) = (self.caller(&sockets, peer.port()), self.state.clone());
-                        connections.spawn(carry(stream, self.target, from, self.to, state));
+                        connections.spawn(forward(stream, self.target, from, self.to, state));
                     }
                 }
                 Some(_) = connections.join_next() => {}
@@ -173,7 +174,7 @@ fn owns(pid: u32, socket: &str) -> bool {
         .any(|file| std::fs::read_link(file.path()).is_ok_and(|target| target == Path::new(socket)))
 }
 
-async fn carry(
+async fn forward(
     caller: TcpStream,
     target: u16,
     from: Option<usize>,
@@ -182,8 +183,8 @@ async fn carry(
 ) -> Result<()> {
     let mut whole = state.clone();
     // A cut link does not even let a connection be established.
-    passes(&mut whole, from.map(|from| (from, to))).await?;
-    passes(&mut whole, from.map(|from| (to, from))).await?;
+    wait_until_uncut(&mut whole, from.map(|from| (from, to))).await?;
+    wait_until_uncut(&mut whole, from.map(|from| (to, from))).await?;
     let node = TcpStream::connect(("127.0.0.1", target)).await.context("the node is down")?;
     caller.set_nodelay(true)?;
     node.set_nodelay(true)?;
@@ -207,10 +208,10 @@ async fn pump(
     let mut held: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
     let (mut bytes, mut ended) = (0, false);
     loop {
-        let due = held.front().map(|(due, _)| *due);
+        let due = held.proxy().map(|(due, _)| *due);
         tokio::select! {
-            outcome = input.read(&mut buffer), if !ended && bytes < MOST_HELD => {
-                passes(&mut state, link).await?;
+            outcome = input.read(&mut buffer), if !ended && bytes < MAX_BUFFERED_BYTES => {
+                wait_until_uncut(&mut state, link).await?;
                 let read = buffer.get(..outcome?).unwrap_or_default();
                 ended = read.is_empty();
                 let Link { distance, delay, .. } = link_of(&state.borrow(), link);
@@ -226,7 +227,7 @@ async fn pump(
                 held.push_back((due, read.to_vec()));
             }
             () = tokio::time::sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {
-                passes(&mut state, link).await?;
+                wait_until_uncut(&mut state, link).await?;
                 let Some((_, there)) = held.pop_front() else { continue };
                 if there.is_empty() {
                     output.shutdown().await?;
@@ -245,7 +246,10 @@ fn link_of(state: &State, link: Option<(usize, usize)>) -> Link {
 }
 
 /// Waits until a link is not cut.
-async fn passes(state: &mut watch::Receiver<State>, link: Option<(usize, usize)>) -> Result<()> {
+async fn wait_until_uncut(
+    state: &mut watch::Receiver<State>,
+    link: Option<(usize, usize)>,
+) -> Result<()> {
     if link.is_some() {
         state.wait_for(|state| !link_of(state, link).cut).await?;
     }

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::{Parser, ValueEnum};
-use crdb_workload::cluster::{Cluster, ClusterOptions, drawn_limits, test_features};
-use crdb_workload::nemesis::{Faults, Pace};
-use crdb_workload::planted::{HUNTS, hunt};
+use crdb_workload::cluster::{Cluster, ClusterOptions, random_limits, test_features};
+use crdb_workload::nemesis::{FaultTiming, Faults};
+use crdb_workload::planted::{BUG_SEARCHES, search};
 use crdb_workload::postgres::Postgres;
 use crdb_workload::process::binary;
-use crdb_workload::report::{AsTable, RunReport, head};
-use crdb_workload::run::{NAMES, Plan, Target, any_level, run};
+use crdb_workload::report::{ReportTable, RunReport, table_header};
+use crdb_workload::run::{NAMES, Plan, Target, random_isolation, run};
 use crdb_workload::session::Isolation;
 use crdb_workload::workload::Workload as _;
 use crdb_workload::workloads::as_of::AsOf;
@@ -107,13 +107,13 @@ async fn perform(args: Args) -> Result<ExitCode> {
     // Use adjustable clocks if the binary has them.
     let test_clock = args.on == On::Crdb && test_features(&binary()?)?.contains("test-clock");
     let nemeses = nemeses(&args.nemesis, test_clock)?;
-    let seed = args.seed.map_or_else(drawn_seed, Ok)?;
+    let seed = args.seed.map_or_else(random_seed, Ok)?;
     println!("seed {seed}");
     if args.find_planted {
         return find_planted(&args, seed).await;
     }
     let mut reports = Vec::new();
-    println!("{}", head());
+    println!("{}", table_header());
     for (m, nemesis) in (0..).zip(nemeses) {
         for (n, workload) in (0..).zip(&workloads) {
             // Vary the seed, so that a workload gets different settings under each nemesis.
@@ -122,12 +122,12 @@ async fn perform(args: Args) -> Result<ExitCode> {
             let mut target = start(&args, &nemesis, test_clock, seed).await?;
             let plan = plan(&args, workload, nemesis.clone(), seed);
             let report = run(workload, &mut target, &plan).await?;
-            tell(&report);
+            print_report(&report);
             reports.push(report);
         }
     }
     if reports.len() > 1 {
-        println!("\n{}", AsTable(&reports));
+        println!("\n{}", ReportTable(&reports));
     }
     let path = write(&args, &reports)?;
     println!("report: {}", path.display());
@@ -142,14 +142,14 @@ async fn perform(args: Args) -> Result<ExitCode> {
 async fn find_planted(args: &Args, seed: u64) -> Result<ExitCode> {
     let mut missed = 0;
     let chosen = |bug: &str| args.planted_bug.as_ref().is_none_or(|wanted| wanted == bug);
-    let hunts: Vec<_> = HUNTS.iter().filter(|hunt| chosen(hunt.bug)).collect();
-    ensure!(!hunts.is_empty(), "there is no such bug to look for");
-    let total = hunts.len();
-    for looked_for in hunts {
+    let searches: Vec<_> = BUG_SEARCHES.iter().filter(|search| chosen(search.bug)).collect();
+    ensure!(!searches.is_empty(), "there is no planted bug of that name");
+    let total = searches.len();
+    for bug_search in searches {
         let seconds = args.seconds().min(20);
-        let hunted = hunt(looked_for, seconds, args.rounds, seed, args.out.clone()).await?;
-        println!("{hunted}");
-        missed += usize::from(hunted.finding.is_none());
+        let result = search(bug_search, seconds, args.rounds, seed, args.out.clone()).await?;
+        println!("{result}");
+        missed += usize::from(result.finding.is_none());
     }
     println!("{} passed, {missed} failed", total - missed);
     Ok(if missed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
@@ -157,22 +157,22 @@ async fn find_planted(args: &Args, seed: u64) -> Result<ExitCode> {
 
 fn plan(args: &Args, workload: &str, nemesis: Faults, seed: u64) -> Plan {
     let short = args.seconds() < 20 || nemesis.are_brief();
-    let pace = if short { Pace::short() } else { Pace::long() };
+    let timing = if short { FaultTiming::short() } else { FaultTiming::long() };
     Plan {
         nemesis,
         time: Duration::from_secs(args.seconds()),
-        patience: Duration::from_secs(if args.transactions.is_some() { 0 } else { 60 }),
-        most_calls: args.transactions.unwrap_or(u64::MAX),
-        least_calls: args.transactions.unwrap_or((args.seconds() * 5).max(50)),
+        overtime: Duration::from_secs(if args.transactions.is_some() { 0 } else { 60 }),
+        max_calls: args.transactions.unwrap_or(u64::MAX),
+        min_calls: args.transactions.unwrap_or((args.seconds() * 5).max(50)),
         clients: args.clients,
         isolation: match args.level {
             Level::Serializable => Isolation::Serializable,
             Level::ReadCommitted => Isolation::ReadCommitted,
-            Level::Any => any_level(workload, seed),
+            Level::Any => random_isolation(workload, seed),
         },
-        pace,
+        timing,
         seed,
-        keep: args.out.clone(),
+        history_dir: args.out.clone(),
     }
 }
 
@@ -181,7 +181,7 @@ async fn start(args: &Args, nemesis: &Faults, test_clock: bool, seed: u64) -> Re
         limits: match &args.limits {
             _ if args.on == On::Postgres => None,
             Some(limits) => Some(limits.clone()),
-            None => drawn_limits(&binary()?, seed)?,
+            None => random_limits(&binary()?, seed)?,
         },
         test_clock,
         planted_bug: args.planted_bug.clone(),
@@ -212,7 +212,7 @@ fn nemeses(wanted: &[String], has_clocks: bool) -> Result<Vec<Faults>> {
         } else {
             // A nemesis that was requested by name must not be skipped.
             ensure!(all, "{name} needs a crdb that is built with --features test-clock");
-            println!("left out: {name}, which needs a crdb built with --features test-clock");
+            println!("skipped {name}, which needs a crdb built with --features test-clock");
         }
     }
     Ok(nemeses)
@@ -223,18 +223,22 @@ fn chosen(wanted: &[String], known: &[&str]) -> Result<Vec<String>> {
         return Ok(known.iter().map(ToString::to_string).collect());
     }
     for name in wanted {
-        ensure!(known.contains(&name.as_str()), "{name} is none of {}", known.join(", "));
+        ensure!(
+            known.contains(&name.as_str()),
+            "unknown workload {name}; choose from {}",
+            known.join(", ")
+        );
     }
     Ok(wanted.to_vec())
 }
 
-fn drawn_seed() -> Result<u64> {
+fn random_seed() -> Result<u64> {
     let mut bytes = [0; 4];
     std::io::Read::read_exact(&mut std::fs::File::open("/dev/urandom")?, &mut bytes)?;
     Ok(u64::from(u32::from_le_bytes(bytes)))
 }
 
-fn tell(report: &RunReport) {
+fn print_report(report: &RunReport) {
     println!("{report}");
     if !report.faults.is_empty() {
         println!("    faults {:?}, {} ok during them", report.faults, report.ok_during_faults);

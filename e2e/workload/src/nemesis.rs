@@ -14,21 +14,21 @@ use tokio::time::{Instant, timeout};
 use tokio_postgres::{NoTls, SimpleQueryMessage};
 
 use crate::cluster::{Cluster, LOGIN};
-use crate::history::{Fault, Order};
-use crate::run::Course;
+use crate::history::{EventClock, Fault};
+use crate::run::RunProgress;
 use crate::workload::Table;
 
 mod members;
 mod snapshots;
 
 /// The largest clock offset. It keeps any two clocks within 80 % of the default maximum of 500 ms.
-const MOST_SKEW_NS: i64 = 170_000_000;
+const MAX_SKEW_NS: i64 = 170_000_000;
 /// The delay of a slow link in milliseconds, which is shorter than a lease.
 const SLOW_MS: std::ops::Range<u64> = 100..400;
 /// The pause between attempts to inject a first fault after the run's time is over.
-const AGAIN: Duration = Duration::from_millis(50);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// The timeout for a statement of the nemesis.
-const STATEMENT: Duration = Duration::from_secs(5);
+const STATEMENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -159,30 +159,30 @@ impl FromStr for Faults {
 
 /// The durations of faults and of the pauses between them, in milliseconds.
 #[derive(Clone, Debug)]
-pub struct Pace {
+pub struct FaultTiming {
     /// The pause between two faults.
-    pub rest: std::ops::Range<u64>,
+    pub pause: std::ops::Range<u64>,
     /// The duration of a fault.
     pub hold: std::ops::Range<u64>,
 }
 
-impl Pace {
+impl FaultTiming {
     /// The timing for runs of seconds.
     #[must_use]
-    pub fn short() -> Pace {
-        Pace { rest: 200..600, hold: 300..1500 }
+    pub fn short() -> FaultTiming {
+        FaultTiming { pause: 200..600, hold: 300..1500 }
     }
 
     /// The timing for runs of minutes, in which some faults outlast a lease.
     #[must_use]
-    pub fn long() -> Pace {
-        Pace { rest: 1000..4000, hold: 1000..9000 }
+    pub fn long() -> FaultTiming {
+        FaultTiming { pause: 1000..4000, hold: 1000..9000 }
     }
 }
 
 /// The record of the faults in a run.
 #[derive(Debug, Default)]
-pub struct Deeds {
+pub struct FaultLog {
     /// Each injection and healing, for the history.
     pub log: Vec<Fault>,
     /// The first and last event number of each fault.
@@ -197,29 +197,29 @@ pub struct Deeds {
 #[derive(Debug)]
 pub struct Nemesis<'a> {
     cluster: &'a mut Cluster,
-    order: &'a Order,
+    clock: &'a EventClock,
     tables: Vec<Table>,
     rng: StdRng,
-    pace: Pace,
-    deeds: Deeds,
+    timing: FaultTiming,
+    fault_log: FaultLog,
     /// The table and key of each split so far.
     splits: Vec<(String, i64)>,
     /// The ids of nodes that were decommissioned and not yet recommissioned.
-    leaving: BTreeSet<usize>,
+    decommissioned: BTreeSet<usize>,
 }
 
 impl<'a> Nemesis<'a> {
     /// Creates a nemesis for `cluster`.
     pub fn new(
         cluster: &'a mut Cluster,
-        order: &'a Order,
+        clock: &'a EventClock,
         tables: Vec<Table>,
         rng: StdRng,
-        pace: Pace,
+        timing: FaultTiming,
     ) -> Self {
-        let (deeds, splits) = (Deeds::default(), Vec::new());
-        let leaving = BTreeSet::new();
-        Nemesis { cluster, order, tables, rng, pace, deeds, splits, leaving }
+        let (fault_log, splits) = (FaultLog::default(), Vec::new());
+        let decommissioned = BTreeSet::new();
+        Nemesis { cluster, clock, tables, rng, timing, fault_log, splits, decommissioned }
     }
 
     /// Injects faults until the time is over and at least one took effect, or until the clients
@@ -228,37 +228,37 @@ impl<'a> Nemesis<'a> {
     /// # Errors
     ///
     /// A process cannot be started, stopped or signalled, or a node cannot be recommissioned.
-    pub async fn run(mut self, faults: &Faults, course: &Course) -> Result<Deeds> {
+    pub async fn run(mut self, faults: &Faults, progress: &RunProgress) -> Result<FaultLog> {
         let mut kinds = faults.kinds.clone();
         ensure!(
             !faults.needs_clocks() || self.cluster.has_clocks(),
             "the nodes have no test clocks"
         );
         kinds.retain(|kind| !kind.needs_clocks() || self.cluster.has_clocks());
-        let deadline = course.deadline;
-        while !kinds.is_empty() && !course.is_over_for_faults() {
-            self.wait(self.pace.rest.clone(), deadline).await;
+        let deadline = progress.deadline;
+        while !kinds.is_empty() && !progress.is_over_for_faults() {
+            self.wait(self.timing.pause.clone(), deadline).await;
             let place = self.rng.random_range(0..kinds.len());
             let Some(kind) = kinds.get(place).copied() else { break };
-            let from = self.order.stamp().0;
-            match self.strike(kind, deadline).await {
+            let from = self.clock.stamp().0;
+            match self.inject(kind, deadline).await {
                 Ok(()) => {
-                    *self.deeds.done.entry(kind.name().to_owned()).or_default() += 1;
-                    course.struck.store(true, Ordering::Release);
+                    *self.fault_log.done.entry(kind.name().to_owned()).or_default() += 1;
+                    progress.has_injected.store(true, Ordering::Release);
                 }
                 Err(error) => {
                     let reason = format!("{error:#}");
-                    self.deeds.refused.entry(kind.name().to_owned()).or_insert(reason);
+                    self.fault_log.refused.entry(kind.name().to_owned()).or_insert(reason);
                 }
             }
-            self.deeds.spans.push((from, self.order.stamp().0));
+            self.fault_log.spans.push((from, self.clock.stamp().0));
         }
         self.heal_all()?;
-        self.take_back_all().await?;
-        Ok(self.deeds)
+        self.recommission_all().await?;
+        Ok(self.fault_log)
     }
 
-    async fn strike(&mut self, kind: FaultKind, deadline: Instant) -> Result<()> {
+    async fn inject(&mut self, kind: FaultKind, deadline: Instant) -> Result<()> {
         match kind {
             FaultKind::Kill => self.kill(deadline).await,
             FaultKind::Pause => self.pause(deadline).await,
@@ -269,14 +269,14 @@ impl<'a> Nemesis<'a> {
             FaultKind::Splits => self.split().await,
             FaultKind::Leases => self.move_lease().await,
             FaultKind::Members if self.rng.random_bool(0.5) => self.move_replica().await,
-            FaultKind::Members => self.depart(deadline).await,
+            FaultKind::Members => self.decommission(deadline).await,
             FaultKind::Snapshots => self.throttle_snapshot(deadline).await,
         }
     }
 
     fn note(&mut self, text: String) {
-        let (number, time) = self.order.stamp();
-        self.deeds.log.push(Fault { number, time, text });
+        let (number, time) = self.clock.stamp();
+        self.fault_log.log.push(Fault { number, time, text });
     }
 
     fn any_node(&mut self) -> usize {
@@ -285,12 +285,12 @@ impl<'a> Nemesis<'a> {
 
     async fn wait(&mut self, span: std::ops::Range<u64>, deadline: Instant) {
         let time = Duration::from_millis(self.rng.random_range(span));
-        let latest = deadline.max(Instant::now() + AGAIN);
+        let latest = deadline.max(Instant::now() + RETRY_PAUSE);
         tokio::time::sleep_until((Instant::now() + time).min(latest)).await;
     }
 
     async fn hold(&mut self, deadline: Instant) {
-        self.wait(self.pace.hold.clone(), deadline).await;
+        self.wait(self.timing.hold.clone(), deadline).await;
     }
 
     async fn kill(&mut self, deadline: Instant) -> Result<()> {
@@ -328,8 +328,8 @@ impl<'a> Nemesis<'a> {
                 let both = others.iter().flat_map(|n| [(one, *n), (*n, one)]);
                 ("isolate", both.collect())
             }
-            1 => ("mute", others.iter().map(|n| (one, *n)).collect()),
-            2 => ("deafen", others.iter().map(|n| (*n, one)).collect()),
+            1 => ("cut outbound of", others.iter().map(|n| (one, *n)).collect()),
+            2 => ("cut inbound of", others.iter().map(|n| (*n, one)).collect()),
             _ => ("cut", vec![(one, other), (other, one)]),
         };
         self.note(format!("{what} {one}: {cuts:?}"));
@@ -364,9 +364,9 @@ impl<'a> Nemesis<'a> {
         for n in 0..self.cluster.size() {
             // Favour the extremes, where the maximum offset matters.
             let offset = match self.rng.random_range(0..4) {
-                0 => -MOST_SKEW_NS,
-                1 => MOST_SKEW_NS,
-                _ => self.rng.random_range(-MOST_SKEW_NS..=MOST_SKEW_NS),
+                0 => -MAX_SKEW_NS,
+                1 => MAX_SKEW_NS,
+                _ => self.rng.random_range(-MAX_SKEW_NS..=MAX_SKEW_NS),
             };
             self.cluster.set_clock(n, offset)?;
             self.note(format!("clock of {n} off by {} us", offset / 1000));
@@ -377,10 +377,10 @@ impl<'a> Nemesis<'a> {
     }
 
     async fn strobe(&mut self, deadline: Instant) -> Result<()> {
-        let (victim, offset) = (self.any_node(), self.rng.random_range(0..=MOST_SKEW_NS));
-        let (offset, step) = (offset * 2 - MOST_SKEW_NS, self.rng.random_range(2..60));
+        let (victim, offset) = (self.any_node(), self.rng.random_range(0..=MAX_SKEW_NS));
+        let (offset, step) = (offset * 2 - MAX_SKEW_NS, self.rng.random_range(2..60));
         self.note(format!("strobe {victim} by {} us every {step} ms", offset / 1000));
-        let hold = Duration::from_millis(self.rng.random_range(self.pace.hold.clone()));
+        let hold = Duration::from_millis(self.rng.random_range(self.timing.hold.clone()));
         let end = (Instant::now() + hold).min(deadline);
         while Instant::now() < end {
             for offset in [offset, 0] {
@@ -415,7 +415,7 @@ impl<'a> Nemesis<'a> {
     async fn move_lease(&mut self) -> Result<()> {
         let place = self.rng.random_range(0..self.tables.len());
         let table = self.tables.get(place).context("no tables")?.name.clone();
-        let ranges = timeout(STATEMENT, ranges_of(self.any_port(), &table)).await??;
+        let ranges = timeout(STATEMENT_TIMEOUT, ranges_of(self.any_port(), &table)).await??;
         let place = self.rng.random_range(0..ranges.len());
         let (range, holder) = ranges.get(place).cloned().context("no ranges")?;
         // Choose a node other than the current leaseholder.
@@ -423,13 +423,15 @@ impl<'a> Nemesis<'a> {
         let from = holder.unwrap_or_else(|| self.any_node() + 1);
         let target = (from - 1 + self.rng.random_range(1..size.max(2))) % size + 1;
         self.note(format!("lease of r{range} from n{from} to n{target}"));
-        timeout(STATEMENT, relocate(self.any_port(), &range, target)).await?
+        timeout(STATEMENT_TIMEOUT, relocate(self.any_port(), &range, target)).await?
     }
 
     /// Runs a statement at a random node.
     async fn statement(&mut self, sql: &str) -> Result<Vec<BTreeMap<String, String>>> {
-        let ask = ask(self.any_port(), sql);
-        timeout(STATEMENT, ask).await.map_err(|_| anyhow!("no answer in {STATEMENT:?}"))?
+        let query = query(self.any_port(), sql);
+        timeout(STATEMENT_TIMEOUT, query)
+            .await
+            .map_err(|_| anyhow!("no answer in {STATEMENT_TIMEOUT:?}"))?
     }
 
     fn any_port(&mut self) -> u16 {
@@ -454,7 +456,7 @@ impl<'a> Nemesis<'a> {
 
 /// Returns the ranges of a table in key order, each with its leaseholder if that is known.
 pub async fn ranges_of(port: u16, table: &str) -> Result<Vec<(String, Option<usize>)>> {
-    let ranges = ask(port, &format!("SHOW RANGES FROM TABLE {table} WITH DETAILS")).await?;
+    let ranges = query(port, &format!("SHOW RANGES FROM TABLE {table} WITH DETAILS")).await?;
     let range = |row: &BTreeMap<String, String>| {
         let holder = row.get("lease_holder").and_then(|node| node.parse().ok());
         Some((row.get("range_id")?.clone(), holder))
@@ -470,14 +472,14 @@ pub async fn ranges_of(port: u16, table: &str) -> Result<Vec<(String, Option<usi
 ///
 /// The lease did not move.
 pub async fn relocate(port: u16, range: &str, node: usize) -> Result<()> {
-    let moved = ask(port, &format!("ALTER RANGE {range} RELOCATE LEASE TO {node}")).await?;
+    let moved = query(port, &format!("ALTER RANGE {range} RELOCATE LEASE TO {node}")).await?;
     let result = moved.first().and_then(|row| row.get("result")).map(String::as_str);
     ensure!(result == Some("ok"), "the lease of r{range}: {}", result.unwrap_or("no result"));
     Ok(())
 }
 
 /// Runs a simple query on a new connection, and returns each row as a map by column name.
-async fn ask(port: u16, sql: &str) -> Result<Vec<BTreeMap<String, String>>> {
+async fn query(port: u16, sql: &str) -> Result<Vec<BTreeMap<String, String>>> {
     let target = format!("host=127.0.0.1 port={port} {LOGIN} application_name=nemesis");
     let (client, connection) = tokio_postgres::connect(&target, NoTls).await?;
     let mut tasks = JoinSet::new();
@@ -504,7 +506,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_back() {
+    fn names_round_trip() {
         for name in Faults::names() {
             assert_eq!(name.parse::<Faults>().unwrap().to_string(), name);
         }

@@ -16,14 +16,14 @@ const POLL: Duration = Duration::from_millis(50);
 
 /// Three nodes, of which n3 is down and needs a snapshot of the table `t`. n1 has the lease.
 #[derive(Debug)]
-pub struct CutOff {
+pub struct SnapshotOutage {
     /// The nodes.
     pub cluster: TestCluster,
     range: String,
     rows: u64,
 }
 
-impl CutOff {
+impl SnapshotOutage {
     /// Kills n3 and loads `rows` rows, which must exceed the raft log that is kept for it.
     /// Snapshots are throttled to `rate`, such as `1 MiB`.
     pub async fn new(rows: u64, rate: &str, limits: Option<&str>) -> Result<Self> {

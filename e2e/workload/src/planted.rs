@@ -9,13 +9,13 @@ use anyhow::{Context as _, Result};
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, ClusterOptions};
-use crate::nemesis::Pace;
+use crate::nemesis::FaultTiming;
 use crate::run::{Plan, Target, run};
 use crate::session::Isolation;
 
 /// A planted bug, with the workload and faults that expose it.
 #[derive(Clone, Debug)]
-pub struct Hunt {
+pub struct BugSearch {
     /// The name of the bug, as in `CRDB_PLANTED_BUG`.
     pub bug: &'static str,
     /// The workload whose checker detects the bug.
@@ -23,42 +23,42 @@ pub struct Hunt {
     /// The faults that make the bug likely to show.
     pub nemesis: &'static str,
     /// The pause between faults and the duration of a fault, in milliseconds.
-    pace: [std::ops::Range<u64>; 2],
+    timing: [std::ops::Range<u64>; 2],
     clients: usize,
 }
 
-const fn hunt_of(
+const fn search_for(
     bug: &'static str,
     workload: &'static str,
     nemesis: &'static str,
-    pace: [std::ops::Range<u64>; 2],
+    timing: [std::ops::Range<u64>; 2],
     clients: usize,
-) -> Hunt {
-    Hunt { bug, workload, nemesis, pace, clients }
+) -> BugSearch {
+    BugSearch { bug, workload, nemesis, timing, clients }
 }
 
 /// At least one search for each bug. The two general checkers, for list-append and registers, each
 /// have one too.
-pub const HUNTS: [Hunt; 8] = [
+pub const BUG_SEARCHES: [BugSearch; 8] = [
     // A leaseholder with a slow clock and slow links learns of later timestamps late, so its first
     // read can give a transaction a timestamp below a write acknowledged elsewhere. Few clients
     // keep the time between the two short.
-    hunt_of("skip-uncertainty-restart", "comments", "leases+skew+slow", [20..100, 500..2000], 9),
-    hunt_of("skip-refresh", "monotonic", "none", [200..600, 300..1500], 30),
+    search_for("skip-uncertainty-restart", "comments", "leases+skew+slow", [20..100, 500..2000], 9),
+    search_for("skip-refresh", "monotonic", "none", [200..600, 300..1500], 30),
     // A lease moves between one transaction's read and the other's write below that read.
-    hunt_of("skip-tscache-on-transfer", "g2", "leases", [10..60, 10..60], 30),
-    hunt_of("staging-is-aborted", "bank", "splits", [200..600, 300..1500], 30),
-    hunt_of("retry-ambiguous", "sets", "kill", [200..600, 300..1500], 30),
+    search_for("skip-tscache-on-transfer", "g2", "leases", [10..60, 10..60], 30),
+    search_for("staging-is-aborted", "bank", "splits", [200..600, 300..1500], 30),
+    search_for("retry-ambiguous", "sets", "kill", [200..600, 300..1500], 30),
     // A partitioned follower lacks the writes acknowledged meanwhile.
-    hunt_of("follower-read-above-closed", "as-of", "partition", [200..600, 1000..4000], 30),
-    hunt_of("skip-refresh", "list-append", "none", [200..600, 300..1500], 30),
+    search_for("follower-read-above-closed", "as-of", "partition", [200..600, 1000..4000], 30),
+    search_for("skip-refresh", "list-append", "none", [200..600, 300..1500], 30),
     // A write that is applied twice overwrites the writes in between.
-    hunt_of("retry-ambiguous", "register", "kill", [200..600, 300..1500], 30),
+    search_for("retry-ambiguous", "register", "kill", [200..600, 300..1500], 30),
 ];
 
 /// The result of a search for a planted bug.
 #[derive(Debug)]
-pub struct Hunted {
+pub struct SearchResult {
     bug: &'static str,
     workload: &'static str,
     nemesis: &'static str,
@@ -68,7 +68,7 @@ pub struct Hunted {
     pub finding: Option<String>,
 }
 
-impl fmt::Display for Hunted {
+impl fmt::Display for SearchResult {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let found = self
             .finding
@@ -92,18 +92,18 @@ impl fmt::Display for Hunted {
 /// # Errors
 ///
 /// A cluster does not start.
-pub async fn hunt(
-    looked_for: &Hunt,
+pub async fn search(
+    bug_search: &BugSearch,
     seconds: u64,
     most: u64,
     seed: u64,
-    keep: PathBuf,
-) -> Result<Hunted> {
+    history_dir: PathBuf,
+) -> Result<SearchResult> {
     let began = Instant::now();
-    let Hunt { bug, workload, nemesis, pace: [rest, hold], clients } = looked_for.clone();
-    let mut hunted =
-        Hunted { bug, workload, nemesis, took: Duration::ZERO, rounds: 0, finding: None };
-    while hunted.rounds < most && hunted.finding.is_none() {
+    let BugSearch { bug, workload, nemesis, timing: [pause, hold], clients } = bug_search.clone();
+    let mut result =
+        SearchResult { bug, workload, nemesis, took: Duration::ZERO, rounds: 0, finding: None };
+    while result.rounds < most && result.finding.is_none() {
         let options = ClusterOptions {
             test_clock: true,
             planted_bug: Some(bug.to_owned()),
@@ -114,21 +114,21 @@ pub async fn hunt(
         let plan = Plan {
             nemesis: nemesis.parse()?,
             time: Duration::from_secs(seconds),
-            patience: Duration::ZERO,
-            most_calls: u64::MAX,
-            least_calls: 1,
+            overtime: Duration::ZERO,
+            max_calls: u64::MAX,
+            min_calls: 1,
             clients,
             isolation: Isolation::Serializable,
-            pace: Pace { rest: rest.clone(), hold: hold.clone() },
-            seed: seed.wrapping_add(hunted.rounds),
-            keep: keep.clone(),
+            timing: FaultTiming { pause: pause.clone(), hold: hold.clone() },
+            seed: seed.wrapping_add(result.rounds),
+            history_dir: history_dir.clone(),
         };
         let report = run(workload, &mut Target::Cluster(cluster), &plan).await?;
-        hunted.rounds += 1;
+        result.rounds += 1;
         if report.is_invalid() {
-            hunted.finding = report.findings.into_iter().next();
+            result.finding = report.findings.into_iter().next();
         }
     }
-    hunted.took = began.elapsed();
-    Ok(hunted)
+    result.took = began.elapsed();
+    Ok(result)
 }

@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn a_port_where_somebody_listens_is_passed_over() {
+    fn a_port_in_use_is_skipped() {
         let before = reserve_port().unwrap();
         let strangers: Vec<_> = (before + 1..PORTS.end)
             .take(3)

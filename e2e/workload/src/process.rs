@@ -135,7 +135,7 @@ impl Node {
     }
 
     /// Starts the node and waits for it to exit by itself. Returns its exit status and new output.
-    pub async fn run_to_end(&mut self) -> Result<(ExitStatus, String)> {
+    pub async fn run_to_exit(&mut self) -> Result<(ExitStatus, String)> {
         let from = fs::read_to_string(&self.log).unwrap_or_default().len();
         self.start()?;
         let status = self.exit(PATIENCE).await?;
@@ -224,7 +224,7 @@ impl Node {
         loop {
             let attempt = async {
                 let client = self.try_connect().await?;
-                within(client.batch_execute(sql)).await
+                with_timeout(client.batch_execute(sql)).await
             };
             match attempt.await {
                 Ok(()) => return Ok(()),
@@ -352,7 +352,7 @@ pub async fn connect(port: u16) -> Result<Client> {
 }
 
 /// Awaits a statement with a timeout.
-pub async fn within<T>(
+pub async fn with_timeout<T>(
     statement: impl Future<Output = Result<T, tokio_postgres::Error>>,
 ) -> Result<T> {
     within_as(statement).await

@@ -9,11 +9,11 @@ use crate::history::{Call, Outcome};
 use crate::verdict::{Validity, Verdict};
 
 /// The share of calls with an unknown outcome above which a run is inconclusive.
-const MOST_UNKNOWN: f64 = 0.10;
+const MAX_UNKNOWN_SHARE: f64 = 0.10;
 
 /// The number of calls by outcome.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Tally {
+pub struct CallCounts {
     /// All calls.
     pub attempted: u64,
     /// The calls that took effect.
@@ -24,19 +24,19 @@ pub struct Tally {
     pub info: u64,
 }
 
-impl Tally {
+impl CallCounts {
     /// Counts the calls of a history.
-    pub fn of<O>(calls: &[Call<O>]) -> Tally {
-        let mut tally = Tally::default();
+    pub fn of<O>(calls: &[Call<O>]) -> CallCounts {
+        let mut counts = CallCounts::default();
         for call in calls {
-            tally.attempted += 1;
+            counts.attempted += 1;
             match call.outcome {
-                Outcome::Ok => tally.ok += 1,
-                Outcome::Fail => tally.fail += 1,
-                Outcome::Info => tally.info += 1,
+                Outcome::Ok => counts.ok += 1,
+                Outcome::Fail => counts.fail += 1,
+                Outcome::Info => counts.info += 1,
             }
         }
-        tally
+        counts
     }
 }
 
@@ -51,7 +51,7 @@ pub struct RunReport {
     pub seconds: f64,
     /// The call counts.
     #[serde(flatten)]
-    pub calls: Tally,
+    pub calls: CallCounts,
     /// The number of calls that succeeded during a fault.
     pub ok_during_faults: u64,
     /// The number of injected faults, by kind.
@@ -126,17 +126,18 @@ pub fn reasons_of<'a>(errors: impl Iterator<Item = &'a str>) -> BTreeMap<String,
 /// Returns the reason why a run is inconclusive, if it is. On top of the allowed share,
 /// `interrupted` calls may have an unknown outcome because faults cut them off.
 #[must_use]
-pub fn too_little(
-    tally: Tally,
+pub fn inconclusive_reason(
+    counts: CallCounts,
     least: u64,
     interrupted: u64,
     kinds: &BTreeMap<String, bool>,
 ) -> Option<String> {
-    if tally.ok < least {
-        return Some(format!("only {} calls succeeded, {least} are needed", tally.ok));
+    if counts.ok < least {
+        return Some(format!("only {} calls succeeded, {least} are needed", counts.ok));
     }
-    if tally.info.saturating_sub(interrupted) as f64 > tally.attempted as f64 * MOST_UNKNOWN {
-        return Some(format!("{} of {} outcomes are unknown", tally.info, tally.attempted));
+    if counts.info.saturating_sub(interrupted) as f64 > counts.attempted as f64 * MAX_UNKNOWN_SHARE
+    {
+        return Some(format!("{} of {} outcomes are unknown", counts.info, counts.attempted));
     }
     let missing: Vec<&str> =
         kinds.iter().filter(|(_, ok)| !**ok).map(|(kind, _)| kind.as_str()).collect();
@@ -159,29 +160,20 @@ pub fn kind<O: Serialize>(op: &O) -> String {
 pub fn kinds<O: Serialize>(calls: &[Call<O>]) -> BTreeMap<String, bool> {
     let mut kinds = BTreeMap::new();
     for call in calls {
-        *kinds.entry(kind(&call.asked)).or_default() |= call.is_ok();
+        *kinds.entry(kind(&call.requested)).or_default() |= call.is_ok();
     }
     kinds
 }
 
 /// Displays reports as a table.
 #[derive(Debug)]
-pub struct AsTable<'a>(pub &'a [RunReport]);
+pub struct ReportTable<'a>(pub &'a [RunReport]);
 
 /// Returns the header line of the table.
 #[must_use]
-pub fn head() -> String {
+pub fn table_header() -> String {
     line([
-        "workload",
-        "nemesis",
-        "s",
-        "ok",
-        "ok/s",
-        "fail",
-        "info",
-        "faults",
-        "judged ms",
-        "verdict",
+        "workload", "nemesis", "s", "ok", "ok/s", "fail", "info", "faults", "check ms", "verdict",
         "seed",
     ])
 }
@@ -213,9 +205,9 @@ impl fmt::Display for RunReport {
     }
 }
 
-impl fmt::Display for AsTable<'_> {
+impl fmt::Display for ReportTable<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}", head())?;
+        writeln!(f, "{}", table_header())?;
         self.0.iter().try_for_each(|run| writeln!(f, "{run}"))
     }
 }
@@ -225,14 +217,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_run_with_too_little_is_not_believed() {
-        let tally = Tally { attempted: 100, ok: 80, fail: 20, info: 0 };
+    fn a_run_with_too_little_evidence_is_inconclusive() {
+        let counts = CallCounts { attempted: 100, ok: 80, fail: 20, info: 0 };
         let kinds = BTreeMap::from([("read".to_owned(), true)]);
-        assert_eq!(too_little(tally, 80, 0, &kinds), None);
-        assert!(too_little(tally, 81, 0, &kinds).is_some());
-        assert!(too_little(Tally { info: 11, ..tally }, 1, 0, &kinds).is_some());
-        assert!(too_little(Tally { info: 11, ..tally }, 1, 5, &kinds).is_none());
+        assert_eq!(inconclusive_reason(counts, 80, 0, &kinds), None);
+        assert!(inconclusive_reason(counts, 81, 0, &kinds).is_some());
+        assert!(inconclusive_reason(CallCounts { info: 11, ..counts }, 1, 0, &kinds).is_some());
+        assert!(inconclusive_reason(CallCounts { info: 11, ..counts }, 1, 5, &kinds).is_none());
         let kinds = BTreeMap::from([("read".to_owned(), false)]);
-        assert!(too_little(tally, 1, 0, &kinds).is_some());
+        assert!(inconclusive_reason(counts, 1, 0, &kinds).is_some());
     }
 }

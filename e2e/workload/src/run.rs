@@ -11,13 +11,13 @@ use rand::rngs::StdRng;
 use tokio::time::Instant;
 
 use crate::cluster::{self, Cluster};
-use crate::driver::{Clients, Shared};
-use crate::history::{Call, Order, to_json_lines};
-use crate::nemesis::{Deeds, Faults, Nemesis, Pace, ranges_of, relocate};
+use crate::driver::{Clients, Driver};
+use crate::history::{Call, EventClock, to_json_lines};
+use crate::nemesis::{FaultLog, FaultTiming, Faults, Nemesis, ranges_of, relocate};
 use crate::oracle;
 use crate::postgres::{self, Postgres};
 use crate::process::PATIENCE;
-use crate::report::{RunReport, Tally, kinds, reasons, too_little, verdict_name};
+use crate::report::{CallCounts, RunReport, inconclusive_reason, kinds, reasons, verdict_name};
 use crate::session::Isolation;
 use crate::verdict::{Validity, Verdict};
 use crate::workload::{Table, Workload};
@@ -73,54 +73,60 @@ pub struct Plan {
     pub time: Duration,
     /// The extra time that the clients may run while the run is inconclusive: too few calls
     /// succeeded, none of some kind, or no fault took effect.
-    pub patience: Duration,
+    pub overtime: Duration,
     /// The number of successful calls after which the clients stop early.
-    pub most_calls: u64,
+    pub max_calls: u64,
     /// The number of successful calls that a conclusive run needs.
-    pub least_calls: u64,
+    pub min_calls: u64,
     /// The number of concurrent clients.
     pub clients: usize,
     /// The isolation level of transactions.
     pub isolation: Isolation,
     /// The durations of faults and of the pauses between them.
-    pub pace: Pace,
+    pub timing: FaultTiming,
     /// The seed for all random choices.
     pub seed: u64,
     /// The directory for the history of a run that is not valid.
-    pub keep: PathBuf,
+    pub history_dir: PathBuf,
 }
 
 /// The progress of a run, shared by the clients and the nemesis.
 #[derive(Debug)]
-pub struct Course {
+pub struct RunProgress {
     /// The planned end of the run.
     pub deadline: Instant,
     /// The end of the overtime, at which even an inconclusive run stops.
     pub last: Instant,
     /// Whether any fault took effect.
-    pub struck: AtomicBool,
+    pub has_injected: AtomicBool,
     /// Whether the clients have stopped.
     pub ended: AtomicBool,
 }
 
-impl Course {
-    pub(crate) fn new(plan: &Plan) -> Course {
+impl RunProgress {
+    pub(crate) fn new(plan: &Plan) -> RunProgress {
         let deadline = Instant::now() + plan.time;
-        let struck = AtomicBool::new(plan.nemesis.is_none());
-        Course { deadline, last: deadline + plan.patience, struck, ended: AtomicBool::new(false) }
+        let has_injected = AtomicBool::new(plan.nemesis.is_none());
+        RunProgress {
+            deadline,
+            last: deadline + plan.overtime,
+            has_injected,
+            ended: AtomicBool::new(false),
+        }
     }
 
     /// Whether the nemesis should stop injecting faults.
     #[must_use]
     pub fn is_over_for_faults(&self) -> bool {
-        let end = if self.struck.load(Ordering::Acquire) { self.deadline } else { self.last };
+        let end = if self.has_injected.load(Ordering::Acquire) { self.deadline } else { self.last };
         Instant::now() >= end || self.ended.load(Ordering::Acquire)
     }
 
     /// Waits until the clients should stop.
-    pub(crate) async fn is_over(&self, shows_enough: impl Fn() -> bool) {
+    pub(crate) async fn is_over(&self, is_conclusive: impl Fn() -> bool) {
         tokio::time::sleep_until(self.deadline).await;
-        while Instant::now() < self.last && !(self.struck.load(Ordering::Acquire) && shows_enough())
+        while Instant::now() < self.last
+            && !(self.has_injected.load(Ordering::Acquire) && is_conclusive())
         {
             tokio::time::sleep(POLL).await;
         }
@@ -163,7 +169,7 @@ pub fn holds_at(name: &str, isolation: Isolation) -> bool {
 
 /// Chooses by `seed` an isolation level at which the workload's guarantee holds.
 #[must_use]
-pub fn any_level(name: &str, seed: u64) -> Isolation {
+pub fn random_isolation(name: &str, seed: u64) -> Isolation {
     if seed / 2 % 2 == 1 && holds_at(name, Isolation::ReadCommitted) {
         Isolation::ReadCommitted
     } else {
@@ -205,45 +211,45 @@ async fn run_one<W: Workload>(target: &mut Target, plan: &Plan) -> Result<RunRep
     };
     // A cluster may serve several runs, so each gets its own tables.
     let prefix = format!("r{}_{}_", std::process::id(), plan.seed);
-    let shared = Shared::new(W::new(&prefix), clients);
-    shared.set_up().await.with_context(|| format!("set up {}", W::NAME))?;
+    let driver = Driver::new(W::new(&prefix), clients);
+    driver.set_up().await.with_context(|| format!("set up {}", W::NAME))?;
     let mut verdict = Verdict::valid();
     verdict.note(format!("transactions are {}", plan.isolation.sql()));
-    let tables = shared.workload.tables();
+    let tables = driver.workload.tables();
     if let Target::Cluster(cluster) = target {
         verdict.note(arrange(cluster, &tables, plan.seed).await?);
     }
     let began = Instant::now();
-    let course = Course::new(plan);
-    let suffering = suffer(&shared.order, tables, target, plan, &course);
-    let (calls, deeds) = tokio::join!(until_ended(&shared, plan, &course), suffering);
-    let (mut calls, deeds) = (calls?, deeds?);
+    let progress = RunProgress::new(plan);
+    let nemesis = run_nemesis(&driver.clock, tables, target, plan, &progress);
+    let (calls, fault_log) = tokio::join!(until_ended(&driver, plan, &progress), nemesis);
+    let (mut calls, fault_log) = (calls?, fault_log?);
     let seconds = began.elapsed().as_secs_f64();
-    match shared.last_reads().await {
+    match driver.final_reads().await {
         Ok(last) => calls.extend(last),
         Err(error) => verdict.unknown(format!("{error:#}")),
     }
     if let Target::Cluster(cluster) = target {
-        cluster.complaints().into_iter().for_each(|complaint| verdict.find(complaint));
+        cluster.crashes().into_iter().for_each(|crash| verdict.find(crash));
     }
-    Ok(conclude(&shared.workload, plan, seconds, &calls, &deeds, verdict))
+    Ok(conclude(&driver.workload, plan, seconds, &calls, &fault_log, verdict))
 }
 
 /// Runs the clients until the run is over or they have made enough calls.
 async fn until_ended<W: Workload>(
-    shared: &Arc<Shared<W>>,
+    driver: &Arc<Driver<W>>,
     plan: &Plan,
-    course: &Course,
+    progress: &RunProgress,
 ) -> Result<Vec<Call<W::Op>>> {
-    let mut running = shared.start(plan.most_calls);
+    let mut running = driver.start(plan.max_calls);
     let mut calls = Vec::new();
     let mut stopped = false;
-    let over = course.is_over(|| shared.shows_enough(plan.least_calls));
+    let over = progress.is_over(|| driver.is_conclusive(plan.min_calls));
     tokio::pin!(over);
     loop {
         tokio::select! {
             () = &mut over, if !stopped => {
-                shared.stop();
+                driver.stop();
                 stopped = true;
             }
             joined = running.join_next() => match joined {
@@ -252,7 +258,7 @@ async fn until_ended<W: Workload>(
             },
         }
     }
-    course.ended.store(true, Ordering::Release);
+    progress.ended.store(true, Ordering::Release);
     Ok(calls)
 }
 
@@ -263,7 +269,7 @@ pub(crate) async fn arrange(cluster: &Cluster, tables: &[Table], seed: u64) -> R
     let buffer = if seed.is_multiple_of(2) { "4MiB" } else { "1B" };
     let set = format!("SET CLUSTER SETTING kv.transaction.max_buffered_writes = '{buffer}'");
     cluster.nodes().first().context("there are no nodes")?.execute_retrying(&set).await?;
-    Ok(format!("writes buffered up to {buffer}, bounds {:?}", cluster.limits()))
+    Ok(format!("writes buffered up to {buffer}, limits {:?}", cluster.limits()))
 }
 
 /// Splits each table and assigns the leases round-robin, so that transactions span several ranges
@@ -291,17 +297,17 @@ async fn spread(cluster: &Cluster, tables: &[Table]) -> Result<()> {
 }
 
 /// Injects the plan's faults until the run is over. Does nothing to PostgreSQL.
-pub(crate) async fn suffer(
-    order: &Order,
+pub(crate) async fn run_nemesis(
+    clock: &EventClock,
     tables: Vec<Table>,
     target: &mut Target,
     plan: &Plan,
-    course: &Course,
-) -> Result<Deeds> {
-    let Target::Cluster(cluster) = target else { return Ok(Deeds::default()) };
+    progress: &RunProgress,
+) -> Result<FaultLog> {
+    let Target::Cluster(cluster) = target else { return Ok(FaultLog::default()) };
     let rng = StdRng::seed_from_u64(plan.seed);
-    let nemesis = Nemesis::new(cluster, order, tables, rng, plan.pace.clone());
-    nemesis.run(&plan.nemesis, course).await
+    let nemesis = Nemesis::new(cluster, clock, tables, rng, plan.timing.clone());
+    nemesis.run(&plan.nemesis, progress).await
 }
 
 /// Checks a history and builds the report.
@@ -310,39 +316,40 @@ fn conclude<W: Workload>(
     plan: &Plan,
     seconds: f64,
     calls: &[Call<W::Op>],
-    deeds: &Deeds,
+    fault_log: &FaultLog,
     before: Verdict,
 ) -> RunReport {
     let began = Instant::now();
     let mut verdict = workload.check(calls);
     verdict.notes.splice(0..0, before.notes);
     let checker_ms = began.elapsed().as_millis();
-    let tally = Tally::of(calls);
+    let counts = CallCounts::of(calls);
     match before.validity {
         Validity::Valid => {}
         Validity::Invalid => before.findings.iter().for_each(|finding| verdict.find(finding)),
         Validity::Unknown => before.findings.iter().for_each(|finding| verdict.unknown(finding)),
     }
-    let interrupted = plan.clients as u64 * deeds.done.values().sum::<u64>();
-    if let Some(why) = too_little(tally, plan.least_calls, interrupted, &kinds(calls)) {
+    let interrupted = plan.clients as u64 * fault_log.done.values().sum::<u64>();
+    if let Some(why) = inconclusive_reason(counts, plan.min_calls, interrupted, &kinds(calls)) {
         verdict.unknown(why);
     }
-    if !plan.nemesis.is_none() && deeds.done.is_empty() {
-        verdict.unknown(format!("no fault took effect: {:?}", deeds.refused));
+    if !plan.nemesis.is_none() && fault_log.done.is_empty() {
+        verdict.unknown(format!("no fault took effect: {:?}", fault_log.refused));
     }
     let during = |call: &&Call<W::Op>| {
         let within = |(from, to): &(u64, u64)| *from < call.completed && call.completed < *to;
-        call.is_ok() && deeds.spans.iter().any(within)
+        call.is_ok() && fault_log.spans.iter().any(within)
     };
-    let history = if verdict.is_valid() { None } else { keep(plan, W::NAME, calls, deeds) };
+    let history =
+        if verdict.is_valid() { None } else { save_history(plan, W::NAME, calls, fault_log) };
     RunReport {
         workload: W::NAME.to_owned(),
         nemesis: plan.nemesis.to_string(),
         seconds,
-        calls: tally,
+        calls: counts,
         ok_during_faults: calls.iter().filter(during).count() as u64,
-        faults: deeds.done.clone(),
-        refused: deeds.refused.clone(),
+        faults: fault_log.done.clone(),
+        refused: fault_log.refused.clone(),
         failures: reasons(calls),
         verdict: verdict_name(&verdict).to_owned(),
         findings: verdict.findings,
@@ -354,14 +361,14 @@ fn conclude<W: Workload>(
 }
 
 /// Saves the history of a run that is not valid, and returns the file's path.
-fn keep<O: serde::Serialize>(
+fn save_history<O: serde::Serialize>(
     plan: &Plan,
     name: &str,
     calls: &[Call<O>],
-    deeds: &Deeds,
+    fault_log: &FaultLog,
 ) -> Option<String> {
-    let path = plan.keep.join(format!("{name}-{}-{}.jsonl", plan.nemesis, plan.seed));
-    std::fs::create_dir_all(&plan.keep).ok()?;
-    std::fs::write(&path, to_json_lines(calls, &deeds.log)).ok()?;
+    let path = plan.history_dir.join(format!("{name}-{}-{}.jsonl", plan.nemesis, plan.seed));
+    std::fs::create_dir_all(&plan.history_dir).ok()?;
+    std::fs::write(&path, to_json_lines(calls, &fault_log.log)).ok()?;
     Some(path.display().to_string())
 }

@@ -21,7 +21,7 @@ use tokio_postgres::types::ToSql;
 use tokio_postgres::{Client, NoTls, SimpleQueryMessage, Statement};
 
 /// The timeout for opening a connection.
-const CONNECT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The size of each COPY data message.
 const COPY_FRAME: usize = 100_000;
 
@@ -170,11 +170,11 @@ impl Session {
     ) -> Result<Session, Failure> {
         let target = format!("host=127.0.0.1 port={port} {login} application_name=workload");
         let connect = tokio_postgres::connect(&target, NoTls);
-        let connected = tokio::time::timeout(CONNECT, connect).await;
+        let connected = tokio::time::timeout(CONNECT_TIMEOUT, connect).await;
         let (client, connection) = match connected {
             Ok(Ok(pair)) => pair,
             Ok(Err(error)) => return Err(Failure::Fail(describe(&error))),
-            Err(_) => return Err(Failure::Fail(format!("no connection in {CONNECT:?}"))),
+            Err(_) => return Err(Failure::Fail(format!("no connection in {CONNECT_TIMEOUT:?}"))),
         };
         let mut tasks = JoinSet::new();
         tasks.spawn(async move { drop(connection.await) });
@@ -232,7 +232,7 @@ impl Session {
         self.stage = Stage::Ending;
         // The COMMIT of an aborted transaction would succeed with the tag ROLLBACK. It is never
         // sent, because the caller rolls back after any failed statement.
-        self.client.batch_execute("COMMIT").await.map_err(|error| self.judge(&error))?;
+        self.client.batch_execute("COMMIT").await.map_err(|error| self.classify(&error))?;
         self.stage = Stage::Single;
         Ok(())
     }
@@ -265,7 +265,7 @@ impl Session {
     /// The statement fails, classified by invariant 2.
     pub async fn rows_of_text(&mut self, sql: &str) -> Result<Vec<Row>, Failure> {
         let outcome = self.run_simple(sql, &[]).await;
-        Ok(outcome.map_err(|error| self.judge(&error))?.0)
+        Ok(outcome.map_err(|error| self.classify(&error))?.0)
     }
 
     /// Runs a one-off statement without preparing it, and returns the number of changed rows.
@@ -275,7 +275,7 @@ impl Session {
     /// The statement fails, classified by invariant 2.
     pub async fn execute_text(&mut self, sql: &str) -> Result<u64, Failure> {
         let outcome = self.run_simple(sql, &[]).await;
-        Ok(outcome.map_err(|error| self.judge(&error))?.1)
+        Ok(outcome.map_err(|error| self.classify(&error))?.1)
     }
 
     /// Runs a COPY FROM STDIN with `data`, and returns the number of added rows.
@@ -285,7 +285,7 @@ impl Session {
     /// The statement fails, classified by invariant 2.
     pub async fn copy(&mut self, sql: &str, data: Vec<u8>) -> Result<u64, Failure> {
         let outcome = self.run_copy(sql, data).await;
-        outcome.map_err(|error| self.judge(&error))
+        outcome.map_err(|error| self.classify(&error))
     }
 
     async fn run_copy(&mut self, sql: &str, data: Vec<u8>) -> Result<u64, tokio_postgres::Error> {
@@ -312,7 +312,7 @@ impl Session {
             Style::Simple => self.run_simple(sql, parameters).await,
             Style::Prepared => self.run_prepared(sql, parameters).await,
         };
-        outcome.map_err(|error| self.judge(&error))
+        outcome.map_err(|error| self.classify(&error))
     }
 
     async fn run_simple(
@@ -368,7 +368,7 @@ impl Session {
         Ok((rows, changed))
     }
 
-    fn judge(&self, error: &tokio_postgres::Error) -> Failure {
+    fn classify(&self, error: &tokio_postgres::Error) -> Failure {
         let text = describe(error);
         if self.stage == Stage::Open || means_no_effect(error) {
             Failure::Fail(text)

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 /// The most anomalies that are listed. Further ones are only counted.
-const MOST: usize = 20;
+const MAX_FINDINGS: usize = 20;
 
 /// The outcome of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,7 +53,7 @@ impl Verdict {
     pub fn find(&mut self, finding: impl Display) {
         self.validity = Validity::Invalid;
         self.count += 1;
-        if self.findings.len() < MOST {
+        if self.findings.len() < MAX_FINDINGS {
             self.findings.push(finding.to_string());
         }
     }

@@ -63,7 +63,7 @@ pub trait Workload: Send + Sync + 'static {
     ) -> impl Future<Output = Result<Self::Op, Failure>> + Send;
 
     /// The final reads, which run at every node after all faults are healed.
-    fn last(&self) -> Vec<Self::Op>;
+    fn final_reads(&self) -> Vec<Self::Op>;
 
     /// Checks the history. Each client's calls are in the order of their completion.
     fn check(&self, calls: &[Call<Self::Op>]) -> Verdict;
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn padding_is_of_all_sizes_and_not_without_end() {
+    fn padding_has_all_sizes_and_a_total_limit() {
         let padding = Padding::default();
         let sizes: Vec<usize> = (0..2000).map(|number| bytes(&padding, number)).collect();
         for range in [1..100, 100..20_000, 20_000..200_000, 4 << 20..6 << 20] {

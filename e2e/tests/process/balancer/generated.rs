@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use crdb_workload::ports::reserve_port;
 
-use super::{Running, ready, set, spreads, validate};
+use super::{ProxyProcess, ready, set, validate, wait_for_spread};
 use crate::cluster::{TestCluster, binary, connect, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -47,19 +47,19 @@ async fn sessions_spread_and_avoid_a_draining_node() -> Result<()> {
         (by_hand, "haproxy", "-db -n 100 -f by-hand.cfg"),
     ] {
         let log = dir.path().join(format!("{program}-{port}.log"));
-        proxies.push(Running::start(
+        proxies.push(ProxyProcess::start(
             Command::new(program).args(args.split(' ')).current_dir(&dir),
             log,
         )?);
         until("a first session", async || Ok(connect(port).await.ok())).await?;
-        spreads(port, [4, 4, 4]).await?;
+        wait_for_spread(port, [4, 4, 4]).await?;
     }
 
     // The node stays in the first phase of its drain: only the health check keeps clients away.
     set(&cluster.nodes, "server.shutdown.initial_wait", "10m").await?;
     cluster.node(2)?.terminate()?;
-    spreads(haproxy, [6, 0, 6]).await?;
-    spreads(envoy, [6, 0, 6]).await?;
-    spreads(by_hand, [4, 4, 4]).await?;
+    wait_for_spread(haproxy, [6, 0, 6]).await?;
+    wait_for_spread(envoy, [6, 0, 6]).await?;
+    wait_for_spread(by_hand, [4, 4, 4]).await?;
     Ok(())
 }

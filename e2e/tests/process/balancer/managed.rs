@@ -14,12 +14,15 @@ use tokio::time::Instant;
 use tokio_postgres::Client;
 
 use super::node::Session;
-use super::{Running, TRUSTED, answers, open, own, ready, set, spreads, validate};
+use super::{
+    ProxyProcess, TRUSTED, open, own_session, ready, set, validate, wait_for_spread,
+    wait_for_status,
+};
 use crate::cluster::{Node, TestCluster, binary, rows, until};
 
 /// A proxy in zone `a` of region `east`.
 struct Proxy {
-    running: Running,
+    running: ProxyProcess,
     dir: TempDir,
     sql: u16,
     stats: u16,
@@ -52,7 +55,7 @@ impl Proxy {
         );
         let mut command = Command::new(binary()?.with_file_name("crdb-operator"));
         command.args(args.split(' ')).arg(dir.path()).current_dir(&dir);
-        let running = Running::start(&mut command, dir.path().join("log"))?;
+        let running = ProxyProcess::start(&mut command, dir.path().join("log"))?;
         Ok(Proxy { running, dir, sql, stats, health })
     }
 
@@ -84,10 +87,10 @@ async fn serves(program: &str, metrics: &str) -> Result<()> {
     cluster.wait_replicated(3).await?;
     ready(&cluster.nodes).await?;
     let proxy = Proxy::start(program)?;
-    let metrics = answers(proxy.stats, metrics, 200).await?;
+    let metrics = wait_for_status(proxy.stats, metrics, 200).await?;
     ensure!(metrics.contains(&format!("# TYPE {program}_")), "{metrics}");
     if program == "envoy" {
-        answers(proxy.stats, "POST /quitquitquit", 403).await?;
+        wait_for_status(proxy.stats, "POST /quitquitquit", 403).await?;
     }
     proxy.list(&cluster.nodes, ["east/a", "", ""]).await?;
     validate(program, proxy.dir.path())?;
@@ -95,12 +98,12 @@ async fn serves(program: &str, metrics: &str) -> Result<()> {
     // A proxy becomes ready only once the nodes trust it.
     let first = &*cluster.node(1)?;
     until("a refusal of the proxy", async || {
-        answers(proxy.health, "GET /readyz", 503).await?;
+        wait_for_status(proxy.health, "GET /readyz", 503).await?;
         Ok(first.log_line_with(TRUSTED))
     })
     .await?;
     set(&cluster.nodes, TRUSTED, "127.0.0.1").await?;
-    answers(proxy.health, "GET /readyz", 200).await?;
+    wait_for_status(proxy.health, "GET /readyz", 200).await?;
 
     endpoints_change_under_sessions(&proxy, &cluster.nodes).await?;
     a_killed_node_is_avoided(&proxy, &mut cluster).await?;
@@ -116,22 +119,22 @@ async fn alive(sessions: &[Client]) -> Result<()> {
 }
 
 async fn endpoints_change_under_sessions(proxy: &Proxy, nodes: &[Node]) -> Result<()> {
-    let mut sessions = spreads(proxy.sql, [6, 0, 0]).await?;
+    let mut sessions = wait_for_spread(proxy.sql, [6, 0, 0]).await?;
     proxy.list(nodes, ["east/b", "east/a", ""]).await?;
-    sessions.extend(spreads(proxy.sql, [0, 6, 0]).await?);
+    sessions.extend(wait_for_spread(proxy.sql, [0, 6, 0]).await?);
     proxy.list(nodes, ["", "east/b", "east/a"]).await?;
-    sessions.extend(spreads(proxy.sql, [0, 0, 6]).await?);
+    sessions.extend(wait_for_spread(proxy.sql, [0, 0, 6]).await?);
     let whole = endpoints(nodes, ["east/a"; 3]);
     for unusable in [whole.split_at(whole.len() / 2).0, "[]"] {
         proxy.write(unusable, "keeping the previous endpoints").await?;
-        spreads(proxy.sql, [0, 0, 6]).await?;
+        wait_for_spread(proxy.sql, [0, 0, 6]).await?;
     }
     alive(&sessions).await
 }
 
 async fn a_killed_node_is_avoided(proxy: &Proxy, cluster: &mut TestCluster) -> Result<()> {
     proxy.list(&cluster.nodes, ["east/a"; 3]).await?;
-    let _held = spreads(proxy.sql, [10, 10, 10]).await?;
+    let _held = wait_for_spread(proxy.sql, [10, 10, 10]).await?;
     cluster.node(3)?.kill();
     let killed = Instant::now();
     let (spread, _) = open(proxy.sql, 12).await?;
@@ -142,18 +145,18 @@ async fn a_killed_node_is_avoided(proxy: &Proxy, cluster: &mut TestCluster) -> R
 
 async fn the_nearest_ready_node_serves(proxy: &Proxy, cluster: &mut TestCluster) -> Result<()> {
     proxy.list(&cluster.nodes, ["west/a", "east/b", "east/a"]).await?;
-    spreads(proxy.sql, [0, 0, 20]).await?;
+    wait_for_spread(proxy.sql, [0, 0, 20]).await?;
     // The zone's only node dies, so the very next connection must be retried elsewhere in the
     // region.
     cluster.node(3)?.kill();
-    spreads(proxy.sql, [0, 20, 0]).await?;
+    wait_for_spread(proxy.sql, [0, 20, 0]).await?;
     cluster.node(3)?.start()?;
-    let mut sessions = spreads(proxy.sql, [0, 0, 20]).await?;
+    let mut sessions = wait_for_spread(proxy.sql, [0, 0, 20]).await?;
     // These nodes stay in the first phase of their drain: not ready, but still serving.
     set(&cluster.nodes, "server.shutdown.initial_wait", "10m").await?;
     for (node, spread) in [(3, [0, 20, 0]), (2, [20, 0, 0])] {
         cluster.node(node)?.terminate()?;
-        sessions.extend(spreads(proxy.sql, spread).await?);
+        sessions.extend(wait_for_spread(proxy.sql, spread).await?);
     }
     alive(&sessions).await
 }
@@ -163,12 +166,12 @@ async fn a_drain_lets_transactions_finish(mut proxy: Proxy, node: &Node) -> Resu
     socket.bind(([127, 0, 0, 9], 0).into())?;
     let address = socket.local_addr()?.to_string();
     let session = Session::over(socket.connect(([127, 0, 0, 1], proxy.sql).into()).await?).await?;
-    let seen = own(&session.client, "client_address").await?;
+    let seen = own_session(&session.client, "client_address").await?;
     ensure!(seen == address, "the node sees {seen}, not {address}");
     rows(&session.client, "BEGIN").await?;
 
     kill_process(Pid::from_child(&proxy.running.child), Signal::TERM)?;
-    answers(proxy.health, "GET /readyz", 503).await?;
+    wait_for_status(proxy.health, "GET /readyz", 503).await?;
     until("the node hears of the drain", async || Ok(node.log_line_with("a proxy is stopping")))
         .await?;
     // Keep the transaction open for longer than an idle proxy takes to exit.

@@ -23,16 +23,16 @@ use crate::cluster::{Node, connect, rows, until};
 const TRUSTED: &str = "server.proxy_protocol.trusted_cidrs";
 
 /// The process group of a proxy, killed on drop.
-struct Running {
+struct ProxyProcess {
     child: Child,
     log: PathBuf,
 }
 
-impl Running {
-    fn start(command: &mut Command, log: PathBuf) -> Result<Running> {
+impl ProxyProcess {
+    fn start(command: &mut Command, log: PathBuf) -> Result<ProxyProcess> {
         let file = File::create(&log)?;
         let child = command.process_group(0).stdout(file.try_clone()?).stderr(file).spawn();
-        Ok(Running { child: child.with_context(|| format!("start {command:?}"))?, log })
+        Ok(ProxyProcess { child: child.with_context(|| format!("start {command:?}"))?, log })
     }
 
     fn log(&self) -> String {
@@ -40,7 +40,7 @@ impl Running {
     }
 }
 
-impl Drop for Running {
+impl Drop for ProxyProcess {
     fn drop(&mut self) {
         kill_process_group(Pid::from_child(&self.child), Signal::KILL).ok();
         self.child.wait().ok();
@@ -70,7 +70,7 @@ async fn set(nodes: &[Node], name: &str, value: &str) -> Result<()> {
 }
 
 /// Returns a column of the client's own row in `node_sessions`.
-async fn own(client: &Client, column: &str) -> Result<String> {
+async fn own_session(client: &Client, column: &str) -> Result<String> {
     let sql = format!(
         "SELECT {column} FROM crdb_internal.node_sessions WHERE active_queries LIKE '%node_sessions%'"
     );
@@ -83,7 +83,7 @@ async fn open(port: u16, count: usize) -> Result<([usize; 3], Vec<Client>)> {
     let (mut spread, mut clients) = ([0; 3], Vec::new());
     for _ in 0..count {
         let client = connect(port).await?;
-        let node: usize = own(&client, "node_id").await?.parse()?;
+        let node: usize = own_session(&client, "node_id").await?.parse()?;
         *spread.get_mut(node - 1).context("a fourth node")? += 1;
         clients.push(client);
     }
@@ -91,7 +91,7 @@ async fn open(port: u16, count: usize) -> Result<([usize; 3], Vec<Client>)> {
 }
 
 /// Waits until new sessions are distributed as `wanted`. No connection may fail meanwhile.
-async fn spreads(port: u16, wanted: [usize; 3]) -> Result<Vec<Client>> {
+async fn wait_for_spread(port: u16, wanted: [usize; 3]) -> Result<Vec<Client>> {
     let mut last = [0; 3];
     let what = format!("a spread of {wanted:?}");
     let found = until(&what, async || {
@@ -105,13 +105,13 @@ async fn spreads(port: u16, wanted: [usize; 3]) -> Result<Vec<Client>> {
 /// Waits until the nodes pass their health check.
 async fn ready(nodes: &[Node]) -> Result<()> {
     for node in nodes {
-        answers(node.http_port, "GET /health?ready=1", 200).await?;
+        wait_for_status(node.http_port, "GET /health?ready=1", 200).await?;
     }
     Ok(())
 }
 
 /// Repeats an HTTP request until the response has `status`, and returns that response.
-async fn answers(port: u16, request: &str, status: u16) -> Result<String> {
+async fn wait_for_status(port: u16, request: &str, status: u16) -> Result<String> {
     let ask = async || -> Result<String> {
         let mut stream = TcpStream::connect(("127.0.0.1", port)).await?;
         let head = format!("{request} HTTP/1.1\r\nHost: test\r\nConnection: close\r\n\r\n");

@@ -12,8 +12,8 @@ use tokio::time::timeout;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, NoTls};
 
-use super::{TRUSTED, own, set};
-use crate::cluster::{Node, PATIENCE, rows, until, within};
+use super::{TRUSTED, own_session, set};
+use crate::cluster::{Node, PATIENCE, rows, until, with_timeout};
 
 /// A PROXY protocol v2 header for a client at 192.0.2.7:12345.
 const HEADER: &[u8] =
@@ -27,7 +27,8 @@ pub(super) struct Session {
 
 impl Session {
     pub(super) async fn over(stream: TcpStream) -> Result<Session> {
-        let (client, running) = within(LOGIN.parse::<Config>()?.connect_raw(stream, NoTls)).await?;
+        let (client, running) =
+            with_timeout(LOGIN.parse::<Config>()?.connect_raw(stream, NoTls)).await?;
         let mut connection = JoinSet::new();
         connection.spawn(running);
         Ok(Session { client, connection })
@@ -43,7 +44,7 @@ impl Session {
     }
 }
 
-async fn say(node: &Node, bytes: &[u8]) -> Result<TcpStream> {
+async fn send(node: &Node, bytes: &[u8]) -> Result<TcpStream> {
     let mut stream = TcpStream::connect(node.address()).await?;
     stream.write_all(bytes).await?;
     Ok(stream)
@@ -52,7 +53,7 @@ async fn say(node: &Node, bytes: &[u8]) -> Result<TcpStream> {
 /// Checks that the node closes the connection without a response and logs why. Returns the log
 /// line.
 async fn refuses(node: &Node, bytes: &[u8], logged: &str) -> Result<String> {
-    let answer = timeout(PATIENCE, say(node, bytes).await?.read_u8()).await?;
+    let answer = timeout(PATIENCE, send(node, bytes).await?.read_u8()).await?;
     ensure!(answer.is_err(), "{bytes:?} was answered");
     until(logged, async || Ok(node.log_line_with(logged))).await
 }
@@ -78,8 +79,8 @@ async fn only_a_whole_v2_header_of_a_trusted_proxy_is_accepted() -> Result<()> {
         refuses(&node, &[HEADER, b"\x16\x03\x01"].concat(), "TLS connection refused").await?;
     ensure!(line.contains("192.0.2.7:12345 via 127.0.0.1"), "{line}");
 
-    let session = Session::over(say(&node, HEADER).await?).await?;
-    ensure!(own(&session.client, "client_address").await? == "192.0.2.7:12345");
+    let session = Session::over(send(&node, HEADER).await?).await?;
+    ensure!(own_session(&session.client, "client_address").await? == "192.0.2.7:12345");
     Ok(())
 }
 
@@ -91,9 +92,9 @@ async fn sessions_of_a_proxy_end_when_it_asks_or_is_no_longer_trusted() -> Resul
     let direct = node.connect().await?;
     refuses(&node, RETIRE_HEADER, "PROXY header from an address that is not in").await?;
     set(slice::from_ref(&node), TRUSTED, "127.0.0.1").await?;
-    let earlier = Session::over(say(&node, HEADER).await?).await?;
+    let earlier = Session::over(send(&node, HEADER).await?).await?;
     refuses(&node, RETIRE_HEADER, "a proxy is stopping").await?;
-    let later = Session::over(say(&node, HEADER).await?).await?;
+    let later = Session::over(send(&node, HEADER).await?).await?;
     earlier.ends_with("taken out of service").await?;
     rows(&later.client, "SELECT 1").await?;
     set(slice::from_ref(&node), TRUSTED, "").await?;
@@ -107,8 +108,8 @@ async fn old_sessions_end_between_transactions() -> Result<()> {
     let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
     node.start()?;
     node.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY)").await?;
-    let idle = Session::over(say(&node, b"").await?).await?;
-    let busy = Session::over(say(&node, b"").await?).await?;
+    let idle = Session::over(send(&node, b"").await?).await?;
+    let busy = Session::over(send(&node, b"").await?).await?;
     rows(&busy.client, "BEGIN; INSERT INTO t VALUES (1)").await?;
     rows(&idle.client, "SET CLUSTER SETTING server.sql.connection_max_age = '2s'").await?;
     idle.ends_with("connection_max_age").await?;

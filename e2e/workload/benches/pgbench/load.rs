@@ -11,7 +11,7 @@ use tempfile::NamedTempFile;
 use tokio::process::Command;
 use tokio::task::JoinSet;
 
-use crate::server::{Place, Servers};
+use crate::server::{Gateways, Servers};
 
 /// A `pgbench` script with the statements of the built-in script of that name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -86,7 +86,7 @@ pub(crate) struct Run {
 
 /// The result of one measurement.
 #[derive(Clone, Debug, Serialize)]
-pub(crate) struct Measured {
+pub(crate) struct Measurement {
     pub(crate) system: &'static str,
     place: &'static str,
     script: &'static str,
@@ -118,7 +118,7 @@ pub(crate) fn heading() -> String {
     )
 }
 
-impl Measured {
+impl Measurement {
     /// Formats a table row. `peer` is PostgreSQL's CPU time for the same measurement.
     pub(crate) fn line(&self, peer: Option<f64>) -> String {
         let ratio = peer.map_or("-".to_owned(), |peer| format!("{:.2}", self.cpu_us / peer));
@@ -140,7 +140,7 @@ impl Measured {
 }
 
 /// Runs one measurement.
-pub(crate) async fn measure(servers: &Servers, place: Place, run: &Run) -> Result<Measured> {
+pub(crate) async fn measure(servers: &Servers, place: Gateways, run: &Run) -> Result<Measurement> {
     let mut file = NamedTempFile::new()?;
     file.write_all(run.script.text().as_bytes())?;
     let ports = servers.ports(place);
@@ -155,7 +155,7 @@ pub(crate) async fn measure(servers: &Servers, place: Place, run: &Run) -> Resul
             running.spawn(pgbench(command));
         }
     }
-    let mut sum = Printed::default();
+    let mut sum = PgbenchSummary::default();
     while let Some(printed) = running.join_next().await {
         sum.add(&printed??);
     }
@@ -163,9 +163,9 @@ pub(crate) async fn measure(servers: &Servers, place: Place, run: &Run) -> Resul
     tokio::time::sleep(Duration::from_millis(200)).await;
     let used = servers.cpu()?.saturating_sub(before);
     ensure!(sum.transactions > 0, "no transaction of {run:?} ended");
-    Ok(Measured {
+    Ok(Measurement {
         system: servers.name(),
-        place: if place == Place::First { "first" } else { "spread" },
+        place: if place == Gateways::First { "first" } else { "spread" },
         script: run.script.name(),
         mode: run.mode.name(),
         clients: run.clients,
@@ -193,32 +193,32 @@ fn command(servers: &Servers, port: u16, clients: u32, run: &Run, file: &str) ->
     command
 }
 
-async fn pgbench(mut command: Command) -> Result<Printed> {
+async fn pgbench(mut command: Command) -> Result<PgbenchSummary> {
     let output =
         command.output().await.context("run pgbench: apt-get install postgresql-contrib")?;
     let text = String::from_utf8_lossy(&output.stdout);
     let errors = String::from_utf8_lossy(&output.stderr);
     let last: Vec<&str> = errors.lines().rev().take(5).collect();
     ensure!(output.status.success(), "pgbench failed: {}", last.join("; "));
-    Printed::parse(&text).with_context(|| format!("pgbench printed {text}"))
+    PgbenchSummary::parse(&text).with_context(|| format!("pgbench printed {text}"))
 }
 
 /// The summary that `pgbench` prints at the end.
 #[derive(Debug, Default)]
-struct Printed {
+struct PgbenchSummary {
     transactions: u64,
     tps: f64,
     failed: u64,
     retries: u64,
 }
 
-impl Printed {
-    fn parse(text: &str) -> Option<Printed> {
+impl PgbenchSummary {
+    fn parse(text: &str) -> Option<PgbenchSummary> {
         let number = |prefix: &str| -> Option<&str> {
             let line = text.lines().find_map(|line| line.strip_prefix(prefix))?;
             line.trim().split([' ', '/']).next()
         };
-        Some(Printed {
+        Some(PgbenchSummary {
             transactions: number("number of transactions actually processed:")?.parse().ok()?,
             tps: number("tps =")?.parse().ok()?,
             failed: number("number of failed transactions:").map_or(Some(0), |n| n.parse().ok())?,
@@ -226,7 +226,7 @@ impl Printed {
         })
     }
 
-    fn add(&mut self, other: &Printed) {
+    fn add(&mut self, other: &PgbenchSummary) {
         self.transactions += other.transactions;
         self.tps += other.tps;
         self.failed += other.failed;

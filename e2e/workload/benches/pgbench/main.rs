@@ -15,8 +15,8 @@ mod server;
 use anyhow::{Context as _, Result};
 use clap::Parser;
 
-use crate::load::{Measured, Mode, Script};
-use crate::server::{Place, Servers};
+use crate::load::{Measurement, Mode, Script};
+use crate::server::{Gateways, Servers};
 
 /// Compares crdb with PostgreSQL under pgbench
 #[derive(Debug, Parser)]
@@ -83,8 +83,11 @@ async fn main() -> Result<()> {
                         scale: args.scale,
                     };
                     // Alternate the order between rounds (A B B A), to cancel out drift.
-                    let mut turns =
-                        [(&theirs, Place::First), (&ours, Place::First), (&ours, Place::Spread)];
+                    let mut turns = [
+                        (&theirs, Gateways::First),
+                        (&ours, Gateways::First),
+                        (&ours, Gateways::Spread),
+                    ];
                     if round % 2 == 1 {
                         turns.reverse();
                     }
@@ -104,7 +107,7 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-fn print_rows(rows: &[Measured]) {
+fn print_rows(rows: &[Measurement]) {
     let peer = rows.iter().find(|row| row.system == "PostgreSQL").map(|row| row.cpu_us);
     for row in rows {
         println!("{}", row.line(peer));

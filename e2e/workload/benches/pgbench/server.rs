@@ -17,7 +17,7 @@ const BATCH: u32 = 1_000;
 
 /// The nodes to which clients connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum Gateways {
     /// Only the first node, which holds the leases, or PostgreSQL's primary.
     First,
     /// All nodes, evenly.
@@ -48,10 +48,10 @@ impl Servers {
         }
     }
 
-    pub(crate) fn ports(&self, place: Place) -> Vec<u16> {
+    pub(crate) fn ports(&self, place: Gateways) -> Vec<u16> {
         match self {
             Servers::Crdb(cluster) => {
-                let nodes = if place == Place::First { 1 } else { cluster.nodes.len() };
+                let nodes = if place == Gateways::First { 1 } else { cluster.nodes.len() };
                 cluster.nodes.iter().take(nodes).map(|node| node.port).collect()
             }
             Servers::Postgres(postgres) => vec![postgres.port()],
@@ -86,7 +86,7 @@ impl Servers {
     }
 
     async fn first(&self) -> Result<(Client, JoinSet<()>)> {
-        self.connect(self.ports(Place::First).first().copied().context("no port")?).await
+        self.connect(self.ports(Gateways::First).first().copied().context("no port")?).await
     }
 
     /// Creates and fills the tables of `pgbench -i`, with statements that both systems accept.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use crdb_workload::cluster::{Cluster, ClusterOptions};
-use crdb_workload::outage::{CutOff, ROW_BYTES};
+use crdb_workload::outage::{ROW_BYTES, SnapshotOutage};
 use crdb_workload::process::Node;
 use futures::future::try_join_all;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -24,7 +24,7 @@ pub(crate) async fn run() -> Result<()> {
     let rate = format!("{RATE_MIB} MiB");
     println!("a snapshot of {} MB takes {transfer:.1?}", ROWS * ROW_BYTES / 1_000_000);
 
-    let mut outage = CutOff::new(ROWS, &rate, None).await?;
+    let mut outage = SnapshotOutage::new(ROWS, &rate, None).await?;
     outage.cluster.node(1)?.kill();
     outage.cluster.node(3)?.start()?;
     let served = outage.wait_served().await?;
@@ -33,7 +33,7 @@ pub(crate) async fn run() -> Result<()> {
     );
     drop(outage);
 
-    let mut outage = CutOff::new(ROWS, &rate, None).await?;
+    let mut outage = SnapshotOutage::new(ROWS, &rate, None).await?;
     outage.cluster.node(3)?.start()?;
     outage.wait_receiving().await?;
     outage.move_lease(2).await?;

@@ -44,7 +44,7 @@ pub(crate) async fn concurrent_copies(rows: i64) -> Result<()> {
     let bound = |part| rows * part / CONCURRENT_COPIES;
     let copies =
         (0..CONCURRENT_COPIES).zip(cluster.nodes.iter().cycle()).map(async |(part, node)| {
-            copy_patiently(&node.connect().await?, bound(part)..bound(part + 1)).await
+            copy_retrying(&node.connect().await?, bound(part)..bound(part + 1)).await
         });
     measure(&cluster, "100 concurrent COPYs", try_join_all(copies)).await?;
     measure(&cluster, "  count and sums", check(&client, rows, 0)).await?;
@@ -59,7 +59,7 @@ pub(crate) async fn concurrent_copies(rows: i64) -> Result<()> {
 }
 
 /// Runs a COPY, and retries it with a message if it failed without effect.
-async fn copy_patiently(client: &Client, keys: Range<i64>) -> Result<()> {
+async fn copy_retrying(client: &Client, keys: Range<i64>) -> Result<()> {
     let repeatable = [SqlState::T_R_SERIALIZATION_FAILURE, SqlState::CANNOT_CONNECT_NOW];
     for _ in 0..2 {
         let Err(error) = copy(client, keys.clone()).await else { return Ok(()) };

@@ -21,7 +21,7 @@ const RANGES: i64 = 100;
 const PATIENCE: Duration = Duration::from_secs(600);
 const KILLS: usize = 20;
 /// The time for which client latency is recorded after a node stops.
-const AFTERMATH: Duration = Duration::from_millis(2_500);
+const RECOVERY_WINDOW: Duration = Duration::from_millis(2_500);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Scenario {
@@ -62,29 +62,29 @@ pub(crate) async fn until(
 }
 
 pub(crate) async fn run(rows: i64, only: &[Scenario]) -> Result<()> {
-    let mut bench = Bench::start(rows).await?;
+    let mut fixture = Fixture::start(rows).await?;
     for scenario in Scenario::value_variants() {
         if only.is_empty() || only.contains(scenario) {
-            bench.traffic.take();
+            fixture.traffic.take();
             println!("{scenario:?}");
-            bench.play(*scenario).await.with_context(|| format!("{scenario:?}"))?;
-            bench.whole().await?;
+            fixture.run_scenario(*scenario).await.with_context(|| format!("{scenario:?}"))?;
+            fixture.wait_replicated().await?;
         }
     }
-    let written = bench.traffic.stop_and_check(&bench.client).await?;
-    data::check(&bench.client, rows, 0).await?;
+    let written = fixture.traffic.stop_and_check(&fixture.client).await?;
+    data::check(&fixture.client, rows, 0).await?;
     println!("all {rows} loaded and {written} acknowledged rows are there");
     Ok(())
 }
 
-struct Bench {
+struct Fixture {
     traffic: Traffic,
     client: Client,
     cluster: TestCluster,
     rows: i64,
 }
 
-impl Bench {
+impl Fixture {
     async fn start(rows: i64) -> Result<Self> {
         // Start them one at a time, so that node n gets the id n.
         let mut cluster = TestCluster::start(1).await?;
@@ -106,12 +106,12 @@ impl Bench {
             data::copy(&client, first..rows.min(first + 500)).await?;
         }
         let ports: Vec<u16> = cluster.nodes.iter().map(|node| node.port).collect();
-        let bench = Self { traffic: Traffic::start(&ports, rows), client, cluster, rows };
-        bench.level().await?;
-        Ok(bench)
+        let fixture = Self { traffic: Traffic::start(&ports, rows), client, cluster, rows };
+        fixture.wait_balanced().await?;
+        Ok(fixture)
     }
 
-    async fn play(&mut self, scenario: Scenario) -> Result<()> {
+    async fn run_scenario(&mut self, scenario: Scenario) -> Result<()> {
         match scenario {
             Scenario::Quiet => {
                 sleep(Duration::from_secs(10)).await;
@@ -123,12 +123,12 @@ impl Bench {
             Scenario::Kill => self.kills().await,
             Scenario::Leave => self.leave().await,
             Scenario::Cancel => {
-                self.begin_to_leave(&[4]).await?;
-                self.come_back(&[4]).await
+                self.start_decommission(&[4]).await?;
+                self.recommission(&[4]).await
             }
             Scenario::Join => {
                 self.cluster.grow().await?;
-                self.level().await
+                self.wait_balanced().await
             }
             Scenario::TwoLeave => self.two_leave().await,
             Scenario::DeadLeaves => {
@@ -168,7 +168,7 @@ impl Bench {
         self.node(at)?.command(&args, PATIENCE).await.map(drop)
     }
 
-    async fn whole(&self) -> Result<Duration> {
+    async fn wait_replicated(&self) -> Result<Duration> {
         until("no range is under-replicated", async || {
             Ok(self.metrics("ranges_underreplicated ").await?.iter().all(|count| *count == 0))
         })
@@ -176,20 +176,20 @@ impl Bench {
     }
 
     /// Waits until every member has its share of replicas and leases, within 10 %.
-    async fn level(&self) -> Result<()> {
+    async fn wait_balanced(&self) -> Result<()> {
         let added = async || -> Result<u64> {
             Ok(self.metrics("queue_replicate_addreplica ").await?.iter().sum())
         };
         let (before, mut replicas, mut leases) = (added().await?, Vec::new(), Vec::new());
-        let took = until("level stores", async || {
+        let took = until("the stores are balanced", async || {
             replicas = self.metrics("replicas ").await?;
             leases = self.metrics("replicas_leaseholders ").await?;
-            Ok(is_level(&replicas, 10) && is_level(&leases, 10))
+            Ok(is_balanced(&replicas, 10) && is_balanced(&leases, 10))
         })
         .await?;
         let moves = added().await? - before;
         self.report(&format!(
-            "level after {took:.1?} and {moves} moves: replicas {replicas:?}, leases {leases:?}"
+            "balanced after {took:.1?} and {moves} moves: replicas {replicas:?}, leases {leases:?}"
         ));
         Ok(())
     }
@@ -206,7 +206,7 @@ impl Bench {
 
     /// Starts to decommission `nodes`, and waits until the first has lost a quarter of its
     /// replicas.
-    async fn begin_to_leave(&self, nodes: &[usize]) -> Result<()> {
+    async fn start_decommission(&self, nodes: &[usize]) -> Result<()> {
         let first = *nodes.first().context("no node")?;
         let before = self.status(first).await?.replicas;
         self.command(1, "node decommission --wait=none", nodes).await?;
@@ -216,9 +216,9 @@ impl Bench {
         Ok(())
     }
 
-    async fn come_back(&self, nodes: &[usize]) -> Result<()> {
+    async fn recommission(&self, nodes: &[usize]) -> Result<()> {
         self.command(1, "node recommission", nodes).await?;
-        self.level().await
+        self.wait_balanced().await
     }
 
     async fn start_again(&mut self, n: usize) -> Result<()> {
@@ -228,7 +228,7 @@ impl Bench {
     }
 
     /// Moves to node `n` the leases of the ranges that have a replica there and meet `condition`.
-    async fn give_leases(&self, n: usize, condition: &str) -> Result<()> {
+    async fn move_leases(&self, n: usize, condition: &str) -> Result<()> {
         let ranges = format!(
             "SELECT range_id FROM crdb_internal.ranges_no_leases
              WHERE {n} = ANY(voting_replicas) AND {condition}"
@@ -243,21 +243,21 @@ impl Bench {
     }
 
     async fn leave(&self) -> Result<()> {
-        self.give_leases(5, "range_id <= 4").await?;
+        self.move_leases(5, "range_id <= 4").await?;
         self.decommission(5, &[5]).await?;
         self.command(1, "node decommission", &[5]).await.context("a repeat")?;
-        self.come_back(&[5]).await
+        self.recommission(&[5]).await
     }
 
     async fn two_leave(&mut self) -> Result<()> {
-        self.begin_to_leave(&[4, 5]).await?;
+        self.start_decommission(&[4, 5]).await?;
         for victim in [4, 2] {
             self.cluster.node(victim)?.kill();
-            sleep(AFTERMATH).await;
+            sleep(RECOVERY_WINDOW).await;
             self.start_again(victim).await?;
         }
         self.decommission(1, &[4, 5]).await?;
-        self.come_back(&[4, 5]).await
+        self.recommission(&[4, 5]).await
     }
 
     /// Returns the node with the most leases, other than node 1.
@@ -273,10 +273,10 @@ impl Bench {
             let node = self.cluster.node(victim)?;
             node.terminate()?;
             node.exit(PATIENCE).await?;
-            sleep(AFTERMATH).await;
+            sleep(RECOVERY_WINDOW).await;
             self.report(&format!("node {victim}"));
             self.start_again(victim).await?;
-            self.whole().await?;
+            self.wait_replicated().await?;
         }
         Ok(())
     }
@@ -286,12 +286,12 @@ impl Bench {
         for _ in 0..KILLS {
             let victim = self.leaseholder().await?;
             // Otherwise the leases would collect on the node that is never killed.
-            self.give_leases(victim, "range_id % 4 = 0").await?;
+            self.move_leases(victim, "range_id % 4 = 0").await?;
             self.traffic.take();
             self.cluster.node(victim)?.kill();
-            sleep(AFTERMATH).await;
+            sleep(RECOVERY_WINDOW).await;
             self.start_again(victim).await?;
-            self.whole().await?;
+            self.wait_replicated().await?;
             gaps.push(self.traffic.take().percentile(100).as_millis());
         }
         gaps.sort_unstable();
@@ -330,7 +330,7 @@ impl Bench {
         self.cluster.node(4)?.kill();
         let is_dead = async || Ok(self.status(4).await?.liveness() == Liveness::Dead);
         let dead = until("the node counts as dead", is_dead).await?;
-        let took = self.whole().await?;
+        let took = self.wait_replicated().await?;
         self.report(&format!("dead after {dead:.1?}, {gib:.2} GiB replaced in {took:.1?}"));
         Ok(())
     }
@@ -347,7 +347,7 @@ async fn read_steadily(client: Client, key: i64) -> Result<()> {
 }
 
 /// Whether all counts are within `percent` of their mean, with the tolerance rounded up.
-fn is_level(counts: &[u64], percent: u32) -> bool {
+fn is_balanced(counts: &[u64], percent: u32) -> bool {
     let mean = counts.iter().sum::<u64>() as f64 / counts.len() as f64;
     let slack = (mean * f64::from(percent) / 100.0).ceil();
     counts.iter().all(|count| (*count as f64 - mean).abs() <= slack)

@@ -54,14 +54,14 @@ pub(crate) async fn run() -> Result<()> {
     cluster.wait_replicated(3).await?;
     let [near, far, _] = cluster.nodes.as_slice() else { bail!("three nodes were started") };
     fill(near).await?;
-    fat_answer(near, far).await?;
+    large_result(near, far).await?;
     for sessions in [1, 20] {
         stop_endless(near, sessions).await?;
     }
-    println!("{:<24} {:>9} {:>7} {:>15}", "an UPDATE beside", "median ms", "max ms", "times alone");
+    println!("{:<24} {:>9} {:>7} {:>15}", "an UPDATE during", "median ms", "max ms", "times alone");
     let mut alone = None;
     for (name, sessions, load) in LOADS {
-        let times = beside(near, sessions, load).await.context(name)?;
+        let times = latencies_under(near, sessions, load).await.context(name)?;
         let (median, max) = (median_ms(&times), times.iter().max().map_or(0, Duration::as_millis));
         let ratio = median / *alone.get_or_insert(median);
         println!("{name:<24} {median:>9.0} {max:>7} {ratio:>15.1}");
@@ -104,7 +104,7 @@ async fn fill(node: &Node) -> Result<()> {
 }
 
 /// Reads 120 MB by key, alternately at the leaseholder and at another gateway.
-async fn fat_answer(near: &Node, far: &Node) -> Result<()> {
+async fn large_result(near: &Node, far: &Node) -> Result<()> {
     let keys: Vec<String> = (0..FAT_ROWS).map(|key| key.to_string()).collect();
     let sql = format!("SELECT count(*), sum(length(v)) FROM fat WHERE k IN ({})", keys.join(", "));
     let expected = format!("{FAT_ROWS}|{}\n", FAT_ROWS * FAT_BYTES);
@@ -117,7 +117,7 @@ async fn fat_answer(near: &Node, far: &Node) -> Result<()> {
     let [near, far] = times.map(|times| median_ms(&times));
     let ratio = far / near;
     println!(
-        "a fat answer: {near:.0} ms at the leaseholder, {far:.0} ms elsewhere, {ratio:.2} times"
+        "a large result: {near:.0} ms at the leaseholder, {far:.0} ms elsewhere, {ratio:.2} times"
     );
     Ok(())
 }
@@ -149,7 +149,7 @@ async fn stop_endless(node: &Node, sessions: usize) -> Result<()> {
 }
 
 /// Returns the latencies of the short statement while `sessions` sessions repeat `load`.
-async fn beside(node: &Node, sessions: usize, load: Load) -> Result<Vec<Duration>> {
+async fn latencies_under(node: &Node, sessions: usize, load: Load) -> Result<Vec<Duration>> {
     let clients = try_join_all((0..sessions).map(|_| node.connect())).await?;
     let short = async {
         let (began, mut times) = (Instant::now(), Vec::new());

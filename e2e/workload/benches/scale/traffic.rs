@@ -17,24 +17,24 @@ use tokio_postgres::{Client, NoTls};
 
 const CLIENTS: u32 = 20;
 /// The interval between a client's statements, for 100 statements per second in total.
-const PACE: Duration = Duration::from_millis(200);
+const INSERT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The clients' latencies and failures during one period.
 #[derive(Debug, Default)]
-pub(crate) struct Seen {
+pub(crate) struct TrafficStats {
     latencies: Vec<Duration>,
     /// Failure counts by SQLSTATE. 57P01 does not count as a failure.
     failures: BTreeMap<String, u32>,
 }
 
-impl Seen {
+impl TrafficStats {
     pub(crate) fn percentile(&self, percent: usize) -> Duration {
         let place = self.latencies.len().saturating_sub(1) * percent / 100;
         self.latencies.get(place).copied().unwrap_or_default()
     }
 }
 
-impl fmt::Display for Seen {
+impl fmt::Display for TrafficStats {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let [p50, p99, max] = [50, 99, 100].map(|percent| self.percentile(percent).as_millis());
         let (count, failures) = (self.latencies.len(), &self.failures);
@@ -44,7 +44,7 @@ impl fmt::Display for Seen {
 
 #[derive(Debug, Default)]
 struct Log {
-    seen: Seen,
+    stats: TrafficStats,
     last_number: i64,
     acknowledged: Vec<i64>,
 }
@@ -60,17 +60,18 @@ impl Traffic {
         let (log, mut clients, mut ports) = (Arc::default(), JoinSet::new(), ports.to_vec());
         for n in 0..CLIENTS {
             ports.rotate_left(1);
-            let schedule = interval_at(Instant::now() + PACE * n / CLIENTS, PACE);
+            let schedule =
+                interval_at(Instant::now() + INSERT_INTERVAL * n / CLIENTS, INSERT_INTERVAL);
             clients.spawn(client(ports.clone(), rows, schedule, Arc::clone(&log)));
         }
         Self { log, clients }
     }
 
     /// Returns the statistics since the last call.
-    pub(crate) fn take(&self) -> Seen {
-        let mut seen = std::mem::take(&mut self.log.lock().seen);
-        seen.latencies.sort_unstable();
-        seen
+    pub(crate) fn take(&self) -> TrafficStats {
+        let mut stats = std::mem::take(&mut self.log.lock().stats);
+        stats.latencies.sort_unstable();
+        stats
     }
 
     /// Stops the clients, checks that every acknowledged row exists, and returns the number of
@@ -97,7 +98,7 @@ async fn client(ports: Vec<u16>, rows: i64, mut schedule: Interval, log: Arc<Mut
         let state = failed.code().or(ended.as_ref().err().and_then(|error| error.code()));
         if state != Some(&SqlState::ADMIN_SHUTDOWN) {
             let kind = state.map_or("connection lost", SqlState::code);
-            *log.lock().seen.failures.entry(kind.to_owned()).or_default() += 1;
+            *log.lock().stats.failures.entry(kind.to_owned()).or_default() += 1;
         }
     }
 }
@@ -123,7 +124,7 @@ async fn insert(
             return error;
         }
         let mut log = log.lock();
-        log.seen.latencies.push(due.elapsed());
+        log.stats.latencies.push(due.elapsed());
         log.acknowledged.push(number);
     }
 }

@@ -6,11 +6,11 @@ use anyhow::{Context as _, Result, ensure};
 use rand::Rng as _;
 use tokio::time::{Instant, timeout};
 
-use super::{AGAIN, Nemesis, STATEMENT, ask};
+use super::{Nemesis, RETRY_PAUSE, STATEMENT_TIMEOUT, query};
 use crate::process::PATIENCE;
 
 /// The timeout for replicas to move off a node. The node is recommissioned afterwards in any case.
-const LEAVE: Duration = Duration::from_secs(20);
+const MOVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 impl Nemesis<'_> {
     /// Moves one replica of a range to a node that has none.
@@ -29,11 +29,11 @@ impl Nemesis<'_> {
             let place = self.rng.random_range(0..nodes.len().max(1));
             nodes.get(place).copied()
         });
-        let (from, to) = (from.context("no replica")?, to.context("it is on all nodes")?);
+        let (from, to) = (from.context("no replica")?, to.context("no node is free")?);
         let sql = format!("ALTER RANGE {range} RELOCATE VOTERS FROM {from} TO {to}");
         self.note(sql.clone());
         let moved =
-            timeout(LEAVE, ask(self.any_port(), &sql)).await.context("it does not end")??;
+            timeout(MOVE_TIMEOUT, query(self.any_port(), &sql)).await.context("timed out")??;
         let result = moved.first().and_then(|row| row.get("result")).map(String::as_str);
         ensure!(result == Some("ok"), "a replica of r{range}: {}", result.unwrap_or("no result"));
         Ok(())
@@ -41,21 +41,21 @@ impl Nemesis<'_> {
 
     /// Decommissions a node and recommissions it, either after completion or half-way, sometimes
     /// with a kill in between.
-    pub(super) async fn depart(&mut self, deadline: Instant) -> Result<()> {
-        let (id, asked) = (self.any_node() + 1, self.any_node());
+    pub(super) async fn decommission(&mut self, deadline: Instant) -> Result<()> {
+        let (id, gateway) = (self.any_node() + 1, self.any_node());
         let whole = self.rng.random_bool(0.5);
         let wait = if whole { "--wait=all" } else { "--wait=none" };
-        self.note(format!("decommission n{id} {wait} at {asked}"));
-        self.leaving.insert(id);
+        self.note(format!("decommission n{id} {wait} at {gateway}"));
+        self.decommissioned.insert(id);
         let command = ["node", "decommission", &id.to_string(), wait];
-        let left = self.cluster.command(asked, &command, LEAVE).await;
+        let left = self.cluster.command(gateway, &command, MOVE_TIMEOUT).await;
         // A fully decommissioned node cannot restart, so kill only during a partial decommission.
         if !whole && left.is_ok() && self.rng.random_bool(0.5) {
             self.kill_one(deadline).await?;
         } else {
             self.hold(deadline).await;
         }
-        self.take_back_all().await?;
+        self.recommission_all().await?;
         left
     }
 
@@ -70,22 +70,22 @@ impl Nemesis<'_> {
     }
 
     /// Recommissions every node whose decommission was attempted, whatever the outcome.
-    pub(super) async fn take_back_all(&mut self) -> Result<()> {
+    pub(super) async fn recommission_all(&mut self) -> Result<()> {
         let last = Instant::now() + PATIENCE;
-        while let Some(id) = self.leaving.first().copied() {
-            let asked = self.any_node();
+        while let Some(id) = self.decommissioned.first().copied() {
+            let gateway = self.any_node();
             let command = ["node", "recommission", &id.to_string()];
-            match self.cluster.command(asked, &command, STATEMENT).await {
-                Ok(()) => self.note(format!("recommission n{id} at {asked}")),
+            match self.cluster.command(gateway, &command, STATEMENT_TIMEOUT).await {
+                Ok(()) => self.note(format!("recommission n{id} at {gateway}")),
                 // The decommission was refused, or the response to an earlier attempt was lost.
                 Err(error) if format!("{error:#}").contains("found to be active") => {}
                 Err(error) if Instant::now() > last => return Err(error),
                 Err(_) => {
-                    tokio::time::sleep(AGAIN).await;
+                    tokio::time::sleep(RETRY_PAUSE).await;
                     continue;
                 }
             }
-            self.leaving.remove(&id);
+            self.decommissioned.remove(&id);
         }
         Ok(())
     }

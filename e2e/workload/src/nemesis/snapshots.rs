@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use tokio::time::{Instant, timeout};
 
-use super::{Nemesis, ask};
+use super::{Nemesis, query};
 use crate::process::PATIENCE;
 
 const THROTTLE: &str = "SET CLUSTER SETTING kv.snapshot_rebalance.max_rate = '1 MiB'";
@@ -25,9 +25,10 @@ impl Nemesis<'_> {
     /// restarts.
     pub(super) async fn throttle_snapshot(&mut self, deadline: Instant) -> Result<()> {
         let (size, absent) = (self.cluster.size(), self.any_node());
-        let (second, asked) = ((absent + 1) % size, (absent + 2) % size);
-        let port = self.cluster.ports().get(asked).copied().context("no such node")?;
-        let run = async |sql: &str| timeout(PATIENCE, ask(port, sql)).await.context("no answer")?;
+        let (second, gateway) = ((absent + 1) % size, (absent + 2) % size);
+        let port = self.cluster.ports().get(gateway).copied().context("no such node")?;
+        let run =
+            async |sql: &str| timeout(PATIENCE, query(port, sql)).await.context("no answer")?;
         let ballast = format!("{}_ballast", self.tables.last().context("no tables")?.name);
         let rows = |from, to| {
             format!(
@@ -52,7 +53,7 @@ impl Nemesis<'_> {
         self.hold(deadline).await;
         self.cluster.start_node(second)?;
         self.note(format!("start {second}"));
-        let node = self.cluster.nodes().get(asked).context("no such node")?;
+        let node = self.cluster.nodes().get(gateway).context("no such node")?;
         node.execute_retrying(UNTHROTTLE).await?;
         filled.map(drop)
     }

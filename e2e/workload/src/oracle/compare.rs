@@ -9,11 +9,11 @@ use super::model::{Row, Summary, Table};
 use super::statement::Keys;
 
 /// The most differing rows that a finding lists.
-const MOST_SHOWN: usize = 5;
+const MAX_SHOWN: usize = 5;
 
 /// A row as the database returned it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Seen {
+pub(super) struct ActualRow {
     /// The integer key.
     pub(super) k: i64,
     /// The text part of the key, or empty for short keys.
@@ -25,11 +25,11 @@ pub(super) struct Seen {
 }
 
 /// An abbreviated row, for messages.
-struct Shown<'a>(i64, &'a str);
+struct AbbreviatedRow<'a>(i64, &'a str);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for AbbreviatedRow<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Shown(n, v) = self;
+        let AbbreviatedRow(n, v) = self;
         let (head, more) = match v.get(..16) {
             Some(head) if v.len() > 16 => (head, "…"),
             _ => (*v, ""),
@@ -39,9 +39,9 @@ impl fmt::Display for Shown<'_> {
 }
 
 /// Describes the first few differing rows and their total number. Returns `None` if all rows match.
-pub(super) fn differences(expected: &Table, keys: Keys, seen: &[Seen]) -> Option<String> {
+pub(super) fn differences(expected: &Table, keys: Keys, seen: &[ActualRow]) -> Option<String> {
     let mut differences = Vec::new();
-    let mut found: BTreeMap<i64, &Seen> = BTreeMap::new();
+    let mut found: BTreeMap<i64, &ActualRow> = BTreeMap::new();
     for row in seen {
         if found.insert(row.k, row).is_some() {
             differences.push(format!("row {} is there twice", row.k));
@@ -49,11 +49,11 @@ pub(super) fn differences(expected: &Table, keys: Keys, seen: &[Seen]) -> Option
     }
     for (k, Row { n, v }) in expected.rows() {
         let Some(row) = found.remove(k) else {
-            differences.push(format!("row {k} is missing: {}", Shown(*n, v)));
+            differences.push(format!("row {k} is missing: {}", AbbreviatedRow(*n, v)));
             continue;
         };
         if row.n != *n || row.v.as_str() != &**v {
-            let (seen, expected) = (Shown(row.n, &row.v), Shown(*n, v));
+            let (seen, expected) = (AbbreviatedRow(row.n, &row.v), AbbreviatedRow(*n, v));
             differences.push(format!("row {k} has {seen}, not {expected}"));
         }
         if row.t != keys.text(*k) {
@@ -61,20 +61,20 @@ pub(super) fn differences(expected: &Table, keys: Keys, seen: &[Seen]) -> Option
         }
     }
     for (k, row) in found {
-        differences.push(format!("row {k} should not be there: {}", Shown(row.n, &row.v)));
+        differences.push(format!("row {k} should not be there: {}", AbbreviatedRow(row.n, &row.v)));
     }
     if differences.is_empty() {
         return None;
     }
     let total = differences.len();
-    differences.truncate(MOST_SHOWN);
+    differences.truncate(MAX_SHOWN);
     Some(format!("{total} of {} rows differ: {}", expected.rows().len(), differences.join("; ")))
 }
 
 /// The successive states of a table, for checking a concurrent reader. The reader must see one
 /// complete state, and none older than the last acknowledged before it began.
 #[derive(Debug, Default)]
-pub(super) struct States(Mutex<Inner>);
+pub(super) struct StateHistory(Mutex<Inner>);
 
 #[derive(Debug, Default)]
 struct Inner {
@@ -87,13 +87,13 @@ struct Inner {
 
 /// The oldest state that a read may see, taken when the read begins.
 #[derive(Clone, Debug)]
-pub(super) struct Since {
+pub(super) struct ReadStart {
     /// The table to read.
     pub(super) table: String,
     state: usize,
 }
 
-impl States {
+impl StateHistory {
     /// Starts over with a new, empty table.
     pub(super) fn restart(&self, table: &str) {
         let (table, states) = (table.to_owned(), vec![Some(Summary::default())]);
@@ -119,13 +119,13 @@ impl States {
     }
 
     /// Returns the oldest state that a read beginning now may see.
-    pub(super) fn now(&self) -> Since {
+    pub(super) fn now(&self) -> ReadStart {
         let inner = self.0.lock();
-        Since { table: inner.table.clone(), state: inner.acknowledged }
+        ReadStart { table: inner.table.clone(), state: inner.acknowledged }
     }
 
     /// Checks the result of a read that has just ended, and describes the anomaly if there is one.
-    pub(super) fn judge(&self, since: &Since, seen: Summary) -> Option<String> {
+    pub(super) fn check(&self, since: &ReadStart, seen: Summary) -> Option<String> {
         let inner = self.0.lock();
         if inner.table != since.table {
             return None;
@@ -135,7 +135,7 @@ impl States {
             return None;
         }
         let earlier = inner.states.iter().take(since.state).flatten().any(|state| *state == seen);
-        let kind = if earlier { "an old state" } else { "a state that never was" };
+        let kind = if earlier { "an old state" } else { "a state that never existed" };
         let allowed: Vec<&Summary> = allowed.iter().flatten().take(4).collect();
         Some(format!("a reader saw {kind}: {seen:?}, allowed were {allowed:?}"))
     }
@@ -156,8 +156,8 @@ mod tests {
         open.commit()
     }
 
-    fn seen(table: &Table, keys: Keys) -> Vec<Seen> {
-        let row = |(k, row): (&i64, &Row)| Seen {
+    fn seen(table: &Table, keys: Keys) -> Vec<ActualRow> {
+        let row = |(k, row): (&i64, &Row)| ActualRow {
             k: *k,
             t: keys.text(*k),
             n: row.n,
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_as_it_should_be_is_accepted() {
+    fn matching_rows_are_accepted() {
         let table = table(50);
         assert_eq!(differences(&table, Keys::Short, &seen(&table, Keys::Short)), None);
         assert_eq!(differences(&table, Keys::Long, &seen(&table, Keys::Long)), None);
@@ -176,10 +176,13 @@ mod tests {
     #[test]
     fn each_kind_of_difference_is_found() {
         let table = table(50);
-        type Damage = fn(&mut Vec<Seen>);
+        type Damage = fn(&mut Vec<ActualRow>);
         let damages: [(Damage, &str); 6] = [
             (|rows| drop(rows.remove(7)), "row 7 is missing"),
-            (|rows| rows.push(Seen { k: 90, ..rows[0].clone() }), "row 90 should not be there"),
+            (
+                |rows| rows.push(ActualRow { k: 90, ..rows[0].clone() }),
+                "row 90 should not be there",
+            ),
             (|rows| rows.push(rows[3].clone()), "row 3 is there twice"),
             (|rows| rows[4].n += 1, "row 4 has n 8"),
             (|rows| rows[5].v.push('x'), "row 5 has n 7, 201 bytes"),
@@ -195,22 +198,23 @@ mod tests {
     }
 
     #[test]
-    fn a_reader_may_see_what_is_under_way_and_nothing_old() {
-        let (states, of) = (States::default(), |count| Summary { count, ..Summary::default() });
+    fn a_reader_may_see_an_unacknowledged_state_but_no_stale_one() {
+        let (states, of) =
+            (StateHistory::default(), |count| Summary { count, ..Summary::default() });
         states.restart("a");
         let since = states.now();
         states.propose(of(5));
-        assert_eq!(states.judge(&since, of(0)), None);
-        assert_eq!(states.judge(&since, of(5)), None);
-        assert!(states.judge(&since, of(3)).expect("half").contains("never was"));
+        assert_eq!(states.check(&since, of(0)), None);
+        assert_eq!(states.check(&since, of(5)), None);
+        assert!(states.check(&since, of(3)).expect("half").contains("never existed"));
         states.acknowledge();
-        assert_eq!(states.judge(&since, of(0)), None, "it began before");
+        assert_eq!(states.check(&since, of(0)), None, "it began before");
         let since = states.now();
-        assert!(states.judge(&since, of(0)).expect("stale").contains("an old state"));
+        assert!(states.check(&since, of(0)).expect("stale").contains("an old state"));
         states.propose(of(9));
         states.withdraw();
-        assert!(states.judge(&since, of(9)).is_some(), "it failed");
+        assert!(states.check(&since, of(9)).is_some(), "it failed");
         states.restart("b");
-        assert_eq!(states.judge(&since, of(1)), None, "another table");
+        assert_eq!(states.check(&since, of(1)), None, "another table");
     }
 }

@@ -14,16 +14,16 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::model::{Expected, Table, Transaction};
 use super::statement::{
-    Change, Conflict, Fill, Keys, Rows, Statement, VALUE_BYTES_REFUSED, VALUE_BYTES_TAKEN,
+    Change, Conflict, Fill, Keys, Rows, Statement, VALUE_BYTES_ACCEPTED, VALUE_BYTES_REFUSED,
 };
 use crate::session::Isolation;
 
 /// The exclusive upper limit of row keys.
-pub(super) const NUMBERS: i64 = 8000;
+pub(super) const KEY_COUNT: i64 = 8000;
 /// The size above which the next statement shrinks the table.
 pub(super) const TABLE_BYTES: usize = 24 << 20;
 /// The most rows that one statement writes.
-const MOST_ROWS: usize = 5000;
+const MAX_ROWS: usize = 5000;
 
 /// A statement and its expected result.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -81,19 +81,19 @@ pub(super) struct Generator {
     /// Whether the database must reject oversized values.
     refuses: bool,
     /// The divisor for the row counts and sizes of large statements.
-    part: usize,
+    divisor: usize,
     savepoints: u32,
 }
 
 impl Generator {
     /// Creates a generator. `refuses` says whether the database rejects oversized values.
     pub(super) fn new(seed: u64, keys: Keys, refuses: bool) -> Generator {
-        Generator { rng: StdRng::seed_from_u64(seed), keys, refuses, part: 1, savepoints: 0 }
+        Generator { rng: StdRng::seed_from_u64(seed), keys, refuses, divisor: 1, savepoints: 0 }
     }
 
-    /// Scales large statements down by `part`. Under tiny limits, full sizes only make a run slow.
-    pub(super) fn divided_by(self, part: usize) -> Generator {
-        Generator { part, ..self }
+    /// Scales large statements down by `divisor`. Under tiny limits, full sizes only make a run slow.
+    pub(super) fn divided_by(self, divisor: usize) -> Generator {
+        Generator { divisor, ..self }
     }
 
     pub(super) fn keys(&self) -> Keys {
@@ -103,7 +103,7 @@ impl Generator {
     /// Generates the next transaction on `table`.
     pub(super) fn next(&mut self, table: &Table) -> Script {
         if self.rng.random_bool(0.45) {
-            return self.alone(table);
+            return self.implicit(table);
         }
         let isolation = *[Isolation::Serializable, Isolation::ReadCommitted]
             .choose(&mut self.rng)
@@ -128,7 +128,7 @@ impl Generator {
 
     /// Generates a small transaction with one statement of each kind. With tiny limits on a slow
     /// machine a run has only dozens of transactions, too few to cover every kind by chance.
-    pub(super) fn tour(&mut self, table: &Table) -> Script {
+    pub(super) fn one_of_each_kind(&mut self, table: &Table) -> Script {
         let (n, fill) = (self.number(), self.fill(100));
         let series = |to, conflict| Statement::Series {
             from: 0,
@@ -158,7 +158,7 @@ impl Generator {
     }
 
     /// Generates an implicit transaction.
-    fn alone(&mut self, table: &Table) -> Script {
+    fn implicit(&mut self, table: &Table) -> Script {
         let mut open = Transaction::begin(table);
         let statement = self.change(&open);
         let expected = open.perform(&statement);
@@ -181,10 +181,10 @@ impl Generator {
         let (count, bytes) = *[(300, 20_000), (600, 8_000), (1500, 30)]
             .choose(&mut self.rng)
             .unwrap_or(&(300, 20_000));
-        let first = self.rng.random_range(0..NUMBERS);
+        let first = self.rng.random_range(0..KEY_COUNT);
         let fill = self.fill(bytes);
-        for k in (first..).take(count / self.part) {
-            let (keys, n, conflict) = (vec![k % NUMBERS], self.number(), Conflict::Upsert);
+        for k in (first..).take(count / self.divisor) {
+            let (keys, n, conflict) = (vec![k % KEY_COUNT], self.number(), Conflict::Upsert);
             let written_out = self.rng.random_bool(0.5);
             let fill = fill.clone();
             let statement = Statement::Insert { keys, n, fill, conflict, written_out };
@@ -229,7 +229,7 @@ impl Generator {
             40..50 => self.copy(open),
             50..75 => self.update(open),
             75..94 => self.delete(open),
-            94..98 if self.refuses => self.beyond(open),
+            94..98 if self.refuses => self.oversized_insert(open),
             _ => Statement::Truncate,
         }
     }
@@ -238,7 +238,10 @@ impl Generator {
         match self.rng.random_range(0..6) {
             0 => Statement::Truncate,
             1 => Statement::Delete(Rows::All),
-            2 => Statement::Delete(Rows::Range(0, NUMBERS - self.rng.random_range(1..NUMBERS / 4))),
+            2 => Statement::Delete(Rows::Range(
+                0,
+                KEY_COUNT - self.rng.random_range(1..KEY_COUNT / 4),
+            )),
             3 => Statement::Update(Rows::All, Change::Cut(self.rng.random_range(1..100))),
             4 => {
                 let fill = self.fill_of_rows(open, Rows::All, TABLE_BYTES / 8);
@@ -260,21 +263,24 @@ impl Generator {
     /// Draws a row count and a value size.
     fn size(&mut self) -> (usize, usize) {
         match self.scale() {
-            Scale::Few => (self.rng.random_range(1..=10), self.spread(1, 4000)),
-            Scale::Many => (self.spread(50, MOST_ROWS / self.part), self.spread(1, 120)),
+            Scale::Few => (self.rng.random_range(1..=10), self.log_uniform(1, 4000)),
+            Scale::Many => {
+                (self.log_uniform(50, MAX_ROWS / self.divisor), self.log_uniform(1, 120))
+            }
             Scale::Wide => {
-                let (bytes, total) = (self.spread(1000, 250_000), self.spread(1 << 20, 12 << 20));
-                ((total / self.part / bytes).max(1), bytes)
+                let (bytes, total) =
+                    (self.log_uniform(1000, 250_000), self.log_uniform(1 << 20, 12 << 20));
+                ((total / self.divisor / bytes).max(1), bytes)
             }
             Scale::Huge => {
-                let bytes = self.spread(1 << 20, VALUE_BYTES_TAKEN) / self.part;
+                let bytes = self.log_uniform(1 << 20, VALUE_BYTES_ACCEPTED) / self.divisor;
                 (self.rng.random_range(1..=2), bytes)
             }
         }
     }
 
     /// Draws a number from a log-uniform distribution.
-    fn spread(&mut self, from: usize, to: usize) -> usize {
+    fn log_uniform(&mut self, from: usize, to: usize) -> usize {
         let (low, high) = ((from as f64).ln(), (to as f64).ln());
         let drawn = self.rng.random_range(low..=high).exp();
         #[expect(
@@ -303,7 +309,7 @@ impl Generator {
     fn fill_of_rows(&mut self, open: &Transaction, rows: Rows, most: usize) -> Fill {
         let count = open.table().rows().keys().filter(|k| rows.has(**k)).count().max(1);
         let (_, bytes) = self.size();
-        self.fill(bytes.min(most / self.part / count).max(1))
+        self.fill(bytes.min(most / self.divisor / count).max(1))
     }
 
     fn number(&mut self) -> i64 {
@@ -317,10 +323,10 @@ impl Generator {
 
     /// Draws distinct keys, either close together or far apart.
     fn some_keys(&mut self, count: usize) -> Vec<i64> {
-        let first = self.rng.random_range(0..NUMBERS);
+        let first = self.rng.random_range(0..KEY_COUNT);
         let step = *[1, 1, 3, 7, 501].choose(&mut self.rng).unwrap_or(&1);
-        // The steps are coprime to `NUMBERS`, so no key repeats.
-        (0..NUMBERS).take(count).map(|n| (first + n * step) % NUMBERS).collect()
+        // The steps are coprime to `KEY_COUNT`, so no key repeats.
+        (0..KEY_COUNT).take(count).map(|n| (first + n * step) % KEY_COUNT).collect()
     }
 
     fn insert(&mut self) -> Statement {
@@ -329,16 +335,16 @@ impl Generator {
         let count = count.min(300);
         let (n, fill, conflict) = (self.number(), self.fill(bytes), self.conflict());
         // Literal values count towards the size limit of the message.
-        let written_out = count * bytes < VALUE_BYTES_TAKEN / 2 && self.rng.random_bool(0.5);
+        let written_out = count * bytes < VALUE_BYTES_ACCEPTED / 2 && self.rng.random_bool(0.5);
         Statement::Insert { keys: self.some_keys(count), n, fill, conflict, written_out }
     }
 
     fn series(&mut self) -> Statement {
         let (count, bytes) = self.size();
         let step = self.rng.random_range(1..4);
-        let from = self.rng.random_range(0..NUMBERS - 1);
+        let from = self.rng.random_range(0..KEY_COUNT - 1);
         let count = i64::try_from(count).unwrap_or(1);
-        let to = (from + (count - 1) * step).min(NUMBERS - 1);
+        let to = (from + (count - 1) * step).min(KEY_COUNT - 1);
         let (n, fill, conflict) = (self.number(), self.fill(bytes), self.conflict());
         Statement::Series { from, to, step, n, fill, conflict }
     }
@@ -354,7 +360,7 @@ impl Generator {
     }
 
     fn rows(&mut self, open: &Transaction) -> Rows {
-        let from = self.rng.random_range(0..NUMBERS);
+        let from = self.rng.random_range(0..KEY_COUNT);
         match self.rng.random_range(0..10) {
             0..4 => {
                 let keys: Vec<i64> =
@@ -362,7 +368,7 @@ impl Generator {
                 Rows::One(keys.first().copied().unwrap_or(from))
             }
             4..7 => {
-                let width = self.spread(1, NUMBERS.unsigned_abs().try_into().unwrap_or(1));
+                let width = self.log_uniform(1, KEY_COUNT.unsigned_abs().try_into().unwrap_or(1));
                 Rows::Range(from, from.saturating_add(i64::try_from(width).unwrap_or(1)))
             }
             7 => {
@@ -384,12 +390,12 @@ impl Generator {
             5..7 => Change::Add(self.number()),
             7..9 => {
                 let longest = open.table().rows().values().map(|row| row.v.len()).max();
-                let left = VALUE_BYTES_TAKEN.saturating_sub(longest.unwrap_or_default());
+                let left = VALUE_BYTES_ACCEPTED.saturating_sub(longest.unwrap_or_default());
                 let (_, bytes) = self.size();
-                let times = bytes.min(TABLE_BYTES / 4 / self.part / matched).min(left) / 3;
+                let times = bytes.min(TABLE_BYTES / 4 / self.divisor / matched).min(left) / 3;
                 Change::Append("+=.".to_owned(), times)
             }
-            _ => Change::Cut(self.spread(1, 20_000)),
+            _ => Change::Cut(self.log_uniform(1, 20_000)),
         };
         Statement::Update(rows, change)
     }
@@ -404,13 +410,14 @@ impl Generator {
     }
 
     /// Generates an INSERT of a value that exceeds the row size limit.
-    fn beyond(&mut self, open: &Transaction) -> Statement {
+    fn oversized_insert(&mut self, open: &Transaction) -> Statement {
         let fill = Fill {
             unit: "0123456789".to_owned(),
             times: VALUE_BYTES_REFUSED / 10,
             numbered: false,
         };
-        let free = (0..NUMBERS).find(|k| !open.table().rows().contains_key(k)).unwrap_or(NUMBERS);
+        let free =
+            (0..KEY_COUNT).find(|k| !open.table().rows().contains_key(k)).unwrap_or(KEY_COUNT);
         let n = self.number();
         Statement::Insert {
             keys: vec![free],
@@ -442,8 +449,8 @@ mod tests {
     }
 
     #[test]
-    fn the_tour_has_every_kind_and_no_refusal() {
-        let steps = Generator::new(1, Keys::Short, true).tour(&Table::default()).steps;
+    fn the_first_transaction_has_every_kind_and_no_failure() {
+        let steps = Generator::new(1, Keys::Short, true).one_of_each_kind(&Table::default()).steps;
         assert!(KINDS.iter().all(|kind| steps.iter().any(|step| step.statement.kind() == *kind)));
         assert!(!steps.iter().any(|step| matches!(step.expected, Expected::Refused(_))));
     }
@@ -458,14 +465,14 @@ mod tests {
     }
 
     #[test]
-    fn the_seed_decides() {
+    fn the_seed_determines_the_transactions() {
         let steps = |seed| scripts(seed, 20).into_iter().map(|s| s.steps).collect::<Vec<_>>();
         assert_eq!(steps(3), steps(3));
         assert_ne!(steps(3), steps(4));
     }
 
     #[test]
-    fn a_run_has_all_kinds_and_sizes_on_both_sides_of_the_bounds() {
+    fn a_run_has_all_kinds_and_sizes_on_both_sides_of_the_limits() {
         let scripts = scripts(1, 300);
         for kind in KINDS {
             let has = |script: &&Script| script.steps.iter().any(|s| s.statement.kind() == kind);

@@ -31,8 +31,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use compare::States;
-use generate::{NUMBERS, Script};
+use compare::StateHistory;
+use generate::{KEY_COUNT, Script};
 use parking_lot::Mutex;
 use statement::Dialect;
 use stream::Stream;
@@ -40,10 +40,10 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::driver::Clients;
-use crate::history::Order;
-use crate::nemesis::Deeds;
-use crate::report::{self, RunReport, too_little, verdict_name};
-use crate::run::{Course, Plan, Target, arrange, suffer};
+use crate::history::EventClock;
+use crate::nemesis::FaultLog;
+use crate::report::{self, RunReport, inconclusive_reason, verdict_name};
+use crate::run::{Plan, RunProgress, Target, arrange, run_nemesis};
 use crate::session::{Failure, Row, Session, Style};
 use crate::verdict::Verdict;
 use crate::workload;
@@ -54,9 +54,9 @@ pub const NAME: &str = "oracle";
 /// The most concurrent streams.
 const STREAMS: usize = 4;
 /// The divisor for the sizes of large statements when the nodes have tiny limits.
-const SMALL_PART: usize = 16;
+const TINY_LIMITS_DIVISOR: usize = 16;
 /// The number of calls of another workload that one transaction here counts as.
-const WORTH: u64 = 10;
+const CALLS_PER_TRANSACTION: u64 = 10;
 
 /// The SQLSTATEs that a run may encounter.
 struct SqlState;
@@ -68,12 +68,12 @@ impl SqlState {
     const UNKNOWN: &str = "40003";
     /// The errors that killed, partitioned, paused or tightly limited nodes return: shutdown,
     /// unavailable range or node, timeout, out of memory, or an unavailable table.
-    const FAULTY: [&str; 7] = ["57P01", "57P03", "57014", "58000", "08006", "53200", "55P03"];
+    const FROM_FAULTS: [&str; 7] = ["57P01", "57P03", "57014", "58000", "08006", "53200", "55P03"];
 }
 
 /// The counters of an oracle run.
 #[derive(Debug, Default)]
-struct Tally {
+struct Counters {
     /// The transactions that committed or rolled back as expected.
     ended: u64,
     committed: u64,
@@ -91,7 +91,7 @@ struct Tally {
     kinds: BTreeSet<&'static str>,
 }
 
-impl Tally {
+impl Counters {
     fn count(&mut self, script: &Script, committed: bool) {
         self.statements += script.steps.len() as u64;
         if committed {
@@ -104,20 +104,20 @@ impl Tally {
 
 /// The state that the tasks of an oracle run share.
 #[derive(Debug)]
-struct Shared {
+struct RunContext {
     ports: Vec<u16>,
     clients: Clients,
     dialect: Dialect,
     /// Whether faults or tiny limits may make statements fail.
-    is_harsh: bool,
+    may_fail: bool,
     /// The divisor for the row counts and sizes of large statements.
-    part: usize,
+    divisor: usize,
     stop: AtomicBool,
-    tally: Mutex<Tally>,
+    counters: Mutex<Counters>,
     findings: Mutex<Vec<(String, Vec<String>)>>,
 }
 
-impl Shared {
+impl RunContext {
     fn is_over(&self) -> bool {
         self.stop.load(Ordering::Acquire)
     }
@@ -132,8 +132,8 @@ impl Shared {
     fn allows(&self, failure: &Failure) -> bool {
         match failure.state() {
             Some(SqlState::RESTART | SqlState::UNKNOWN) => true,
-            Some(state) => self.is_harsh && SqlState::FAULTY.contains(&state),
-            None => self.is_harsh,
+            Some(state) => self.may_fail && SqlState::FROM_FAULTS.contains(&state),
+            None => self.may_fail,
         }
     }
 
@@ -143,7 +143,7 @@ impl Shared {
     }
 
     /// Runs a query at `node` on a new connection.
-    async fn ask(&self, node: usize, sql: &str) -> Result<Vec<Row>, Failure> {
+    async fn query(&self, node: usize, sql: &str) -> Result<Vec<Row>, Failure> {
         self.connect(node, Style::Simple).await?.rows_of_text(sql).await
     }
 }
@@ -163,28 +163,28 @@ pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
         seed: plan.seed,
     };
     let on_cluster = matches!(target, Target::Cluster(_));
-    let has_small_bounds =
+    let has_tiny_limits =
         matches!(target, Target::Cluster(cluster) if !cluster.limits().is_empty());
-    let shared = Arc::new(Shared {
+    let context = Arc::new(RunContext {
         ports: target.ports(),
         clients,
         dialect: if on_cluster { Dialect::Crdb } else { Dialect::Postgres },
-        is_harsh: has_small_bounds || !(plan.nemesis.is_none() || plan.nemesis.are_brief()),
-        part: if has_small_bounds { SMALL_PART } else { 1 },
+        may_fail: has_tiny_limits || !(plan.nemesis.is_none() || plan.nemesis.are_brief()),
+        divisor: if has_tiny_limits { TINY_LIMITS_DIVISOR } else { 1 },
         stop: AtomicBool::new(false),
-        tally: Mutex::default(),
+        counters: Mutex::default(),
         findings: Mutex::default(),
     });
     let mut verdict = Verdict::valid();
     let (mut streams, mut states, mut tables) = (Vec::new(), Vec::new(), Vec::new());
     for n in 0..plan.clients.clamp(1, STREAMS) {
         let name = format!("r{}_{}_oracle{n}", std::process::id(), plan.seed);
-        let seen = Arc::new(States::default());
+        let seen = Arc::new(StateHistory::default());
         let seed = plan.seed.wrapping_mul(1000).wrapping_add(n as u64);
-        let stream = Stream::new(Arc::clone(&shared), Arc::clone(&seen), &name, seed);
+        let stream = Stream::new(Arc::clone(&context), Arc::clone(&seen), &name, seed);
         let columns = stream.keys().columns();
-        shared.clients.set_up(&[format!("CREATE TABLE {name} ({columns})")]).await?;
-        tables.push(workload::Table { name, columns, keys: 0..NUMBERS });
+        context.clients.set_up(&[format!("CREATE TABLE {name} ({columns})")]).await?;
+        tables.push(workload::Table { name, columns, keys: 0..KEY_COUNT });
         streams.push(stream);
         states.push(seen);
     }
@@ -195,99 +195,104 @@ pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
         // it.
         states.clear();
     }
-    let (began, course, order) = (Instant::now(), Course::new(plan), Order::default());
-    let suffering = suffer(&order, tables, target, plan, &course);
-    let (ended, deeds) =
-        tokio::join!(until_ended(&shared, streams, states, plan, &course), suffering);
-    let (deeds, seconds) = (deeds?, began.elapsed().as_secs_f64());
+    let (began, progress, clock) = (Instant::now(), RunProgress::new(plan), EventClock::default());
+    let nemesis = run_nemesis(&clock, tables, target, plan, &progress);
+    let (ended, fault_log) =
+        tokio::join!(until_ended(&context, streams, states, plan, &progress), nemesis);
+    let (fault_log, seconds) = (fault_log?, began.elapsed().as_secs_f64());
     ended?;
     if let Target::Cluster(cluster) = target {
-        cluster.complaints().into_iter().for_each(|complaint| verdict.find(complaint));
+        cluster.crashes().into_iter().for_each(|crash| verdict.find(crash));
     }
-    Ok(sum_up(&shared, plan, seconds, deeds, verdict))
+    Ok(build_report(&context, plan, seconds, fault_log, verdict))
 }
 
 /// Runs the streams until the run is over or an anomaly is found.
 async fn until_ended(
-    shared: &Arc<Shared>,
+    context: &Arc<RunContext>,
     streams: Vec<Stream>,
-    states: Vec<Arc<States>>,
+    states: Vec<Arc<StateHistory>>,
     plan: &Plan,
-    course: &Course,
+    progress: &RunProgress,
 ) -> Result<()> {
     let mut running = JoinSet::new();
     for stream in streams {
         running.spawn(stream.run());
     }
     for (n, states) in (0..).zip(states) {
-        running.spawn(stream::observe(Arc::clone(shared), states, plan.seed.wrapping_add(n)));
+        running.spawn(stream::observe(Arc::clone(context), states, plan.seed.wrapping_add(n)));
     }
-    let shows_enough = || {
-        let tally = shared.tally.lock();
-        let kinds = kinds(&tally).values().all(|committed| *committed);
-        kinds && tally.ended >= plan.least_calls / WORTH
+    let is_conclusive = || {
+        let counters = context.counters.lock();
+        let kinds = kinds(&counters).values().all(|committed| *committed);
+        kinds && counters.ended >= plan.min_calls / CALLS_PER_TRANSACTION
     };
-    let over = course.is_over(shows_enough);
+    let over = progress.is_over(is_conclusive);
     tokio::pin!(over);
     loop {
         tokio::select! {
-            () = &mut over, if !shared.is_over() => shared.stop.store(true, Ordering::Release),
+            () = &mut over, if !context.is_over() => context.stop.store(true, Ordering::Release),
             joined = running.join_next() => match joined {
                 Some(stream) => stream.context("a stream")?,
                 None => break,
             },
         }
     }
-    course.ended.store(true, Ordering::Release);
+    progress.ended.store(true, Ordering::Release);
     Ok(())
 }
 
 /// Returns each kind of statement, and whether a transaction with one committed.
-fn kinds(tally: &Tally) -> BTreeMap<String, bool> {
-    let kind = |kind: &&'static str| ((*kind).to_owned(), tally.kinds.contains(kind));
+fn kinds(counters: &Counters) -> BTreeMap<String, bool> {
+    let kind = |kind: &&'static str| ((*kind).to_owned(), counters.kinds.contains(kind));
     statement::KINDS.iter().map(kind).collect()
 }
 
-fn sum_up(
-    shared: &Shared,
+fn build_report(
+    context: &RunContext,
     plan: &Plan,
     seconds: f64,
-    deeds: Deeds,
+    fault_log: FaultLog,
     mut verdict: Verdict,
 ) -> RunReport {
-    let tally = std::mem::take(&mut *shared.tally.lock());
-    let findings = std::mem::take(&mut *shared.findings.lock());
+    let counters = std::mem::take(&mut *context.counters.lock());
+    let findings = std::mem::take(&mut *context.findings.lock());
     let mut history = None;
     for (finding, log) in &findings {
         verdict.find(finding);
         if !log.is_empty() {
-            history = keep(plan, log);
+            history = save_history(plan, log);
         }
     }
-    let calls = report::Tally {
-        attempted: tally.ended + tally.failed + tally.unknown,
-        ok: tally.ended,
-        fail: tally.failed,
-        info: tally.unknown,
+    let calls = report::CallCounts {
+        attempted: counters.ended + counters.failed + counters.unknown,
+        ok: counters.ended,
+        fail: counters.failed,
+        info: counters.unknown,
     };
     // Each fault may leave one call of every stream with an unknown outcome, which is expected.
-    let interrupted = STREAMS as u64 * deeds.done.values().sum::<u64>();
-    if let Some(why) = too_little(calls, plan.least_calls / WORTH, interrupted, &kinds(&tally)) {
+    let interrupted = STREAMS as u64 * fault_log.done.values().sum::<u64>();
+    if let Some(why) = inconclusive_reason(
+        calls,
+        plan.min_calls / CALLS_PER_TRANSACTION,
+        interrupted,
+        &kinds(&counters),
+    ) {
         verdict.unknown(why);
     }
-    if !plan.nemesis.is_none() && deeds.done.is_empty() {
-        verdict.unknown(format!("no fault took effect: {:?}", deeds.refused));
+    if !plan.nemesis.is_none() && fault_log.done.is_empty() {
+        verdict.unknown(format!("no fault took effect: {:?}", fault_log.refused));
     }
     verdict.note(format!(
-        "{} statements, {} commits of {} MiB, {} rows compared, {} readings beside, {} \
-         transactions run again, {} splits",
-        tally.statements,
-        tally.committed,
-        tally.bytes >> 20,
-        tally.rows_compared,
-        tally.observations,
-        tally.restarts,
-        tally.splits
+        "{} statements, {} commits of {} MiB, {} rows compared, {} concurrent reads, {} \
+         transaction retries, {} splits",
+        counters.statements,
+        counters.committed,
+        counters.bytes >> 20,
+        counters.rows_compared,
+        counters.observations,
+        counters.restarts,
+        counters.splits
     ));
     RunReport {
         workload: NAME.to_owned(),
@@ -295,9 +300,9 @@ fn sum_up(
         seconds,
         calls,
         ok_during_faults: 0,
-        faults: deeds.done,
-        refused: deeds.refused,
-        failures: report::reasons_of(tally.failures.iter().map(String::as_str)),
+        faults: fault_log.done,
+        refused: fault_log.refused,
+        failures: report::reasons_of(counters.failures.iter().map(String::as_str)),
         verdict: verdict_name(&verdict).to_owned(),
         findings: verdict.findings,
         notes: verdict.notes,
@@ -308,23 +313,23 @@ fn sum_up(
 }
 
 /// Saves the statements that ran on a table with an anomaly, and returns the file's path.
-fn keep(plan: &Plan, log: &[String]) -> Option<String> {
-    let path = plan.keep.join(format!("{NAME}-{}-{}.sql", plan.nemesis, plan.seed));
-    std::fs::create_dir_all(&plan.keep).ok()?;
+fn save_history(plan: &Plan, log: &[String]) -> Option<String> {
+    let path = plan.history_dir.join(format!("{NAME}-{}-{}.sql", plan.nemesis, plan.seed));
+    std::fs::create_dir_all(&plan.history_dir).ok()?;
     std::fs::write(&path, log.join("\n")).ok()?;
     Some(path.display().to_string())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::compare::{Seen, differences};
+    use super::compare::{ActualRow, differences};
     use super::generate::Generator;
     use super::model::Table;
     use super::statement::Keys;
 
     /// Simulates a database that drops a transaction's writes beyond `most` bytes, and returns its
     /// rows.
-    fn lossy(before: &Table, after: &Table, most: usize) -> Vec<Seen> {
+    fn lossy(before: &Table, after: &Table, most: usize) -> Vec<ActualRow> {
         let mut rows = before.rows().clone();
         rows.retain(|k, _| after.rows().contains_key(k));
         let mut written = 0;
@@ -336,7 +341,7 @@ mod tests {
         }
         let seen = rows.into_iter().map(|(k, row)| {
             let (t, v) = (Keys::Long.text(k), row.v.to_string());
-            Seen { k, t, n: row.n, v }
+            ActualRow { k, t, n: row.n, v }
         });
         seen.collect()
     }

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::statement::{Change, Conflict, Fill, Rows, Statement, VALUE_BYTES_TAKEN};
+use super::statement::{Change, Conflict, Fill, Rows, Statement, VALUE_BYTES_ACCEPTED};
 
 /// The SQLSTATE for a duplicate key.
 pub(super) const UNIQUE_VIOLATION: &str = "23505";
@@ -109,7 +109,7 @@ impl Table {
     ) -> Result<Changed, &'static str> {
         let mut new = Vec::new();
         for k in keys {
-            if fill.bytes(k) > VALUE_BYTES_TAKEN {
+            if fill.bytes(k) > VALUE_BYTES_ACCEPTED {
                 return Err(PROGRAM_LIMIT);
             }
             let n = match (self.rows.get(&k), conflict) {
@@ -134,7 +134,7 @@ impl Table {
                 }
                 Change::Cut(length) => Row { n: *n, v: v.get(..*length).unwrap_or(v).into() },
             };
-            if row.v.len() > VALUE_BYTES_TAKEN {
+            if row.v.len() > VALUE_BYTES_ACCEPTED {
                 return Err(PROGRAM_LIMIT);
             }
             new.push((*k, row));
@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn an_insert_does_with_a_key_that_exists_what_it_says() {
+    fn an_insert_follows_its_conflict_clause() {
         let mut open = Transaction::begin(&Table::default());
         assert_eq!(open.perform(&insert(&[1, 2], 10, Conflict::Fail)), Expected::Changed(2));
         assert_eq!(open.perform(&insert(&[2, 3], 5, Conflict::Nothing)), Expected::Changed(1));
@@ -283,7 +283,7 @@ mod tests {
         assert_eq!(open.table().rows().len(), 1);
         open.perform(&Statement::RollbackTo(1));
         assert!(!open.has_failed());
-        let (keys, fill) = (vec![9], fill("0123456789", VALUE_BYTES_TAKEN));
+        let (keys, fill) = (vec![9], fill("0123456789", VALUE_BYTES_ACCEPTED));
         assert_eq!(
             open.perform(&Statement::Copy { keys, n: 0, fill }),
             Expected::Refused(PROGRAM_LIMIT)
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn updates_change_what_they_name() {
+    fn updates_change_only_matching_rows() {
         let mut open = Transaction::begin(&Table::default());
         open.perform(&insert(&[1, 2, 3, 4], 0, Conflict::Fail));
         let update = |rows, change| Statement::Update(rows, change);
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn savepoints_take_back_what_came_after_them() {
+    fn rollback_to_a_savepoint_undoes_later_writes() {
         let mut open = Transaction::begin(&Table::default());
         let count = |open: &Transaction| open.table().rows().len();
         open.perform(&Statement::Savepoint(1));

@@ -6,7 +6,7 @@ use std::fmt;
 use crate::session::Value;
 
 /// The largest value that crdb must accept.
-pub(super) const VALUE_BYTES_TAKEN: usize = 15 << 20;
+pub(super) const VALUE_BYTES_ACCEPTED: usize = 15 << 20;
 /// A value size that crdb must reject.
 pub(super) const VALUE_BYTES_REFUSED: usize = 17 << 20;
 
@@ -367,7 +367,7 @@ mod tests {
     }
 
     #[test]
-    fn an_upsert_is_spelled_as_each_database_wants_it() {
+    fn an_upsert_is_rendered_for_each_dialect() {
         let conflict = Conflict::Upsert;
         let series = Statement::Series { from: 1, to: 9, step: 2, n: 5, fill: fill(), conflict };
         assert_eq!(
@@ -384,7 +384,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_out_is_what_the_expressions_make() {
+    fn literal_values_equal_their_expressions() {
         let insert = |written_out| Statement::Insert {
             keys: vec![5, 6],
             n: 1,

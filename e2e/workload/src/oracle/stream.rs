@@ -17,11 +17,11 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::time::{Instant, timeout};
 
-use super::compare::{Seen, States, differences};
-use super::generate::{Generator, NUMBERS, Script, Step};
+use super::compare::{ActualRow, StateHistory, differences};
+use super::generate::{Generator, KEY_COUNT, Script, Step};
 use super::model::{Expected, Summary, Table};
 use super::statement::{Dialect, Keys, Sql, contents_of, summary_of};
-use super::{Shared, SqlState};
+use super::{RunContext, SqlState};
 use crate::session::{Failure, Row, Session, Style};
 
 /// A transaction that has not ended by then is given up. It writes thousands of rows, in half of
@@ -32,7 +32,7 @@ const ATTEMPTS: u32 = 12;
 /// What is read after a transaction is tried for so long, at one node after the other.
 const PATIENCE: Duration = Duration::from_secs(90);
 /// The pause before reconnecting or retrying a transaction.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The number of transactions between full comparisons. In between, only the summary is compared.
 const CONTENTS_EVERY: u64 = 8;
 /// The number of recent transactions shown with a finding.
@@ -42,7 +42,7 @@ const SHOWN_LINES: usize = 6;
 
 /// The outcome of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Ended {
+enum TxnOutcome {
     /// The COMMIT was acknowledged.
     Committed,
     /// The transaction was rolled back or rejected, as expected.
@@ -55,25 +55,25 @@ enum Ended {
     Wrong(String),
 }
 
-impl From<Failure> for Ended {
+impl From<Failure> for TxnOutcome {
     fn from(failure: Failure) -> Self {
         match failure {
-            Failure::Fail(_) => Ended::Failed(failure),
-            Failure::Info(_) => Ended::Unknown(failure),
+            Failure::Fail(_) => TxnOutcome::Failed(failure),
+            Failure::Info(_) => TxnOutcome::Unknown(failure),
         }
     }
 }
 
 /// The result of a statement.
 #[derive(Clone, Debug)]
-enum Answer {
+enum StatementResult {
     Changed(u64),
     Rows(Vec<Row>),
 }
 
 /// Compares a statement's result with the model's.
-fn judge(step: &Step, answer: Result<Answer, Failure>) -> Result<(), Ended> {
-    let wrong = |what: String| Err(Ended::Wrong(what));
+fn check(step: &Step, answer: Result<StatementResult, Failure>) -> Result<(), TxnOutcome> {
+    let wrong = |what: String| Err(TxnOutcome::Wrong(what));
     match (&step.expected, answer) {
         (Expected::Refused(state), Err(failure)) if failure.state() == Some(state) => Ok(()),
         (_, Err(failure)) => Err(failure.into()),
@@ -81,13 +81,13 @@ fn judge(step: &Step, answer: Result<Answer, Failure>) -> Result<(), Ended> {
             wrong(format!("a statement succeeded that has to fail with {state}"))
         }
         (Expected::Done, Ok(_)) => Ok(()),
-        (Expected::Changed(expected), Ok(Answer::Changed(changed))) => {
+        (Expected::Changed(expected), Ok(StatementResult::Changed(changed))) => {
             if changed == *expected {
                 return Ok(());
             }
             wrong(format!("a statement reports {changed} rows where the model changes {expected}"))
         }
-        (Expected::Summary(expected), Ok(Answer::Rows(rows))) => match summary(&rows) {
+        (Expected::Summary(expected), Ok(StatementResult::Rows(rows))) => match summary(&rows) {
             Ok(seen) if seen == *expected => Ok(()),
             seen => wrong(format!("within its transaction: {seen:?}, not {expected:?}")),
         },
@@ -106,13 +106,13 @@ fn negative(row: &Row) -> Failure {
     Failure::Info(format!("a negative number in {row:?}"))
 }
 
-fn contents(rows: &[Row], keys: Keys) -> Result<Vec<Seen>, Failure> {
+fn contents(rows: &[Row], keys: Keys) -> Result<Vec<ActualRow>, Failure> {
     let seen = |row: &Row| {
         let (t, from) = match keys {
             Keys::Short => (String::new(), 1),
             Keys::Long => (row.text(1).to_owned(), 2),
         };
-        Ok(Seen { k: row.int(0)?, t, n: row.int(from)?, v: row.text(from + 1).to_owned() })
+        Ok(ActualRow { k: row.int(0)?, t, n: row.int(from)?, v: row.text(from + 1).to_owned() })
     };
     rows.iter().map(seen).collect()
 }
@@ -120,8 +120,8 @@ fn contents(rows: &[Row], keys: Keys) -> Result<Vec<Seen>, Failure> {
 /// A session that runs generated transactions on its own table.
 #[derive(Debug)]
 pub(super) struct Stream {
-    shared: Arc<Shared>,
-    states: Arc<States>,
+    context: Arc<RunContext>,
+    states: Arc<StateHistory>,
     generator: Generator,
     /// Chooses the gateway and the session's settings.
     rng: StdRng,
@@ -129,7 +129,7 @@ pub(super) struct Stream {
     /// The number of tables abandoned after an unknown outcome.
     abandoned: u32,
     table: String,
-    held: Table,
+    model: Table,
     transactions: u64,
     /// Every statement that ran on the current table.
     log: Vec<String>,
@@ -138,21 +138,26 @@ pub(super) struct Stream {
 
 impl Stream {
     /// Creates a stream. Its first table, `name`, must exist and be empty.
-    pub(super) fn new(shared: Arc<Shared>, states: Arc<States>, name: &str, seed: u64) -> Stream {
+    pub(super) fn new(
+        context: Arc<RunContext>,
+        states: Arc<StateHistory>,
+        name: &str,
+        seed: u64,
+    ) -> Stream {
         let mut rng = StdRng::seed_from_u64(seed);
         let keys = if rng.random_bool(0.5) { Keys::Short } else { Keys::Long };
-        let refuses = shared.dialect == Dialect::Crdb;
-        let generator = Generator::new(rng.random(), keys, refuses).divided_by(shared.part);
+        let refuses = context.dialect == Dialect::Crdb;
+        let generator = Generator::new(rng.random(), keys, refuses).divided_by(context.divisor);
         states.restart(name);
         Stream {
-            shared,
+            context,
             states,
             generator,
             rng,
             name: name.to_owned(),
             abandoned: 0,
             table: name.to_owned(),
-            held: Table::default(),
+            model: Table::default(),
             transactions: 0,
             log: Vec::new(),
             recent: VecDeque::new(),
@@ -166,7 +171,7 @@ impl Stream {
     /// Runs transactions until the run is over or an anomaly is found.
     pub(super) async fn run(mut self) {
         let mut session: Option<Session> = None;
-        while !self.shared.is_over() {
+        while !self.context.is_over() {
             let Some(open) = self.ready(session.take()).await else { continue };
             let (kept, found) = self.transaction(open).await;
             session = kept;
@@ -175,7 +180,7 @@ impl Stream {
                 return;
             }
         }
-        for node in 0..self.shared.ports.len() {
+        for node in 0..self.context.ports.len() {
             if let Err(finding) = self.compare_contents(Some(node)).await {
                 self.report(&format!("in the end, at node {}: {finding}", node + 1));
                 return;
@@ -190,11 +195,11 @@ impl Stream {
         {
             return Some(session);
         }
-        let node = self.rng.random_range(0..self.shared.ports.len());
+        let node = self.rng.random_range(0..self.context.ports.len());
         let style = if self.rng.random_bool(0.5) { Style::Simple } else { Style::Prepared };
         let level = if self.rng.random_bool(0.5) { "serializable" } else { "read committed" };
         let opened = async {
-            let mut session = self.shared.connect(node, style).await?;
+            let mut session = self.context.connect(node, style).await?;
             let set = format!("SET default_transaction_isolation = '{level}'");
             session.execute_text(&set).await?;
             Ok::<_, Failure>(session)
@@ -202,7 +207,7 @@ impl Stream {
         match timeout(ATTEMPT, opened).await {
             Ok(Ok(session)) => Some(session),
             _ => {
-                tokio::time::sleep(AGAIN).await;
+                tokio::time::sleep(RETRY_PAUSE).await;
                 None
             }
         }
@@ -211,44 +216,44 @@ impl Stream {
     /// Runs the next transaction and compares the table with the model.
     async fn transaction(&mut self, session: Session) -> (Option<Session>, Result<(), String>) {
         let mut session = Some(session);
-        if self.shared.dialect == Dialect::Crdb && self.rng.random_bool(0.05) {
+        if self.context.dialect == Dialect::Crdb && self.rng.random_bool(0.05) {
             self.split(&mut session).await;
         }
         let script = match self.transactions {
-            0 => self.generator.tour(&self.held),
-            _ => self.generator.next(&self.held),
+            0 => self.generator.one_of_each_kind(&self.model),
+            _ => self.generator.next(&self.model),
         };
         self.states.propose(script.after.summary());
         let began = Instant::now();
         let ended = self.repeat(&mut session, &script).await;
         self.note(&script, &ended, began.elapsed());
-        self.shared.tally.lock().count(&script, matches!(ended, Ended::Committed));
+        self.context.counters.lock().count(&script, matches!(ended, TxnOutcome::Committed));
         (session, self.conclude(script, ended).await)
     }
 
     /// Updates the model by the transaction's outcome, and compares the table with it.
-    async fn conclude(&mut self, script: Script, ended: Ended) -> Result<(), String> {
+    async fn conclude(&mut self, script: Script, ended: TxnOutcome) -> Result<(), String> {
         match ended {
-            Ended::Committed => {
-                self.shared.tally.lock().ended += 1;
-                self.held = script.after;
+            TxnOutcome::Committed => {
+                self.context.counters.lock().ended += 1;
+                self.model = script.after;
                 self.states.acknowledge();
             }
-            Ended::RolledBack => {
-                self.shared.tally.lock().ended += 1;
+            TxnOutcome::RolledBack => {
+                self.context.counters.lock().ended += 1;
                 self.states.withdraw();
             }
-            Ended::Failed(failure) => {
-                self.shared.tally.lock().failed += 1;
+            TxnOutcome::Failed(failure) => {
+                self.context.counters.lock().failed += 1;
                 self.states.withdraw();
                 self.allow(&failure)?;
             }
-            Ended::Unknown(failure) => {
-                self.shared.tally.lock().unknown += 1;
+            TxnOutcome::Unknown(failure) => {
+                self.context.counters.lock().unknown += 1;
                 self.allow(&failure)?;
-                return self.learn(script.after, &failure).await;
+                return self.resolve_unknown(script.after, &failure).await;
             }
-            Ended::Wrong(what) => return Err(what),
+            TxnOutcome::Wrong(what) => return Err(what),
         }
         self.transactions += 1;
         if self.transactions.is_multiple_of(CONTENTS_EVERY) {
@@ -259,13 +264,15 @@ impl Stream {
     }
 
     /// Runs a transaction, retrying it on 40001.
-    async fn repeat(&mut self, session: &mut Option<Session>, script: &Script) -> Ended {
+    async fn repeat(&mut self, session: &mut Option<Session>, script: &Script) -> TxnOutcome {
         let mut attempts = 0;
         let deadline = Instant::now() + PATIENCE;
         loop {
             let Some(mut open) = session.take() else {
                 if Instant::now() > deadline {
-                    return Ended::Failed(Failure::Fail(format!("no session in {PATIENCE:?}")));
+                    return TxnOutcome::Failed(Failure::Fail(format!(
+                        "no session in {PATIENCE:?}"
+                    )));
                 }
                 *session = self.ready(None).await;
                 continue;
@@ -275,82 +282,92 @@ impl Stream {
                 Ok(Ok(ended)) | Ok(Err(ended)) => ended,
                 Err(_) => open.interrupted(&format!("no answer in {ATTEMPT:?}")).into(),
             };
-            let may_go_on =
-                matches!(ended, Ended::Committed | Ended::RolledBack | Ended::Failed(_));
+            let may_go_on = matches!(
+                ended,
+                TxnOutcome::Committed | TxnOutcome::RolledBack | TxnOutcome::Failed(_)
+            );
             if may_go_on && (open.is_clean() || rolled_back(&mut open).await) {
                 *session = Some(open);
             }
             match &ended {
-                Ended::Failed(failure) if failure.state() == Some(SqlState::RESTART) => {
-                    self.shared.tally.lock().restarts += 1;
+                TxnOutcome::Failed(failure) if failure.state() == Some(SqlState::RESTART) => {
+                    self.context.counters.lock().restarts += 1;
                     if attempts == ATTEMPTS {
                         return ended;
                     }
-                    tokio::time::sleep(AGAIN * attempts).await;
+                    tokio::time::sleep(RETRY_PAUSE * attempts).await;
                 }
                 _ => return ended,
             }
         }
     }
 
-    async fn attempt(&self, session: &mut Session, script: &Script) -> Result<Ended, Ended> {
+    async fn attempt(
+        &self,
+        session: &mut Session,
+        script: &Script,
+    ) -> Result<TxnOutcome, TxnOutcome> {
         if let Some(isolation) = script.isolation {
             session.begin_at(isolation).await?;
         }
         for step in &script.steps {
             let answer = self.perform(session, step).await;
-            judge(step, answer)?;
+            check(step, answer)?;
         }
         if script.isolation.is_none() {
-            return Ok(if script.commits { Ended::Committed } else { Ended::RolledBack });
+            return Ok(if script.commits { TxnOutcome::Committed } else { TxnOutcome::RolledBack });
         }
         if script.commits {
             session.commit().await?;
-            return Ok(Ended::Committed);
+            return Ok(TxnOutcome::Committed);
         }
         session.rollback().await?;
-        Ok(Ended::RolledBack)
+        Ok(TxnOutcome::RolledBack)
     }
 
-    async fn perform(&self, session: &mut Session, step: &Step) -> Result<Answer, Failure> {
-        let sql = step.statement.sql(&self.table, self.generator.keys(), self.shared.dialect);
+    async fn perform(
+        &self,
+        session: &mut Session,
+        step: &Step,
+    ) -> Result<StatementResult, Failure> {
+        let sql = step.statement.sql(&self.table, self.generator.keys(), self.context.dialect);
         match sql {
             Sql::Text(sql) if matches!(step.expected, Expected::Summary(_)) => {
-                Ok(Answer::Rows(session.rows_of_text(&sql).await?))
+                Ok(StatementResult::Rows(session.rows_of_text(&sql).await?))
             }
-            Sql::Text(sql) => Ok(Answer::Changed(session.execute_text(&sql).await?)),
+            Sql::Text(sql) => Ok(StatementResult::Changed(session.execute_text(&sql).await?)),
             Sql::Parameters(sql, values) => {
-                Ok(Answer::Changed(session.execute(&sql, &values).await?))
+                Ok(StatementResult::Changed(session.execute(&sql, &values).await?))
             }
-            Sql::Copy(sql, data) => Ok(Answer::Changed(session.copy(&sql, data).await?)),
+            Sql::Copy(sql, data) => Ok(StatementResult::Changed(session.copy(&sql, data).await?)),
         }
     }
 
     /// Splits the table at a random key, ignoring failure.
     async fn split(&mut self, session: &mut Option<Session>) {
         let Some(mut open) = session.take() else { return };
-        let (table, k) = (&self.table, self.rng.random_range(0..NUMBERS));
+        let (table, k) = (&self.table, self.rng.random_range(0..KEY_COUNT));
         let sql = format!("ALTER TABLE {table} SPLIT AT VALUES ({k})");
         if let Ok(Ok(_)) = timeout(ATTEMPT, open.rows_of_text(&sql)).await {
-            self.shared.tally.lock().splits += 1;
+            self.context.counters.lock().splits += 1;
             self.log.push(sql);
             *session = Some(open);
         }
     }
 
     /// Checks that a transaction with an unknown outcome was applied entirely or not at all.
-    async fn learn(&mut self, after: Table, failure: &Failure) -> Result<(), String> {
+    async fn resolve_unknown(&mut self, after: Table, failure: &Failure) -> Result<(), String> {
         let seen = self.read_contents(None).await?;
         let keys = self.generator.keys();
         let is_after = differences(&after, keys, &seen);
-        let is_before = differences(&self.held, keys, &seen);
+        let is_before = differences(&self.model, keys, &seen);
         match (is_before, is_after) {
             (Some(before), Some(after)) => Err(format!(
-                "a transaction of unknown outcome ({failure}) is there in part: from before it \
-                 {before}; from after it {after}"
+                "a transaction of unknown outcome ({failure}) is partly applied; against the old \
+                 state, {before}; against the new state, {after}"
             )),
             (Some(_), None) => {
-                self.held = after;
+                self.model = after;
                 self.states.acknowledge();
                 Ok(())
             }
@@ -363,19 +380,19 @@ impl Stream {
         self.abandoned += 1;
         self.table = format!("{}_{}", self.name, self.abandoned);
         let create = format!("CREATE TABLE {} ({})", self.table, self.keys().columns());
-        let made = self.shared.clients.set_up(&[create]).await;
+        let made = self.context.clients.set_up(&[create]).await;
         made.map_err(|error| format!("{error:#}"))?;
-        self.held = Table::default();
+        self.model = Table::default();
         self.states.restart(&self.table);
         self.log.clear();
         Ok(())
     }
 
     async fn compare_summary(&mut self) -> Result<(), String> {
-        let rows = self.ask(None, &summary_of(&self.table)).await?;
+        let rows = self.query(None, &summary_of(&self.table)).await?;
         let (seen, expected) =
-            (summary(&rows).map_err(|error| error.to_string())?, self.held.summary());
-        self.shared.tally.lock().rows_compared += expected.count;
+            (summary(&rows).map_err(|error| error.to_string())?, self.model.summary());
+        self.context.counters.lock().rows_compared += expected.count;
         if seen == expected {
             return Ok(());
         }
@@ -386,25 +403,25 @@ impl Stream {
 
     async fn compare_contents(&mut self, node: Option<usize>) -> Result<(), String> {
         let seen = self.read_contents(node).await?;
-        self.shared.tally.lock().rows_compared += seen.len() as u64;
-        match differences(&self.held, self.generator.keys(), &seen) {
+        self.context.counters.lock().rows_compared += seen.len() as u64;
+        match differences(&self.model, self.generator.keys(), &seen) {
             Some(differences) => Err(differences),
             None => Ok(()),
         }
     }
 
-    async fn read_contents(&mut self, node: Option<usize>) -> Result<Vec<Seen>, String> {
+    async fn read_contents(&mut self, node: Option<usize>) -> Result<Vec<ActualRow>, String> {
         let keys = self.generator.keys();
-        let rows = self.ask(node, &contents_of(&self.table, keys)).await?;
+        let rows = self.query(node, &contents_of(&self.table, keys)).await?;
         contents(&rows, keys).map_err(|error| error.to_string())
     }
 
     /// Runs a query at `node`, or at random nodes, until it succeeds.
-    async fn ask(&mut self, node: Option<usize>, sql: &str) -> Result<Vec<Row>, String> {
+    async fn query(&mut self, node: Option<usize>, sql: &str) -> Result<Vec<Row>, String> {
         let deadline = Instant::now() + PATIENCE;
         loop {
-            let any = self.rng.random_range(0..self.shared.ports.len());
-            let asked = self.shared.ask(node.unwrap_or(any), sql);
+            let any = self.rng.random_range(0..self.context.ports.len());
+            let asked = self.context.query(node.unwrap_or(any), sql);
             let failure = match timeout(ATTEMPT, asked).await {
                 Ok(Ok(rows)) => return Ok(rows),
                 Ok(Err(failure)) => failure,
@@ -414,20 +431,20 @@ impl Stream {
             if Instant::now() > deadline {
                 return Err(format!("{sql}: fails for {PATIENCE:?}: {failure}"));
             }
-            tokio::time::sleep(AGAIN).await;
+            tokio::time::sleep(RETRY_PAUSE).await;
         }
     }
 
     /// Records a failure, and returns an error if no fault explains it.
     fn allow(&self, failure: &Failure) -> Result<(), String> {
-        self.shared.tally.lock().failures.push(failure.to_string());
-        if self.shared.allows(failure) {
+        self.context.counters.lock().failures.push(failure.to_string());
+        if self.context.allows(failure) {
             return Ok(());
         }
-        Err(format!("a statement fails with what no fault explains: {failure}"))
+        Err(format!("a statement failed with an error that no fault explains: {failure}"))
     }
 
-    fn note(&mut self, script: &Script, ended: &Ended, took: Duration) {
+    fn note(&mut self, script: &Script, ended: &TxnOutcome, took: Duration) {
         let show = |step: &Step| {
             let sql = step.statement.shown(&self.table, self.generator.keys());
             match &step.expected {
@@ -464,7 +481,7 @@ impl Stream {
         let recent: Vec<&str> = self.recent.iter().map(String::as_str).collect();
         let finding =
             format!("{}: {finding}\nits last transactions:\n{}", self.table, recent.join("\n"));
-        self.shared.find(finding, &self.log);
+        self.context.find(finding, &self.log);
     }
 }
 
@@ -474,22 +491,22 @@ async fn rolled_back(session: &mut Session) -> bool {
 }
 
 /// Reads a stream's table at random intervals until the run is over, and checks each result.
-pub(super) async fn observe(shared: Arc<Shared>, states: Arc<States>, seed: u64) {
+pub(super) async fn observe(context: Arc<RunContext>, states: Arc<StateHistory>, seed: u64) {
     let mut rng = StdRng::seed_from_u64(seed);
-    while !shared.is_over() {
+    while !context.is_over() {
         tokio::time::sleep(Duration::from_millis(rng.random_range(20..300))).await;
         let since = states.now();
         let sql = summary_of(&since.table);
-        let asked = shared.ask(rng.random_range(0..shared.ports.len()), &sql);
+        let asked = context.query(rng.random_range(0..context.ports.len()), &sql);
         // Ignore failed reads. The streams check which errors are allowed.
         let Ok(Ok(rows)) = timeout(ATTEMPT, asked).await else { continue };
-        shared.tally.lock().observations += 1;
+        context.counters.lock().observations += 1;
         let seen = match summary(&rows) {
-            Ok(seen) => states.judge(&since, seen),
+            Ok(seen) => states.check(&since, seen),
             Err(failure) => Some(failure.to_string()),
         };
         if let Some(finding) = seen {
-            shared.find(format!("{}: {finding}", since.table), &[]);
+            context.find(format!("{}: {finding}", since.table), &[]);
         }
     }
 }
@@ -503,23 +520,32 @@ mod tests {
         Step { statement: Statement::Truncate, expected }
     }
 
-    fn failed(why: &str) -> Result<Answer, Failure> {
+    fn failed(why: &str) -> Result<StatementResult, Failure> {
         Err(Failure::Fail(why.to_owned()))
     }
 
     #[test]
-    fn an_answer_is_right_or_wrong_or_a_failure() {
+    fn a_result_is_correct_wrong_or_a_failure() {
         let changed = step(Expected::Changed(3));
-        assert_eq!(judge(&changed, Ok(Answer::Changed(3))), Ok(()));
-        assert!(matches!(judge(&changed, Ok(Answer::Changed(2))), Err(Ended::Wrong(_))));
-        assert!(matches!(judge(&changed, failed("40001: again")), Err(Ended::Failed(_))));
+        assert_eq!(check(&changed, Ok(StatementResult::Changed(3))), Ok(()));
+        assert!(matches!(
+            check(&changed, Ok(StatementResult::Changed(2))),
+            Err(TxnOutcome::Wrong(_))
+        ));
+        assert!(matches!(check(&changed, failed("40001: again")), Err(TxnOutcome::Failed(_))));
         let unknown = Err(Failure::Info("40003: who knows".to_owned()));
-        assert!(matches!(judge(&changed, unknown), Err(Ended::Unknown(_))));
+        assert!(matches!(check(&changed, unknown), Err(TxnOutcome::Unknown(_))));
         let refused = step(Expected::Refused("23505"));
-        assert_eq!(judge(&refused, failed("23505: duplicate key")), Ok(()));
-        assert!(matches!(judge(&refused, failed("54000: too large")), Err(Ended::Failed(_))));
-        assert!(matches!(judge(&refused, Ok(Answer::Changed(0))), Err(Ended::Wrong(_))));
+        assert_eq!(check(&refused, failed("23505: duplicate key")), Ok(()));
+        assert!(matches!(check(&refused, failed("54000: too large")), Err(TxnOutcome::Failed(_))));
+        assert!(matches!(
+            check(&refused, Ok(StatementResult::Changed(0))),
+            Err(TxnOutcome::Wrong(_))
+        ));
         let read = step(Expected::Summary(Summary::default()));
-        assert!(matches!(judge(&read, Ok(Answer::Rows(Vec::new()))), Err(Ended::Wrong(_))));
+        assert!(matches!(
+            check(&read, Ok(StatementResult::Rows(Vec::new()))),
+            Err(TxnOutcome::Wrong(_))
+        ));
     }
 }

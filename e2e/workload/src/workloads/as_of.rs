@@ -143,7 +143,7 @@ impl Workload for AsOf {
         }
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let at = now() / GRID_NS * GRID_NS - GRID_NS;
         let newest = at / SET_NS;
         let seen = BTreeSet::new;
@@ -231,7 +231,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
 
     const SECOND: i64 = 1_000_000_000;
 
@@ -248,13 +248,13 @@ mod tests {
         Op::Read { set: 0, asked, at, bounded, seen: seen.iter().copied().collect() }
     }
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new()
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new()
             .ok(add(1, 10))
             .info(add(2, 0))
             .fail(add(3, 0))
@@ -268,23 +268,23 @@ mod tests {
 
     #[test]
     fn a_follower_that_serves_too_early_is_found() {
-        assert!(!of(ByHand::new().ok(add(1, 10)).ok(read(11, &[]))).is_valid());
-        let two = ByHand::new().info(add(1, 0)).ok(read(11, &[])).ok(read(11, &[1]));
+        assert!(!of(HistoryBuilder::new().ok(add(1, 10)).ok(read(11, &[]))).is_valid());
+        let two = HistoryBuilder::new().info(add(1, 0)).ok(read(11, &[])).ok(read(11, &[1]));
         assert!(!of(two).is_valid());
     }
 
     #[test]
     fn a_time_that_was_not_asked_for_is_found() {
-        assert!(of(ByHand::new().ok(served(10, 11, true, &[]))).is_valid());
-        assert!(!of(ByHand::new().ok(served(10, 9, true, &[]))).is_valid());
-        assert!(!of(ByHand::new().ok(served(10, 11, false, &[]))).is_valid());
+        assert!(of(HistoryBuilder::new().ok(served(10, 11, true, &[]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(served(10, 9, true, &[]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(served(10, 11, false, &[]))).is_valid());
     }
 
     #[test]
-    fn what_vanishes_comes_too_early_or_was_refused_is_found() {
-        let vanishes = ByHand::new().info(add(1, 0)).ok(read(11, &[1])).ok(read(12, &[]));
+    fn a_vanished_premature_or_failed_element_is_found() {
+        let vanishes = HistoryBuilder::new().info(add(1, 0)).ok(read(11, &[1])).ok(read(12, &[]));
         assert!(!of(vanishes).is_valid());
-        assert!(!of(ByHand::new().ok(add(1, 10)).ok(read(9, &[1]))).is_valid());
-        assert!(!of(ByHand::new().fail(add(1, 10)).ok(read(11, &[1]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(add(1, 10)).ok(read(9, &[1]))).is_valid());
+        assert!(!of(HistoryBuilder::new().fail(add(1, 10)).ok(read(11, &[1]))).is_valid());
     }
 }

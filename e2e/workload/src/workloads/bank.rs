@@ -21,7 +21,7 @@ const EACH: i64 = 100;
 
 /// Transfers of this amount lock the payer first. All others lock in key order, so that deadlocks
 /// occur but do not dominate a run.
-const DISORDERLY: i64 = 1;
+const UNORDERED_AMOUNT: i64 = 1;
 
 /// An operation of the bank workload.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -98,10 +98,10 @@ impl Workload for Bank {
                 let payee = self.balance(session, to).await?;
                 if payer < amount {
                     session.rollback().await?;
-                    return Err(Failure::Fail("not enough".to_owned()));
+                    return Err(Failure::Fail("insufficient funds".to_owned()));
                 }
                 let mut changes = [(from, payer, -amount), (to, payee, amount)];
-                if amount != DISORDERLY {
+                if amount != UNORDERED_AMOUNT {
                     changes.sort_unstable_by_key(|(id, ..)| *id);
                 }
                 for (id, balance, change) in changes {
@@ -117,7 +117,7 @@ impl Workload for Bank {
         }
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         vec![Op::Read(BTreeMap::new())]
     }
 
@@ -188,7 +188,7 @@ fn read(verdict: &mut Verdict, call: &Call<Op>, seen: &BTreeMap<i64, i64>) {
     let whole = i64::try_from(seen.len()) == Ok(ACCOUNTS) && sum == ACCOUNTS * EACH;
     if !whole || seen.values().any(|balance| *balance < 0) {
         verdict.find(format!(
-            "call {} read {sum} in {} accounts where {} belong: {seen:?}",
+            "call {} read a sum of {sum} in {} accounts, expected {}: {seen:?}",
             call.invoked,
             seen.len(),
             ACCOUNTS * EACH
@@ -199,7 +199,7 @@ fn read(verdict: &mut Verdict, call: &Call<Op>, seen: &BTreeMap<i64, i64>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
 
     fn balances(changes: &[(i64, i64)]) -> Op {
         let mut all: BTreeMap<i64, i64> = (0..ACCOUNTS).map(|id| (id, EACH)).collect();
@@ -213,13 +213,13 @@ mod tests {
         Op::Transfer { from, to, amount, relative: false }
     }
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new()
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new()
             .ok(transfer(0, 1, 5))
             .fail(transfer(0, 1, 7))
             .ok(balances(&[(0, -5), (1, 5)]))
@@ -231,24 +231,26 @@ mod tests {
 
     #[test]
     fn half_a_transfer_is_found() {
-        assert!(!of(ByHand::new().ok(balances(&[(0, -5)]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(balances(&[(0, -5)]))).is_valid());
     }
 
     #[test]
     fn debt_is_found() {
-        assert!(!of(ByHand::new().ok(balances(&[(0, -101), (1, 101)]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(balances(&[(0, -101), (1, 101)]))).is_valid());
     }
 
     #[test]
     fn a_transfer_lost_or_doubled_is_found_in_the_end() {
-        assert!(!of(ByHand::new().ok(transfer(0, 1, 5)).ok(balances(&[]))).is_valid());
-        let doubled = ByHand::new().ok(transfer(0, 1, 5)).ok(balances(&[(0, -10), (1, 10)]));
+        assert!(!of(HistoryBuilder::new().ok(transfer(0, 1, 5)).ok(balances(&[]))).is_valid());
+        let doubled =
+            HistoryBuilder::new().ok(transfer(0, 1, 5)).ok(balances(&[(0, -10), (1, 10)]));
         assert!(!of(doubled).is_valid());
     }
 
     #[test]
     fn an_effect_of_a_failure_is_found_in_the_end() {
-        let history = ByHand::new().fail(transfer(0, 1, 5)).ok(balances(&[(0, -5), (1, 5)]));
+        let history =
+            HistoryBuilder::new().fail(transfer(0, 1, 5)).ok(balances(&[(0, -5), (1, 5)]));
         assert!(!of(history).is_valid());
     }
 }

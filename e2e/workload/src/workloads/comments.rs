@@ -109,7 +109,7 @@ impl Workload for Comments {
         }
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let newest = thread_of(self.next.load(Ordering::Relaxed));
         (0..=newest).map(|thread| Op::Read(thread, BTreeSet::new())).collect()
     }
@@ -160,19 +160,19 @@ fn check(calls: &[Call<Op>]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
 
     fn read(seen: &[i64]) -> Op {
         Op::Read(0, seen.iter().copied().collect())
     }
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new().ok(Op::Write(1)).ok(Op::Write(2)).ok(read(&[1, 2]));
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new().ok(Op::Write(1)).ok(Op::Write(2)).ok(read(&[1, 2]));
         let verdict = of(history);
         assert!(verdict.is_valid(), "{verdict:?}");
         assert_eq!(verdict.notes, ["0 inversions in real time across keys"]);
@@ -180,7 +180,8 @@ mod tests {
 
     #[test]
     fn an_inversion_is_counted() {
-        let mut calls = ByHand::new().ok(read(&[2])).ok(Op::Write(1)).ok(Op::Write(2)).calls();
+        let mut calls =
+            HistoryBuilder::new().ok(read(&[2])).ok(Op::Write(1)).ok(Op::Write(2)).calls();
         // The read began before both writes and ended after them.
         calls[0].completed = 100;
         let verdict = check(&calls);
@@ -190,7 +191,7 @@ mod tests {
 
     #[test]
     fn a_stale_read_and_a_refused_row_are_found() {
-        assert!(!of(ByHand::new().ok(Op::Write(1)).ok(read(&[]))).is_valid());
-        assert!(!of(ByHand::new().fail(Op::Write(1)).ok(read(&[1]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(Op::Write(1)).ok(read(&[]))).is_valid());
+        assert!(!of(HistoryBuilder::new().fail(Op::Write(1)).ok(read(&[1]))).is_valid());
     }
 }

@@ -79,7 +79,7 @@ impl Workload for G2 {
                 session.begin().await?;
                 if !self.rows(session, pair, 0..2).await?.concat().is_empty() {
                     session.rollback().await?;
-                    return Err(Failure::Fail("the other one is there".to_owned()));
+                    return Err(Failure::Fail("the pair already has a row".to_owned()));
                 }
                 let also = (pair % 2 == 0).then_some(ALSO);
                 for n in [id % 2].into_iter().chain(also) {
@@ -101,7 +101,7 @@ impl Workload for G2 {
         }
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let pairs = self.next.load(Ordering::Relaxed) / 2;
         let read = |pair| Op::Read { pair, seen: Vec::new(), also: Vec::new() };
         (0..=pairs).rev().take(100).map(read).collect()
@@ -174,7 +174,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
 
     fn insert(id: i64) -> Op {
         Op::Insert { pair: 0, id }
@@ -184,33 +184,34 @@ mod tests {
         Op::Read { pair: 0, seen: seen.to_vec(), also: also.to_vec() }
     }
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new().ok(insert(0)).fail(insert(1)).overlapping(2);
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new().ok(insert(0)).fail(insert(1)).overlapping(2);
         let verdict = of(history.ok(read(&[0], &[0])).info(insert(3)));
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
     #[test]
     fn two_commits_of_a_pair_are_found() {
-        assert!(!of(ByHand::new().ok(insert(0)).ok(insert(1)).overlapping(2)).is_valid());
-        let unknown = ByHand::new().ok(insert(0)).info(insert(1)).ok(read(&[0, 1], &[0, 1]));
+        assert!(!of(HistoryBuilder::new().ok(insert(0)).ok(insert(1)).overlapping(2)).is_valid());
+        let unknown =
+            HistoryBuilder::new().ok(insert(0)).info(insert(1)).ok(read(&[0, 1], &[0, 1]));
         assert!(!of(unknown).is_valid());
     }
 
     #[test]
     fn a_lost_row_and_a_refused_row_are_found() {
-        assert!(!of(ByHand::new().ok(insert(0)).ok(read(&[], &[]))).is_valid());
-        assert!(!of(ByHand::new().fail(insert(0)).ok(read(&[0], &[0]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(insert(0)).ok(read(&[], &[]))).is_valid());
+        assert!(!of(HistoryBuilder::new().fail(insert(0)).ok(read(&[0], &[0]))).is_valid());
     }
 
     #[test]
     fn half_a_transaction_is_found() {
-        assert!(!of(ByHand::new().ok(insert(0)).ok(read(&[0], &[]))).is_valid());
-        assert!(!of(ByHand::new().info(insert(0)).ok(read(&[], &[0]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(insert(0)).ok(read(&[0], &[]))).is_valid());
+        assert!(!of(HistoryBuilder::new().info(insert(0)).ok(read(&[], &[0]))).is_valid());
     }
 }

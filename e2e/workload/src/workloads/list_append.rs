@@ -37,11 +37,11 @@ const TABLES: i64 = 3;
 /// A marker element that is always rolled back.
 const OVERWRITTEN: i64 = 0;
 /// The share of appends that are rolled back.
-const TAKEN_BACK: f64 = 0.15;
+const ROLLED_BACK_SHARE: f64 = 0.15;
 /// The share of transactions that take locks in random order.
-const DISORDERLY: f64 = 0.02;
+const UNORDERED_SHARE: f64 = 0.02;
 /// The timeout for the cycle search in each component of the dependency graph.
-const SEARCH: Duration = Duration::from_secs(60);
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A step of a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -51,13 +51,13 @@ pub enum Step {
     /// Reads a list. The result is `None` until the read has succeeded.
     Read(i64, Option<Vec<i64>>),
     /// Appends an element to a list, and rolls back to a savepoint.
-    TakenBack(i64, i64),
+    RolledBack(i64, i64),
 }
 
 impl Step {
     fn list(&self) -> i64 {
         match self {
-            Step::Append(list, _) | Step::Read(list, _) | Step::TakenBack(list, _) => *list,
+            Step::Append(list, _) | Step::Read(list, _) | Step::RolledBack(list, _) => *list,
         }
     }
 
@@ -72,7 +72,7 @@ impl Serialize for Step {
         match self {
             Step::Append(list, element) => json!(["append", list, element]),
             // Only in saved histories. The checker never gets these steps.
-            Step::TakenBack(list, element) => json!(["taken back", list, element]),
+            Step::RolledBack(list, element) => json!(["rolled back", list, element]),
             Step::Read(list, seen) => json!(["r", list, seen]),
         }
         .serialize(serializer)
@@ -121,7 +121,7 @@ impl Workload for ListAppend {
         let mut lists = self.state.lock();
         let mut steps: Op = (0..rng.random_range(1..=5)).map(|_| lists.step(rng)).collect();
         drop(lists);
-        if !rng.random_bool(DISORDERLY) {
+        if !rng.random_bool(UNORDERED_SHARE) {
             order_appends(&mut steps);
         }
         steps
@@ -133,7 +133,7 @@ impl Workload for ListAppend {
 
     async fn perform(&self, session: &mut Session, op: Op) -> Result<Op, Failure> {
         // A single step runs as an implicit transaction.
-        let transaction = op.len() > 1 || op.iter().any(|s| matches!(s, Step::TakenBack(..)));
+        let transaction = op.len() > 1 || op.iter().any(|s| matches!(s, Step::RolledBack(..)));
         if transaction {
             session.begin().await?;
         }
@@ -147,7 +147,7 @@ impl Workload for ListAppend {
         Ok(done)
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let lists = self.state.lock();
         // Read only the newest lists, in one transaction. Older ones were read many times during
         // the run.
@@ -176,8 +176,8 @@ impl Lists {
         if rng.random_bool(0.5) {
             return Step::Read(*list, None);
         }
-        let step = match rng.random_bool(TAKEN_BACK) {
-            true => Step::TakenBack(*list, *next),
+        let step = match rng.random_bool(ROLLED_BACK_SHARE) {
+            true => Step::RolledBack(*list, *next),
             false => Step::Append(*list, *next),
         };
         *next += 1;
@@ -206,7 +206,7 @@ impl ListAppend {
                 self.append(session, list, element).await?;
                 Ok(step)
             }
-            Step::TakenBack(list, element) => {
+            Step::RolledBack(list, element) => {
                 session.rows_of_text("SAVEPOINT s").await?;
                 let outcome = if element % 2 == 0 {
                     self.overwrite(session, list, element).await
@@ -265,39 +265,40 @@ fn elements(row: &Row) -> Result<Vec<i64>, Failure> {
 
 fn check(calls: &[Call<Op>]) -> Verdict {
     let stays = |op: &Op| -> Op {
-        op.iter().filter(|step| !matches!(step, Step::TakenBack(..))).cloned().collect()
+        op.iter().filter(|step| !matches!(step, Step::RolledBack(..))).cloned().collect()
     };
     let visible: Vec<Call<Op>> = calls
         .iter()
-        .map(|call| Call { asked: stays(&call.asked), op: stays(&call.op), ..call.clone() })
+        .map(|call| Call { requested: stays(&call.requested), op: stays(&call.op), ..call.clone() })
         .filter(|call| !call.op.is_empty())
         .collect();
-    let mut verdict = judge(&to_json_lines(&visible, &[]));
-    find_taken_back(calls, &mut verdict);
+    let mut verdict = check_serializable(&to_json_lines(&visible, &[]));
+    find_rolled_back_reads(calls, &mut verdict);
     verdict
 }
 
 /// Finds reads of rolled-back elements, inside or outside their transaction.
-fn find_taken_back(calls: &[Call<Op>], verdict: &mut Verdict) {
-    let taken_back: BTreeSet<(i64, i64)> = calls
+fn find_rolled_back_reads(calls: &[Call<Op>], verdict: &mut Verdict) {
+    let rolled_back: BTreeSet<(i64, i64)> = calls
         .iter()
-        .flat_map(|call| &call.asked)
+        .flat_map(|call| &call.requested)
         .filter_map(|step| match step {
-            Step::TakenBack(list, element) => Some((*list, *element)),
+            Step::RolledBack(list, element) => Some((*list, *element)),
             _ => None,
         })
         .collect();
     for step in calls.iter().filter(|call| call.is_ok()).flat_map(|call| &call.op) {
         let Step::Read(list, Some(seen)) = step else { continue };
-        let taken_back = |seen: &i64| *seen == OVERWRITTEN || taken_back.contains(&(*list, *seen));
-        if let Some(element) = seen.iter().copied().find(taken_back) {
-            verdict.find(format!("list {list} was read with {element}, which was taken back"));
+        let rolled_back =
+            |seen: &i64| *seen == OVERWRITTEN || rolled_back.contains(&(*list, *seen));
+        if let Some(element) = seen.iter().copied().find(rolled_back) {
+            verdict.find(format!("list {list} was read with {element}, which was rolled back"));
             return;
         }
     }
 }
 
-fn judge(lines: &str) -> Verdict {
+fn check_serializable(lines: &str) -> Verdict {
     let mut verdict = Verdict::valid();
     let history = match History::from_json(lines) {
         Ok(history) => history,
@@ -306,8 +307,11 @@ fn judge(lines: &str) -> Verdict {
             return verdict;
         }
     };
-    let opts =
-        |model: &str| Opts { models: vec![model.to_owned()], timeout: SEARCH, ..Opts::default() };
+    let opts = |model: &str| Opts {
+        models: vec![model.to_owned()],
+        timeout: SEARCH_TIMEOUT,
+        ..Opts::default()
+    };
     let report = adya::check(&history, adya::Workload::ListAppend, &opts("serializable"));
     let anomalies: BTreeMap<&String, usize> =
         report.anomalies.iter().map(|(kind, found)| (kind, found.len())).collect();
@@ -339,7 +343,7 @@ mod tests {
     use rand::SeedableRng as _;
 
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
     use crate::verdict::Validity;
 
     fn append(list: i64, element: i64) -> Step {
@@ -350,13 +354,13 @@ mod tests {
         Step::Read(list, Some(seen.to_vec()))
     }
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new()
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new()
             .ok(vec![append(0, 1), read(1, &[])])
             .fail(vec![append(0, 2)])
             .info(vec![append(0, 3)])
@@ -369,7 +373,7 @@ mod tests {
 
     #[test]
     fn write_skew_is_found() {
-        let history = ByHand::new()
+        let history = HistoryBuilder::new()
             .ok(vec![read(0, &[]), append(1, 1)])
             .ok(vec![read(1, &[]), append(0, 1)])
             .overlapping(2)
@@ -379,21 +383,21 @@ mod tests {
 
     #[test]
     fn a_read_of_a_failed_append_is_found() {
-        let history = ByHand::new().fail(vec![append(0, 1)]).ok(vec![read(0, &[1])]);
+        let history = HistoryBuilder::new().fail(vec![append(0, 1)]).ok(vec![read(0, &[1])]);
         assert_eq!(of(history).validity, Validity::Invalid);
     }
 
     #[test]
-    fn a_read_of_what_was_taken_back_is_found() {
-        let taken_back = || Step::TakenBack(0, 2);
-        let right = ByHand::new()
-            .ok(vec![append(0, 1), taken_back(), read(0, &[1])])
-            .ok(vec![taken_back()])
+    fn a_read_of_a_rolled_back_append_is_found() {
+        let rolled_back = || Step::RolledBack(0, 2);
+        let right = HistoryBuilder::new()
+            .ok(vec![append(0, 1), rolled_back(), read(0, &[1])])
+            .ok(vec![rolled_back()])
             .ok(vec![read(0, &[1])]);
         let verdict = of(right);
         assert!(verdict.is_valid(), "{verdict:?}");
-        let wrong = ByHand::new()
-            .ok(vec![append(0, 1), taken_back()])
+        let wrong = HistoryBuilder::new()
+            .ok(vec![append(0, 1), rolled_back()])
             .ok(vec![append(0, 3)])
             .ok(vec![read(0, &[1, 2, 3])]);
         assert_eq!(of(wrong).validity, Validity::Invalid);
@@ -401,7 +405,7 @@ mod tests {
 
     #[test]
     fn a_lost_append_is_found() {
-        let history = ByHand::new()
+        let history = HistoryBuilder::new()
             .ok(vec![append(0, 1)])
             .ok(vec![append(0, 2)])
             .ok(vec![read(0, &[1, 2])])
@@ -410,16 +414,16 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_shows_nothing_is_not_called_valid() {
-        assert_eq!(of(ByHand::new()).validity, Validity::Unknown);
+    fn an_empty_history_is_inconclusive() {
+        assert_eq!(of(HistoryBuilder::new()).validity, Validity::Unknown);
     }
 
     fn simulated(isolation: Isolation, seed: u64) -> Verdict {
-        judge(&run(&SimOpts { isolation, txns: 1500, seed, ..SimOpts::default() }))
+        check_serializable(&run(&SimOpts { isolation, txns: 1500, seed, ..SimOpts::default() }))
     }
 
     #[test]
-    fn levels_that_are_too_weak_are_told_from_one_that_is_not() {
+    fn weak_isolation_levels_are_distinguished_from_serializable() {
         let mut skewed = 0;
         for seed in 0..3 {
             let serializable = simulated(Isolation::Serializable, seed);
@@ -437,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn twenty_thousand_transactions_are_judged() {
+    fn twenty_thousand_transactions_are_checked() {
         // As contended as a real run, with transactions of unknown outcome.
         let opts = SimOpts {
             isolation: Isolation::Serializable,
@@ -447,7 +451,7 @@ mod tests {
             seed: 1,
             ..SimOpts::default()
         };
-        let verdict = judge(&run(&opts));
+        let verdict = check_serializable(&run(&opts));
         assert!(verdict.is_valid(), "{verdict:?}");
     }
 
@@ -464,11 +468,11 @@ mod tests {
         let mut rng = StdRng::seed_from_u64(3);
         let mut seen = std::collections::BTreeSet::new();
         for step in (0..1000).flat_map(|_| workload.next(&mut rng)) {
-            if let Step::Append(list, element) | Step::TakenBack(list, element) = step {
+            if let Step::Append(list, element) | Step::RolledBack(list, element) = step {
                 assert!(seen.insert((list, element)));
                 assert!(element <= SIZE);
             }
         }
-        assert!(workload.last().concat().len() >= ACTIVE);
+        assert!(workload.final_reads().concat().len() >= ACTIVE);
     }
 }

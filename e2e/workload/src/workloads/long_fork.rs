@@ -86,7 +86,7 @@ impl Workload for LongFork {
         }
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let groups = self.next.load(Ordering::Relaxed) / GROUP;
         (0..=groups).rev().take(50).map(|group| Op::Read(group, Vec::new())).collect()
     }
@@ -152,19 +152,19 @@ fn forked(a: &[bool], b: &[bool]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
 
     fn read(seen: [bool; 3]) -> Op {
         Op::Read(0, seen.to_vec())
     }
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new()
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new()
             .ok(Op::Write(0))
             .ok(Op::Write(1))
             .ok(read([true, false, false]))
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn a_fork_is_found() {
-        let history = ByHand::new()
+        let history = HistoryBuilder::new()
             .ok(Op::Write(0))
             .ok(Op::Write(1))
             .ok(read([true, false, false]))
@@ -187,8 +187,8 @@ mod tests {
 
     #[test]
     fn a_stale_read_and_a_refused_row_are_found() {
-        assert!(!of(ByHand::new().ok(Op::Write(0)).ok(read([false; 3]))).is_valid());
-        let refused = ByHand::new().fail(Op::Write(0)).ok(read([true, false, false]));
+        assert!(!of(HistoryBuilder::new().ok(Op::Write(0)).ok(read([false; 3]))).is_valid());
+        let refused = HistoryBuilder::new().fail(Op::Write(0)).ok(read([true, false, false]));
         assert!(!of(refused).is_valid());
     }
 }

@@ -106,7 +106,7 @@ impl Workload for Monotonic {
         }
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let generation = self.attempts.load(Ordering::Relaxed) / (ATTEMPTS * ACTIVE);
         (0..(generation + 1) * ACTIVE).map(|counter| Op::Read(counter, Vec::new())).collect()
     }
@@ -191,19 +191,19 @@ fn in_real_time(verdict: &mut Verdict, counter: i64, list: &mut [(u64, u64, i64)
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
 
     fn add(id: i64, value: i64) -> Op {
         Op::Add { counter: 0, id, value }
     }
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new()
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new()
             .ok(add(1, 1))
             .ok(add(2, 3))
             .info(add(3, 0))
@@ -218,22 +218,29 @@ mod tests {
     #[test]
     fn a_value_twice_is_found() {
         let read = Op::Read(0, vec![(1, 1), (2, 1)]);
-        assert!(!of(ByHand::new().ok(add(1, 1)).ok(add(2, 1)).overlapping(2).ok(read)).is_valid());
+        assert!(
+            !of(HistoryBuilder::new().ok(add(1, 1)).ok(add(2, 1)).overlapping(2).ok(read))
+                .is_valid()
+        );
     }
 
     #[test]
     fn a_value_that_steps_back_in_real_time_is_found() {
-        assert!(!of(ByHand::new().ok(add(1, 2)).ok(add(2, 1))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(add(1, 2)).ok(add(2, 1))).is_valid());
     }
 
     #[test]
     fn a_gap_is_found() {
-        assert!(!of(ByHand::new().info(add(1, 0)).ok(Op::Read(0, vec![(1, 2)]))).is_valid());
+        assert!(
+            !of(HistoryBuilder::new().info(add(1, 0)).ok(Op::Read(0, vec![(1, 2)]))).is_valid()
+        );
     }
 
     #[test]
     fn a_lost_row_and_a_refused_row_are_found() {
-        assert!(!of(ByHand::new().ok(add(1, 1)).ok(Op::Read(0, vec![]))).is_valid());
-        assert!(!of(ByHand::new().fail(add(1, 0)).ok(Op::Read(0, vec![(1, 1)]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(add(1, 1)).ok(Op::Read(0, vec![]))).is_valid());
+        assert!(
+            !of(HistoryBuilder::new().fail(add(1, 0)).ok(Op::Read(0, vec![(1, 1)]))).is_valid()
+        );
     }
 }

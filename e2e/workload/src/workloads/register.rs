@@ -120,7 +120,7 @@ impl Workload for Register {
         }
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let generation = self.calls.load(Ordering::Relaxed) / (CALLS * ACTIVE);
         let keys = 0..((generation + 1) * ACTIVE).min(KEYS);
         keys.map(|key| Op::Read { key, value: 0 }).collect()
@@ -176,7 +176,7 @@ fn check(calls: &[Call<Op>]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
 
     fn read(value: i64) -> Op {
         Op::Read { key: 7, value }
@@ -186,13 +186,13 @@ mod tests {
         Op::Write { key: 7, value }
     }
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new()
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new()
             .ok(read(0))
             .ok(write(1))
             .ok(Op::Swap { key: 7, old: 1, new: 2, written: true })
@@ -208,17 +208,17 @@ mod tests {
 
     #[test]
     fn a_stale_read_is_found() {
-        assert!(!of(ByHand::new().ok(write(1)).ok(write(2)).ok(read(1))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(write(1)).ok(write(2)).ok(read(1))).is_valid());
     }
 
     #[test]
     fn an_effect_of_a_failure_is_found() {
-        assert!(!of(ByHand::new().fail(write(1)).ok(read(1))).is_valid());
+        assert!(!of(HistoryBuilder::new().fail(write(1)).ok(read(1))).is_valid());
     }
 
     #[test]
     fn a_lost_update_is_found() {
         let swap = |new| Op::Swap { key: 7, old: 0, new, written: true };
-        assert!(!of(ByHand::new().ok(swap(1)).ok(swap(2)).overlapping(2)).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(swap(1)).ok(swap(2)).overlapping(2)).is_valid());
     }
 }

@@ -94,7 +94,7 @@ impl Workload for Sequential {
         }
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let chains = self.next.load(Ordering::Relaxed);
         (0..chains).rev().take(50).map(|chain| Op::Read(chain, Vec::new())).collect()
     }
@@ -138,15 +138,15 @@ fn check(calls: &[Call<Op>]) -> Verdict {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new()
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new()
             .ok(Op::Write(0))
             .ok(Op::Read(0, vec![true; 4]))
             .ok(Op::Write(1))
@@ -159,14 +159,16 @@ mod tests {
 
     #[test]
     fn a_later_link_without_an_earlier_one_is_found() {
-        let history =
-            ByHand::new().info(Op::Write(0)).ok(Op::Read(0, vec![true, false, true, false]));
+        let history = HistoryBuilder::new()
+            .info(Op::Write(0))
+            .ok(Op::Read(0, vec![true, false, true, false]));
         assert!(!of(history).is_valid());
     }
 
     #[test]
     fn a_stale_read_is_found() {
-        let history = ByHand::new().ok(Op::Write(0)).ok(Op::Read(0, vec![true, true, true, false]));
+        let history =
+            HistoryBuilder::new().ok(Op::Write(0)).ok(Op::Read(0, vec![true, true, true, false]));
         assert!(!of(history).is_valid());
     }
 }

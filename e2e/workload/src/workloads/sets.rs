@@ -110,7 +110,7 @@ impl Workload for Sets {
         }
     }
 
-    fn last(&self) -> Vec<Op> {
+    fn final_reads(&self) -> Vec<Op> {
         let newest = set_of(self.next.load(Ordering::Relaxed));
         (0..=newest).map(|set| Op::Read(set, Vec::new())).collect()
     }
@@ -185,7 +185,7 @@ fn earliest(list: &mut Vec<(u64, i64)>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::by_hand::ByHand;
+    use crate::history::builder::HistoryBuilder;
 
     fn add(element: i64) -> Op {
         Op::Add { element, transaction: false }
@@ -195,13 +195,13 @@ mod tests {
         Op::Read(0, seen.to_vec())
     }
 
-    fn of(history: ByHand<Op>) -> Verdict {
+    fn of(history: HistoryBuilder<Op>) -> Verdict {
         check(&history.calls())
     }
 
     #[test]
-    fn a_right_history_is_accepted() {
-        let history = ByHand::new()
+    fn a_valid_history_is_accepted() {
+        let history = HistoryBuilder::new()
             .ok(add(1))
             .fail(add(2))
             .ok(read(&[1]))
@@ -218,22 +218,22 @@ mod tests {
 
     #[test]
     fn a_lost_element_is_found() {
-        assert!(!of(ByHand::new().ok(add(1)).ok(read(&[]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(add(1)).ok(read(&[]))).is_valid());
     }
 
     #[test]
     fn an_element_that_comes_and_goes_is_found() {
-        assert!(!of(ByHand::new().info(add(1)).ok(read(&[1])).ok(read(&[]))).is_valid());
+        assert!(!of(HistoryBuilder::new().info(add(1)).ok(read(&[1])).ok(read(&[]))).is_valid());
     }
 
     #[test]
     fn an_element_that_failed_is_found() {
-        assert!(!of(ByHand::new().fail(add(1)).ok(read(&[1]))).is_valid());
-        assert!(!of(ByHand::new().ok(read(&[1]))).is_valid());
+        assert!(!of(HistoryBuilder::new().fail(add(1)).ok(read(&[1]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(read(&[1]))).is_valid());
     }
 
     #[test]
     fn an_element_read_twice_is_found() {
-        assert!(!of(ByHand::new().ok(add(1)).ok(read(&[1, 1]))).is_valid());
+        assert!(!of(HistoryBuilder::new().ok(add(1)).ok(read(&[1, 1]))).is_valid());
     }
 }

@@ -24,7 +24,7 @@ impl Output {
         Ok(())
     }
 
-    fn says(&self, text: &str) -> Result<()> {
+    fn contains_text(&self, text: &str) -> Result<()> {
         ensure!(self.stdout.contains(text) || self.stderr.contains(text), "{text:?} is missing");
         Ok(())
     }
@@ -55,47 +55,47 @@ async fn replication(step: &str, host: Host<'_>, output: &Output) -> Result<&'st
         }
         "L2" => {
             for node in 1..=3 {
-                output.says(&format!("\n{node}\tlocalhost:{}\t", 26256 + node))?;
+                output.contains_text(&format!("\n{node}\tlocalhost:{}\t", 26256 + node))?;
             }
             output.count("\ttrue\n", 3)?;
             "nodes 1 to 3 are live on ports 26257 to 26259"
         }
         "F1" => {
-            output.says("INSERT 0 20")?;
+            output.contains_text("INSERT 0 20")?;
             "company.employees has 20 rows"
         }
         "L3" => {
-            output.says("ranges will run with 2 of 3 replicas")?;
-            output.says(DECOMMISSIONED)?;
+            output.contains_text("ranges will run with 2 of 3 replicas")?;
+            output.contains_text(DECOMMISSIONED)?;
             expect_rows(host, ALL_REPLICAS, &["{1,3}"]).await?;
             "node 2 leaves with a warning; every range is on {1,3}"
         }
         "L4" => {
-            output.says("\n2\tlocalhost:26258\t")?;
+            output.contains_text("\n2\tlocalhost:26258\t")?;
             ensure!(output.stdout.ends_with("\tsplit_enforced_until\n"));
             "node 2 is still listed; the empty database has no ranges"
         }
         "L5" => {
-            output.says("\tfalse\tactive\tfalse\n")?;
+            output.contains_text("\tfalse\tactive\tfalse\n")?;
             "node 2 is active again"
         }
         "L6" => {
-            output.says("num_replicas = 3")?;
+            output.contains_text("num_replicas = 3")?;
             "the default is three replicas"
         }
         "L7" => {
-            output.says("num_replicas: 5\n")?;
+            output.contains_text("num_replicas: 5\n")?;
             let shown = host.sql("SHOW ZONE CONFIGURATION FROM TABLE company.employees;").await?;
-            shown.says("num_replicas = 5")?;
+            shown.contains_text("num_replicas = 5")?;
             "the table asks for five replicas, in YAML and in SQL"
         }
         "L8" => {
-            output.says(DECOMMISSIONED)?;
+            output.contains_text(DECOMMISSIONED)?;
             output.count("\temployee-", 20)?;
             expect_rows(host, ALL_REPLICAS, &["{1,2}"]).await?;
             "node 3 leaves; all 20 rows are read; every range is on {1,2}"
         }
-        _ => bail!("{step} has no promise"),
+        _ => bail!("{step} has no expected outcome"),
     })
 }
 
@@ -103,7 +103,7 @@ async fn regions(step: &str, host: Host<'_>, output: &Output) -> Result<&'static
     Ok(match step {
         "L9" => {
             for region in REGIONS {
-                output.says(&format!("inferred --locality=region={region}"))?;
+                output.contains_text(&format!("inferred --locality=region={region}"))?;
             }
             let regions = "SELECT region FROM [SHOW REGIONS FROM CLUSTER]";
             expect_rows(host, regions, &["eu-central-1", "us-east-1", "us-west-1"]).await?;
@@ -114,7 +114,7 @@ async fn regions(step: &str, host: Host<'_>, output: &Output) -> Result<&'static
             "every store holds 10 customers of each region"
         }
         "L10" => {
-            output.says("region was added implicitly")?;
+            output.contains_text("region was added implicitly")?;
             output.count("under-replicated", 2)?;
             rows_are_in_their_regions(host).await?;
             "US stores hold only US rows, the EU store only EU rows; new rows touch no other's files"
@@ -125,16 +125,16 @@ async fn regions(step: &str, host: Host<'_>, output: &Output) -> Result<&'static
             "the two US ranges are on {1,2}, the EU range is on {3}"
         }
         "L12" => {
-            output.says("WARNING")?;
-            output.says(DECOMMISSIONED)?;
+            output.contains_text("WARNING")?;
+            output.contains_text(DECOMMISSIONED)?;
             output.count("\tcustomer-", 30)?;
             let expected = [[0, 0, 0], [10, 10, 0], [0, 0, 10]];
             eventually(expected, async || stored_customers(host).await).await?;
             let last = host.run("! cockroach node decommission 3 --insecure", "").await?;
-            last.says("Cannot decommission nodes")?;
+            last.contains_text("Cannot decommission nodes")?;
             "node 1 leaves; all rows are read and stay in their regions; the EU node may not leave"
         }
-        _ => bail!("{step} has no promise"),
+        _ => bail!("{step} has no expected outcome"),
     })
 }
 
@@ -161,8 +161,8 @@ async fn rows_are_in_their_regions(host: Host<'_>) -> Result<()> {
     eventually(expected, async || stored_customers(host).await).await?;
     let zone =
         host.run("cockroach zone get defaultdb.customers.eu_customers --insecure", "").await?;
-    zone.says("ttlseconds: 1\n")?;
-    zone.says("+region=eu-central-1")?;
+    zone.contains_text("ttlseconds: 1\n")?;
+    zone.contains_text("+region=eu-central-1")?;
     host.run("cockroach zone rm defaultdb.customers@customers_pkey --insecure", "").await?;
 
     // Fresh writes are uncompressed in the write-ahead log, so `grep` finds them without help from
@@ -175,7 +175,7 @@ async fn rows_are_in_their_regions(host: Host<'_>) -> Result<()> {
         eventually(stores, async || Ok(host.run(&search, "").await?.stdout)).await?;
     }
     let twin = "INSERT INTO customers VALUES (32, 'us-east', 'twin');";
-    host.run("! cockroach sql --insecure", twin).await?.says("23505")
+    host.run("! cockroach sql --insecure", twin).await?.contains_text("23505")
 }
 
 async fn balancing(step: &str, hosts: &Hosts, output: &Output) -> Result<&'static str> {
@@ -190,21 +190,21 @@ async fn balancing(step: &str, hosts: &Hosts, output: &Output) -> Result<&'stati
             "HAProxy shares port 26257, and spreads another host's connections over three nodes"
         }
         "L14" => {
-            output.says("node\n1\n")?;
+            output.contains_text("node\n1\n")?;
             "the shell connects by URL, to node 1"
         }
         "L15" => {
             output.count("node already running", 3)?;
-            output.says("region was added implicitly")?;
+            output.contains_text("region was added implicitly")?;
             let partitions = "SELECT partition_name FROM [SHOW PARTITIONS FROM TABLE users]";
             expect_rows(hosts.host(LAPTOP), partitions, &["us_users", "eu_users"]).await?;
             "starting again is harmless; users has two partitions"
         }
         "L16" => {
-            output.says("node 3 is already decommissioning or decommissioned")?;
+            output.contains_text("node 3 is already decommissioning or decommissioned")?;
             ensure!(output.stdout.ends_with("\nid\tregion\tname\n"));
             "node 3 has left already; users is readable and empty"
         }
-        _ => bail!("{step} has no promise"),
+        _ => bail!("{step} has no expected outcome"),
     })
 }
