@@ -8,10 +8,12 @@ use anyhow::{Context as _, Result, ensure};
 use crdb_workload::cluster::{Cluster, ClusterOptions, random_limits};
 use crdb_workload::nemesis::{FaultTiming, Faults};
 use crdb_workload::oracle;
+use crdb_workload::plan::Plan;
 use crdb_workload::process::{PATIENCE, binary};
 use crdb_workload::report::ReportTable;
-use crdb_workload::run::{NAMES, Plan, Target, random_isolation, run};
+use crdb_workload::run::{NAMES, random_isolation, run};
 use crdb_workload::session::Isolation;
+use crdb_workload::target::Target;
 use tokio::time::Instant;
 
 /// Starts three nodes, or four with `spare`, with adjustable clocks and limits drawn from `seed`.

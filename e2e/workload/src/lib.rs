@@ -10,7 +10,7 @@
 //! oracle     random statements of all sizes, compared with a model
 //! driver     clients: one call at a time, no hidden retry           <- session, history
 //! nemesis    kills, pauses, partitions, clocks, splits, leases      <- cluster, links
-//! run        driver and nemesis together, then the verdict          <- plan, report
+//! run        driver and nemesis together, then the verdict          <- plan, target
 //! ```
 //!
 //! Invariants:
@@ -27,13 +27,16 @@ pub mod links;
 pub mod nemesis;
 pub mod oracle;
 pub mod outage;
+pub mod plan;
 pub mod planted;
 pub mod ports;
 pub mod postgres;
 pub mod process;
+pub mod progress;
 pub mod report;
 pub mod run;
 pub mod session;
+pub mod target;
 pub mod verdict;
 pub mod workload;
 pub mod workloads;

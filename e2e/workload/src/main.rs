@@ -11,12 +11,14 @@ use anyhow::{Context as _, Result, ensure};
 use clap::{Parser, ValueEnum};
 use crdb_workload::cluster::{Cluster, ClusterOptions, random_limits, test_features};
 use crdb_workload::nemesis::{FaultTiming, Faults};
+use crdb_workload::plan::Plan;
 use crdb_workload::planted::{BUG_SEARCHES, search};
 use crdb_workload::postgres::Postgres;
 use crdb_workload::process::binary;
 use crdb_workload::report::{ReportTable, RunReport, table_header};
-use crdb_workload::run::{NAMES, Plan, Target, random_isolation, run};
+use crdb_workload::run::{NAMES, random_isolation, run};
 use crdb_workload::session::Isolation;
+use crdb_workload::target::Target;
 use crdb_workload::workload::Workload as _;
 use crdb_workload::workloads::as_of::AsOf;
 

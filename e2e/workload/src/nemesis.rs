@@ -15,7 +15,7 @@ use tokio_postgres::{NoTls, SimpleQueryMessage};
 
 use crate::cluster::{Cluster, LOGIN};
 use crate::history::{EventClock, Fault};
-use crate::run::RunProgress;
+use crate::progress::RunProgress;
 use crate::workload::Table;
 
 mod members;

@@ -10,8 +10,10 @@ use tokio::time::Instant;
 
 use crate::cluster::{Cluster, ClusterOptions};
 use crate::nemesis::FaultTiming;
-use crate::run::{Plan, Target, run};
+use crate::plan::Plan;
+use crate::run::run;
 use crate::session::Isolation;
+use crate::target::Target;
 
 /// A planted bug, with the workload and faults that expose it.
 #[derive(Clone, Debug)]

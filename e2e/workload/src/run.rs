@@ -1,26 +1,24 @@
 //! Runs one workload under one nemesis, and checks its history.
 
-use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::atomic::Ordering;
 
-use anyhow::{Context as _, Result, ensure};
-use rand::SeedableRng as _;
-use rand::rngs::StdRng;
+use anyhow::{Context as _, Result};
 use tokio::time::Instant;
 
-use crate::cluster::{self, Cluster};
+use crate::plan::Plan;
+use crate::progress::RunProgress;
+use crate::target::{Target, arrange, run_nemesis};
+
 use crate::driver::{Clients, Driver};
-use crate::history::{Call, EventClock, to_json_lines};
-use crate::nemesis::{FaultLog, FaultTiming, Faults, Nemesis, ranges_of, relocate};
+use crate::history::{Call, to_json_lines};
+use crate::nemesis::FaultLog;
 use crate::oracle;
-use crate::postgres::{self, Postgres};
-use crate::process::PATIENCE;
+
 use crate::report::{CallCounts, RunReport, inconclusive_reason, kinds, reasons, verdict_name};
 use crate::session::Isolation;
 use crate::verdict::{Validity, Verdict};
-use crate::workload::{Table, Workload};
+use crate::workload::Workload;
 use crate::workloads::as_of::AsOf;
 use crate::workloads::bank::Bank;
 use crate::workloads::comments::Comments;
@@ -31,107 +29,6 @@ use crate::workloads::monotonic::Monotonic;
 use crate::workloads::register::Register;
 use crate::workloads::sequential::Sequential;
 use crate::workloads::sets::Sets;
-
-/// The interval at which a run in overtime is checked for enough evidence.
-const POLL: Duration = Duration::from_millis(20);
-
-/// The database under test.
-#[derive(Debug)]
-pub enum Target {
-    /// A crdb cluster.
-    Cluster(Cluster),
-    /// PostgreSQL, as a control for the checkers.
-    Postgres(Postgres),
-}
-
-impl Target {
-    /// The SQL port of each node. PostgreSQL's port is repeated to stand for three nodes.
-    #[must_use]
-    pub fn ports(&self) -> Vec<u16> {
-        match self {
-            Target::Cluster(cluster) => cluster.ports(),
-            Target::Postgres(postgres) => vec![postgres.port(); 3],
-        }
-    }
-
-    /// The user and database, as a connection string.
-    #[must_use]
-    pub fn login(&self, isolation: Isolation) -> String {
-        match self {
-            Target::Cluster(_) => cluster::LOGIN.to_owned(),
-            Target::Postgres(_) => postgres::login(isolation),
-        }
-    }
-}
-
-/// The parameters of a run.
-#[derive(Clone, Debug)]
-pub struct Plan {
-    /// The faults to inject.
-    pub nemesis: Faults,
-    /// The time for which the clients run.
-    pub time: Duration,
-    /// The extra time that the clients may run while the run is inconclusive: too few calls
-    /// succeeded, none of some kind, or no fault took effect.
-    pub overtime: Duration,
-    /// The number of successful calls after which the clients stop early.
-    pub max_calls: u64,
-    /// The number of successful calls that a conclusive run needs.
-    pub min_calls: u64,
-    /// The number of concurrent clients.
-    pub clients: usize,
-    /// The isolation level of transactions.
-    pub isolation: Isolation,
-    /// The durations of faults and of the pauses between them.
-    pub timing: FaultTiming,
-    /// The seed for all random choices.
-    pub seed: u64,
-    /// The directory for the history of a run that is not valid.
-    pub history_dir: PathBuf,
-}
-
-/// The progress of a run, shared by the clients and the nemesis.
-#[derive(Debug)]
-pub struct RunProgress {
-    /// The planned end of the run.
-    pub deadline: Instant,
-    /// The end of the overtime, at which even an inconclusive run stops.
-    pub last: Instant,
-    /// Whether any fault took effect.
-    pub has_injected: AtomicBool,
-    /// Whether the clients have stopped.
-    pub ended: AtomicBool,
-}
-
-impl RunProgress {
-    pub(crate) fn new(plan: &Plan) -> RunProgress {
-        let deadline = Instant::now() + plan.time;
-        let has_injected = AtomicBool::new(plan.nemesis.is_none());
-        RunProgress {
-            deadline,
-            last: deadline + plan.overtime,
-            has_injected,
-            ended: AtomicBool::new(false),
-        }
-    }
-
-    /// Whether the nemesis should stop injecting faults.
-    #[must_use]
-    pub fn is_over_for_faults(&self) -> bool {
-        let end = if self.has_injected.load(Ordering::Acquire) { self.deadline } else { self.last };
-        Instant::now() >= end || self.ended.load(Ordering::Acquire)
-    }
-
-    /// Waits until the clients should stop.
-    pub(crate) async fn is_over(&self, is_conclusive: impl Fn() -> bool) {
-        tokio::time::sleep_until(self.deadline).await;
-        while Instant::now() < self.last
-            && !(self.has_injected.load(Ordering::Acquire) && is_conclusive())
-        {
-            tokio::time::sleep(POLL).await;
-        }
-    }
-}
 
 /// The names of all workloads.
 pub const NAMES: [&str; 11] = [
@@ -220,7 +117,7 @@ async fn run_one<W: Workload>(target: &mut Target, plan: &Plan) -> Result<RunRep
         verdict.note(arrange(cluster, &tables, plan.seed).await?);
     }
     let began = Instant::now();
-    let progress = RunProgress::new(plan);
+    let progress = plan.start();
     let nemesis = run_nemesis(&driver.clock, tables, target, plan, &progress);
     let (calls, fault_log) = tokio::join!(until_ended(&driver, plan, &progress), nemesis);
     let (mut calls, fault_log) = (calls?, fault_log?);
@@ -260,54 +157,6 @@ async fn until_ended<W: Workload>(
     }
     progress.ended.store(true, Ordering::Release);
     Ok(calls)
-}
-
-/// Spreads the tables over the nodes and chooses the write buffer size by `seed`. Returns a note on
-/// these settings for the report.
-pub(crate) async fn arrange(cluster: &Cluster, tables: &[Table], seed: u64) -> Result<String> {
-    spread(cluster, tables).await?;
-    let buffer = if seed.is_multiple_of(2) { "4MiB" } else { "1B" };
-    let set = format!("SET CLUSTER SETTING kv.transaction.max_buffered_writes = '{buffer}'");
-    cluster.nodes().first().context("there are no nodes")?.execute_retrying(&set).await?;
-    Ok(format!("writes buffered up to {buffer}, limits {:?}", cluster.limits()))
-}
-
-/// Splits each table and assigns the leases round-robin, so that transactions span several ranges
-/// and leaseholders from the start.
-async fn spread(cluster: &Cluster, tables: &[Table]) -> Result<()> {
-    let node = cluster.nodes().first().context("there are no nodes")?;
-    let mut to = 0;
-    for Table { name, keys, .. } in tables {
-        let middle = keys.start.midpoint(keys.end);
-        let split = format!("ALTER TABLE {name} SPLIT AT VALUES ({}), ({middle})", keys.start);
-        node.execute_retrying(&split).await?;
-        // The first range may belong to another table.
-        for (range, _) in ranges_of(node.port, name).await?.into_iter().skip(1) {
-            let deadline = Instant::now() + PATIENCE;
-            while let Err(error) = relocate(node.port, &range, to % cluster.size() + 1).await {
-                ensure!(Instant::now() < deadline, "{error:#}");
-                tokio::time::sleep(Duration::from_millis(50)).await;
-                // The target may have no replica of this range, so try the next node.
-                to += 1;
-            }
-            to += 1;
-        }
-    }
-    Ok(())
-}
-
-/// Injects the plan's faults until the run is over. Does nothing to PostgreSQL.
-pub(crate) async fn run_nemesis(
-    clock: &EventClock,
-    tables: Vec<Table>,
-    target: &mut Target,
-    plan: &Plan,
-    progress: &RunProgress,
-) -> Result<FaultLog> {
-    let Target::Cluster(cluster) = target else { return Ok(FaultLog::default()) };
-    let rng = StdRng::seed_from_u64(plan.seed);
-    let nemesis = Nemesis::new(cluster, clock, tables, rng, plan.timing.clone());
-    nemesis.run(&plan.nemesis, progress).await
 }
 
 /// Checks a history and builds the report.

@@ -9,7 +9,7 @@
 //! ```text
 //! generate   random transactions of all sizes      statement   statements and their SQL
 //! model      their expected results and effects    compare     differences from the model
-//! stream     runs them and checks each outcome     shared      the state of the whole run
+//! stream     runs them and checks each outcome     context     the state of the whole run
 //! ```
 //!
 //! Invariants:
@@ -20,19 +20,21 @@
 //!    never committed.
 
 mod compare;
+mod context;
 mod generate;
 mod model;
 mod statement;
 mod stream;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use compare::StateHistory;
-use generate::{KEY_COUNT, Script};
+use context::{Counters, RunContext};
+use generate::KEY_COUNT;
 use parking_lot::Mutex;
 use statement::Dialect;
 use stream::Stream;
@@ -42,9 +44,10 @@ use tokio::time::Instant;
 use crate::driver::Clients;
 use crate::history::EventClock;
 use crate::nemesis::FaultLog;
+use crate::plan::Plan;
+use crate::progress::RunProgress;
 use crate::report::{self, RunReport, inconclusive_reason, verdict_name};
-use crate::run::{Plan, RunProgress, Target, arrange, run_nemesis};
-use crate::session::{Failure, Row, Session, Style};
+use crate::target::{Target, arrange, run_nemesis};
 use crate::verdict::Verdict;
 use crate::workload;
 
@@ -57,96 +60,6 @@ const STREAMS: usize = 4;
 const TINY_LIMITS_DIVISOR: usize = 16;
 /// The number of calls of another workload that one transaction here counts as.
 const CALLS_PER_TRANSACTION: u64 = 10;
-
-/// The SQLSTATEs that a run may encounter.
-struct SqlState;
-
-impl SqlState {
-    /// The transaction must be retried.
-    const RESTART: &str = "40001";
-    /// The outcome of the transaction is unknown.
-    const UNKNOWN: &str = "40003";
-    /// The errors that killed, partitioned, paused or tightly limited nodes return: shutdown,
-    /// unavailable range or node, timeout, out of memory, or an unavailable table.
-    const FROM_FAULTS: [&str; 7] = ["57P01", "57P03", "57014", "58000", "08006", "53200", "55P03"];
-}
-
-/// The counters of an oracle run.
-#[derive(Debug, Default)]
-struct Counters {
-    /// The transactions that committed or rolled back as expected.
-    ended: u64,
-    committed: u64,
-    statements: u64,
-    bytes: usize,
-    rows_compared: u64,
-    observations: u64,
-    restarts: u64,
-    splits: u64,
-    /// All errors, including those of reads.
-    failures: Vec<String>,
-    failed: u64,
-    unknown: u64,
-    /// The kinds of statements in transactions that committed.
-    kinds: BTreeSet<&'static str>,
-}
-
-impl Counters {
-    fn count(&mut self, script: &Script, committed: bool) {
-        self.statements += script.steps.len() as u64;
-        if committed {
-            self.committed += 1;
-            self.bytes += script.bytes;
-            self.kinds.extend(script.steps.iter().map(|step| step.statement.kind()));
-        }
-    }
-}
-
-/// The state that the tasks of an oracle run share.
-#[derive(Debug)]
-struct RunContext {
-    ports: Vec<u16>,
-    clients: Clients,
-    dialect: Dialect,
-    /// Whether faults or tiny limits may make statements fail.
-    may_fail: bool,
-    /// The divisor for the row counts and sizes of large statements.
-    divisor: usize,
-    stop: AtomicBool,
-    counters: Mutex<Counters>,
-    findings: Mutex<Vec<(String, Vec<String>)>>,
-}
-
-impl RunContext {
-    fn is_over(&self) -> bool {
-        self.stop.load(Ordering::Acquire)
-    }
-
-    fn find(&self, finding: String, log: &[String]) {
-        self.findings.lock().push((finding, log.to_vec()));
-        // After an anomaly, later results are meaningless.
-        self.stop.store(true, Ordering::Release);
-    }
-
-    /// Whether an injected fault or a conflicting transaction explains a failure.
-    fn allows(&self, failure: &Failure) -> bool {
-        match failure.state() {
-            Some(SqlState::RESTART | SqlState::UNKNOWN) => true,
-            Some(state) => self.may_fail && SqlState::FROM_FAULTS.contains(&state),
-            None => self.may_fail,
-        }
-    }
-
-    async fn connect(&self, node: usize, style: Style) -> Result<Session, Failure> {
-        let port = self.ports.get(node).copied().unwrap_or_default();
-        Session::connect(&self.clients.login, port, style, self.clients.isolation).await
-    }
-
-    /// Runs a query at `node` on a new connection.
-    async fn query(&self, node: usize, sql: &str) -> Result<Vec<Row>, Failure> {
-        self.connect(node, Style::Simple).await?.rows_of_text(sql).await
-    }
-}
 
 /// Runs the oracle workload.
 ///
@@ -195,7 +108,7 @@ pub async fn run(target: &mut Target, plan: &Plan) -> Result<RunReport> {
         // it.
         states.clear();
     }
-    let (began, progress, clock) = (Instant::now(), RunProgress::new(plan), EventClock::default());
+    let (began, progress, clock) = (Instant::now(), plan.start(), EventClock::default());
     let nemesis = run_nemesis(&clock, tables, target, plan, &progress);
     let (ended, fault_log) =
         tokio::join!(until_ended(&context, streams, states, plan, &progress), nemesis);

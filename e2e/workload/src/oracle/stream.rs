@@ -18,10 +18,10 @@ use rand::{Rng as _, SeedableRng as _};
 use tokio::time::{Instant, timeout};
 
 use super::compare::{ActualRow, StateHistory, differences};
+use super::context::{RunContext, SqlState};
 use super::generate::{Generator, KEY_COUNT, Script, Step};
 use super::model::{Expected, Summary, Table};
 use super::statement::{Dialect, Keys, Sql, contents_of, summary_of};
-use super::{RunContext, SqlState};
 use crate::session::{Failure, Row, Session, Style};
 
 /// A transaction that has not ended by then is given up. It writes thousands of rows, in half of
