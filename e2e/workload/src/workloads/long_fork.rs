@@ -5,58 +5,40 @@
 //! A without B while another sees B without A. Also, no read misses an acknowledged write.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicI64, Ordering};
 
 use rand::Rng as _;
 use rand::rngs::StdRng;
-use serde::Serialize;
 
+use super::row_groups::{Op, RowGroups};
 use crate::history::Call;
 use crate::session::{Failure, Session};
 use crate::verdict::Verdict;
-use crate::workload::{Padding, Table, Workload};
+use crate::workload::{Table, Workload};
 
 /// The number of keys in a group, each in its own table.
 const GROUP: i64 = 3;
 
-/// A call.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Op {
-    /// Writes the only row of a key.
-    Write(i64),
-    /// Reads the keys of a group in one transaction: which of them have a row.
-    Read(i64, Vec<bool>),
-}
-
 /// The long-fork workload.
 #[derive(Debug)]
-pub struct LongFork {
-    prefix: String,
-    next: AtomicI64,
-    padding: Padding,
-}
+pub struct LongFork(RowGroups);
 
 impl Workload for LongFork {
     type Op = Op;
     const NAME: &'static str = "long-fork";
 
     fn new(prefix: &str) -> Self {
-        let (next, padding) = (AtomicI64::new(0), Padding::default());
-        LongFork { prefix: format!("{prefix}long_fork"), next, padding }
+        LongFork(RowGroups::new(format!("{prefix}long_fork"), GROUP))
     }
 
     fn tables(&self) -> Vec<Table> {
-        let columns = "k INT8 PRIMARY KEY, pad TEXT";
-        let table = |n| Table { name: self.table(n), columns, keys: 0..3_000 };
-        (0..GROUP).map(table).collect()
+        self.0.tables()
     }
 
     fn next(&self, rng: &mut StdRng) -> Op {
         if rng.random_bool(0.4) {
-            return Op::Write(self.next.fetch_add(1, Ordering::Relaxed));
+            return self.0.next_write();
         }
-        let newest = self.next.load(Ordering::Relaxed);
+        let newest = self.0.writes();
         Op::Read((newest - rng.random_range(0..6)).max(0) / GROUP, Vec::new())
     }
 
@@ -67,18 +49,14 @@ impl Workload for LongFork {
     async fn perform(&self, session: &mut Session, op: Op) -> Result<Op, Failure> {
         match op {
             Op::Write(key) => {
-                let table = self.table(key % GROUP);
-                let sql = format!("INSERT INTO {table} (k, pad) VALUES ($1, $2)");
-                session.execute(&sql, &[key.into(), self.padding.of(key)]).await?;
+                self.0.insert(session, key % GROUP, key).await?;
                 Ok(Op::Write(key))
             }
             Op::Read(group, _) => {
                 session.begin().await?;
                 let mut seen = Vec::new();
                 for n in 0..GROUP {
-                    let sql = format!("SELECT k FROM {} WHERE k = $1", self.table(n));
-                    let rows = session.rows(&sql, &[(group * GROUP + n).into()]).await?;
-                    seen.push(!rows.is_empty());
+                    seen.push(self.0.exists(session, n, group * GROUP + n).await?);
                 }
                 session.commit().await?;
                 Ok(Op::Read(group, seen))
@@ -87,18 +65,11 @@ impl Workload for LongFork {
     }
 
     fn final_reads(&self) -> Vec<Op> {
-        let groups = self.next.load(Ordering::Relaxed) / GROUP;
-        (0..=groups).rev().take(50).map(|group| Op::Read(group, Vec::new())).collect()
+        RowGroups::final_reads(self.0.writes() / GROUP + 1)
     }
 
     fn check(&self, calls: &[Call<Op>]) -> Verdict {
         check(calls)
-    }
-}
-
-impl LongFork {
-    fn table(&self, n: i64) -> String {
-        format!("{}{n}", self.prefix)
     }
 }
 

@@ -22,5 +22,6 @@ pub mod list_append;
 pub mod long_fork;
 pub mod monotonic;
 pub mod register;
+pub mod row_groups;
 pub mod sequential;
 pub mod sets;

@@ -3,37 +3,21 @@
 //!
 //! Checked: a reader that sees a row then also sees the rows that the same client wrote before it.
 
-use std::sync::atomic::{AtomicI64, Ordering};
-
 use rand::Rng as _;
 use rand::rngs::StdRng;
-use serde::Serialize;
 
+use super::row_groups::{Op, RowGroups};
 use crate::history::Call;
 use crate::session::{Failure, Isolation, Session};
 use crate::verdict::Verdict;
-use crate::workload::{Padding, Table, Workload};
+use crate::workload::{Table, Workload};
 
 /// The number of rows in a chain, each in its own table.
-const LINKS: usize = 4;
-
-/// A call.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Op {
-    /// Writes a chain, link by link.
-    Write(i64),
-    /// Reads a chain, the last link first: which links were there, by their place.
-    Read(i64, Vec<bool>),
-}
+const LINKS: i64 = 4;
 
 /// The sequential workload.
 #[derive(Debug)]
-pub struct Sequential {
-    prefix: String,
-    next: AtomicI64,
-    padding: Padding,
-}
+pub struct Sequential(RowGroups);
 
 impl Workload for Sequential {
     type Op = Op;
@@ -45,22 +29,19 @@ impl Workload for Sequential {
     }
 
     fn new(prefix: &str) -> Self {
-        let (next, padding) = (AtomicI64::new(0), Padding::default());
-        Sequential { prefix: format!("{prefix}sequential"), next, padding }
+        Sequential(RowGroups::new(format!("{prefix}sequential"), LINKS))
     }
 
     fn tables(&self) -> Vec<Table> {
-        let columns = "k INT8 PRIMARY KEY, pad TEXT";
-        let table = |link| Table { name: self.table(link), columns, keys: 0..3_000 };
-        (0..LINKS).map(table).collect()
+        self.0.tables()
     }
 
     fn next(&self, rng: &mut StdRng) -> Op {
         if rng.random_bool(0.4) {
-            return Op::Write(self.next.fetch_add(1, Ordering::Relaxed));
+            return self.0.next_write();
         }
         // Prefer a chain that is still being written.
-        let newest = self.next.load(Ordering::Relaxed);
+        let newest = self.0.writes();
         Op::Read((newest - rng.random_range(1..12)).max(0), Vec::new())
     }
 
@@ -71,10 +52,8 @@ impl Workload for Sequential {
     async fn perform(&self, session: &mut Session, op: Op) -> Result<Op, Failure> {
         match op {
             Op::Write(chain) => {
-                for (link, number) in (0..LINKS).zip(chain * LINKS as i64..) {
-                    let sql = format!("INSERT INTO {} (k, pad) VALUES ($1, $2)", self.table(link));
-                    let row = [chain.into(), self.padding.of(number)];
-                    let outcome = session.execute(&sql, &row).await;
+                for link in 0..LINKS {
+                    let outcome = self.0.insert(session, link, chain).await;
                     // The earlier links were written, so the call had some effect.
                     outcome.map_err(|failure| match failure {
                         Failure::Fail(why) if link > 0 => Failure::Info(why),
@@ -84,10 +63,9 @@ impl Workload for Sequential {
                 Ok(Op::Write(chain))
             }
             Op::Read(chain, _) => {
-                let mut seen = vec![false; LINKS];
-                for (link, seen) in seen.iter_mut().enumerate().rev() {
-                    let sql = format!("SELECT k FROM {} WHERE k = $1", self.table(link));
-                    *seen = !session.rows(&sql, &[chain.into()]).await?.is_empty();
+                let mut seen = Vec::new();
+                for link in (0..LINKS).rev() {
+                    seen.insert(0, self.0.exists(session, link, chain).await?);
                 }
                 Ok(Op::Read(chain, seen))
             }
@@ -95,18 +73,11 @@ impl Workload for Sequential {
     }
 
     fn final_reads(&self) -> Vec<Op> {
-        let chains = self.next.load(Ordering::Relaxed);
-        (0..chains).rev().take(50).map(|chain| Op::Read(chain, Vec::new())).collect()
+        RowGroups::final_reads(self.0.writes())
     }
 
     fn check(&self, calls: &[Call<Op>]) -> Verdict {
         check(calls)
-    }
-}
-
-impl Sequential {
-    fn table(&self, link: usize) -> String {
-        format!("{}{link}", self.prefix)
     }
 }
 
