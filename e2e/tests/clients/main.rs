@@ -11,10 +11,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use crdb_kind::cache::{Cache, Key};
 use crdb_kind::{Cmd, Progress};
+use crdb_testkit::Timeout;
 use crdb_workload::process::TestCluster;
 
-const ITEM: &str = "CREATE TABLE item (id INT8 PRIMARY KEY, name TEXT, price NUMERIC(6, 2), \
-                    at TIMESTAMPTZ(3), tags TEXT[], doc JSONB)";
+const ITEM: &str = "CREATE TABLE IF NOT EXISTS item (id INT8 PRIMARY KEY, name TEXT, \
+                    price NUMERIC(6, 2), at TIMESTAMPTZ(3), tags TEXT[], doc JSONB)";
 
 /// A directory of client programs, and the shell commands that install and start them.
 struct ToolChain {
@@ -80,7 +81,7 @@ impl ToolChain {
             .dir(&dir)
             .envs(&env)
             .env("XDG_CONFIG_HOME", home.path().display())
-            .seconds(120)
+            .deadline(Timeout::Medium.duration())
             .run()
     }
 }

@@ -7,15 +7,11 @@ use std::fmt::Debug;
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use tempfile::TempDir;
 use tokio::io::AsyncWriteExt as _;
-use tokio::time::Instant;
-
-/// How long one command, or the wait for one condition, may take.
-const PATIENCE: Duration = Duration::from_secs(120);
 
 pub(crate) struct Hosts {
     init: Child,
@@ -91,7 +87,8 @@ impl Host<'_> {
             .stderr(Stdio::piped());
         let mut child = tokio::process::Command::from(enter).spawn()?;
         child.stdin.take().context("no stdin")?.write_all(input.as_bytes()).await?;
-        let ended = tokio::time::timeout(PATIENCE, child.wait_with_output()).await;
+        let ended =
+            tokio::time::timeout(Timeout::Medium.duration(), child.wait_with_output()).await;
         let ended = ended.with_context(|| format!("{line} {input} did not end"))??;
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
         let (stdout, stderr) = (text(&ended.stdout), text(&ended.stderr));
@@ -116,13 +113,10 @@ pub(crate) async fn eventually<T: PartialEq<E> + Debug, E: Debug>(
     expected: E,
     check: impl AsyncFn() -> Result<T>,
 ) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
-    loop {
-        let found = check().await;
-        if found.as_ref().is_ok_and(|found| *found == expected) {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "expected {expected:?}, but still found {found:?}");
-        tokio::time::sleep(Duration::from_millis(300)).await;
-    }
+    let matches = async || {
+        let found = check().await?;
+        ensure!(found == expected, "{found:?}");
+        Ok(())
+    };
+    Ok(Timeout::Medium.poll(format!("the result is {expected:?}")).until_async(matches).await?)
 }

@@ -1,14 +1,12 @@
 //! Invalid flags, stores and network input: the node reports an error and loses nothing.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::Command;
-use tokio::time::Instant;
 
-use crate::cluster::{Node, PATIENCE, TestCluster, binary, with_timeout};
+use crate::cluster::{Node, TestCluster, binary, until, with_timeout};
 
 /// Sends bytes and waits until the node closes the connection.
 async fn send_and_wait(port: u16, bytes: &[u8]) -> Result<Vec<u8>> {
@@ -17,8 +15,8 @@ async fn send_and_wait(port: u16, bytes: &[u8]) -> Result<Vec<u8>> {
     let mut answer = Vec::new();
     let read = stream.read_to_end(&mut answer);
     // A reset counts as closed.
-    let closed = tokio::time::timeout(Duration::from_secs(20), read).await;
-    drop(closed.context("the node kept a senseless connection open")?);
+    let closed = tokio::time::timeout(Timeout::Short.duration(), read).await;
+    drop(closed.context("the node kept an invalid connection open")?);
     Ok(answer)
 }
 
@@ -78,7 +76,7 @@ fn startup_packet() -> Vec<u8> {
 /// Runs the binary to completion and returns its exit code and stderr.
 async fn run(args: &[&str]) -> Result<(Option<i32>, String)> {
     let output = Command::new(binary()?).args(args).kill_on_drop(true).output();
-    let output = tokio::time::timeout(Duration::from_secs(30), output).await??;
+    let output = tokio::time::timeout(Timeout::Short.duration(), output).await??;
     Ok((output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned()))
 }
 
@@ -150,7 +148,7 @@ async fn a_store_of_another_cluster_is_refused_and_kept() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut stranger = Node::new(dir.path(), "stranger", "start-single-node", &[])?;
     stranger.start()?;
-    stranger.execute_retrying("CREATE TABLE kept (id INT PRIMARY KEY)").await?;
+    stranger.execute_retrying("CREATE TABLE IF NOT EXISTS kept (id INT PRIMARY KEY)").await?;
     stranger.kill();
 
     let join = format!("--join={}", cluster.node(1)?.address());
@@ -183,17 +181,12 @@ async fn balancer(listener: TcpListener, to: u16) {
 async fn a_stream_that_a_balancer_sends_to_the_wrong_node_is_rejected() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
-    cluster.node(1)?.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY)").await?;
+    cluster.node(1)?.execute_retrying("CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY)").await?;
     // Node 3 stops, and a proxy to node 2 takes over its address.
     cluster.node(3)?.kill();
     let port = cluster.node(3)?.port;
-    let deadline = Instant::now() + Duration::from_secs(10);
-    let listener = loop {
-        match TcpListener::bind(("127.0.0.1", port)).await {
-            Ok(listener) => break listener,
-            Err(error) => ensure!(Instant::now() < deadline, "{error}"),
-        }
-    };
+    let bind = async || TcpListener::bind(("127.0.0.1", port)).await;
+    let listener = Timeout::Short.poll("the port of node 3 is free").until_async(bind).await?;
     let target = cluster.node(2)?.port;
     let mut proxy = tokio::task::JoinSet::new();
     proxy.spawn(balancer(listener, target));
@@ -202,12 +195,9 @@ async fn a_stream_that_a_balancer_sends_to_the_wrong_node_is_rejected() -> Resul
         cluster.node(id % 2 + 1)?.execute_retrying(&sql).await?;
     }
     // Node 2 rejects the stream as soon as a peer dials node 3 again.
-    let log = cluster.node(2)?.store.join("logs/crdb.log");
-    let deadline = Instant::now() + PATIENCE;
-    while !std::fs::read_to_string(&log)?.contains("the stream is meant for n3") {
-        ensure!(Instant::now() < deadline, "node 2 did not see the mistake");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    let second = &*cluster.node(2)?;
+    let rejection = async || Ok(second.log_line_with("the stream is meant for n3"));
+    until("node 2 rejects a stream", rejection).await?;
     proxy.shutdown().await;
     cluster.node(3)?.start()?;
     let client = cluster.node(3)?.connect().await?;

@@ -1,15 +1,13 @@
 //! CPU-bound statements: the node keeps serving other sessions, and the statements can be
 //! cancelled.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{CancelToken, Client, NoTls};
 
-use crate::cluster::{Node, PATIENCE, rows, with_timeout};
+use crate::cluster::{Node, rows, wait_for_rows, with_timeout};
 
 /// A query that takes hours on this test's rows: it runs a scan for each row of the join, and
 /// another for every hundredth row of that scan.
@@ -41,7 +39,7 @@ impl EndlessStatements {
 
     /// Waits for the next statement to end and returns its SQLSTATE.
     async fn ended(&mut self) -> Result<Option<SqlState>> {
-        let ended = tokio::time::timeout(PATIENCE, self.statements.join_next());
+        let ended = tokio::time::timeout(Timeout::Short.duration(), self.statements.join_next());
         ended.await.context("no statement stopped")?.context("none is left")??
     }
 }
@@ -61,10 +59,7 @@ async fn cpu_bound_statements_yield_to_others_and_can_be_cancelled() -> Result<(
         running.begin(node.connect().await?);
     }
     let listed = "SELECT count(*) FROM [SHOW CLUSTER STATEMENTS] WHERE query LIKE '%ft AS d%'";
-    let deadline = Instant::now() + PATIENCE;
-    while rows(&other, listed).await? != [(STATEMENTS + 1).to_string()] {
-        ensure!(Instant::now() < deadline, "they do not run");
-    }
+    wait_for_rows(&other, listed, &(STATEMENTS + 1).to_string()).await?;
     for _ in 0..10 {
         ensure!(rows(&other, "SELECT b FROM ft WHERE a = 7").await? == ["7"]);
         with_timeout(other.batch_execute("UPDATE ft SET b = b WHERE a = 7")).await?;
@@ -89,7 +84,7 @@ async fn cpu_bound_statements_yield_to_others_and_can_be_cancelled() -> Result<(
         let code = running.ended().await?;
         ensure!(code == Some(SqlState::ADMIN_SHUTDOWN), "{code:?}");
     }
-    let status = node.exit(Duration::from_secs(20)).await?;
+    let status = node.exit().await?;
     ensure!(status.success(), "{status}: {}", node.output());
     Ok(())
 }

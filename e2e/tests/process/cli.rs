@@ -5,14 +5,14 @@ use std::ffi::OsStr;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use crdb_workload::ports::reserve_port;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 
-use crate::cluster::{Node, PATIENCE, binary, until};
+use crate::cluster::{Node, binary, until};
 
 /// The exit code and output of a finished command.
 #[derive(Debug)]
@@ -32,7 +32,9 @@ pub(crate) async fn run<A: AsRef<OsStr>>(dir: &Path, args: &[A]) -> Result<Comma
         .stdin(Stdio::null())
         .kill_on_drop(true)
         .output();
-    let output = tokio::time::timeout(PATIENCE, output).await.context("it did not end")??;
+    let output = tokio::time::timeout(Timeout::Medium.duration(), output)
+        .await
+        .context("it did not end")??;
     Ok(CommandOutput {
         code: output.status.code(),
         stdout: String::from_utf8(output.stdout)?,
@@ -75,7 +77,7 @@ async fn the_three_commands_of_the_lab_form_a_cluster() -> Result<()> {
     status_of_three(dir, ports).await?;
     client_commands(dir, ports).await?;
 
-    let url = until("the URL file", async || {
+    let url = until("the URL file is written", async || {
         Ok(fs::read_to_string(dir.join("node3.url")).ok().filter(|text| text.ends_with('\n')))
     });
     let url = url.await?;
@@ -135,7 +137,7 @@ async fn start_three(dir: &Path, ports: [u16; 3]) -> Result<Vec<Detached>> {
 /// Checks that each node has the address it was given, and that ids follow the order of `--join`.
 async fn status_of_three(dir: &Path, ports: [u16; 3]) -> Result<()> {
     let host = format!("--host=localhost:{}", ports.last().context("three ports")?);
-    until("three live nodes", async || {
+    until("three nodes are live", async || {
         let status = run(dir, &["node", "status", "--insecure", &host]).await?;
         ensure!(status.code == Some(0), "{}", status.stderr);
         let mut lines = status.stdout.lines();
@@ -171,7 +173,8 @@ async fn stop(nodes: Vec<Detached>) -> Result<()> {
         kill_process(node.pid().context("no pid file")?, Signal::TERM)?;
     }
     for node in &nodes {
-        until("the end of a node", async || Ok((!node.pid_file.exists()).then_some(()))).await?;
+        until("the pid file is removed", async || Ok((!node.pid_file.exists()).then_some(())))
+            .await?;
     }
     Ok(())
 }
@@ -219,7 +222,8 @@ async fn a_node_that_cannot_join_reports_why_and_stops_gracefully() -> Result<()
     let mut node = Node::new(dir.path(), "alone", "start", &[&join, &pid_arg])?;
     node.start()?;
     let (code, body) =
-        until("HTTP", async || Ok(node.http_get("/health?ready=1").await.ok())).await?;
+        until("the HTTP port responds", async || Ok(node.http_get("/health?ready=1").await.ok()))
+            .await?;
     ensure!(code == 503, "{code} {body}");
     for field in [r#""error":"node is not healthy""#, r#""code":14"#, r#""details":[]"#] {
         ensure!(body.contains(field), "{body}");
@@ -230,11 +234,11 @@ async fn a_node_that_cannot_join_reports_why_and_stops_gracefully() -> Result<()
     let code = error.code().map(tokio_postgres::error::SqlState::code);
     ensure!(code == Some("57P03"), "{error:?}");
     let told = |node: &Node| node.output().contains("the node has found no cluster to join yet");
-    until("a word on what is missing", async || Ok(told(&node).then_some(()))).await?;
+    until("the node says why it waits", async || Ok(told(&node).then_some(()))).await?;
     ensure!(node.output().contains("which is not in its --join list"), "{}", node.output());
     ensure!(pid_file.exists());
     node.terminate()?;
-    let status = node.exit(Duration::from_secs(20)).await?;
+    let status = node.exit().await?;
     ensure!(status.success(), "{status}: {}", node.output());
     ensure!(!pid_file.exists());
     Ok(())
@@ -262,7 +266,7 @@ async fn a_demo_of_three_nodes_leaves_nothing() -> Result<()> {
         .stderr(fs::File::create(dir.path().join("err"))?)
         .kill_on_drop(true)
         .spawn()?;
-    until("the demo", async || {
+    until("the demo has started", async || {
         let text = fs::read_to_string(dir.path().join("err"))?;
         Ok(text.contains("Welcome to the crdb demo").then_some(()))
     })
@@ -271,7 +275,7 @@ async fn a_demo_of_three_nodes_leaves_nothing() -> Result<()> {
     kill_process(pid.context("it runs")?, Signal::TERM)?;
     // `wait` would close stdin, which also ends the shell.
     let input = demo.stdin.take();
-    let status = tokio::time::timeout(PATIENCE, demo.wait()).await??;
+    let status = tokio::time::timeout(Timeout::Medium.duration(), demo.wait()).await??;
     drop(input);
     ensure!(status.code() == Some(128 + 15), "{status}");
     let left: Vec<_> =

@@ -1,12 +1,8 @@
 //! Helpers for querying and polling the `crdb` processes of a test.
 
-use std::time::Duration;
-
 use anyhow::{Context as _, Result, ensure};
-pub(crate) use crdb_workload::process::{
-    Node, PATIENCE, TestCluster, binary, connect, with_timeout,
-};
-use tokio::time::Instant;
+use crdb_testkit::Timeout;
+pub(crate) use crdb_workload::process::{Node, TestCluster, binary, connect, with_timeout};
 use tokio_postgres::{Client, SimpleQueryMessage};
 
 /// Runs a query and returns its rows, with columns joined by spaces.
@@ -22,17 +18,26 @@ pub(crate) async fn rows(client: &Client, sql: &str) -> Result<Vec<String>> {
     Ok(answer.into_iter().filter_map(row).collect())
 }
 
-/// Polls until `check` returns a value. An error ends the wait; `what` names the awaited event.
+/// Polls until `check` returns a value. Unlike with `Poll::until_async`, an error ends the wait.
 pub(crate) async fn until<T>(
-    what: &str,
+    condition: &str,
     mut check: impl AsyncFnMut() -> Result<Option<T>>,
 ) -> Result<T> {
-    let deadline = Instant::now() + PATIENCE;
+    let poll = Timeout::Medium.poll(condition);
     loop {
-        if let Some(found) = check().await? {
-            return Ok(found);
+        match check().await? {
+            Some(found) => return Ok(found),
+            None => poll.retry("not yet").await?,
         }
-        ensure!(Instant::now() < deadline, "{what} did not come about");
-        tokio::time::sleep(Duration::from_millis(50)).await;
     }
+}
+
+/// Repeats a query, also after errors, until its rows joined by `; ` are `expected`.
+pub(crate) async fn wait_for_rows(client: &Client, sql: &str, expected: &str) -> Result<()> {
+    let check = async || {
+        let found = rows(client, sql).await?.join("; ");
+        ensure!(found == expected, "{found:?}");
+        Ok(())
+    };
+    Ok(Timeout::Medium.poll(format!("{sql} returns {expected:?}")).until_async(check).await?)
 }

@@ -4,16 +4,17 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
+use crdb_testkit::Timeout;
 use tokio::process::Command;
 
-use crate::cluster::{Node, PATIENCE, binary};
+use crate::cluster::{Node, binary};
 
 /// Runs a client command in `dir`. Returns whether it succeeded, and its combined output.
 async fn crdb(node: &Node, dir: &Path, args: &[&str]) -> Result<(bool, String)> {
     let mut command = Command::new(binary()?);
     command.args(args).args(["--insecure", &format!("--host={}", node.address())]);
     let output = command.current_dir(dir).kill_on_drop(true).output();
-    let output = tokio::time::timeout(PATIENCE, output).await??;
+    let output = tokio::time::timeout(Timeout::Medium.duration(), output).await??;
     Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
 }
 
@@ -29,7 +30,7 @@ async fn scripts_rows_and_zones_load_from_utf16_with_cr() -> Result<()> {
     let dir = dir.path();
     let mut node = Node::new(dir, "node", "start-single-node", &[])?;
     node.start()?;
-    node.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY, name STRING)").await?;
+    node.execute_retrying("CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY, name STRING)").await?;
 
     let rows = "id,name\n1,Zoë\n2,\"a,b\"\n";
     let script = "-- Import, then export.\n\\copy t FROM rows.csv CSV HEADER\n\

@@ -49,10 +49,12 @@ async fn disk_space_comes_back_after_drop_truncate_and_delete() -> Result<()> {
     // The rows compress too well for file sizes to show whether all three tables are gone.
     let versions = "SELECT sum((span_stats->>'val_bytes')::INT8) < 1000000 \
                     FROM [SHOW CLUSTER RANGES WITH DETAILS]";
-    until("the collection", async || Ok((rows(&client, versions).await? == ["t"]).then_some(())))
-        .await?;
+    until("the old versions are collected", async || {
+        Ok((rows(&client, versions).await? == ["t"]).then_some(()))
+    })
+    .await?;
     let is_small = async || Ok((file_bytes(&node.store) < TABLE_BYTES / 5).then_some(()));
-    until("the return of the space", is_small).await?;
+    until("the disk space is reclaimed", is_small).await?;
     ensure!(rows(&client, "SELECT k, length(v) FROM deleted").await? == ["1 5000"]);
     Ok(())
 }
@@ -70,14 +72,14 @@ async fn intents_split_their_range_and_are_resolved_after_their_gateway_dies() -
     with_timeout(observer.batch_execute(small)).await?;
     let gateway = cluster.node(2)?.connect().await?;
     with_timeout(gateway.batch_execute(&format!("BEGIN; {}", load("t")))).await?;
-    until("a split between intents", async || {
+    until("the intents span two ranges", async || {
         let intents = statistic(&observer, "intent_count").await?;
         Ok((intents.iter().filter(|count| **count > 0).count() > 1).then_some(()))
     })
     .await?;
 
     cluster.node(2)?.kill();
-    until("the resolution of the intents", async || {
+    until("the intents are resolved", async || {
         // The query may fail while a range has no leaseholder.
         let intents = statistic(&observer, "intent_bytes").await;
         Ok(intents.ok().filter(|bytes| bytes.iter().all(|bytes| *bytes == 0)))

@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
+use crdb_testkit::Timeout;
 use crdb_workload::nemesis::{ranges_of, relocate};
 use futures::SinkExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{Rng as _, SeedableRng as _};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 use tokio_postgres::Client;
 
-use crate::cluster::{Node, PATIENCE, TestCluster, rows, until};
+use crate::cluster::{Node, TestCluster, rows, until};
 
 /// A large transaction.
 #[derive(Clone, Copy, Debug)]
@@ -104,12 +105,9 @@ const LARGE: [LargeTransaction; 7] = [
     },
 ];
 
-/// A statement may take as long as a slow machine takes for a large one.
-const LARGE_PATIENCE: Duration = Duration::from_secs(180);
-
 async fn execute(client: &Client, sql: &str) -> Result<u64> {
     let short = || sql.get(..200).unwrap_or(sql).to_owned();
-    let ran = timeout(LARGE_PATIENCE, client.execute(sql, &[])).await;
+    let ran = timeout(Timeout::Long.duration(), client.execute(sql, &[])).await;
     ran.with_context(|| format!("no answer: {}", short()))?.with_context(short)
 }
 
@@ -133,7 +131,7 @@ impl LargeTransaction {
                 for k in 0..self.count {
                     sink.send(Bytes::from(format!("{k}\t{value}\n"))).await?;
                 }
-                timeout(LARGE_PATIENCE, sink.finish()).await.context("no answer")??
+                timeout(Timeout::Long.duration(), sink.finish()).await.context("no answer")??
             }
             WriteMethod::SingleRows => {
                 let mut changed = 0;
@@ -155,16 +153,10 @@ impl LargeTransaction {
         let sql = format!("SELECT count(*), sum(length(v)) FROM {table}");
         let expected = format!("{} {}", self.count, self.count * self.bytes);
         for node in cluster.nodes.iter().filter(|node| node.pid().is_ok()) {
-            let deadline = Instant::now() + PATIENCE;
-            let seen = loop {
-                let client = node.connect().await?;
-                match rows(&client, &sql).await {
-                    Ok(seen) => break seen.concat(),
-                    // A range has no leaseholder for a moment after a kill.
-                    Err(error) => ensure!(Instant::now() < deadline, "{error:#}"),
-                }
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            };
+            // A range has no leaseholder for a moment after a kill.
+            let read = async || rows(&node.connect().await?, &sql).await;
+            let poll = Timeout::Medium.poll(format!("{table} is readable {when}"));
+            let seen = poll.until_async(read).await?.concat();
             ensure!(
                 seen == expected,
                 "{} {when}, at {}: count and length are {seen}, not {expected}",
@@ -232,14 +224,6 @@ enum Interruption {
 }
 
 impl Interruption {
-    const ALL: [Interruption; 5] = [
-        Interruption::KillGateway,
-        Interruption::KillLeaseholder,
-        Interruption::Split,
-        Interruption::MoveLeases,
-        Interruption::Snapshot,
-    ];
-
     /// Prepares the snapshot case: stops the node that is to need a snapshot, and waits until each
     /// range of the table has truncated its log beyond that node's position.
     async fn prepare(self, cluster: &mut TestCluster, gateway: usize, table: &str) -> Result<()> {
@@ -253,7 +237,7 @@ impl Interruption {
         execute(&client, &format!("DELETE FROM {table}")).await?;
         let leader = cluster.node(gateway % 3 + 1)?;
         let is_cut = async || Ok((longest_log(leader).await? < LOG_BYTES_MAX).then_some(()));
-        until("cutting the logs that a node needs which is away", is_cut).await
+        until("the raft logs are truncated", is_cut).await
     }
 
     /// Injects the fault. `gateway` is the number, from 1, of the node that committed rows to
@@ -320,22 +304,17 @@ fn third(gateway: usize) -> usize {
 
 /// Moves a lease, retrying on any error.
 async fn move_lease(port: u16, range: &str, to: usize) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
-    while let Err(error) = relocate(port, range, to).await {
-        ensure!(Instant::now() < deadline, "{error:#}");
-    }
-    Ok(())
+    let poll = Timeout::Medium.poll(format!("the lease of r{range} moves to n{to}"));
+    Ok(poll.until_async(async || relocate(port, range, to).await).await?)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn keeps_large_transactions_whose_clean_up_is_interrupted() -> Result<()> {
-    let seed = std::env::var("CRDB_SEED").ok().and_then(|seed| seed.parse().ok());
-    let seed: u64 = seed.unwrap_or_else(rand::random);
-    println!("CRDB_SEED={seed}");
+/// Commits a large transaction through each of three gateways, and interrupts each clean-up.
+async fn keeps_rows_despite(interruption: Interruption) -> Result<()> {
+    let seed = crdb_testkit::seed().wrapping_add(interruption as u64);
     let mut random = StdRng::seed_from_u64(seed);
     // Small limits split the clean-up into many steps, so that a fault can land between any two.
-    let requests = [500, 40].choose(&mut random).context("no bounds")?;
-    let bytes = [4 << 20, 100_000].choose(&mut random).context("no bounds")?;
+    let requests = [500, 40].choose(&mut random).context("no limits")?;
+    let bytes = [4 << 20, 100_000].choose(&mut random).context("no limits")?;
     let limits = format!(
         "kv.cleanup_requests={requests},storage.resolve_bytes={bytes},\
          raftstore.log_bytes_max={LOG_BYTES_MAX}"
@@ -344,34 +323,55 @@ async fn keeps_large_transactions_whose_clean_up_is_interrupted() -> Result<()> 
     let mut cluster = TestCluster::start_with(3, Some(&limits)).await?;
     cluster.wait_replicated(3).await?;
     let large = LARGE.last().context("none is large")?;
-    for round in 0..3 {
-        for interruption in Interruption::ALL {
-            let (gateway, table) = (round % 3 + 1, format!("t{round}_{interruption:?}"));
-            let client = cluster.node(gateway)?.connect().await?;
-            large.prepare(&client, &table).await?;
-            let port = cluster.node(gateway)?.port;
-            for (range, _) in ranges_of(port, &table).await? {
-                move_lease(port, &range, gateway % 3 + 1).await?;
-            }
-            interruption.prepare(&mut cluster, gateway, &table).await?;
-            large.write(&client, &table).await?;
-            let after = Duration::from_millis(random.random_range(0..300));
-            tokio::time::sleep(after).await;
-            let when = format!("after {interruption:?} {after:?} behind the COMMIT");
-            interruption
-                .inject(&mut cluster, gateway, &table)
-                .await
-                .with_context(|| when.clone())?;
-            large.check(&cluster, &table, &when).await?;
-            interruption.conclude(&mut cluster, gateway, &table).await?;
-            for node in &mut cluster.nodes {
-                if node.pid().is_err() {
-                    node.start()?;
-                    node.connect().await?;
-                }
-            }
-            large.check(&cluster, &table, &when).await?;
+    for gateway in 1..=3 {
+        let table = format!("t{gateway}");
+        let client = cluster.node(gateway)?.connect().await?;
+        large.prepare(&client, &table).await?;
+        let port = cluster.node(gateway)?.port;
+        for (range, _) in ranges_of(port, &table).await? {
+            move_lease(port, &range, gateway % 3 + 1).await?;
         }
+        interruption.prepare(&mut cluster, gateway, &table).await?;
+        large.write(&client, &table).await?;
+        let after = Duration::from_millis(random.random_range(0..300));
+        tokio::time::sleep(after).await;
+        let when = format!("after {interruption:?}, {after:?} after the COMMIT");
+        interruption.inject(&mut cluster, gateway, &table).await.with_context(|| when.clone())?;
+        large.check(&cluster, &table, &when).await?;
+        interruption.conclude(&mut cluster, gateway, &table).await?;
+        for node in &mut cluster.nodes {
+            if node.pid().is_err() {
+                node.start()?;
+                node.connect().await?;
+            }
+        }
+        large.check(&cluster, &table, &when).await?;
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keeps_large_transactions_whose_clean_up_is_interrupted_by_a_gateway_kill() -> Result<()> {
+    keeps_rows_despite(Interruption::KillGateway).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keeps_large_transactions_whose_clean_up_is_interrupted_by_a_leaseholder_kill() -> Result<()>
+{
+    keeps_rows_despite(Interruption::KillLeaseholder).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keeps_large_transactions_whose_clean_up_is_interrupted_by_splits() -> Result<()> {
+    keeps_rows_despite(Interruption::Split).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keeps_large_transactions_whose_clean_up_is_interrupted_by_lease_moves() -> Result<()> {
+    keeps_rows_despite(Interruption::MoveLeases).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn keeps_large_transactions_whose_clean_up_is_interrupted_by_snapshots() -> Result<()> {
+    keeps_rows_despite(Interruption::Snapshot).await
 }

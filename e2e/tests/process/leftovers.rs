@@ -7,8 +7,8 @@ use anyhow::{Result, ensure};
 use tokio_postgres::Client;
 
 use crate::cli::run;
-use crate::cluster::{Node, rows, until};
-use crate::residency::{three_regions, wait_for_rows};
+use crate::cluster::{Node, rows, until, wait_for_rows};
+use crate::residency::three_regions;
 
 const EU: &str = "CONFIGURE ZONE USING constraints = '[+region=eu]'";
 const COLUMNS: &str = "id INT NOT NULL, region STRING, tier INT DEFAULT 0, secret STRING";
@@ -26,7 +26,7 @@ async fn secrets(node: &Node) -> Result<Option<Vec<String>>> {
 }
 
 async fn holds_none(node: &Node) -> Result<()> {
-    let found = until("a listing of the store", async || secrets(node).await).await?;
+    let found = until("the store can be listed", async || secrets(node).await).await?;
     ensure!(found.is_empty(), "{} holds {found:#?}", node.store.display());
     Ok(())
 }
@@ -71,7 +71,7 @@ async fn change_tables(client: &Client, eu: &Node) -> Result<()> {
     }
     settle(client).await?;
     // Two of the tables have each row under its old key and under its new one.
-    let kept = until("a listing of the store", async || secrets(eu).await).await?;
+    let kept = until("the store can be listed", async || secrets(eu).await).await?;
     ensure!(kept.len() == 20 * (TABLES.len() + 2), "{kept:#?}");
     let left = "SELECT target, verdict LIKE '%inside' FROM crdb_internal.zone_residency \
                 WHERE target LIKE '%)' AND verdict <> 'unconstrained' ORDER BY target";
@@ -83,7 +83,7 @@ async fn change_tables(client: &Client, eu: &Node) -> Result<()> {
     rows(client, "ALTER RANGE default CONFIGURE ZONE USING gc.ttlseconds = 1").await?;
     wait_for_rows(client, left, "").await?;
     settle(client).await?;
-    let kept = until("a listing of the store", async || secrets(eu).await).await?;
+    let kept = until("the store can be listed", async || secrets(eu).await).await?;
     ensure!(!kept.iter().any(|line| line.contains("secret-of-b.t")), "{kept:#?}");
     wait_for_rows(client, "SELECT count(*) FROM rewritten JOIN rekeyed USING (id)", "20").await
 }

@@ -81,7 +81,7 @@ async fn nodes_are_decommissioned_and_recommissioned_as_in_the_lab() -> Result<(
     let found = replicas(&client).await?;
     ensure!(found.iter().all(|replicas| replicas == "{1,3}"), "{found:?}");
     check_rows(&client).await?;
-    until("node status that agrees", async || {
+    until("node status shows the decommission", async || {
         let status = node_ok(&mut cluster, 1, &["status", "2", "--decommission"]).await?;
         Ok(status.stdout.ends_with("\t0\ttrue\tdecommissioned\tfalse\n").then_some(()))
     })
@@ -195,7 +195,7 @@ async fn a_decommission_right_after_a_crash_is_refused() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     let client = company(&mut cluster).await?;
     let mut admin = AdminClient::connect(format!("http://{}", cluster.node(1)?.address())).await?;
-    let generation = until("a preflight that allows it", async || {
+    let generation = until("the preflight allows it", async || {
         let request = DecommissionPreflightRequest { nodes: vec![2], strict: false };
         let found = admin.decommission_preflight(request).await?.into_inner();
         let allows =
@@ -228,7 +228,7 @@ async fn a_recommission_through_another_node_ends_the_command_that_waits() -> Re
     let host = format!("--host={}", cluster.node(1)?.address());
     let command = ["node", "decommission", "1", "2", "3", "--checks=skip", "--insecure", &host];
     let recommission = async {
-        until("the start of the decommission", async || {
+        until("the decommission has started", async || {
             Ok((membership(&mut cluster, 1, 3).await? != Membership::Active).then_some(()))
         })
         .await?;
@@ -248,7 +248,7 @@ async fn draining_a_sole_replica_warns_and_its_range_is_reported_unavailable() -
     client
         .batch_execute("ALTER TABLE company.employees CONFIGURE ZONE USING num_replicas = 1")
         .await?;
-    let holder: usize = until("a single replica", async || {
+    let holder: usize = until("the range has one replica", async || {
         let found =
             rows(&client, "SELECT replicas FROM [SHOW RANGES FROM TABLE company.employees]");
         Ok(found.await?.concat().trim_matches(['{', '}']).parse().ok())
@@ -270,7 +270,7 @@ async fn draining_a_sole_replica_warns_and_its_range_is_reported_unavailable() -
 /// Waits until the command, the metric and the admin API of node `at` all show `count` unavailable
 /// ranges.
 async fn expect_unavailable(cluster: &mut TestCluster, at: usize, count: u64) -> Result<()> {
-    until(&format!("{count} unavailable ranges"), async || {
+    until(&format!("{count} ranges are unavailable"), async || {
         let address = cluster.node(at)?.address();
         let shown = node_ok(cluster, at, &["status", &address, "--ranges"]).await?;
         let (header, row) = shown.stdout.split_once('\n').context("no row")?;

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use crdb_workload::cluster::LOGIN;
 use futures::future::try_join_all;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -11,7 +12,8 @@ use tokio::net::TcpStream;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, NoTls};
 
-use crate::cluster::{Node, PATIENCE, TestCluster, rows, until, with_timeout};
+use crate::cluster::{Node, TestCluster, rows, until, with_timeout};
+use crate::namespace::isolated;
 
 const LIMIT: u64 = 1_024;
 /// The number of connections of each kind that a flood keeps open. Together with the sessions they
@@ -77,7 +79,7 @@ async fn the_soft_limit_is_raised_and_a_low_hard_limit_is_refused() -> Result<()
             .await?,
     );
     let ended = async || Ok((node.metric("sql_conns ").await? == 0).then_some(()));
-    until("the end of the burst", ended).await?;
+    until("the connections of the burst are closed", ended).await?;
 
     let sessions = fill_with_sessions(&node).await?;
     assert_eq!(sessions.len() as u64, node.metric("sql_conns_max").await?);
@@ -88,7 +90,7 @@ async fn the_soft_limit_is_raised_and_a_low_hard_limit_is_refused() -> Result<()
     let first = sessions.first().context("no session")?;
     let cancel = async {
         let running = async || Ok((node.metric("sql_statements_active").await? > 0).then_some(()));
-        until("a running statement", running).await?;
+        until("the statement runs", running).await?;
         with_timeout(first.cancel_token().cancel_query(NoTls)).await
     };
     let (slept, cancelled) =
@@ -100,8 +102,14 @@ async fn the_soft_limit_is_raised_and_a_low_hard_limit_is_refused() -> Result<()
     Ok(())
 }
 
+/// The flood leaves thousands of closed sockets. Its own network namespace keeps them out of the
+/// ephemeral ports of concurrent tests, and out of the socket table that their link proxies parse.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flooded_node_writes_and_lets_peers_and_admin_commands_in() -> Result<()> {
+    isolated(Box::pin(flood_a_node())).await
+}
+
+async fn flood_a_node() -> Result<()> {
     raise_own_limit()?;
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
@@ -121,7 +129,7 @@ async fn a_flooded_node_writes_and_lets_peers_and_admin_commands_in() -> Result<
     let work = async {
         // The intents exceed a write buffer, so the store has to create files.
         let large = "INSERT INTO t SELECT g, repeat('x', 1 << 20) FROM generate_series(1, 20) g";
-        tokio::time::timeout(PATIENCE, session.batch_execute(large)).await??;
+        tokio::time::timeout(Timeout::Medium.duration(), session.batch_execute(large)).await??;
         let open = std::fs::read_dir(format!("/proc/{}/fd", flooded.pid()?))?.count() as u64;
         ensure!(open < LIMIT * 3 / 4, "{open} open files leave the store too few");
 
@@ -133,10 +141,12 @@ async fn a_flooded_node_writes_and_lets_peers_and_admin_commands_in() -> Result<
         assert_eq!(rows(session, "SELECT count(*) FROM t").await?, ["21"]);
 
         // On a loaded machine the node may drop a delayed client as idle, so these are retried.
-        let status = async || Ok(flooded.command(&["node", "status"], PATIENCE).await.ok());
-        until("node status", status).await?;
+        let status = async || {
+            Ok(flooded.command(&["node", "status"], Timeout::Medium.duration()).await.ok())
+        };
+        until("node status succeeds", status).await?;
         let probe = async || Ok(flooded.http_get("/health").await.ok().filter(|it| it.0 == 200));
-        until("a health probe", probe).await.map(drop)
+        until("a health probe succeeds", probe).await.map(drop)
     };
     tokio::select! {
         Err(error) = flood => Err(error.context("the flood ended")),

@@ -45,7 +45,7 @@ async fn relocate_moves_a_replica_and_scatter_spreads_them() -> Result<()> {
     ensure!(nowhere.iter().all(|row| row.ends_with("not known here")), "{nowhere:?}");
 
     rows(&client, "ALTER TABLE t SCATTER").await?;
-    until("replicas on all nodes", async || {
+    until("all nodes have replicas", async || {
         let lists = rows(&client, "SELECT replicas FROM [SHOW RANGES FROM TABLE t]").await?;
         let all: Vec<u32> =
             lists.iter().map(|list| nodes(list)).collect::<Result<Vec<_>>>()?.concat();
@@ -99,7 +99,7 @@ async fn a_statement_is_cancelled_though_the_request_comes_to_another_node() -> 
     statement
         .spawn(async move { client.simple_query("SELECT * FROM t WHERE k = 1 FOR UPDATE").await });
     // A cancel request that arrives before the statement has no effect, so repeat it.
-    let ended = until("a cancelled statement", async || {
+    let ended = until("the statement is cancelled", async || {
         with_timeout(token.cancel_query(NoTls)).await?;
         Ok(statement.try_join_next())
     });

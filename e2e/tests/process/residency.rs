@@ -14,7 +14,7 @@ use tokio_postgres::Client;
 use tonic::Code;
 
 use crate::cli::run;
-use crate::cluster::{Node, TestCluster, rows, until};
+use crate::cluster::{Node, TestCluster, rows, until, wait_for_rows};
 
 const OF_T: &str = "WHERE target = 'TABLE defaultdb.public.t'";
 
@@ -34,15 +34,6 @@ pub(crate) async fn three_regions(dir: &Path) -> Result<([Node; 3], Client)> {
     wait_for_rows(&client, fewest, "3").await?;
     wait_for_rows(&client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await?;
     Ok((nodes, client))
-}
-
-pub(crate) async fn wait_for_rows(client: &Client, sql: &str, wanted: &str) -> Result<()> {
-    let mut last = Ok(Vec::new());
-    let done = until(wanted, async || {
-        last = rows(client, sql).await;
-        Ok(last.as_ref().is_ok_and(|rows| rows.join("; ") == wanted).then_some(()))
-    });
-    done.await.with_context(|| format!("{sql}: {last:?}"))
 }
 
 async fn configure(client: &Client, fields: &str) -> Result<()> {
@@ -113,7 +104,7 @@ async fn replicas_leases_and_preflight_follow_the_regions() -> Result<()> {
     let violated = "SELECT type, config, violating_ranges FROM system.replication_constraint_stats";
     wait_for_rows(&client, violated, "constraint +region=eu:2 1; lease_preference +region=west 1")
         .await?;
-    until("the violation in status and metrics", async || {
+    until("status and metrics show the violation", async || {
         let counts = eu.status().await?.ranges.unwrap_or_default();
         let (_, metrics) = east.http_get("/_status/vars").await?;
         let counted =
@@ -150,7 +141,7 @@ async fn the_cluster_survives_the_region_that_has_most_of_its_nodes() -> Result<
     wait_for_rows(&client, critical, "TABLE defaultdb.public.t region=a 1").await?;
     wait_for_rows(&client, "SELECT max(ranges_to_go) FROM system.replication_stats", "0").await?;
     let host = format!("--host={}", b.address());
-    until("the critical region in status and metrics", async || {
+    until("status and metrics show the critical region", async || {
         let status =
             run(Path::new("."), &["node", "status", "--ranges", "--insecure", &host]).await?;
         let shown = status.stdout.lines().filter(|line| line.ends_with("\tregion=a")).count();

@@ -33,7 +33,7 @@ async fn three_nodes_form_a_cluster_and_any_of_them_serves() -> Result<()> {
         let node = cluster.node(n)?;
         ensure!(node.http_get("/health").await? == (200, "{}".to_owned()));
         let ready = async || Ok((node.http_get("/health?ready=1").await?.0 == 200).then_some(()));
-        until("being ready", ready).await?;
+        until("the node is ready", ready).await?;
         let (_, metrics) = node.http_get("/_status/vars").await?;
         ensure!(metrics.contains("\nliveness_livenodes 3\n"), "{metrics}");
     }
@@ -44,7 +44,7 @@ async fn three_nodes_form_a_cluster_and_any_of_them_serves() -> Result<()> {
 async fn survives_the_kill_of_any_one_node() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
-    cluster.node(1)?.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY)").await?;
+    cluster.node(1)?.execute_retrying("CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY)").await?;
     let mut expected: i64 = 0;
     for victim in 1..=3 {
         cluster.node(victim)?.kill();
@@ -86,9 +86,9 @@ async fn a_single_node_serves_and_keeps_its_rows_over_a_restart() -> Result<()> 
 async fn sigterm_drains_a_node_without_interrupting_writes() -> Result<()> {
     let mut cluster = TestCluster::start(3).await?;
     cluster.wait_replicated(3).await?;
-    cluster.node(2)?.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY)").await?;
+    cluster.node(2)?.execute_retrying("CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY)").await?;
     cluster.node(1)?.terminate()?;
-    let status = cluster.node(1)?.exit(Duration::from_secs(20)).await?;
+    let status = cluster.node(1)?.exit().await?;
     ensure!(status.success(), "{status}: {}", cluster.node(1)?.output());
     let stopped = Instant::now();
     cluster.node(2)?.execute_retrying("UPSERT INTO t VALUES (1)").await?;
@@ -107,7 +107,7 @@ async fn all_nodes_stopped_at_once_end_within_ten_seconds() -> Result<()> {
     }
     let began = Instant::now();
     for node in &mut cluster.nodes {
-        let status = node.exit(Duration::from_secs(20)).await?;
+        let status = node.exit().await?;
         ensure!(status.success(), "{status}: {}", node.output());
     }
     ensure!(began.elapsed() < Duration::from_secs(12), "it took {:?}", began.elapsed());

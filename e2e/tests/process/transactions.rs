@@ -6,22 +6,22 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_proto::admin::NodeStatus;
+use crdb_testkit::Timeout;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tokio_postgres::Client;
 
-use crate::cluster::{PATIENCE, TestCluster, connect, rows, with_timeout};
+use crate::cluster::{TestCluster, connect, rows, until, with_timeout};
 
-/// Repeats a query until it returns the expected rows.
-async fn until(client: &Client, sql: &str, expected: &[&str]) -> Result<()> {
-    let deadline = Instant::now() + PATIENCE;
+/// Repeats a query until it returns the expected rows. No attempt may fail.
+async fn until_rows(client: &Client, sql: &str, expected: &[&str]) -> Result<()> {
+    let poll = Timeout::Short.poll(format!("{sql} returns {expected:?}"));
     loop {
-        let rows = rows(client, sql).await?;
-        if rows == expected {
+        let found = rows(client, sql).await?;
+        if found == expected {
             return Ok(());
         }
-        ensure!(Instant::now() < deadline, "{sql}: {rows:?}, not {expected:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        poll.retry(format!("{found:?}")).await?;
     }
 }
 
@@ -44,7 +44,7 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
     let locks = "SELECT granted, contended, lock_strength, isolation_level \
                  FROM crdb_internal.cluster_locks WHERE table_name = 't' ORDER BY granted DESC";
     let both = ["t t Exclusive SERIALIZABLE", "f t Exclusive SERIALIZABLE"];
-    until(&observer, locks, &both).await?;
+    until_rows(&observer, locks, &both).await?;
     let transactions = "SELECT count(DISTINCT txn_id), count(DISTINCT lock_key_pretty) \
                         FROM crdb_internal.cluster_locks WHERE table_name = 't'";
     let seen = rows(&observer, transactions).await?;
@@ -52,7 +52,7 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
 
     with_timeout(holder.batch_execute("COMMIT")).await?;
     waiter.join_next().await.context("the waiter is gone")???;
-    until(&observer, locks, &[]).await?;
+    until_rows(&observer, locks, &[]).await?;
     let row = rows(&observer, "SELECT v FROM t WHERE k = 1").await?;
     ensure!(row == ["11"], "{row:?}");
     Ok(())
@@ -62,7 +62,7 @@ async fn a_held_lock_and_its_waiter_are_shown_by_another_node() -> Result<()> {
 /// timestamp as `cluster_logical_timestamp()` prints it.
 async fn until_protected(cluster: &TestCluster, port: u16, read: &str) -> Result<()> {
     let read: u64 = read.split('.').next().unwrap_or(read).parse()?;
-    let deadline = Instant::now() + PATIENCE;
+    let poll = Timeout::Short.poll(format!("every node protects {read}"));
     for node in &cluster.nodes {
         loop {
             let status = node.status().await?;
@@ -75,8 +75,7 @@ async fn until_protected(cluster: &TestCluster, port: u16, read: &str) -> Result
             if oldest.is_some_and(|oldest| oldest.wall_nanos <= read) {
                 break;
             }
-            ensure!(Instant::now() < deadline, "{}: {oldest:?}, not {read}", node.address());
-            tokio::time::sleep(Duration::from_millis(20)).await;
+            poll.retry(format!("{}: {oldest:?}", node.address())).await?;
         }
     }
     Ok(())
@@ -85,6 +84,8 @@ async fn until_protected(cluster: &TestCluster, port: u16, read: &str) -> Result
 /// The time that the old transaction stays open: far longer than the GC TTL plus the closed
 /// timestamp lag.
 const HELD: Duration = Duration::from_secs(8);
+/// The pace of the updates that produce garbage meanwhile.
+const UPDATE_INTERVAL: Duration = Duration::from_millis(50);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_versions_are_collected_when_no_open_transaction_reads_them() -> Result<()> {
@@ -110,22 +111,18 @@ async fn old_versions_are_collected_when_no_open_transaction_reads_them() -> Res
         with_timeout(writer.batch_execute("UPDATE t SET v = v + 1")).await?;
         let seen = rows(&reader, "SELECT v FROM t").await?;
         ensure!(seen == ["0"], "after {:?}: {seen:?}", set.elapsed());
-        tokio::time::sleep(Duration::from_millis(50)).await;
+        tokio::time::sleep(UPDATE_INTERVAL).await;
     }
     let old = format!("SELECT v FROM t {as_of}");
     let third = cluster.node(3)?.connect().await?;
     ensure!(rows(&third, &old).await? == ["0"], "others are protected by the same");
 
     with_timeout(reader.batch_execute("COMMIT")).await?;
-    let deadline = Instant::now() + PATIENCE;
-    let refused = loop {
+    let refused = until("the old version is collected", async || {
         with_timeout(writer.batch_execute("UPDATE t SET v = v + 1")).await?;
-        match third.simple_query(&old).await {
-            Err(error) => break error,
-            Ok(_) => ensure!(Instant::now() < deadline, "nothing was collected"),
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    };
+        Ok(third.simple_query(&old).await.err())
+    });
+    let refused = refused.await?;
     let refused = refused.as_db_error().context("no answer of the server")?.message().to_owned();
     ensure!(refused.contains("below") && refused.contains("GC threshold"), "{refused}");
     let newest = rows(&writer, "SELECT v FROM t").await?;

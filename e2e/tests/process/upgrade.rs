@@ -1,42 +1,23 @@
 //! Upgrade tests: the binary under test opens the frozen stores of earlier versions.
+//!
+//! Each test has its own network namespace, because the nodes dial the addresses recorded in their
+//! stores, which may belong to other processes on this machine.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use crdb_workload::frozen_store::{self, answer};
-use tokio::process::Command;
 
-use crate::cluster::{Node, PATIENCE, until, with_timeout};
+use crate::cluster::{Node, until, with_timeout};
+use crate::namespace::isolated;
 
-/// The environment variable that marks a test process inside its own network namespace.
-const ISOLATED: &str = "CRDB_TEST_ISOLATED";
 /// Makes nodes check for a version upgrade more often than in production.
 const LIMITS: &str = "server.catalog_upkeep=250";
 
 fn stores() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../compat/stores")
-}
-
-/// Reruns the calling test in a new network namespace, and awaits `body` only there. The nodes dial
-/// the addresses recorded in their stores, which may belong to other processes on this machine.
-async fn isolated(body: impl Future<Output = Result<()>>) -> Result<()> {
-    if std::env::var_os(ISOLATED).is_some() {
-        return body.await;
-    }
-    let test = std::thread::current().name().context("the test has no name")?.to_owned();
-    let mut unshare = Command::new("unshare");
-    if !rustix::process::geteuid().is_root() {
-        unshare.args(["--user", "--map-root-user"]);
-    }
-    unshare.args(["--net", "sh", "-c", r#"PATH="$PATH:/usr/sbin" ip link set lo up && exec "$@""#]);
-    unshare.arg("sh").arg(std::env::current_exe()?).args(["--exact", &test]).env(ISOLATED, "1");
-    let output = unshare.output().await.context("run unshare")?;
-    let said = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    // Drop the harness's result lines, which the summary of `make test` would count.
-    let failure: Vec<&str> = said.lines().filter(|line| !line.starts_with("test ")).collect();
-    ensure!(said.contains("ok. 1 passed"), "{}", failure.join("\n"));
-    Ok(())
 }
 
 fn start(nodes: &mut [Node]) -> Result<()> {
@@ -62,7 +43,7 @@ async fn newest_version(nodes: &[Node]) -> Result<()> {
     for node in nodes {
         let client = node.connect().await?;
         let newest = answer(&client, "SELECT crdb_internal.node_executable_version()").await?;
-        until("the newest cluster version", async || {
+        until("the cluster has the newest version", async || {
             let store = std::fs::read_to_string(node.store.join("STORE"))?;
             let active = answer(&client, "SHOW CLUSTER SETTING version").await?;
             Ok((active == newest && store.contains(&format!("\"{newest}\""))).then_some(()))
@@ -98,7 +79,7 @@ async fn write(node: &Node) -> Result<()> {
                 FROM [SHOW RANGES FROM TABLE shop.kinds WITH DETAILS]";
     let counted =
         async || Ok((answer(&client, &live.replace("$ROWS", &rows)).await? == "t").then_some(()));
-    until("statistics of the old ranges", counted).await
+    until("the old ranges have statistics", counted).await
 }
 
 async fn upgrade(archive: &Path) -> Result<()> {
@@ -155,7 +136,7 @@ async fn a_node_of_version_0_1_that_never_returns_can_be_decommissioned() -> Res
         let raise = answer(&client, "SET CLUSTER SETTING version = '0.1-4'").await;
         let refusal = format!("{:?}", raise.err().context("the version was raised without n3")?);
         ensure!(refusal.contains("n3 (0.1)"), "{refusal}");
-        nodes[0].command(&["node", "decommission", "3"], PATIENCE).await?;
+        nodes[0].command(&["node", "decommission", "3"], Timeout::Medium.duration()).await?;
         newest_version(&nodes).await?;
         check_answers(&nodes[0], &expected).await
     }))

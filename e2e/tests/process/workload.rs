@@ -1,36 +1,25 @@
 //! Short runs of the consistency workloads under each kind of fault, and the clock offset check.
 //! `cargo xtask soak` runs every workload under every fault, for longer.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use crdb_workload::cluster::{Cluster, ClusterOptions, random_limits};
 use crdb_workload::nemesis::{FaultTiming, Faults};
 use crdb_workload::oracle;
 use crdb_workload::plan::Plan;
-use crdb_workload::process::{PATIENCE, binary};
+use crdb_workload::process::binary;
 use crdb_workload::report::ReportTable;
 use crdb_workload::run::{NAMES, random_isolation, run};
 use crdb_workload::session::Isolation;
 use crdb_workload::target::Target;
-use tokio::time::Instant;
 
 /// Starts three nodes, or four with `spare`, with adjustable clocks and limits drawn from `seed`.
 async fn with_clocks(seed: u64, spare: bool) -> Result<Cluster> {
-    let program = std::env::var_os("CRDB_TEST_CLOCK_BIN").map(PathBuf::from).context(
-        "CRDB_TEST_CLOCK_BIN is to name a crdb built with --features test-clock, as \
-         `cargo xtask test process` does",
-    )?;
-    let limits = random_limits(&program, seed)?;
-    let (program, test_clock) = (Some(program), true);
-    let options = ClusterOptions {
-        program,
-        test_clock,
-        limits,
-        spares: spare.into(),
-        ..ClusterOptions::default()
-    };
+    let (limits, spares) = (random_limits(&binary()?, seed)?, spare.into());
+    let options = ClusterOptions { test_clock: true, limits, spares, ..ClusterOptions::default() };
     Cluster::start(&options).await.context("start the cluster")
 }
 
@@ -38,29 +27,29 @@ async fn with_clocks(seed: u64, spare: bool) -> Result<Cluster> {
 async fn workloads_find_no_anomaly_under_each_kind_of_fault() -> Result<()> {
     // Histories of failed runs are kept in the target directory.
     let history_dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("workload");
-    let seed = u64::from(rand::random::<u32>());
-    println!("seed {seed}");
+    let seed = crdb_testkit::seed();
     // Each fault and each workload runs at least once. The seed decides how they are paired.
     let faults: Vec<String> = Faults::names().into_iter().filter(|name| name != "none").collect();
     ensure!(faults.len() >= NAMES.len() - 1, "not each workload would be there");
-    let first = usize::try_from(seed)?;
+    let first = usize::try_from(seed % faults.len() as u64)?;
     let mut target = Target::Cluster(with_clocks(seed, true).await?);
     let mut reports = Vec::new();
     let histories = NAMES.into_iter().filter(|name| *name != oracle::NAME);
     for (n, workload) in histories.cycle().take(faults.len()).enumerate() {
         let nemesis = faults.get((first + n) % faults.len()).context("no faults")?;
+        let seed = seed.wrapping_add(n as u64);
         let plan = Plan {
             nemesis: nemesis.parse()?,
             time: Duration::from_secs(3),
             // A slow machine needs longer until each kind of call succeeded and a fault took
             // effect.
-            overtime: Duration::from_secs(60),
+            overtime: Timeout::Medium.duration(),
             max_calls: u64::MAX,
             min_calls: 10,
             clients: 12,
-            isolation: random_isolation(workload, seed + n as u64),
+            isolation: random_isolation(workload, seed),
             timing: FaultTiming::short(),
-            seed: seed + n as u64,
+            seed,
             history_dir: history_dir.clone(),
         };
         let report = run(workload, &mut target, &plan).await.context(workload)?;
@@ -75,8 +64,7 @@ async fn workloads_find_no_anomaly_under_each_kind_of_fault() -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn statements_of_all_sizes_match_the_model() -> Result<()> {
-    let seed = u64::from(rand::random::<u32>());
-    println!("seed {seed}");
+    let seed = crdb_testkit::seed();
     let limits = random_limits(&binary()?, seed)?;
     let options = ClusterOptions { limits, ..ClusterOptions::default() };
     let mut target = Target::Cluster(Cluster::start(&options).await?);
@@ -85,7 +73,7 @@ async fn statements_of_all_sizes_match_the_model() -> Result<()> {
         time: Duration::from_secs(45),
         // On a slow machine with tiny limits, it takes longer until each kind of statement
         // committed.
-        overtime: Duration::from_secs(180),
+        overtime: Timeout::Long.duration(),
         max_calls: u64::MAX,
         min_calls: 200,
         clients: 3,
@@ -112,18 +100,15 @@ async fn mean_offset(cluster: &Cluster, n: usize) -> Result<f64> {
 async fn a_node_whose_clock_offset_is_too_large_stops_and_reports_it() -> Result<()> {
     let mut cluster = with_clocks(0, false).await?;
     let node = cluster.nodes().first().context("no node")?;
-    node.execute_retrying("CREATE TABLE t (k INT PRIMARY KEY)").await?;
+    node.execute_retrying("CREATE TABLE IF NOT EXISTS t (k INT PRIMARY KEY)").await?;
     // An offset within the limit is only reported. To this node, the other clocks are behind.
     cluster.set_clock(2, 200_000_000)?;
-    let deadline = Instant::now() + PATIENCE;
-    loop {
+    let check = async || {
         let offset = mean_offset(&cluster, 2).await?;
-        if (-300.0..-100.0).contains(&offset) {
-            break;
-        }
-        ensure!(Instant::now() < deadline, "the others seem to be off by {offset} ms");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        ensure!((-300.0..-100.0).contains(&offset), "{offset} ms");
+        Ok(())
+    };
+    Timeout::Short.poll("the node reports an offset of 200 ms").until_async(check).await?;
     // Beyond 80 % of `--max-offset`, which is 500 ms, the node must stop.
     cluster.set_clock(2, 450_000_000)?;
     let (status, text) = cluster.ended(2).await?;

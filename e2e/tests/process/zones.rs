@@ -11,12 +11,13 @@ use crdb_proto::admin::{
     DeleteZoneConfigRequest, SetZoneConfigRequest, ZoneConfigsRequest, ZoneTable, ZoneTarget,
 };
 use crdb_proto::kv::{Constraint, ConstraintSet, ConstraintSets, ZoneConfig};
+use crdb_testkit::Timeout;
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio_postgres::Client;
 use tonic::Code;
 
-use crate::cluster::{Node, PATIENCE, TestCluster, binary, rows, until, with_timeout};
+use crate::cluster::{Node, TestCluster, binary, rows, until, with_timeout};
 
 /// Runs a command against a node with `input` on stdin. Returns its exit code, stdout and stderr.
 async fn command(node: &Node, args: &[&str], input: &str) -> Result<(Option<i32>, String, String)> {
@@ -31,7 +32,8 @@ async fn command(node: &Node, args: &[&str], input: &str) -> Result<(Option<i32>
     let mut stdin = child.stdin.take().context("it has an input")?;
     stdin.write_all(input.as_bytes()).await?;
     drop(stdin);
-    let output = tokio::time::timeout(PATIENCE, child.wait_with_output()).await??;
+    let output =
+        tokio::time::timeout(Timeout::Short.duration(), child.wait_with_output()).await??;
     let text = String::from_utf8;
     Ok((output.status.code(), text(output.stdout)?, text(output.stderr)?))
 }
@@ -82,7 +84,7 @@ async fn the_lab_asks_for_five_replicas_on_three_nodes() -> Result<()> {
     let (code, out, err) = command(node, &set, "num_replicas: 5\n").await?;
     ensure!(code == Some(0) && out == yaml(5), "{code:?} {out} {err}");
     // The setting is accepted, but three nodes cannot satisfy it.
-    until("a range that lacks replicas", async || {
+    until("a range is under-replicated", async || {
         Ok((under_replicated(node).await? > 0).then_some(()))
     })
     .await?;
@@ -101,7 +103,7 @@ async fn the_lab_asks_for_five_replicas_on_three_nodes() -> Result<()> {
 
     let (code, out, err) = command(node, &set, "num_replicas: 3\n").await?;
     ensure!(code == Some(0) && out == yaml(3), "{code:?} {out} {err}");
-    until("no range that lacks replicas", async || {
+    until("no range is under-replicated", async || {
         Ok((under_replicated(node).await? == 0).then_some(()))
     })
     .await?;
@@ -149,9 +151,9 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
     let (mover, reader) = (cluster.node(2)?.connect().await?, cluster.node(3)?.connect().await?);
     let (mut rows_written, mut moved) = (0, 0);
     let write = async {
-        let deadline = tokio::time::Instant::now() + PATIENCE;
-        while ranges(&writer, "t").await? < 6 {
-            ensure!(tokio::time::Instant::now() < deadline, "the table is not split");
+        let poll = Timeout::Medium.poll("the table has six ranges");
+        while let count @ ..6 = ranges(&writer, "t").await? {
+            poll.retry(count).await?;
             let insert = format!(
                 "INSERT INTO t SELECT i, 0, repeat('x', 1000) FROM generate_series({}, {}) AS g (i)",
                 rows_written + 1,
@@ -172,7 +174,7 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
         }
         anyhow::Ok(())
     };
-    let look = async {
+    let read = async {
         while !done.load(Ordering::Relaxed) {
             let count =
                 rows(&reader, "SELECT count(*), max(id) FROM t WHERE id > 0").await?.concat();
@@ -182,7 +184,7 @@ async fn a_table_that_grows_is_split_while_statements_run() -> Result<()> {
         }
         anyhow::Ok(())
     };
-    tokio::try_join!(write, transfer, look)?;
+    tokio::try_join!(write, transfer, read)?;
     ensure!(moved > 0, "no transaction came through");
     let expected =
         format!("{rows_written} {}", i64::from(rows_written) * (i64::from(rows_written) + 1) / 2);
@@ -221,7 +223,7 @@ async fn a_gc_ttl_applies_to_its_table_and_not_to_the_neighbours() -> Result<()>
             with_timeout(client.batch_execute(&update)).await?;
         }
     }
-    until("the garbage of one table gone", async || {
+    until("the old versions are collected", async || {
         Ok((versions(&client, "short").await? <= 1).then_some(()))
     })
     .await?;

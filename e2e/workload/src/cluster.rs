@@ -2,17 +2,17 @@
 
 use std::fs::File;
 use std::os::unix::fs::FileExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use rustix::process::Signal;
 use tempfile::TempDir;
-use tokio::time::Instant;
 
 use crate::links::Links;
-use crate::process::{Node, PATIENCE, binary};
+use crate::process::{Node, binary};
 
 /// The user and database of the workloads, as a connection string.
 pub const LOGIN: &str = "user=root dbname=defaultdb";
@@ -20,8 +20,6 @@ pub const LOGIN: &str = "user=root dbname=defaultdb";
 /// Options for [`Cluster::start`].
 #[derive(Clone, Debug, Default)]
 pub struct ClusterOptions {
-    /// The program, if another than [`binary`].
-    pub program: Option<PathBuf>,
     /// Whether the nodes' clocks can be offset. The binary must be built with `test-clock`.
     pub test_clock: bool,
     /// A bug to plant. The binary must be built with `planted-bugs`.
@@ -52,8 +50,7 @@ impl Cluster {
     ///
     /// A node does not become ready, or the binary lacks a required feature.
     pub async fn start(options: &ClusterOptions) -> Result<Cluster> {
-        let program = options.program.clone().map_or_else(binary, Ok)?;
-        check_features(options, &program)?;
+        check_features(options, &binary()?)?;
         let dir = tempfile::tempdir()?;
         let mut nodes = Vec::new();
         for n in 1..=3 + options.spares {
@@ -67,7 +64,6 @@ impl Cluster {
         let join: Vec<String> = (0..nodes.len()).map(proxy).collect();
         let mut clocks = Vec::new();
         for (n, node) in nodes.iter_mut().enumerate() {
-            node.set_program(&program);
             node.push_arg(format!("--join={}", join.join(",")));
             node.push_arg(format!("--advertise-addr={}", proxy(n)));
             node.push_arg(format!("--advertise-sql-addr=127.0.0.1:{}", node.port));
@@ -113,9 +109,9 @@ impl Cluster {
     /// # Errors
     ///
     /// The command times out or fails. The error includes its stderr.
-    pub async fn command(&self, n: usize, args: &[&str], patience: Duration) -> Result<()> {
+    pub async fn command(&self, n: usize, args: &[&str], timeout: Duration) -> Result<()> {
         let node = self.nodes.get(n).with_context(|| format!("there is no node {}", n + 1))?;
-        node.command(args, patience).await.map(drop)
+        node.command(args, timeout).await.map(drop)
     }
 
     /// The nodes.
@@ -215,7 +211,7 @@ impl Cluster {
     /// The wait times out.
     pub async fn ended(&mut self, n: usize) -> Result<(ExitStatus, String)> {
         let node = self.node(n)?;
-        let status = node.exit(PATIENCE).await?;
+        let status = node.exit().await?;
         Ok((status, node.output()))
     }
 
@@ -234,22 +230,15 @@ impl Cluster {
 
     /// Waits until every range has three replicas.
     async fn wait_replicated(&self) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let mut why = "no node answers".to_owned();
-            if let Some(node) = self.nodes.first()
-                && let Ok(status) = node.status().await
-            {
-                let ranges = status.ranges.unwrap_or_default().total;
-                let have: u64 = status.nodes.iter().map(|node| node.replicas).sum();
-                if ranges > 0 && have >= ranges * 3 {
-                    return Ok(());
-                }
-                why = format!("{have} replicas of {ranges} ranges");
-            }
-            ensure!(Instant::now() < deadline, "{why}");
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        let first = self.nodes.first().context("no nodes")?;
+        let check = async || {
+            let status = first.status().await?;
+            let ranges = status.ranges.unwrap_or_default().total;
+            let have: u64 = status.nodes.iter().map(|node| node.replicas).sum();
+            ensure!(ranges > 0 && have >= ranges * 3, "{have} replicas of {ranges} ranges");
+            Ok(())
+        };
+        Ok(Timeout::Medium.poll("every range has three replicas").until_async(check).await?)
     }
 }
 

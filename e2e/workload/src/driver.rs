@@ -17,24 +17,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
+use crdb_testkit::Timeout;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::history::{Call, EventClock, Outcome};
 use crate::report::kind;
 use crate::session::{Failure, Isolation, Session, Style};
 use crate::workload::Workload;
 
-/// How long the last reads are tried for, at each node.
-const PATIENCE: Duration = Duration::from_secs(90);
 /// The pause after a failed connection attempt.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(100);
-/// So many attempts of a setup statement.
-const SETUP_ATTEMPTS: usize = 60;
 
 /// The connection settings and behaviour of a run's clients.
 #[derive(Clone, Debug)]
@@ -67,13 +64,11 @@ impl Clients {
     /// A statement still fails at the timeout.
     pub async fn set_up(&self, statements: &[String]) -> Result<()> {
         for sql in statements {
+            let poll = Timeout::Short.poll(format!("{sql} succeeds"));
             let mut attempts = 0;
             while let Err(failure) = self.once(attempts % self.ports.len().max(1), sql).await {
                 attempts += 1;
-                if attempts == SETUP_ATTEMPTS {
-                    return Err(failure).with_context(|| sql.clone());
-                }
-                tokio::time::sleep(RECONNECT_PAUSE * 5).await;
+                poll.retry(failure).await?;
             }
         }
         Ok(())
@@ -247,7 +242,7 @@ impl<W: Workload> Driver<W> {
             let process = self.process();
             let style = if node % 2 == 0 { Style::Simple } else { Style::Prepared };
             let mut session: Option<Session> = None;
-            let deadline = Instant::now() + PATIENCE;
+            let poll = Timeout::Short.poll(format!("the final reads at node {} succeed", node + 1));
             for op in self.workload.final_reads() {
                 loop {
                     let open = match session.take() {
@@ -265,12 +260,7 @@ impl<W: Workload> Driver<W> {
                         Err(failure) => Some(failure.to_string()),
                     };
                     let Some(why) = why else { break };
-                    anyhow::ensure!(
-                        Instant::now() < deadline,
-                        "the last read at node {} fails for {PATIENCE:?}: {op:?}: {why}",
-                        node + 1
-                    );
-                    tokio::time::sleep(RECONNECT_PAUSE).await;
+                    poll.retry(format!("{op:?}: {why}")).await?;
                 }
             }
         }

@@ -9,10 +9,11 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use tokio::process::Command;
 use tokio_postgres::{Client, SimpleQueryMessage};
 
-use crate::process::{Node, PATIENCE, with_timeout};
+use crate::process::{Node, with_timeout};
 
 const REGIONS: [&str; 3] = ["us", "eu", "ap"];
 const EXPECTED: &str = "expected.json";
@@ -82,13 +83,12 @@ pub async fn freeze(stores: &Path, is_released: impl Fn(&str) -> bool) -> Result
     // A node is ready once every range has its replicas.
     for node in [&*first, second, third] {
         node.connect().await?;
-        let ready = async {
-            while node.http_get("/health?ready=1").await?.0 != 200 {
-                tokio::time::sleep(PATIENCE / 600).await;
-            }
-            anyhow::Ok(())
+        let is_ready = async || {
+            let (status, body) = node.http_get("/health?ready=1").await?;
+            ensure!(status == 200, "{status}: {body}");
+            Ok(())
         };
-        tokio::time::timeout(PATIENCE, ready).await.context("a node does not get ready")??;
+        Timeout::Short.poll("the node is ready").until_async(is_ready).await?;
     }
     for statement in CONTENT.split_terminator(";\n") {
         with_timeout(client.batch_execute(statement))
@@ -116,7 +116,7 @@ pub async fn freeze(stores: &Path, is_released: impl Fn(&str) -> bool) -> Result
     drop(client);
     for node in [first, second] {
         node.terminate()?;
-        node.exit(PATIENCE).await?;
+        node.exit().await?;
     }
 
     let archive = stores.join(name);

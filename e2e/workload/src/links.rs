@@ -260,6 +260,7 @@ async fn wait_until_uncut(
 mod tests {
     use std::time::Duration;
 
+    use crdb_testkit::Timeout;
     use tokio::time::timeout;
 
     use super::*;
@@ -273,10 +274,15 @@ mod tests {
         }
     }
 
-    async fn answers(stream: &mut TcpStream) -> bool {
-        let mut answer = [0; 2];
-        let read = stream.read_exact(&mut answer);
-        timeout(Duration::from_millis(300), read).await.is_ok_and(|read| read.is_ok())
+    async fn receive(stream: &mut TcpStream) -> [u8; 2] {
+        let mut bytes = [0; 2];
+        timeout(Timeout::Short.duration(), stream.read_exact(&mut bytes)).await.unwrap().unwrap();
+        bytes
+    }
+
+    /// Whether nothing arrives for long enough that the proxy has read what was sent.
+    async fn is_silent(stream: &TcpStream) -> bool {
+        timeout(Duration::from_millis(300), stream.peek(&mut [0])).await.is_err()
     }
 
     #[tokio::test]
@@ -290,23 +296,23 @@ mod tests {
         links.set_pid(1, std::process::id());
         let mut stream = TcpStream::connect(("127.0.0.1", links.port(0))).await.unwrap();
         stream.write_all(b"ab").await.unwrap();
-        assert!(answers(&mut stream).await);
+        assert_eq!(&receive(&mut stream).await, b"ab");
         for (from, to) in [(1, 0), (0, 1)] {
             links.cut(from, to);
             stream.write_all(b"cd").await.unwrap();
-            assert!(!answers(&mut stream).await, "{from} to {to} is cut");
+            assert!(is_silent(&stream).await, "{from} to {to} is cut");
             links.heal();
-            assert!(answers(&mut stream).await, "{from} to {to} is healed");
+            assert_eq!(&receive(&mut stream).await, b"cd", "{from} to {to} is healed");
         }
         // A slow link delivers everything in order, only later.
         let delay = Duration::from_millis(400);
         links.delay(1, 0, delay);
         let sent = Instant::now();
         stream.write_all(b"12").await.unwrap();
-        assert!(!answers(&mut stream).await);
+        assert!(is_silent(&stream).await || sent.elapsed() >= delay);
         links.heal();
         stream.write_all(b"34").await.unwrap();
-        assert!(answers(&mut stream).await && answers(&mut stream).await);
+        assert_eq!([receive(&mut stream).await, receive(&mut stream).await], [*b"12", *b"34"]);
         assert!(sent.elapsed() >= delay, "{:?}", sent.elapsed());
         // Healing does not remove a distance.
         links.set_distance(0, 1, delay / 2);
@@ -319,6 +325,6 @@ mod tests {
         // A cut of another link has no effect.
         links.cut(0, 0);
         stream.write_all(b"ef").await.unwrap();
-        assert!(answers(&mut stream).await);
+        assert_eq!(&receive(&mut stream).await, b"ef");
     }
 }

@@ -4,15 +4,14 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use tokio::time::{Instant, sleep, timeout};
+use crdb_testkit::Timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::nemesis::{ranges_of, relocate};
-use crate::process::{PATIENCE, TestCluster};
+use crate::process::TestCluster;
 
 /// The size of a row of the table `t`.
 pub const ROW_BYTES: u64 = 1_000;
-
-const POLL: Duration = Duration::from_millis(50);
 
 /// Three nodes, of which n3 is down and needs a snapshot of the table `t`. n1 has the lease.
 #[derive(Debug)]
@@ -30,7 +29,7 @@ impl SnapshotOutage {
         let mut cluster = TestCluster::start_with(3, limits).await?;
         cluster.wait_replicated(3).await?;
         let first = cluster.node(1)?;
-        first.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY, v TEXT)").await?;
+        first.execute_retrying("CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY, v TEXT)").await?;
         let setting = format!("SET CLUSTER SETTING kv.snapshot_rebalance.max_rate = '{rate}'");
         first.execute_retrying(&setting).await?;
         let (range, _) = ranges_of(first.port, "t").await?.pop().context("t has no range")?;
@@ -38,8 +37,10 @@ impl SnapshotOutage {
         let mut this = Self { cluster, range, rows };
         this.move_lease(1).await?;
         let first = &*this.cluster.node(1)?;
-        until("n3 is missed", async || Ok(first.metric("ranges_underreplicated").await? > 0))
-            .await?;
+        until("the ranges of n3 are under-replicated", async || {
+            Ok(first.metric("ranges_underreplicated").await? > 0)
+        })
+        .await?;
         for from in (0..rows).step_by(2_000) {
             let to = rows.min(from + 2_000) - 1;
             let values =
@@ -60,7 +61,9 @@ impl SnapshotOutage {
     pub async fn wait_served(&mut self) -> Result<Duration> {
         let (node, rows) = (&*self.cluster.node(2)?, self.rows.to_string());
         until("t is served", async || {
-            match timeout(PATIENCE, node.query_value("SELECT count(*) FROM t")).await? {
+            match timeout(Timeout::Short.duration(), node.query_value("SELECT count(*) FROM t"))
+                .await?
+            {
                 Ok(found) => {
                     ensure!(found == rows, "t has {found} of {rows} rows");
                     Ok(true)
@@ -94,11 +97,10 @@ impl SnapshotOutage {
 }
 
 /// Polls until `done` returns true, and returns the time that took.
-async fn until(what: &str, mut done: impl AsyncFnMut() -> Result<bool>) -> Result<Duration> {
-    let began = Instant::now();
+async fn until(condition: &str, mut done: impl AsyncFnMut() -> Result<bool>) -> Result<Duration> {
+    let (began, poll) = (Instant::now(), Timeout::Medium.poll(condition));
     while !done().await? {
-        ensure!(began.elapsed() < PATIENCE, "not within {PATIENCE:?}: {what}");
-        sleep(POLL).await;
+        poll.retry("not yet").await?;
     }
     Ok(began.elapsed())
 }

@@ -5,12 +5,11 @@ use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use tokio::time::Instant;
 
 use crate::ports::reserve_port;
 use crate::session::Isolation;
@@ -137,14 +136,9 @@ impl Postgres {
     }
 
     async fn wait(&self, port: u16) -> Result<()> {
-        let deadline = Instant::now() + Duration::from_secs(30);
-        while let Err(error) =
-            self.run("pg_isready", &["-q", "-h", "127.0.0.1", "-p", &port.to_string()])
-        {
-            ensure!(Instant::now() < deadline, "{error:#}");
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        Ok(())
+        let port = port.to_string();
+        let is_ready = async || self.run("pg_isready", &["-q", "-h", "127.0.0.1", "-p", &port]);
+        Ok(Timeout::Short.poll("PostgreSQL accepts connections").until_async(is_ready).await?)
     }
 }
 

@@ -5,18 +5,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use crdb_proto::admin::admin_client::AdminClient;
 use crdb_proto::admin::{ClusterStatusRequest, ClusterStatusResponse};
+use crdb_testkit::Timeout;
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
-use tokio::time::Instant;
 use tokio_postgres::{Client, NoTls};
 
 use crate::ports::reserve_port;
-
-/// How long a cluster may take for anything the tests wait for.
-pub const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Returns the binary under test: `CRDB_BIN`, or the `crdb` in the target directory.
 pub fn binary() -> Result<PathBuf> {
@@ -84,17 +81,6 @@ impl Node {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// The program that it runs.
-    #[must_use]
-    pub fn program(&self) -> &Path {
-        &self.program
-    }
-
-    /// The program that the next start runs instead of [`binary`].
-    pub fn set_program(&mut self, program: &Path) {
-        program.clone_into(&mut self.program);
-    }
-
     /// Adds an argument for the next start.
     pub fn push_arg(&mut self, arg: String) {
         self.args.push(arg);
@@ -138,7 +124,7 @@ impl Node {
     pub async fn run_to_exit(&mut self) -> Result<(ExitStatus, String)> {
         let from = fs::read_to_string(&self.log).unwrap_or_default().len();
         self.start()?;
-        let status = self.exit(PATIENCE).await?;
+        let status = self.exit().await?;
         let text = fs::read_to_string(&self.log)?;
         Ok((status, text.get(from..).unwrap_or_default().to_owned()))
     }
@@ -186,17 +172,12 @@ impl Node {
     }
 
     /// Waits for the process to exit.
-    pub async fn exit(&mut self, patience: Duration) -> Result<ExitStatus> {
-        let deadline = Instant::now() + patience;
-        loop {
-            let child = self.child.as_mut().context("the node is not running")?;
-            if let Some(status) = child.try_wait()? {
-                self.child = None;
-                return Ok(status);
-            }
-            ensure!(Instant::now() < deadline, "the node did not end in {patience:?}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+    pub async fn exit(&mut self) -> Result<ExitStatus> {
+        let child = self.child.as_mut().context("the node is not running")?;
+        let exited = async || child.try_wait()?.context("it is still running");
+        let status = Timeout::Short.poll("the node exits").until_async(exited).await?;
+        self.child = None;
+        Ok(status)
     }
 
     /// Makes one attempt to open a SQL connection.
@@ -206,32 +187,14 @@ impl Node {
 
     /// Opens a SQL connection, retrying until the node serves.
     pub async fn connect(&self) -> Result<Client> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            match self.try_connect().await {
-                Ok(client) => return Ok(client),
-                Err(error) if Instant::now() > deadline => {
-                    return Err(error.context(format!("{}: {}", self.address(), self.output())));
-                }
-                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-            }
-        }
+        let poll = Timeout::Short.poll(format!("{} accepts a connection", self.address()));
+        poll.until_async(async || self.try_connect().await).await.with_context(|| self.output())
     }
 
     /// Runs a statement on a new connection, retrying on any error.
     pub async fn execute_retrying(&self, sql: &str) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let attempt = async {
-                let client = self.try_connect().await?;
-                with_timeout(client.batch_execute(sql)).await
-            };
-            match attempt.await {
-                Ok(()) => return Ok(()),
-                Err(error) if Instant::now() > deadline => return Err(error),
-                Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
-            }
-        }
+        let attempt = async || anyhow::Ok(self.try_connect().await?.batch_execute(sql).await?);
+        Ok(Timeout::Short.poll(format!("{sql} succeeds")).until_async(attempt).await?)
     }
 
     /// Returns the first value of a query's result, as text.
@@ -302,11 +265,12 @@ impl Node {
     /// # Errors
     ///
     /// The command times out or fails.
-    pub async fn command(&self, args: &[&str], patience: Duration) -> Result<String> {
+    pub async fn command(&self, args: &[&str], timeout: Duration) -> Result<String> {
         let mut command = tokio::process::Command::new(&self.program);
         command.args(args).arg("--insecure").arg(format!("--host={}", self.address()));
-        let ended = tokio::time::timeout(patience, command.kill_on_drop(true).output());
-        let output = ended.await.with_context(|| format!("{args:?} runs for {patience:?}"))??;
+        let ended = tokio::time::timeout(timeout, command.kill_on_drop(true).output());
+        let output =
+            ended.await.with_context(|| format!("{args:?} timed out after {timeout:?}"))??;
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         ensure!(output.status.success(), "{args:?}: {said}");
         Ok(said)
@@ -345,7 +309,7 @@ pub async fn connect(port: u16) -> Result<Client> {
         "host=127.0.0.1 port={port} user=root dbname=defaultdb connect_timeout=5 \
          application_name=process-test"
     );
-    let (client, connection) = within_as(tokio_postgres::connect(&target, NoTls)).await?;
+    let (client, connection) = with_timeout(tokio_postgres::connect(&target, NoTls)).await?;
     #[expect(clippy::disallowed_methods, reason = "ends with the client, which the test owns")]
     tokio::spawn(connection);
     Ok(client)
@@ -355,16 +319,9 @@ pub async fn connect(port: u16) -> Result<Client> {
 pub async fn with_timeout<T>(
     statement: impl Future<Output = Result<T, tokio_postgres::Error>>,
 ) -> Result<T> {
-    within_as(statement).await
-}
-
-async fn within_as<T, E: std::error::Error + Send + Sync + 'static>(
-    work: impl Future<Output = Result<T, E>>,
-) -> Result<T> {
-    match tokio::time::timeout(Duration::from_secs(20), work).await {
-        Ok(outcome) => Ok(outcome?),
-        Err(_) => bail!("no answer in 20 s"),
-    }
+    let timeout = Timeout::Short.duration();
+    let result = tokio::time::timeout(timeout, statement).await;
+    Ok(result.with_context(|| format!("no response in {timeout:?}"))??)
 }
 
 /// Several nodes that share a join list.
@@ -429,25 +386,20 @@ impl TestCluster {
 
     /// Waits until the status shows `replicas` replicas per range and no under-replicated range.
     pub async fn wait_replicated(&self, replicas: u64) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
-            let status = match self.nodes.first().context("no nodes")?.status().await {
-                Ok(status) => status,
-                Err(error) if Instant::now() > deadline => return Err(error),
-                Err(_) => continue,
-            };
+        let first = self.nodes.first().context("no nodes")?;
+        let check = async || {
+            let status = first.status().await?;
             let ranges = status.ranges.unwrap_or_default().total;
             let have: u64 = status.nodes.iter().map(|node| node.replicas).sum();
             let under: u64 = status.nodes.iter().map(|node| node.ranges_underreplicated).sum();
-            if ranges > 0 && have >= ranges * replicas && under == 0 {
-                return Ok(());
-            }
             ensure!(
-                Instant::now() < deadline,
-                "{have} replicas of {ranges} ranges, {under} under-replicated, {}",
-                self.nodes.iter().map(Node::output).collect::<String>()
+                ranges > 0 && have >= ranges * replicas && under == 0,
+                "{have} replicas of {ranges} ranges, {under} under-replicated"
             );
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+            Ok(())
+        };
+        let poll = Timeout::Medium.poll(format!("every range has {replicas} replicas"));
+        let outputs = || self.nodes.iter().map(Node::output).collect::<String>();
+        poll.until_async(check).await.with_context(outputs)
     }
 }

@@ -51,7 +51,7 @@ async fn sessions_spread_and_avoid_a_draining_node() -> Result<()> {
             Command::new(program).args(args.split(' ')).current_dir(&dir),
             log,
         )?);
-        until("a first session", async || Ok(connect(port).await.ok())).await?;
+        until("the proxy accepts a session", async || Ok(connect(port).await.ok())).await?;
         wait_for_spread(port, [4, 4, 4]).await?;
     }
 

@@ -20,6 +20,9 @@ use super::{
 };
 use crate::cluster::{Node, TestCluster, binary, rows, until};
 
+/// Longer than a stopping proxy without sessions takes to exit.
+const LONG_TRANSACTION: Duration = Duration::from_secs(6);
+
 /// A proxy in zone `a` of region `east`.
 struct Proxy {
     running: ProxyProcess,
@@ -64,7 +67,8 @@ impl Proxy {
         let count = || self.running.log().matches(logged).count();
         let before = count();
         fs::write(self.dir.path().join("nodes.json"), text)?;
-        until(logged, async || Ok((count() > before).then_some(()))).await
+        until(&format!("the log has {logged:?}"), async || Ok((count() > before).then_some(())))
+            .await
     }
 
     async fn list(&self, nodes: &[Node], places: [&str; 3]) -> Result<()> {
@@ -97,7 +101,7 @@ async fn serves(program: &str, metrics: &str) -> Result<()> {
 
     // A proxy becomes ready only once the nodes trust it.
     let first = &*cluster.node(1)?;
-    until("a refusal of the proxy", async || {
+    until("the node rejects the proxy", async || {
         wait_for_status(proxy.health, "GET /readyz", 503).await?;
         Ok(first.log_line_with(TRUSTED))
     })
@@ -172,18 +176,20 @@ async fn a_drain_lets_transactions_finish(mut proxy: Proxy, node: &Node) -> Resu
 
     kill_process(Pid::from_child(&proxy.running.child), Signal::TERM)?;
     wait_for_status(proxy.health, "GET /readyz", 503).await?;
-    until("the node hears of the drain", async || Ok(node.log_line_with("a proxy is stopping")))
-        .await?;
-    // Keep the transaction open for longer than an idle proxy takes to exit.
+    until("the node learns that the proxy stops", async || {
+        Ok(node.log_line_with("a proxy is stopping"))
+    })
+    .await?;
+
     let begun = Instant::now();
-    until("a long transaction", async || {
+    until("the transaction is old enough", async || {
         rows(&session.client, "SELECT 1").await?;
-        Ok((begun.elapsed() > Duration::from_secs(6)).then_some(()))
+        Ok((begun.elapsed() > LONG_TRANSACTION).then_some(()))
     })
     .await?;
     rows(&session.client, "COMMIT").await?;
     session.ends_with("taken out of service").await?;
-    let status = until("the proxy's end", async || Ok(proxy.running.child.try_wait()?)).await?;
+    let status = until("the proxy exits", async || Ok(proxy.running.child.try_wait()?)).await?;
     ensure!(status.success(), "{status}");
     Ok(())
 }

@@ -93,7 +93,7 @@ async fn open(port: u16, count: usize) -> Result<([usize; 3], Vec<Client>)> {
 /// Waits until new sessions are distributed as `wanted`. No connection may fail meanwhile.
 async fn wait_for_spread(port: u16, wanted: [usize; 3]) -> Result<Vec<Client>> {
     let mut last = [0; 3];
-    let what = format!("a spread of {wanted:?}");
+    let what = format!("sessions are spread as {wanted:?}");
     let found = until(&what, async || {
         let (spread, clients) = open(port, wanted.iter().sum()).await?;
         last = spread;
@@ -121,6 +121,6 @@ async fn wait_for_status(port: u16, request: &str, status: u16) -> Result<String
         Ok(answer)
     };
     let expected = format!("HTTP/1.1 {status}");
-    let look = async || Ok(ask().await.ok().filter(|answer| answer.starts_with(&expected)));
-    until(&format!("{status} for {request}"), look).await
+    let check = async || Ok(ask().await.ok().filter(|answer| answer.starts_with(&expected)));
+    until(&format!("{request} returns {status}"), check).await
 }

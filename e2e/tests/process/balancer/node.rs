@@ -4,6 +4,7 @@ use std::slice;
 
 use anyhow::{Context as _, Result, ensure};
 use crdb_proto::RETIRE_HEADER;
+use crdb_testkit::Timeout;
 use crdb_workload::cluster::LOGIN;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -13,7 +14,7 @@ use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, NoTls};
 
 use super::{TRUSTED, own_session, set};
-use crate::cluster::{Node, PATIENCE, rows, until, with_timeout};
+use crate::cluster::{Node, rows, until, with_timeout};
 
 /// A PROXY protocol v2 header for a client at 192.0.2.7:12345.
 const HEADER: &[u8] =
@@ -36,7 +37,9 @@ impl Session {
 
     /// Waits until the node ends the session with 57P01 and a reason.
     pub(super) async fn ends_with(mut self, reason: &str) -> Result<()> {
-        let end = timeout(PATIENCE, self.connection.join_next()).await?.context("no task")??;
+        let end = timeout(Timeout::Short.duration(), self.connection.join_next())
+            .await?
+            .context("no task")??;
         let told = end.as_ref().err().and_then(tokio_postgres::Error::as_db_error);
         let told = told.filter(|told| *told.code() == SqlState::ADMIN_SHUTDOWN);
         ensure!(told.is_some_and(|told| told.message().contains(reason)), "{end:?}");
@@ -53,9 +56,9 @@ async fn send(node: &Node, bytes: &[u8]) -> Result<TcpStream> {
 /// Checks that the node closes the connection without a response and logs why. Returns the log
 /// line.
 async fn refuses(node: &Node, bytes: &[u8], logged: &str) -> Result<String> {
-    let answer = timeout(PATIENCE, send(node, bytes).await?.read_u8()).await?;
+    let answer = timeout(Timeout::Short.duration(), send(node, bytes).await?.read_u8()).await?;
     ensure!(answer.is_err(), "{bytes:?} was answered");
-    until(logged, async || Ok(node.log_line_with(logged))).await
+    until(&format!("the log has {logged:?}"), async || Ok(node.log_line_with(logged))).await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -107,13 +110,13 @@ async fn old_sessions_end_between_transactions() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let mut node = Node::new(dir.path(), "single", "start-single-node", &[])?;
     node.start()?;
-    node.execute_retrying("CREATE TABLE t (id INT PRIMARY KEY)").await?;
+    node.execute_retrying("CREATE TABLE IF NOT EXISTS t (id INT PRIMARY KEY)").await?;
     let idle = Session::over(send(&node, b"").await?).await?;
     let busy = Session::over(send(&node, b"").await?).await?;
     rows(&busy.client, "BEGIN; INSERT INTO t VALUES (1)").await?;
     rows(&idle.client, "SET CLUSTER SETTING server.sql.connection_max_age = '2s'").await?;
     idle.ends_with("connection_max_age").await?;
-    until("two aged sessions", async || {
+    until("two sessions are too old", async || {
         Ok(node.http_get("/metrics").await?.1.contains("\nsql_conns_aged_out 2\n").then_some(()))
     })
     .await?;

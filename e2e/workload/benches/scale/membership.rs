@@ -9,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use clap::ValueEnum;
 use crdb_proto::admin::{Liveness, Membership, NodeStatus};
+use crdb_testkit::Timeout;
 use crdb_workload::process::{Node, TestCluster};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -18,7 +19,6 @@ use crate::data;
 use crate::traffic::Traffic;
 
 const RANGES: i64 = 100;
-const PATIENCE: Duration = Duration::from_secs(600);
 const KILLS: usize = 20;
 /// The time for which client latency is recorded after a node stops.
 const RECOVERY_WINDOW: Duration = Duration::from_millis(2_500);
@@ -48,14 +48,15 @@ pub(crate) enum Scenario {
     Repair,
 }
 
-/// Polls until `done` returns true, and returns the time that took.
+/// Polls until `done` returns true, and returns the time that took. The interval is fixed,
+/// unlike in tests, because the time is a result.
 pub(crate) async fn until(
     what: &str,
     mut done: impl AsyncFnMut() -> Result<bool>,
 ) -> Result<Duration> {
-    let began = Instant::now();
+    let (began, timeout) = (Instant::now(), Timeout::Long.duration());
     while !done().await? {
-        ensure!(began.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}");
+        ensure!(began.elapsed() < timeout, "timed out after {timeout:?} waiting for: {what}");
         sleep(Duration::from_millis(200)).await;
     }
     Ok(began.elapsed())
@@ -165,7 +166,7 @@ impl Fixture {
     async fn command(&self, at: usize, words: &str, nodes: &[usize]) -> Result<()> {
         let ids: Vec<String> = nodes.iter().map(ToString::to_string).collect();
         let args: Vec<&str> = words.split(' ').chain(ids.iter().map(String::as_str)).collect();
-        self.node(at)?.command(&args, PATIENCE).await.map(drop)
+        self.node(at)?.command(&args, Timeout::Long.duration()).await.map(drop)
     }
 
     async fn wait_replicated(&self) -> Result<Duration> {
@@ -272,7 +273,7 @@ impl Fixture {
             self.traffic.take();
             let node = self.cluster.node(victim)?;
             node.terminate()?;
-            node.exit(PATIENCE).await?;
+            node.exit().await?;
             sleep(RECOVERY_WINDOW).await;
             self.report(&format!("node {victim}"));
             self.start_again(victim).await?;

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use crdb_testkit::Timeout;
 use rand::Rng as _;
 use tokio::time::{Instant, timeout};
 
-use super::{Nemesis, RETRY_PAUSE, STATEMENT_TIMEOUT, query};
-use crate::process::PATIENCE;
+use super::{Nemesis, STATEMENT_TIMEOUT, query};
 
 /// The timeout for replicas to move off a node. The node is recommissioned afterwards in any case.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(20);
@@ -71,7 +71,7 @@ impl Nemesis<'_> {
 
     /// Recommissions every node whose decommission was attempted, whatever the outcome.
     pub(super) async fn recommission_all(&mut self) -> Result<()> {
-        let last = Instant::now() + PATIENCE;
+        let poll = Timeout::Short.poll("all nodes are recommissioned");
         while let Some(id) = self.decommissioned.first().copied() {
             let gateway = self.any_node();
             let command = ["node", "recommission", &id.to_string()];
@@ -79,9 +79,8 @@ impl Nemesis<'_> {
                 Ok(()) => self.note(format!("recommission n{id} at {gateway}")),
                 // The decommission was refused, or the response to an earlier attempt was lost.
                 Err(error) if format!("{error:#}").contains("found to be active") => {}
-                Err(error) if Instant::now() > last => return Err(error),
-                Err(_) => {
-                    tokio::time::sleep(RETRY_PAUSE).await;
+                Err(error) => {
+                    poll.retry(error).await?;
                     continue;
                 }
             }

@@ -6,10 +6,11 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use crdb_testkit::Timeout;
+use rand::Rng as _;
 use tokio::time::{Instant, timeout};
 
 use super::{Nemesis, query};
-use crate::process::PATIENCE;
 
 const THROTTLE: &str = "SET CLUSTER SETTING kv.snapshot_rebalance.max_rate = '1 MiB'";
 const UNTHROTTLE: &str = "RESET CLUSTER SETTING kv.snapshot_rebalance.max_rate";
@@ -27,8 +28,9 @@ impl Nemesis<'_> {
         let (size, absent) = (self.cluster.size(), self.any_node());
         let (second, gateway) = ((absent + 1) % size, (absent + 2) % size);
         let port = self.cluster.ports().get(gateway).copied().context("no such node")?;
-        let run =
-            async |sql: &str| timeout(PATIENCE, query(port, sql)).await.context("no answer")?;
+        let run = async |sql: &str| {
+            timeout(Timeout::Short.duration(), query(port, sql)).await.context("no answer")?
+        };
         let ballast = format!("{}_ballast", self.tables.last().context("no tables")?.name);
         let rows = |from, to| {
             format!(
@@ -42,7 +44,7 @@ impl Nemesis<'_> {
 
         self.note(format!("kill {absent} until it needs a snapshot"));
         self.cluster.kill(absent)?;
-        self.wait(SILENCE_MS, Instant::now() + PATIENCE).await;
+        tokio::time::sleep(Duration::from_millis(self.rng.random_range(SILENCE_MS))).await;
         // Write more than the 16 MiB of log that are kept for the node, and roll back to keep the
         // range small.
         let filled = run(&format!("BEGIN; {}; ROLLBACK", rows(9, 104))).await;

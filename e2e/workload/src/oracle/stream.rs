@@ -13,6 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crdb_testkit::Timeout;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use tokio::time::{Instant, timeout};
@@ -24,13 +25,11 @@ use super::model::{Expected, Summary, Table};
 use super::statement::{Dialect, Keys, Sql, contents_of, summary_of};
 use crate::session::{Failure, Row, Session, Style};
 
-/// A transaction that has not ended by then is given up. It writes thousands of rows, in half of
-/// the runs each by itself, and the machine may be busy with other tests.
-const ATTEMPT: Duration = Duration::from_secs(300);
+/// The timeout for one attempt of a transaction. It may write thousands of rows, in half of the
+/// runs without buffering, on a machine that is busy with other tests.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(300);
 /// The most attempts for a transaction that keeps getting retry errors.
-const ATTEMPTS: u32 = 12;
-/// What is read after a transaction is tried for so long, at one node after the other.
-const PATIENCE: Duration = Duration::from_secs(90);
+const MAX_ATTEMPTS: u32 = 12;
 /// The pause before reconnecting or retrying a transaction.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 /// The number of transactions between full comparisons. In between, only the summary is compared.
@@ -204,7 +203,7 @@ impl Stream {
             session.execute_text(&set).await?;
             Ok::<_, Failure>(session)
         };
-        match timeout(ATTEMPT, opened).await {
+        match timeout(ATTEMPT_TIMEOUT, opened).await {
             Ok(Ok(session)) => Some(session),
             _ => {
                 tokio::time::sleep(RETRY_PAUSE).await;
@@ -266,21 +265,21 @@ impl Stream {
     /// Runs a transaction, retrying it on 40001.
     async fn repeat(&mut self, session: &mut Option<Session>, script: &Script) -> TxnOutcome {
         let mut attempts = 0;
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + Timeout::Short.duration();
         loop {
             let Some(mut open) = session.take() else {
                 if Instant::now() > deadline {
-                    return TxnOutcome::Failed(Failure::Fail(format!(
-                        "no session in {PATIENCE:?}"
-                    )));
+                    return TxnOutcome::Failed(Failure::Fail(
+                        "timed out opening a session".to_owned(),
+                    ));
                 }
                 *session = self.ready(None).await;
                 continue;
             };
             attempts += 1;
-            let ended = match timeout(ATTEMPT, self.attempt(&mut open, script)).await {
+            let ended = match timeout(ATTEMPT_TIMEOUT, self.attempt(&mut open, script)).await {
                 Ok(Ok(ended)) | Ok(Err(ended)) => ended,
-                Err(_) => open.interrupted(&format!("no answer in {ATTEMPT:?}")).into(),
+                Err(_) => open.interrupted(&format!("no answer in {ATTEMPT_TIMEOUT:?}")).into(),
             };
             let may_go_on = matches!(
                 ended,
@@ -292,7 +291,7 @@ impl Stream {
             match &ended {
                 TxnOutcome::Failed(failure) if failure.state() == Some(SqlState::RESTART) => {
                     self.context.counters.lock().restarts += 1;
-                    if attempts == ATTEMPTS {
+                    if attempts == MAX_ATTEMPTS {
                         return ended;
                     }
                     tokio::time::sleep(RETRY_PAUSE * attempts).await;
@@ -348,7 +347,7 @@ impl Stream {
         let Some(mut open) = session.take() else { return };
         let (table, k) = (&self.table, self.rng.random_range(0..KEY_COUNT));
         let sql = format!("ALTER TABLE {table} SPLIT AT VALUES ({k})");
-        if let Ok(Ok(_)) = timeout(ATTEMPT, open.rows_of_text(&sql)).await {
+        if let Ok(Ok(_)) = timeout(ATTEMPT_TIMEOUT, open.rows_of_text(&sql)).await {
             self.context.counters.lock().splits += 1;
             self.log.push(sql);
             *session = Some(open);
@@ -418,20 +417,17 @@ impl Stream {
 
     /// Runs a query at `node`, or at random nodes, until it succeeds.
     async fn query(&mut self, node: Option<usize>, sql: &str) -> Result<Vec<Row>, String> {
-        let deadline = Instant::now() + PATIENCE;
+        let poll = Timeout::Short.poll(format!("{sql} succeeds"));
         loop {
             let any = self.rng.random_range(0..self.context.ports.len());
             let asked = self.context.query(node.unwrap_or(any), sql);
-            let failure = match timeout(ATTEMPT, asked).await {
+            let failure = match timeout(ATTEMPT_TIMEOUT, asked).await {
                 Ok(Ok(rows)) => return Ok(rows),
                 Ok(Err(failure)) => failure,
-                Err(_) => Failure::Fail(format!("no answer in {ATTEMPT:?}")),
+                Err(_) => Failure::Fail(format!("no answer in {ATTEMPT_TIMEOUT:?}")),
             };
             self.allow(&failure).map_err(|error| format!("{sql}: {error}"))?;
-            if Instant::now() > deadline {
-                return Err(format!("{sql}: fails for {PATIENCE:?}: {failure}"));
-            }
-            tokio::time::sleep(RETRY_PAUSE).await;
+            poll.retry(failure).await.map_err(|error| error.to_string())?;
         }
     }
 
@@ -487,7 +483,7 @@ impl Stream {
 
 /// Rolls back the open transaction, and returns whether that succeeded.
 async fn rolled_back(session: &mut Session) -> bool {
-    matches!(timeout(ATTEMPT, session.rollback()).await, Ok(Ok(())))
+    matches!(timeout(ATTEMPT_TIMEOUT, session.rollback()).await, Ok(Ok(())))
 }
 
 /// Reads a stream's table at random intervals until the run is over, and checks each result.
@@ -499,7 +495,7 @@ pub(super) async fn observe(context: Arc<RunContext>, states: Arc<StateHistory>,
         let sql = summary_of(&since.table);
         let asked = context.query(rng.random_range(0..context.ports.len()), &sql);
         // Ignore failed reads. The streams check which errors are allowed.
-        let Ok(Ok(rows)) = timeout(ATTEMPT, asked).await else { continue };
+        let Ok(Ok(rows)) = timeout(ATTEMPT_TIMEOUT, asked).await else { continue };
         context.counters.lock().observations += 1;
         let seen = match summary(&rows) {
             Ok(seen) => states.check(&since, seen),

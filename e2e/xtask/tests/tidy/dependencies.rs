@@ -51,7 +51,7 @@ const BESIDE: &[(&str, &[&str])] = &[
     ("crdb-kind", &[]),
     ("xtask", &["crdb-kind"]),
     ("crdb-workload", &["crdb-proto", "crdb-testkit"]),
-    ("crdb-e2e", &["crdb-api", "crdb-proto", "crdb-kind", "crdb-workload"]),
+    ("crdb-e2e", &["crdb-api", "crdb-proto", "crdb-kind", "crdb-testkit", "crdb-workload"]),
 ];
 /// The binary may use these besides what is below it.
 const BINARY_ALSO: &[&str] = &["crdb-balancer", "crdb-shell"];
